@@ -52,8 +52,9 @@ pub struct Call<'a> {
 pub struct Setting<'a> {
     /// The region for which the client has signed. It appears in ARNs.
     pub region: &'a str,
-    /// Whether the region is from a signature. Only then may the call be meant for another region of its table.
-    pub is_signed: bool,
+    /// Whether the call may be meant for another region of its table: the region is from a signature, and the call
+    /// lacks [`NO_RELAY_HEADER`](regions::NO_RELAY_HEADER).
+    pub may_relay: bool,
     /// The `Host` header, for `DescribeEndpoints`.
     pub host: &'a str,
     /// Whether the node's configuration declares this. Otherwise no description of a table shows an encryption.
@@ -65,7 +66,7 @@ pub struct Setting<'a> {
 impl<'a> Setting<'a> {
     /// For a call that does not come over HTTP.
     pub fn of_region(region: &'a str) -> Self {
-        Self { region, is_signed: false, host: "", volumes_encrypted: false, allow_unused_attributes: false }
+        Self { region, may_relay: false, host: "", volumes_encrypted: false, allow_unused_attributes: false }
     }
 }
 

@@ -201,9 +201,14 @@ pub(crate) fn table_arn(region: &str, name: &str) -> String {
     format!("arn:aws:dynamodb:{region}:{ACCOUNT}:table/{name}")
 }
 
-/// The table's name in an ARN. Region and account do not matter.
+/// The table's name in an ARN.
 pub(crate) fn name_in_arn(arn: &str) -> Option<&str> {
     arn.strip_prefix("arn:").filter(|_| arn.len() <= 1024)?.splitn(5, ':').nth(4)?.strip_prefix("table/")
+}
+
+/// The region in the ARN of a table.
+pub(crate) fn region_in_arn(arn: &str) -> Option<&str> {
+    name_in_arn(arn).and(arn.split(':').nth(3))
 }
 
 /// The name in the parameter `TableName`, which may be an ARN.

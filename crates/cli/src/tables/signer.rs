@@ -7,7 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_backup::location::{Audience, Credentials, Error, Keys, Lookup};
-use dynamo_dynamodb::signature::{LOCAL_REGION, Secret, Sender};
+use dynamo_dynamodb::{
+    regions::NO_RELAY_HEADER,
+    signature::{LOCAL_REGION, Secret, Sender},
+};
 use parking_lot::Mutex;
 use reqwest::{Client, RequestBuilder, Url};
 
@@ -62,7 +65,8 @@ impl Signer {
         let sender = Sender { key_id: &keys.key_id, region: &self.region, token };
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let headers = self.secret(&keys).sign_as(sender, url.authority(), target, body, now);
-        let request = client.post(url.clone()).body(body.clone());
+        // The user has named this server, and the region may only be a default of the profile.
+        let request = client.post(url.clone()).header(NO_RELAY_HEADER, "true").body(body.clone());
         Ok(headers.into_iter().fold(request, |request, (name, value)| request.header(name, value)))
     }
 

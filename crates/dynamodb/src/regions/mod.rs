@@ -33,6 +33,9 @@ use crate::{
     error::{ApiError, ErrorKind, Result},
 };
 
+/// A call with this header is about the cluster that gets it, whichever region its signature names.
+pub const NO_RELAY_HEADER: &str = "x-dynamo-no-relay";
+
 /// The last report of the cluster's replicator. `None` if it has never had one.
 pub async fn site(backend: &dyn Backend) -> Result<Option<Site>> {
     let record = if backend.are_tables_active().await? { desk::get::<Site>(backend, "").await? } else { None };

@@ -1,6 +1,9 @@
 //! Calls that are meant for another region. Terraform has one endpoint, and changes only the region in its signature.
 //! Without a relay it would change this region's tags, recovery or protection instead of that one's.
 //!
+//! An application that has failed over signs in the same way. So a description is always that of this cluster's table,
+//! and this cluster answers the other questions itself while that region is away. It never takes that region's changes.
+//!
 //! Nodes can't reach other regions. So a call waits at the desk until the replicator has brought its answer.
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -13,7 +16,8 @@ use dynamo_database::{
     streams::about_now_ms,
 };
 use dynamo_item::Condition;
-use serde::de::IgnoredAny;
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::Value as Json;
 
 use super::find;
 use crate::{
@@ -21,10 +25,14 @@ use crate::{
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Result, refuse},
+    parameters::{parse, region_in_arn},
+    tables,
     value::text,
 };
 
 const WAIT_MS: u64 = 8000;
+/// A question does not wait for a region that has answered no heartbeat for this long.
+const SILENCE_MS: u64 = 5000;
 const PAUSE_MS: u64 = 100;
 const BODY_BYTES_MAX: usize = 64 << 10;
 
@@ -46,11 +54,43 @@ fn is_relayed(operation: Operation, body: &[u8]) -> bool {
     }
 }
 
-/// The other region's answer, if the call's signature names one of its table.
+/// Refuses a change that names the table of a linked region by its ARN, and would hit this cluster's table instead.
+async fn check_arn(backend: &dyn Backend, call: &Call<'_>) -> Result<()> {
+    #[derive(Default, Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Names {
+        table_name: Option<String>,
+        resource_arn: Option<String>,
+        source_table_arn: Option<String>,
+    }
+
+    let names: Names = parse(&call.body).unwrap_or_default();
+    for arn in [names.table_name, names.resource_arn, names.source_table_arn] {
+        let Some(region) = arn.as_deref().and_then(region_in_arn) else { continue };
+        // Each ARN that this cluster hands out has the signature's region. Only a deletion is too final for a guess.
+        if region == call.setting.region && call.operation != Operation::DeleteTable {
+            continue;
+        }
+        if let Some(site) = super::site(backend).await?.filter(|site| site.link(region).is_some()) {
+            refuse!(
+                "the ARN names a table in {region}, and this cluster is {}: nothing was changed; send the call to that \
+                 region, or give only the table's name to change the one here",
+                site.region
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The answer to a call whose signature names another region of its table. `None` leaves the call to this cluster.
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
-    let (Call { operation, body, setting, .. }, backend) = (&context.call, context.backend);
+    let Call { operation, body, setting, .. } = &context.call;
+    let backend = context.backend;
     let (kind, name) = operation.preview(body);
-    if !setting.is_signed || !is_relayed(*operation, body) || !context.call.rights.allow(Access::Describe, name) {
+    if kind == Kind::Change && context.call.rights.allow(Access::Describe, name) {
+        check_arn(backend, &context.call).await?;
+    }
+    if !setting.may_relay || !is_relayed(*operation, body) || !context.call.rights.allow(Access::Describe, name) {
         return Ok(None);
     }
     let table = match context.catalog.cached(name, backend.now_ms()) {
@@ -62,9 +102,44 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
         return Ok(None);
     };
     context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
-    let answer = ask(backend, &table, setting.region, *operation, body).await;
+    let region = setting.region;
+    let patience = if kind == Kind::Change { Patience::Full } else { Patience::WhileHeard };
+    let answer = ask(backend, &table, region, *operation, body, patience).await;
     context.used = vec![table.name.clone()];
-    answer.map(|json| Some(json.into()))
+    match answer {
+        answer if *operation == Operation::DescribeTable => describe(context, answer.ok()).await.map(Some),
+        Ok(json) => Ok(Some(json.into())),
+        Err(error) if kind == Kind::Change => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+/// This cluster's description, with the one setting in it that a relayed call can change.
+async fn describe(context: &mut Context<'_>, theirs: Option<String>) -> Result<Bytes> {
+    const PROTECTION: &str = "DeletionProtectionEnabled";
+    let own = Box::pin(tables::run(context)).await?;
+    let Some(theirs) = theirs else { return Ok(own) };
+    let mut description: Json = parse(&own)?;
+    description["Table"][PROTECTION] = parse::<Json>(theirs.as_bytes())?["Table"][PROTECTION].clone();
+    Ok(description.to_string().into())
+}
+
+/// How long a call waits for another region.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Patience {
+    Full,
+    /// Only while that region answers the replicator's heartbeats.
+    WhileHeard,
+}
+
+impl Patience {
+    async fn lasts(self, backend: &dyn Backend, region: &str) -> bool {
+        if self == Self::Full {
+            return true;
+        }
+        let Ok(Some(site)) = super::site(backend).await else { return false };
+        site.link(region).is_some_and(|link| about_now_ms(backend).abs_diff(link.heard_ms) < SILENCE_MS)
+    }
 }
 
 /// Has the replicator make a call in another region of a table.
@@ -74,30 +149,39 @@ pub(super) async fn ask(
     region: &str,
     operation: Operation,
     body: &[u8],
+    patience: Patience,
 ) -> Result<String> {
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiError::too_large());
     }
-    let id = table.definition.global.as_ref().map_or(0, |global| global.membership.id);
-    let (number, asked_ms, operation) = (backend.random(), about_now_ms(backend), operation.name().to_owned());
-    let (region, table) = (region.to_owned(), (table.name.to_string(), id));
-    let relay = Relay { number, asked_ms, region, table, operation, body: text(body).into_owned(), answer: None };
+    let silence = || {
+        ApiError::unavailable(format!(
+            "the call is meant for the region {region}, which does not answer: a change may or may not have happened \
+             there; see `dynamo region status`, or sign the call for this region"
+        ))
+    };
+    if !patience.lasts(backend, region).await {
+        return Err(silence());
+    }
+    let global = table.definition.global.as_ref().expect("only a global table has other regions");
+    let relay = Relay {
+        number: backend.random(),
+        asked_ms: about_now_ms(backend),
+        region: region.to_owned(),
+        table: (table.name.to_string(), global.membership.id),
+        operation: operation.name().to_owned(),
+        body: text(body).into_owned(),
+        answer: None,
+    };
     desk::put(backend, &relay, Condition::Always).await?;
-    let (until_ms, mut answer) = (backend.now_ms() + WAIT_MS, None);
-    while answer.is_none() && backend.now_ms() < until_ms {
+    let until_ms = backend.now_ms() + WAIT_MS;
+    let mut answer = None;
+    while answer.is_none() && backend.now_ms() < until_ms && patience.lasts(backend, region).await {
         backend.sleep(PAUSE_MS).await;
         answer = desk::get::<Relay>(backend, &relay.name()).await.ok().flatten().and_then(|(its, _)| its.answer);
     }
     // Otherwise the next survey removes it.
     desk::delete(backend, &relay).await.ok();
-    let silence = || {
-        let message = format!(
-            "the call is meant for the region {}, which does not answer: a change may or may not have happened there; \
-             see `dynamo region status`, or sign the call for this region",
-            relay.region
-        );
-        ApiError::unavailable(message)
-    };
     answer.ok_or_else(silence)?.map_err(|(name, message)| {
         use ErrorKind::*;
         let kinds = [Validation, NotFound, TableNotFound, InUse, LimitExceeded, Throttling, AccessDenied];

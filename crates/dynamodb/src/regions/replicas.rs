@@ -12,9 +12,9 @@ use dynamo_database::{
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Map, Value as Json, json};
 
-use super::relay;
+use super::relay::{self, Patience};
 use crate::{
-    Backend, Operation,
+    Backend, Call, Operation,
     definition::Table,
     error::{ApiError, ErrorKind, INVALID, Result, ensure, refuse},
     parameters::{List, duplicate, one_of, parse, required, table_arn},
@@ -258,7 +258,8 @@ async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Resul
 
 async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
-    let described = match relay::ask(backend, table, region, Operation::DescribeTable, body.as_bytes()).await {
+    let answer = relay::ask(backend, table, region, Operation::DescribeTable, body.as_bytes(), Patience::Full).await;
+    let described = match answer {
         Ok(described) => parse::<Json>(described.as_bytes())?,
         Err(error) if error.kind == ErrorKind::NotFound => Json::Null,
         Err(_) => refuse!(
@@ -298,11 +299,13 @@ pub(super) fn statuses(global: &Global) -> impl Iterator<Item = (&str, &'static 
     [(global.region.as_str(), own)].into_iter().chain(others).chain(failed)
 }
 
-/// Adds to the description of a table with other regions.
-pub(crate) fn describe(table: &Table, description: &mut Json) {
+/// Adds to the description of a table with other regions. `Replicas` leaves out the region that the call is meant for.
+pub(crate) fn describe(table: &Table, call: &Call<'_>, description: &mut Json) {
     let Some(global) = table.definition.global.as_ref().filter(|_| !table.definition.deleting) else { return };
-    let mut statuses = statuses(global);
-    if let Some((_, status)) = statuses.next().filter(|(_, status)| *status != "ACTIVE") {
+    let may_mean_other = call.setting.may_relay && call.operation == Operation::DescribeTable;
+    let other = global.others().map(|(region, _)| region).find(|its| may_mean_other && *its == call.setting.region);
+    let meant = other.unwrap_or(&global.region);
+    if let Some((_, status)) = statuses(global).next().filter(|(_, status)| *status != "ACTIVE") {
         description["TableStatus"] = status.into();
     }
     let replica = |(region, status): (&str, &str)| {
@@ -315,7 +318,7 @@ pub(crate) fn describe(table: &Table, description: &mut Json) {
         }
         replica
     };
-    let replicas = Vec::from_iter(statuses.map(replica));
+    let replicas = Vec::from_iter(statuses(global).filter(|(region, _)| *region != meant).map(replica));
     if !replicas.is_empty() {
         description["GlobalTableVersion"] = "2019.11.21".into();
         description["DisassociationProtectionEnabled"] = global.is_protected.into();

@@ -90,7 +90,7 @@ pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
         description["LatestStreamLabel"] = names::label(created_ms).into();
     }
     recovery::describe_restore(table, region, &mut description);
-    crate::regions::replicas::describe(table, &mut description);
+    crate::regions::replicas::describe(table, call, &mut description);
     add_billing(definition, &mut description);
     description
 }

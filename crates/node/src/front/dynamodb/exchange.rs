@@ -4,7 +4,9 @@ use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::Caller;
-use dynamo_dynamodb::{ApiError, Operation, Outcome, Setting, is_whole_json, signature::Signed};
+use dynamo_dynamodb::{
+    ApiError, Operation, Outcome, Setting, is_whole_json, regions::NO_RELAY_HEADER, signature::Signed,
+};
 use http::{
     HeaderName, HeaderValue, Method, Request, Response, StatusCode,
     header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE},
@@ -36,6 +38,7 @@ type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
 struct Received {
     operation: Operation,
     region: String,
+    may_relay: bool,
     caller: Caller,
     body: Bytes,
     reservation: Reservation,
@@ -156,7 +159,8 @@ impl Port {
             Some(compression) => compression.unpack(body, reservation, self.budget.bodies.clone()).await?,
             None => (body, reservation),
         };
-        Ok(Received { operation, region: signed.region().to_owned(), caller, body, reservation })
+        let may_relay = !head.headers.contains_key(NO_RELAY_HEADER);
+        Ok(Received { operation, region: signed.region().to_owned(), may_relay, caller, body, reservation })
     }
 
     async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
@@ -166,7 +170,7 @@ impl Port {
     }
 
     async fn run(&self, ticket: &Ticket, received: Received, host: &str) -> (Outcome, Reservation) {
-        let Received { operation, region, body, reservation: for_body, .. } = received;
+        let Received { operation, region, may_relay, body, reservation: for_body, .. } = received;
         let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
         let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
         if reserved.is_err() {
@@ -183,8 +187,7 @@ impl Port {
                 drop(for_body);
                 let (volumes_encrypted, allow_unused_attributes) =
                     (self.volumes_encrypted, self.allow_unused_attributes);
-                let setting =
-                    Setting { region: &region, is_signed: true, host, volumes_encrypted, allow_unused_attributes };
+                let setting = Setting { region: &region, may_relay, host, volumes_encrypted, allow_unused_attributes };
                 return (self.api.call(ticket, operation, body, &setting).await, reservation);
             }
             Err(overrun) => overrun.into(),

@@ -54,7 +54,10 @@ impl Command {
         if !self.output.json() {
             output::line(describe(&loss))?;
         }
-        let global = Vec::from_iter(super::region::global_tables(&client).await.into_iter().map(|(table, _)| table));
+        let global = match super::region::global_tables(&client).await {
+            Ok(tables) => Vec::from_iter(tables.into_iter().map(|(table, _)| table)),
+            Err(_) => vec!["its global tables, if it has any,".to_owned()],
+        };
         if !global.is_empty() {
             dynamo_output::errln!(
                 "warning: accepting lets this region copy {} to the other regions. A disk that is more than a day old \

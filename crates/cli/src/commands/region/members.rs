@@ -2,7 +2,7 @@
 
 use clap::Args;
 use dynamo_client::Records;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb::{Operation, regions::RegionStatus};
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -98,6 +98,13 @@ impl Add {
     }
 }
 
+/// Whether this region was deleting a table that it shared with only one other region.
+fn holds_last_copy(status: &RegionStatus, name: &str) -> bool {
+    let Some(site) = &status.site else { return false };
+    let table = status.tables.iter().find(|table| table.name == name && table.received.len() == 1);
+    table.and_then(|table| table.regions.get(&site.region)).is_some_and(|own| own == "DELETING")
+}
+
 impl Remove {
     pub async fn run(self) -> Result<(), Failure> {
         let (records, region) = (connect(&self.endpoint.cluster).await?, &self.region);
@@ -130,6 +137,12 @@ impl Remove {
                 .order_regions(RegionOrder { table: table.to_owned(), order: Some(Order::Remove(region.clone())) })
                 .await?;
             output::line(format!("{region} is removed from {table}"))?;
+            if holds_last_copy(&status, table) {
+                dynamo_output::errln!(
+                    "note: {table} was being deleted here. This is its last copy now, so it stays if it was complete. \
+                     Delete it again if you do not need it"
+                );
+            }
         }
         Ok(())
     }

@@ -7,13 +7,15 @@ pub mod status;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use dynamo_client::{Client, Records};
+use dynamo_client::{Client, Code, Records};
 use dynamo_dynamodb::regions::{RegionStatus, TableRegions};
 
 use crate::{args, failure::Failure};
 
 /// The pause between two looks while a command waits.
 const POLL: Duration = Duration::from_millis(500);
+
+const PATIENCE: Duration = Duration::from_secs(10);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -55,24 +57,50 @@ impl Command {
 }
 
 async fn connect(endpoint: &args::Endpoint) -> Result<Records, Failure> {
-    Ok(endpoint.connect().await?.records().with_patience(Duration::from_secs(10)))
+    Ok(endpoint.connect().await?.records().with_patience(PATIENCE))
 }
 
 async fn describe(records: &Records) -> Result<RegionStatus, Failure> {
-    let unreadable =
-        |why| Failure::unavailable(format!("the answer about regions can't be read ({why}): upgrade this command"));
-    serde_json::from_slice(&records.describe_regions().await?).map_err(unreadable)
+    parse(&records.describe_regions().await?)
 }
 
-/// The global tables of a cluster, for a warning. A cluster that can't tell has none.
-pub async fn global_tables(client: &Client) -> Vec<(String, Vec<String>)> {
-    let status = describe(&client.records().with_patience(Duration::ZERO)).await.unwrap_or_default();
+fn parse(json: &[u8]) -> Result<RegionStatus, Failure> {
+    let unreadable =
+        |why| Failure::unavailable(format!("the answer about regions can't be read ({why}): upgrade this command"));
+    serde_json::from_slice(json).map_err(unreadable)
+}
+
+/// The warnings for a restore that writes to some tables.
+pub async fn restore_warnings(client: &Client, tables: &[&str]) -> Vec<String> {
+    if tables.is_empty() {
+        return Vec::new();
+    }
+    let reaches = |(table, regions): (String, Vec<String>)| {
+        format!("{table} is a global table: the restore's writes also replace its items in {}", regions.join(", "))
+    };
+    match global_tables(client).await {
+        Ok(global) => global.into_iter().filter(|(name, _)| tables.contains(&name.as_str())).map(reaches).collect(),
+        Err(failure) => vec![format!(
+            "the cluster does not tell which tables are global ({}): the restore's writes to such a table also replace \
+             its items in the other regions",
+            failure.message()
+        )],
+    }
+}
+
+/// The global tables of a cluster, each with its other regions.
+pub async fn global_tables(client: &Client) -> Result<Vec<(String, Vec<String>)>, Failure> {
+    let status = match client.records().with_patience(PATIENCE).describe_regions().await {
+        // The nodes run a release without regions.
+        Err(error) if error.code == Code::InvalidArgument => RegionStatus::default(),
+        answer => parse(&answer?)?,
+    };
     let own = status.site.map(|site| site.region).unwrap_or_default();
     let others = |table: TableRegions| {
         let others = table.regions.into_keys().filter(|region| *region != own && !table.failures.contains_key(region));
         (table.name, Vec::from_iter(others))
     };
-    status.tables.into_iter().map(others).filter(|(_, others)| !others.is_empty()).collect()
+    Ok(status.tables.into_iter().map(others).filter(|(_, others)| !others.is_empty()).collect())
 }
 
 /// The named table, or else all with other regions.

@@ -72,7 +72,7 @@ pub struct Global {
     pub membership: Membership,
     /// Whether this region has had the copies of all others. Until then clients can't use the table.
     pub is_filled: bool,
-    /// Set once this region has sent its last writes: the stage in which it did.
+    /// Set once this region has sent its last writes, or no region takes them any more: how it leaves.
     pub drained: Option<Stage>,
     /// [`Backend::losses`](crate::Backend::losses) at this region's last restart.
     pub losses: u64,
@@ -223,6 +223,12 @@ impl Global {
         if !self.listens_to(region, theirs) {
             return;
         }
+        // Being removed does not undo a deletion, as long as the other region keeps the table.
+        let own = self.membership.members[&self.region];
+        let is_removed = theirs.members.get(&self.region) >= Some(&Member { stage: Stage::Left, ..own });
+        if is_removed && own.stage == Stage::Deleting && theirs.stage_of(region) == Stage::Open {
+            self.drained = Some(Stage::Deleting);
+        }
         // This region was removed and added again, and has missed the deletions in between.
         if life(theirs) > life(&self.membership) {
             return self.membership.advance(&self.region, Stage::Left);
@@ -236,7 +242,8 @@ impl Global {
 
     /// Changes the membership. [`Definition::settle_regions`] has to follow.
     pub fn apply(&mut self, event: &Event, random: u64) {
-        let (generation, stage) = (self.membership.generation().hash, self.stage());
+        let generation = self.membership.generation().hash;
+        let stage = self.stage();
         match event {
             Event::Restart(under) if under.is_none_or(|under| under == generation) => {
                 self.membership.restarts.insert(random);
@@ -245,6 +252,11 @@ impl Global {
             Event::Remove(region) if *region != self.region => {
                 self.membership.advance(region, Stage::Left);
                 self.failures.remove(region);
+                // The deletion was meant for one of several copies, and this is the last one now.
+                if self.is_deleting() && self.is_filled && self.is_alone() {
+                    self.drained = Some(Stage::Detaching);
+                    self.membership.advance(&self.region, Stage::Left);
+                }
             }
             Event::Gone(region, life, why) => {
                 let is_meant = |its: &Member| its.life == *life && !matches!(its.stage, Stage::Open | Stage::Left);

@@ -193,9 +193,9 @@ impl Command {
                      latest (in Kubernetes, restoreFrom.time) to get them"
                 )
             }));
-            let global = crate::commands::region::global_tables(&client).await;
-            let is_target = |name: &str| plan.datasets.iter().any(|its| its.target.name == name && its.target.dynamodb);
-            let reached = Vec::from_iter(global.iter().filter(|(name, _)| is_target(name)).map(preview::reaches));
+            let targets = plan.datasets.iter().map(|its| &its.target).filter(|target| target.dynamodb);
+            let tables = Vec::from_iter(targets.map(|target| target.name.as_str()));
+            let reached = crate::commands::region::restore_warnings(&client, &tables).await;
             plan.warnings.extend(reached);
             self.show(&plan);
             let restored = if self.dry_run { Ok(None) } else { self.apply(&restore, &records, &state).await.map(Some) };

@@ -90,8 +90,3 @@ pub async fn ask(plan: &Plan, delete_new: bool) -> Result<Winner, Failure> {
         _ => Err(confirm::declined()),
     }
 }
-
-/// The warning for a restore into a table with these other regions.
-pub fn reaches((table, regions): &(String, Vec<String>)) -> String {
-    format!("{table} is a global table: the restore's writes also replace its items in {}", regions.join(", "))
-}

@@ -78,10 +78,9 @@ impl Command {
         let work = async {
             let recovery = session.repository.archive().plan_recovery(&records, &options).await?;
             session.progress.finish();
-            let (mut plan, global) = (recovery.plan().clone(), crate::commands::region::global_tables(&client).await);
-            let is_target = |name: &str| plan.tables.iter().any(|its| its.target == name);
-            let reached =
-                Vec::from_iter(global.iter().filter(|(name, _)| is_target(name)).map(super::preview::reaches));
+            let mut plan = recovery.plan().clone();
+            let tables = Vec::from_iter(plan.tables.iter().map(|its| its.target.as_str()));
+            let reached = crate::commands::region::restore_warnings(&client, &tables).await;
             plan.warnings.extend(reached);
             if !self.output.json() {
                 outln!("{}\n", preview(&plan));

@@ -1,6 +1,11 @@
 //! Regions with their replicators: streams, a region that stays away, and the API's refusals. The simulator has the
 //! random faults.
 
+mod completeness;
+mod deletion;
+mod expiry;
+mod settings;
+
 use std::{
     array,
     task::{Context, Waker},
@@ -19,6 +24,7 @@ use futures_util::FutureExt;
 use parking_lot::Mutex;
 
 use crate::{
+    memory::START_SECONDS,
     recovery::log_bytes,
     streams::{follow, follower, item, streamed, values},
     support::{Json, Node, json, key, with},
@@ -80,6 +86,24 @@ fn update(verb: &str, region: &str) -> Json {
     json!({"ReplicaUpdates": [{verb: {"RegionName": region}}]})
 }
 
+/// Cuts eu and us apart.
+fn cut(faults: &Mutex<Faults>) {
+    faults.lock().cuts = vec![("eu", "us"), ("us", "eu")];
+}
+
+fn status(node: &Node) -> regions::RegionStatus {
+    node.run(|database, backend| regions::status(database, backend).boxed()).unwrap()
+}
+
+fn switch_ttl(node: &Node, is_on: bool) {
+    node.ok("UpdateTimeToLive", json!({"TimeToLiveSpecification": {"Enabled": is_on, "AttributeName": "until"}}));
+}
+
+/// An item that expires so many seconds after the start of the test. Two regions take 16 seconds to set up.
+fn lease(name: &str, seconds: i64) -> Json {
+    with(key(name, 0), json!({"until": {"N": START_SECONDS.saturating_add_signed(seconds).to_string()}}))
+}
+
 /// Runs a test with the table in the first regions. It gets the faults, and a function that lets seconds pass.
 fn in_regions<const N: usize>(test: impl FnOnce([&Node; N], &Mutex<Faults>, &mut dyn FnMut(u64))) {
     let all: [Node; N] = array::from_fn(|at| if at == 0 { streamed("NEW_IMAGE").0 } else { Node::empty() });
@@ -131,7 +155,7 @@ fn a_stream_has_the_writes_of_all_regions_and_none_that_changed_nothing() {
 #[test]
 fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches_up() {
     in_regions(|[eu, us], faults, pass| {
-        faults.lock().cuts = vec![("eu", "us"), ("us", "eu")];
+        cut(faults);
         eu.state().log_bytes_max = Some(1 << 20);
         eu.ok("DeleteItem", json!({"Key": key("old", 0)}));
         let large = |sort| with(key("large", sort), json!({"fill": {"S": "x".repeat(300_000)}}));
@@ -195,10 +219,8 @@ fn a_sender_notices_older_disks_in_a_region_that_cannot_notice_them_itself() {
 #[test]
 fn a_comparison_waits_for_the_writes_of_a_third_region() {
     in_regions(|[eu, _, ap], faults, pass| {
-        let differences = || {
-            let status = eu.run(|database, backend| regions::status(database, backend).boxed()).unwrap();
-            status.site.unwrap().link("us").unwrap().tables[0].check.as_ref().map(|check| check.differences)
-        };
+        let differences =
+            || status(eu).site.unwrap().link("us").unwrap().tables[0].check.as_ref().map(|check| check.differences);
         faults.lock().cuts = vec![("ap", "us")];
         ap.put(item("old", 0, 2));
         pass(2);

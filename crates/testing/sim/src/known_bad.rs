@@ -78,12 +78,20 @@ pub enum BadRegions {
     FloorIgnored,
     /// Rule 4: an expiry is an ordinary deletion.
     ExpiryIsDeletion,
+    /// Rule 4: a region takes another one's expiry, whatever its own clock says.
+    ExpiryObeyed,
+    /// Rule 4: a region that keeps such an item does not send it back.
+    NoRevival,
     /// Rule 5: only the first generation has copies.
     NoCopy,
     /// Rule 6: a dropped cursor begins no generation.
     NoRestart,
     /// Rule 6: a region that leaves does not close its partitions.
     LeavesOpen,
+    /// Rule 7: the last change of any setting decides all of them.
+    SettingsAsWhole,
+    /// Rule 8: the watermark follows the rounds, whatever the link has sent.
+    CompleteWhenPromised,
 }
 
 /// A missing rule of sets, maps and counters.
@@ -245,7 +253,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 117] = [
+    pub const ALL: [(Self, &'static str); 121] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -343,6 +351,10 @@ impl KnownBad {
         (Self::Regions(BadRegions::NoCopy), "region-no-copy"),
         (Self::Regions(BadRegions::NoRestart), "region-no-restart"),
         (Self::Regions(BadRegions::LeavesOpen), "region-leaves-open"),
+        (Self::Regions(BadRegions::ExpiryObeyed), "region-expiry-obeyed"),
+        (Self::Regions(BadRegions::NoRevival), "region-no-revival"),
+        (Self::Regions(BadRegions::SettingsAsWhole), "region-settings-as-whole"),
+        (Self::Regions(BadRegions::CompleteWhenPromised), "region-complete-when-promised"),
         (Self::WatermarkIgnoresLogs, "watermark-ignores-logs"),
         (Self::WatermarkIgnoresLocks, "watermark-ignores-locks"),
         (Self::Consumers(Rule::CutNeedsProof), "copy-cut-by-silence"),

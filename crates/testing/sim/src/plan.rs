@@ -160,6 +160,11 @@ pub enum OpKind {
 }
 
 impl Plan {
+    /// Whether a node's wall clock is wrong at some time.
+    pub(crate) fn has_wrong_clock(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault.what, crate::fault::Fault::Clock { .. }))
+    }
+
     /// Whether it has calls about this DynamoDB table.
     pub fn calls_table(&self, table: &str) -> bool {
         self.calls.iter().any(|call| call.what.table() == table)

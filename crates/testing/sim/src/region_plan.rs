@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Plan;
 
+/// The items from here on are *sessions*. Each is written once, and lives for half an hour, which outlasts a run.
+pub const FIRST_SESSION: u16 = 1000;
+
 /// The part of a plan about regions. The plan's own cluster is region 0, which creates the table and never leaves it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -48,6 +51,12 @@ pub enum ActKind {
     Transact,
     /// Adds the index `by_h`, or deletes it.
     SwitchIndex,
+    /// Switches TTL off, or on.
+    SwitchTtl,
+    /// Sets the table's read limit to a new value.
+    SetLimit,
+    /// Compares the region's status with its items.
+    Audit,
     /// Adds the other region.
     Add,
     /// Has the other region leave, if it serves the table.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dynamo_database::regions::{
     Event,
-    calls::{Json as Carried, LocalCall},
+    calls::{Json as Carried, LinkCall, LocalCall},
     records::Check,
 };
 use dynamo_dynamodb::Operation;
@@ -12,11 +12,14 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::{
+    claims::{self, FalseClaim},
     name,
+    settings::{Setting, SettingChange},
     wire::{Place, Work},
 };
 use crate::{
-    region_plan::{Act, ActKind},
+    coverage::cover,
+    region_plan::{Act, ActKind, FIRST_SESSION},
     world::EPOCH_MS,
 };
 
@@ -40,6 +43,8 @@ pub struct Write {
 #[derive(Default)]
 pub struct History {
     pub writes: Vec<Write>,
+    pub settings: Vec<SettingChange>,
+    pub false_claims: Vec<FalseClaim>,
     /// The last comparison that each replicator has reported for each link, and any with differences.
     pub checks: std::collections::BTreeMap<(String, String), Check>,
     pub difference: Option<String>,
@@ -47,6 +52,11 @@ pub struct History {
 
 impl History {
     pub fn watch(&mut self, work: &Work) {
+        if let Work::Link(LinkCall::Receive(batches)) = work
+            && batches.iter().flat_map(|batch| &batch.versions).any(|version| version.is_revival())
+        {
+            cover!("region.revived");
+        }
         let Work::Local(LocalCall::Survey { site: Carried(site), .. }) = work else { return };
         for (link, check) in site.links.iter().filter_map(|link| Some((link, link.tables.first()?.check.as_ref()?))) {
             if check.differences > 0 {
@@ -67,11 +77,11 @@ impl Place {
     }
 }
 
-fn attribute(name: &str) -> Json {
+pub fn attribute(name: &str) -> Json {
     json!({ "AttributeName": name, "AttributeType": "N" })
 }
 
-fn index(key: &str, projection: &str) -> Json {
+pub fn index(key: &str, projection: &str) -> Json {
     let keys = [json!({ "AttributeName": key, "KeyType": "HASH" })];
     json!({ "IndexName": format!("by_{key}"), "KeySchema": keys, "Projection": { "ProjectionType": projection } })
 }
@@ -82,7 +92,7 @@ pub fn number(value: &Json) -> Option<usize> {
 }
 
 /// Failures are no news: the plan repeats what has to happen.
-pub async fn carry_out(Act { what, about, .. }: Act, place: Place, history: Arc<Mutex<History>>) {
+pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, history: Arc<Mutex<History>>) {
     let (other, order) = (name(about.into()), |event| place.call(place.region, None, Work::Order(event)));
     let replicas = |verb: &str| json!({ "ReplicaUpdates": [{ verb: { "RegionName": other } }] });
     let describe = async || place.api(Operation::DescribeTable, json!({})).await.unwrap_or_default()["Table"].take();
@@ -100,20 +110,12 @@ pub async fn carry_out(Act { what, about, .. }: Act, place: Place, history: Arc<
                 "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
             });
             place.api(Operation::CreateTable, definition).await.ok();
-            let expiry = json!({ "TimeToLiveSpecification": { "Enabled": true, "AttributeName": "until" } });
-            place.api(Operation::UpdateTimeToLive, expiry).await.ok();
+            Setting::Ttl.set(1, &place, &history).await;
         }
-        ActKind::SwitchIndex => {
-            let exists = has(&describe().await["GlobalSecondaryIndexes"], &|its| its["IndexName"] == "by_h");
-            let update = if exists {
-                json!({ "Delete": { "IndexName": "by_h" } })
-            } else {
-                json!({ "Create": index("h", "KEYS_ONLY") })
-            };
-            let parameters =
-                json!({ "AttributeDefinitions": [attribute("h")], "GlobalSecondaryIndexUpdates": [update] });
-            place.api(Operation::UpdateTable, parameters).await.ok();
-        }
+        ActKind::SwitchIndex => Setting::Index.switch(&place, &history).await,
+        ActKind::SwitchTtl => Setting::Ttl.switch(&place, &history).await,
+        ActKind::SetLimit => Setting::Limit.set(at_ms.into(), &place, &history).await,
+        ActKind::Audit => claims::audit(&place, &history).await,
         ActKind::Add => drop(place.api(Operation::UpdateTable, replicas("Create")).await),
         ActKind::Remove => {
             let serves = has(&describe().await["Replicas"], &|its| {
@@ -149,7 +151,8 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
     };
     history.lock().writes.extend(items.clone().map(begun));
     let text = |number: u64| json!({ "N": number.to_string() });
-    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { 30 * 86_400 } else { 0 };
+    let life_s = if item >= FIRST_SESSION { 30 * 60 } else { 30 * 86_400 };
+    let until = (EPOCH_MS + began_us / 1000) / 1000 + if is_lasting { life_s } else { 0 };
     let value = |(item, v): (u16, u64)| {
         let [k, g, h] = [item.into(), v % 3, v % 5].map(text);
         json!({ "k": k, "v": text(v), "g": g, "h": h, "until": text(until) })

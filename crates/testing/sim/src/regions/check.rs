@@ -13,9 +13,10 @@ use super::{
     Regions,
     acts::{Write, number},
     name,
+    settings::Setting,
     wire::{Place, Work},
 };
-use crate::{Violation, check::check_indexes, coverage::cover, fault::Fault, world::World};
+use crate::{Violation, check::check_indexes, coverage::cover, region_plan::ActKind, world::World};
 
 /// The regions get this long to become equal, and as long again to tidy up.
 const SETTLE_US: u64 = 60_000_000;
@@ -23,13 +24,20 @@ const SETTLE_US: u64 = 60_000_000;
 const STEADY_US: u64 = 5_000_000;
 const LOOK_MS: u64 = 1_000;
 /// With right clocks, a write that begins this long after another one's end is later.
-const CLOCK_ERROR_US: u64 = 100_000;
+pub const CLOCK_ERROR_US: u64 = 100_000;
 
 /// The table's items, each with the number of its write.
 type Items = BTreeMap<usize, usize>;
 
-/// The members and their items, or why the regions are not equal yet.
-async fn look(places: Vec<Place>) -> Result<(Vec<usize>, Items), Violation> {
+/// What all regions of the table have.
+struct Agreed {
+    members: Vec<usize>,
+    items: Items,
+    settings: Vec<(Setting, u64)>,
+}
+
+/// Fails while the regions are not equal.
+async fn look(places: Vec<Place>) -> Result<Agreed, Violation> {
     let differ = |what: String| Violation::new("regions", None, what);
     let ask = async |region: usize, operation, parameters| {
         places[region].api(operation, parameters).await.map_err(|why| differ(format!("{} fails: {why}", name(region))))
@@ -63,10 +71,11 @@ async fn look(places: Vec<Place>) -> Result<(Vec<usize>, Items), Violation> {
         let items = Items::from_iter(
             scan["Items"].as_array().into_iter().flatten().filter_map(|its| number(&its["k"]).zip(number(&its["v"]))),
         );
-        let settings = (
-            table["Table"]["AttributeDefinitions"].clone(),
-            ask(region, Operation::DescribeTimeToLive, json!({})).await?,
-        );
+        let mut values = Vec::new();
+        for setting in Setting::ALL {
+            values.push((setting, setting.read(&places[region]).await.map_err(differ)?));
+        }
+        let settings = (table["Table"]["AttributeDefinitions"].clone(), values);
         let (known_settings, known) = common.get_or_insert_with(|| (settings.clone(), items.clone()));
         if let Some(item) = known.keys().chain(items.keys()).find(|item| known.get(item) != items.get(item)) {
             let (one, other) = (known.get(item), items.get(item));
@@ -79,7 +88,8 @@ async fn look(places: Vec<Place>) -> Result<(Vec<usize>, Items), Violation> {
             return Err(differ(format!("region-0 has {known_settings:?}, and {} has {settings:?}", name(region))));
         }
     }
-    Ok((members, common.expect("region 0 is a member").1))
+    let ((_, settings), items) = common.expect("region 0 is a member");
+    Ok(Agreed { members, items, settings })
 }
 
 impl Regions {
@@ -115,7 +125,7 @@ impl Regions {
             return None;
         }
         let (until, mut equal_since) = (first.kernel.now + SETTLE_US, None);
-        let (members, items) = loop {
+        let Agreed { members, items, settings } = loop {
             match self.await_here(first, look(places.clone())) {
                 Ok(found) if *equal_since.get_or_insert(first.kernel.now) + STEADY_US <= first.kernel.now => {
                     break found;
@@ -127,14 +137,39 @@ impl Regions {
             self.pause(first);
         };
         let lost = Vec::from_iter((0..places.len()).filter(|region| self.has_lost(first, *region)));
-        let is_wrong =
-            |world: &World| world.kernel.shape.plan.faults.iter().any(|its| matches!(its.what, Fault::Clock { .. }));
-        let has_right_clocks = !self.others.iter().chain([&*first]).any(is_wrong);
-        let difference = self.history.lock().difference.clone().filter(|_| lost.is_empty() && self.given_up.is_empty());
+        let is_wrong = |region: &usize| self.world(first, *region).kernel.shape.plan.has_wrong_clock();
+        let wrong_clocks = Vec::from_iter((0..places.len()).filter(is_wrong));
+        let has_right_clocks = wrong_clocks.is_empty();
+        // Regions with different clocks do differ, because each expires items by its own.
+        let is_healthy = lost.is_empty() && self.given_up.is_empty() && has_right_clocks;
+        let difference = self.history.lock().difference.clone().filter(|_| is_healthy);
         let wrong =
             self.wrong_winner(&items, &lost, has_right_clocks).map(|what| Violation::new("last-writer", None, what));
         let wrong = wrong.or(difference.map(|what| Violation::new("comparison", None, what)));
+        let wrong = wrong.or_else(|| self.false_claim(&lost, &wrong_clocks));
+        let wrong = wrong.or_else(|| self.wrong_setting(first, &settings).filter(|_| is_healthy));
         wrong.or_else(|| self.untidy(first, &members, has_right_clocks && lost.is_empty()))
+    }
+
+    /// A region's time is that of its own clock, and a region does not notice older disks at once.
+    fn false_claim(&self, lost: &[usize], wrong_clocks: &[usize]) -> Option<Violation> {
+        let history = self.history.lock();
+        let claim = history.false_claims.iter().find(|claim| {
+            let is_write_lost = lost.contains(&claim.sender) || self.given_up.contains(&claim.sender);
+            !is_write_lost && !lost.contains(&claim.receiver) && !wrong_clocks.contains(&claim.receiver)
+        })?;
+        Some(Violation::new("completeness", None, claim.what.clone()))
+    }
+
+    fn wrong_setting(&self, first: &World, settings: &[(Setting, u64)]) -> Option<Violation> {
+        // A region that leaves takes its last changes of settings with it.
+        let mut acts = first.kernel.shape.plan.regions.iter().flat_map(|regions| &regions.acts);
+        if acts.any(|act| matches!(act.what, ActKind::Remove | ActKind::DeleteTable)) {
+            return None;
+        }
+        let changes = &self.history.lock().settings;
+        let what = settings.iter().find_map(|(setting, value)| setting.wrong_end(*value, changes))?;
+        Some(Violation::new("settings", None, what))
     }
 
     fn wrong_winner(&self, items: &Items, lost: &[usize], has_right_clocks: bool) -> Option<String> {

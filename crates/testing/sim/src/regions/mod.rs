@@ -4,11 +4,15 @@
 //! | --- | --- |
 //! | `wire` | carries the calls of replicators and clients, and ends their pauses |
 //! | `acts` | what clients and administrators do |
+//! | `settings` | changes of the shared settings, and which one has to win |
+//! | `claims` | whether a region's status is true |
 //! | `check` | what must hold in the end |
 //! | `tamper` | the known-bad variants of replicators |
 
 mod acts;
 mod check;
+mod claims;
+mod settings;
 mod tamper;
 pub mod wire;
 
@@ -221,6 +225,8 @@ fn count(sentence: &str) {
         cover!("region.overflowed");
     } else if sentence.contains("older disks") || sentence.contains("has forgotten") {
         cover!("region.rolled_back");
+    } else if sentence.contains("clock has gone back") {
+        cover!("region.clock_corrected");
     } else if sentence.contains("have all writes") {
         cover!("region.drained");
     }

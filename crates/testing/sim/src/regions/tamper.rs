@@ -1,8 +1,19 @@
 //! The known-bad variants that falsify a replicator's calls. Those of nodes are in `node/api/tamper.rs`.
 
-use dynamo_database::regions::{
-    Event,
-    calls::{Json, LinkCall, LocalCall},
+use dynamo_database::{
+    Backend, DatabaseError,
+    backend::ResponseExt,
+    regions::{
+        Event,
+        calls::{Batch, Json, LinkCall, LocalCall},
+    },
+};
+use dynamo_dynamodb::Api;
+use dynamo_item::{
+    Action, Condition, Mutation, Request,
+    codec::Codec,
+    log, partition_of,
+    region::{FENCE, Fence},
 };
 
 use super::Work;
@@ -11,11 +22,25 @@ use crate::known_bad::{BadRegions, KnownBad};
 /// Returns whether the call is made at all.
 pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     let Some(KnownBad::Regions(variant)) = known_bad else { return true };
-    match (variant, work) {
+    match (variant, &mut *work) {
         (BadRegions::FloorByAge, Work::Local(LocalCall::Round { round, .. })) => round.floor_us = round.promise_us,
         (BadRegions::FloorIgnored, Work::Link(LinkCall::Receive(batches))) => {
-            let items = batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|its| its.value.is_some());
-            items.for_each(|item| item.origin.kept_us = u64::MAX);
+            *work = Work::ReceiveWithoutFloor(std::mem::take(batches));
+        }
+        (BadRegions::ExpiryObeyed, Work::Link(LinkCall::Receive(batches))) => {
+            let expiries = batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|its| its.is_expiry());
+            expiries.for_each(|expiry| expiry.origin.us += 1);
+        }
+        (BadRegions::NoRevival, Work::Link(LinkCall::Receive(batches))) => {
+            batches.iter_mut().for_each(|batch| batch.versions.retain(|version| !version.is_revival()));
+        }
+        (BadRegions::SettingsAsWhole, Work::Link(LinkCall::Greet(Json(greeting)))) => {
+            greeting.tables.iter_mut().flatten().for_each(|table| table.setting_times = None);
+        }
+        (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Greet(Json(greeting)))) => {
+            for progress in greeting.tables.iter_mut().flatten().map(|table| &mut table.progress) {
+                progress.watermark.iter_mut().for_each(|watermark| watermark.us = Some(progress.promised_us));
+            }
         }
         (BadRegions::NoCopy, Work::Local(LocalCall::Round { round, .. })) if round.generation.size > 5 => {
             round.links.iter_mut().for_each(|link| link.is_copied = true);
@@ -25,4 +50,24 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         _ => {}
     }
     true
+}
+
+/// Sets each floor to 0 that would hide one of these writes. The next round raises it again.
+pub async fn forget_floors(api: &Api, backend: &dyn Backend, batches: &[Batch]) -> Result<(), DatabaseError> {
+    for batch in batches {
+        let Some(table) = api.database.catalog.read(backend, &batch.table.0).await? else { continue };
+        for version in &batch.versions {
+            let partition = partition_of(backend.partitions(), &version.key.partition_key);
+            let request =
+                |action| backend.request(Request { partition, table: table.id.fence(), consistent: true, action });
+            let Some(record) = request(Action::Get(FENCE)).await.item()? else { continue };
+            let condition = Condition::Version(record.version);
+            let fence: Fence = log::decode(record)?;
+            if version.origin.us <= fence.floor_us {
+                let value = Fence { floor_us: 0, ..fence }.encode();
+                request(Action::Write { key: FENCE, mutation: Mutation::Put { condition, value } }).await?;
+            }
+        }
+    }
+    Ok(())
 }

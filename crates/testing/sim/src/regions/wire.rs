@@ -12,7 +12,7 @@ use dynamo_database::{
     backend::ResponseExt,
     regions::{
         Event,
-        calls::{LinkCall, LocalCall},
+        calls::{Batch, LinkCall, LocalCall},
         receiving::AdmitAll,
         replicator::{Route, Surroundings},
     },
@@ -22,7 +22,7 @@ use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Rights, Setting
 use dynamo_item::{Action, Request, log::LogAction};
 use parking_lot::Mutex;
 
-use super::{acts::TABLE, name};
+use super::{acts::TABLE, name, tamper};
 use crate::chance::{Chance, For};
 
 /// A caller gives up after this time. The node may have crashed. A relayed call of the API takes longer.
@@ -38,6 +38,9 @@ pub enum Work {
     Link(LinkCall),
     Api(Operation, Bytes),
     Order(Event),
+    Status,
+    /// Of a known-bad variant: the partitions forget their floors, and then take the batches.
+    ReceiveWithoutFloor(Vec<Batch>),
     /// What the task `LogLimit` does in a partition.
     DropCursors(u16),
 }
@@ -52,6 +55,13 @@ impl Work {
                 api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result
             }
             Work::Order(event) => regions::order(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new()),
+            Work::Status => {
+                Ok(serde_json::to_vec(&regions::status(&api.database, backend).await?).expect("it is JSON").into())
+            }
+            Work::ReceiveWithoutFloor(batches) => {
+                tamper::forget_floors(api, backend, &batches).await?;
+                regions::serve_link(api, backend, LinkCall::Receive(batches), &AdmitAll, &drop).await
+            }
             Work::DropCursors(partition) => {
                 let Some(table) = api.database.catalog.read(backend, TABLE).await? else { return Ok(Bytes::new()) };
                 let links =

@@ -404,6 +404,11 @@ pub const ALL: &[Scenario] = &[
         plan: regions::links,
     },
     Scenario {
+        name: "region-settings",
+        about: "people change its TTL, indexes and limits in several regions, also during cuts",
+        plan: regions::settings,
+    },
+    Scenario {
         name: "region-members",
         about: "its regions leave, are removed by force, are destroyed, and come back",
         plan: regions::members,

@@ -9,7 +9,7 @@ use crate::{
     chance::{Chance, For},
     fault::Fault,
     plan::{BucketPlan, Plan},
-    region_plan::{Act, ActKind, ActKind::*, RegionsPlan},
+    region_plan::{Act, ActKind, ActKind::*, FIRST_SESSION, RegionsPlan},
     table_plan::RequestKind,
 };
 
@@ -160,9 +160,24 @@ impl Story {
         }
     }
 
+    /// The regions with right clocks write sessions, and people check the status by them.
+    fn audit(&mut self) {
+        for (number, at_ms) in (0..).zip((ADD_MS..self.plans[0].run_ms.into()).step_by(400)) {
+            let writer = self.any();
+            if !self.plans[writer as usize].has_wrong_clock() {
+                let what = *self.chance.pick(&[Put, Transact]);
+                self.act(at_ms, writer, what, u64::from(FIRST_SESSION) + 2 * number);
+            }
+            let reader = self.any();
+            self.act(at_ms, reader, Audit, 0);
+        }
+    }
+
     fn end(mut self) -> Plan {
+        let delay_ms = *self.chance.pick(&[2, 40, 150]);
+        self.audit();
         self.acts.sort_by_key(|act| act.at_ms);
-        let (first, delay_ms) = (self.plans.remove(0), *self.chance.pick(&[2, 40, 150]));
+        let first = self.plans.remove(0);
         Plan { regions: Some(RegionsPlan { others: self.plans, delay_ms, acts: self.acts }), ..first }
     }
 }
@@ -181,6 +196,14 @@ pub fn links(seed: u64, shape: &mut Chance) -> Plan {
     story.cut_links();
     story.set_clocks();
     story.now_and_then(&[RestartReplicator, Overflow], 3);
+    story.end()
+}
+
+pub fn settings(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(quiet(seed, shape), shape, quiet);
+    story.cut_links();
+    story.now_and_then(&[SwitchTtl, SwitchIndex, SetLimit], 16);
+    story.now_and_then(&[RestartReplicator, Overflow], 2);
     story.end()
 }
 

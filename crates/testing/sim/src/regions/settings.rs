@@ -1,0 +1,85 @@
+//! People change the shared settings in all regions. Each setting has to end with the value of its own last change.
+
+use dynamo_dynamodb::Operation;
+use parking_lot::Mutex;
+use serde_json::{Value as Json, json};
+
+use super::{
+    acts::{History, attribute, index},
+    check::CLOCK_ERROR_US,
+    wire::Place,
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Setting {
+    /// 1 if the index `by_h` exists.
+    Index,
+    /// 1 if TTL is on.
+    Ttl,
+    /// `MaxReadRequestUnits`, or 0.
+    Limit,
+}
+
+/// A call that was not refused.
+#[derive(Debug)]
+pub struct SettingChange {
+    setting: Setting,
+    value: u64,
+    began_us: u64,
+    /// `None` if its result is unknown.
+    ended_us: Option<u64>,
+}
+
+impl Setting {
+    pub const ALL: [Self; 3] = [Self::Index, Self::Ttl, Self::Limit];
+
+    pub async fn read(self, place: &Place) -> Result<u64, String> {
+        let operation = if self == Self::Ttl { Operation::DescribeTimeToLive } else { Operation::DescribeTable };
+        let answer = place.api(operation, json!({})).await?;
+        let mut indexes = answer["Table"]["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
+        Ok(match self {
+            Self::Index => indexes.any(|index| index["IndexName"] == "by_h").into(),
+            Self::Ttl => (answer["TimeToLiveDescription"]["TimeToLiveStatus"] == "ENABLED").into(),
+            Self::Limit => answer["Table"]["OnDemandThroughput"]["MaxReadRequestUnits"].as_u64().unwrap_or(0),
+        })
+    }
+
+    pub async fn switch(self, place: &Place, history: &Mutex<History>) {
+        let is_on = self.read(place).await == Ok(1);
+        self.set((!is_on).into(), place, history).await;
+    }
+
+    pub async fn set(self, value: u64, place: &Place, history: &Mutex<History>) {
+        let operation = if self == Self::Ttl { Operation::UpdateTimeToLive } else { Operation::UpdateTable };
+        let began_us = place.now_us();
+        let ended_us = match place.api(operation, self.parameters(value)).await {
+            Ok(_) => Some(place.now_us()),
+            Err(why) if why.starts_with("ValidationException") || why.starts_with("ResourceNotFound") => return,
+            Err(_) => None,
+        };
+        history.lock().settings.push(SettingChange { setting: self, value, began_us, ended_us });
+    }
+
+    fn parameters(self, value: u64) -> Json {
+        match self {
+            Self::Index if value == 0 => {
+                json!({ "GlobalSecondaryIndexUpdates": [{ "Delete": { "IndexName": "by_h" } }] })
+            }
+            Self::Index => {
+                let update = json!({ "Create": index("h", "KEYS_ONLY") });
+                json!({ "AttributeDefinitions": [attribute("h")], "GlobalSecondaryIndexUpdates": [update] })
+            }
+            Self::Ttl => json!({ "TimeToLiveSpecification": { "Enabled": value == 1, "AttributeName": "until" } }),
+            Self::Limit => json!({ "OnDemandThroughput": { "MaxReadRequestUnits": value } }),
+        }
+    }
+
+    /// Why the setting can't end with this value, if all clocks are right and no region has lost a change.
+    pub fn wrong_end(self, value: u64, changes: &[SettingChange]) -> Option<String> {
+        let own = || changes.iter().filter(|change| change.setting == self);
+        let last = own().filter(|change| change.ended_us.is_some()).max_by_key(|change| change.began_us)?;
+        let may_win = |change: &SettingChange| change.ended_us.is_none_or(|us| us + CLOCK_ERROR_US >= last.began_us);
+        let is_explained = own().any(|change| change.value == value && may_win(change));
+        (!is_explained).then(|| format!("a setting ends with the value {value}, after {last:?}"))
+    }
+}

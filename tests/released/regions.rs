@@ -4,6 +4,7 @@ use std::path::Path;
 
 use dynamo_test_cluster::{backups::until, cluster::dynamo, released, user::Running};
 use dynamo_test_support::processes::Signal;
+use serde_json::json;
 
 use crate::{
     orders::{Orders, Shop},
@@ -39,6 +40,18 @@ impl GlobalTable {
         for shop in [&self.eu, &self.us] {
             until("the region has all writes", || shop.orders() == self.expected);
             until("its index has all writes", || shop.indexed_orders() == self.expected);
+        }
+    }
+
+    /// Each region changes a setting, and the other one follows.
+    fn change_settings(&self) {
+        for (own, other, limit) in
+            [(&self.eu, &self.us, "MaxReadRequestUnits"), (&self.us, &self.eu, "MaxWriteRequestUnits")]
+        {
+            let units = 10_000 + self.round;
+            own.call("UpdateTable", json!({ "OnDemandThroughput": { limit: units } }));
+            let described = || other.call("DescribeTable", json!({}));
+            until("the setting arrives", || described()["Table"]["OnDemandThroughput"][limit] == units);
         }
     }
 
@@ -78,6 +91,7 @@ fn a_global_table_replicates_both_ways_while_its_regions_are_upgraded_and_taken_
         table.write();
         restart_as(&table.eu.nodes, &name, new, None);
         table.until_equal();
+        table.change_settings();
     }
     stop(from_eu);
     table.write();
@@ -95,6 +109,9 @@ fn a_global_table_replicates_both_ways_while_its_regions_are_upgraded_and_taken_
         table.until_equal();
         table.write();
         table.until_equal();
+        table.change_settings();
+        let state = if program == new { "current" } else { "unreported" };
+        until(state, || table.eu.user.json("region status")["tables"][0]["received"][0]["state"] == state);
     }
     table.eu.user.ok("region check");
 }

@@ -1,5 +1,6 @@
 //! Global tables between clusters of real processes.
 
+mod failover;
 mod laptop;
 mod refusals;
 

@@ -65,7 +65,7 @@ pub enum Busy {
 }
 
 /// A store with a quiet table and a busy one.
-trait Tables {
+pub(super) trait Tables {
     fn quiet(&self) -> Arc<impl Counted>;
     fn busy(&self, load: Busy, flags: &Flags) -> Result<Arc<impl Counted>>;
     async fn settle(&self) -> Result<()>;
@@ -121,7 +121,7 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
 }
 
 /// Runs the quiet load on a thread of its own, so that it never waits for the clients of the busy one.
-async fn apart(quiet: Arc<impl Counted>, seconds: u64) -> Result<Tally> {
+pub(super) async fn apart(quiet: Arc<impl Counted>, seconds: u64) -> Result<Tally> {
     let (done, tally) = tokio::sync::oneshot::channel();
     thread::Builder::new().name("quiet".into()).spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

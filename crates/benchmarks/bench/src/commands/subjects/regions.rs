@@ -3,6 +3,8 @@
 //! Both regions run on this machine, with no delay between them. The CPU for an item is that of the writing region's
 //! nodes and replicator, until all has arrived. The full load is the highest rate that both regions bear together. At
 //! half of it, the CPU is measured again, and then the lag and a backlog. The writes go on while the backlog drains.
+//!
+//! Last, a quiet table in the receiving region is measured beside a backlog, and beside batches of a local client.
 
 use std::{process::Stdio, time::Instant};
 
@@ -12,14 +14,19 @@ use serde_json::json;
 use tokio::process::Child;
 
 use super::items::{count, lag_row, new_item, probed, writers};
-use super::testbed::{Testbed, at_rate, beside, finish, flawless, until};
+use super::neighbours::{Busy, Tables, apart, prepared};
+use super::testbed::{Testbed, at_rate, beside, finish, flat_out, flawless, until};
 use super::{Lab, at_least};
+use crate::drivers::dynamodb::api::BATCH;
 use crate::stores::ours::{Cluster, Settings};
 use crate::usage::{Stopwatch, anonymous_mib};
+use crate::workload::tally::{Tally, quantile_ms};
 use crate::{medians::median, rows::rounded};
 
 /// So many items show that the writes before them have arrived.
 const MARKS: usize = 64;
+/// As many as in `dynamo-bench neighbours`.
+const BATCH_CLIENTS: u64 = 192;
 
 #[derive(Debug, clap::Args)]
 pub struct Flags {
@@ -90,7 +97,9 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     own.kill().await?;
     let load = writers(&eu.api, "global", 1);
     flawless(&at_rate(&load, rate, long_s).await?)?;
-    let (own, began, mut mib) = (replicator(&eu, ["eu", "us"], &us)?, Instant::now(), 0);
+    let own = replicator(&eu, ["eu", "us"], &us)?;
+    let began = Instant::now();
+    let mut mib = 0;
     let drain = async {
         caught_up(&eu, &us).await?;
         until("the backlog", 0.25, async || Ok(link().await?["tables"][0]["lag_ms"].as_u64() < Some(1000))).await
@@ -104,5 +113,44 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let drained_s = rounded(began.elapsed().as_secs_f64());
     lab.report(
         json!({ "what": "backlog", "rate": rate.round(), "grown_s": long_s, "drained_s": drained_s, "mib": mib }),
-    )
+    )?;
+    Box::pin(quiet_table(lab, flags, &eu, &us, own)).await
+}
+
+async fn quiet_table(lab: &Lab, flags: &Flags, eu: &Testbed, us: &Testbed, mut sender: Child) -> Result<()> {
+    for table in ["quiet", "busy"] {
+        us.api.create(table, false, json!({})).await?;
+    }
+    let report = |what: &str, quiet: &Tally, items_per_s: f64| {
+        let [p50, p99] = [0.5, 0.99].map(|share| quantile_ms(&quiet.writes, share));
+        let rate = items_per_s.round();
+        lab.report(json!({ "what": what, "p50_ms": p50, "p99_ms": p99, "failed": quiet.errors(), "items_per_s": rate }))
+    };
+    let arrived = async || {
+        let described = us.api.call(0, "DescribeTable", &json!({ "TableName": "global" })).await?;
+        described["Table"]["ItemCount"].as_u64().context("a description has no ItemCount")
+    };
+    for _ in 0..flags.rounds {
+        // A backlog drains faster than it grows, and has to outlast the measurement.
+        sender.kill().await?;
+        let start = arrived().await?;
+        let backlog = count(writers(&eu.api, "global", 1), 4 * flags.seconds).await?;
+        eu.settle().await?;
+        sender = replicator(eu, ["eu", "us"], us)?;
+        let begun = until("the backlog", 0.1, async || Ok(arrived().await? > start));
+        tokio::try_join!(begun, apart(us.quiet(), 2))?;
+        let before = arrived().await?;
+        let quiet = apart(us.quiet(), flags.seconds).await?;
+        let after = arrived().await?;
+        let what = if after < start + backlog { "beside-backlog" } else { "backlog-too-short" };
+        report(what, &quiet, after.saturating_sub(before) as f64 / flags.seconds as f64)?;
+        until("the backlog", 0.5, async || Ok(arrived().await? >= start + backlog)).await?;
+        tokio::try_join!(eu.settle(), us.settle())?;
+
+        let batches = prepared(&us.cluster.api(), Busy::Batches, BATCH_CLIENTS, 1)?;
+        apart(us.quiet(), 2).await?;
+        let (busy, quiet) = tokio::try_join!(flat_out(&batches, flags.seconds), apart(us.quiet(), flags.seconds))?;
+        report("beside-batches", &quiet, busy.rate() * BATCH as f64)?;
+    }
+    Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! | name | value |
 //! | --- | --- |
-//! | a member of the template, such as `TableClass` | that member. `ProvisionedThroughput` also gives the billing mode |
+//! | a member of the template | that member. `ProvisionedThroughput` also gives the billing mode |
 //! | `index/NAME` | the keys of a global index with their types, and its projection |
 //! | `index/NAME/MEMBER` | one of its throughputs |
 //!

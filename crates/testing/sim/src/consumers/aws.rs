@@ -22,6 +22,9 @@ use crate::{chance::Chance, coverage::cover};
 
 const STALE_MS: u64 = 3000;
 const ITERATOR_MS: u64 = 10_000;
+/// A reader that has backed off takes this long for an empty page. One that needs more of them goes in circles.
+const EMPTY_PAGE_MS: u64 = 2000;
+const EMPTY_PAGES_MAX: u64 = 1000;
 /// AWS throttles a shard beyond five calls a second.
 const CALL_PAUSE_MIN_MS: u64 = 200;
 /// AWS never joins shards. So the model gives an empty child to each shard that our cluster has ended without one.
@@ -44,6 +47,8 @@ pub struct Aws {
 #[derive(Default)]
 struct AwsState {
     iterators: Vec<AwsIterator>,
+    /// The empty pages that it has given in front of hidden records.
+    hiding_pages: u64,
     /// By stream and shard: from when it is listed.
     listed_ms: BTreeMap<String, u64>,
     /// The ids of the trimmed records.
@@ -89,6 +94,11 @@ impl Aws {
 
     pub fn is_trimmed(&self, record: &Value) -> bool {
         self.state.borrow().trimmed.contains(text(&record["eventID"]))
+    }
+
+    /// For how long its empty pages may have held up a reader. An expired iterator makes the reader repeat them.
+    pub fn delay_ms(&self) -> u64 {
+        self.state.borrow().hiding_pages.min(EMPTY_PAGES_MAX) * EMPTY_PAGE_MS
     }
 
     /// Whether something is hidden that was made at this time since 1970.
@@ -238,6 +248,7 @@ impl Aws {
             Ok(json!({ "Records": [], "NextShardIterator": next }))
         };
         if let Some(left @ 1..) = iterator.empty_pages_left {
+            self.state.borrow_mut().hiding_pages += 1;
             return empty_page(Some(left - 1));
         }
         if iterator.inner.is_null() {

@@ -30,10 +30,12 @@ pub trait Link: Send + Sync {
     fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>>;
     /// What reports show as its endpoint.
     fn place(&self) -> String;
-    /// The file with its certificate.
-    fn certificate(&self) -> Option<&Path> {
+    /// When its certificate expires, in seconds since 1970.
+    fn not_after_s(&self) -> Option<i64> {
         None
     }
+    /// Takes the certificates that the other region has announced.
+    fn renew(&self, _pem: &str) {}
 }
 
 /// The links, by region.
@@ -67,22 +69,32 @@ pub fn check_links(region: &str, links: &[(String, String)]) -> Result<(), Failu
     if links.len() < REGIONS_MAX { Ok(()) } else { refuse(format!("a region has at most {} links", REGIONS_MAX - 1)) }
 }
 
+/// The certificates in a file, without any key. `None` if it has none.
+pub fn certificates_in(file: &Path) -> Option<String> {
+    let bytes = std::fs::read(file).ok()?;
+    // Comments in a PEM file may have any encoding.
+    let text = dynamo_text::decode(bytes.clone()).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    Some(dynamo_tls::only_certificates(&text)).filter(|pem| !pem.is_empty())
+}
+
 struct Connections<'a> {
     records: Records,
     links: &'a Links,
+    announced: Option<&'a Path>,
     began: Instant,
     tell: fn(&str),
 }
 
 /// Runs until it is dropped. `tell` gets what a person should know.
-pub async fn run(own: Config, region: String, links: Links, tell: fn(&str)) -> Infallible {
+pub async fn run(own: Config, region: String, links: Links, announced: Option<&Path>, tell: fn(&str)) -> Infallible {
     let settings = Settings::new(region, links.iter().map(|(name, link)| (name.clone(), link.place())).collect());
     let mut told = String::new();
     loop {
         match Client::connect(own.clone()).await {
             Ok(client) => {
                 let records = client.records().with_patience(Duration::ZERO);
-                replicate(&settings, &Connections { records, links: &links, began: Instant::now(), tell }).await;
+                replicate(&settings, &Connections { records, links: &links, announced, began: Instant::now(), tell })
+                    .await;
             }
             Err(error) if error.message != told => {
                 tell(&format!("This cluster fails: {}", error.message));
@@ -114,8 +126,16 @@ impl Surroundings for Connections<'_> {
     }
 
     fn expires_ms(&self, region: &str) -> Option<u64> {
-        let not_after_s = dynamo_tls::not_after_s(self.links.get(region)?.certificate()?)?;
+        let not_after_s = self.links.get(region)?.not_after_s()?;
         u64::try_from(not_after_s).ok().map(|seconds| seconds * 1000)
+    }
+
+    fn certificates(&self) -> Option<String> {
+        certificates_in(self.announced?)
+    }
+
+    fn on_certificates(&self, region: &str, pem: &str) {
+        self.links.get(region).inspect(|link| link.renew(pem));
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {

@@ -31,7 +31,7 @@ pub(crate) struct Connector {
     /// The time limit of a connection, with the node's first answer. The callers have to enforce it.
     pub(crate) timeout: Duration,
     /// The client's credentials. `None` in plaintext.
-    caller: Option<Arc<Caller>>,
+    pub(crate) caller: Option<Arc<Caller>>,
     /// The name of the client's cluster, once it is known. Nodes of other clusters refuse it.
     cluster: Arc<OnceLock<String>>,
 }

@@ -43,6 +43,15 @@ impl Records {
         Attempts::new(self, None).call_over(&order, send).await.map(drop)
     }
 
+    /// Makes a call of `dynamo region rejoin` or `keep`.
+    ///
+    /// # Errors
+    /// Too few nodes answer, or the cluster refuses it.
+    pub async fn rejoin(&self, body: Bytes) -> Result<Bytes, Error> {
+        let send = |channel, request| async move { client(channel).rejoin(request).await };
+        Ok(Attempts::new(self, None).call_over(&RegionMessage { body }, send).await?.body)
+    }
+
     /// The number of nodes that [`Records::replicate_at`] can ask.
     pub fn nodes(&self) -> usize {
         self.addresses().len()
@@ -90,6 +99,11 @@ impl RegionLink {
         }
         let connector = Connector::new(config.connection_timeout(), config.caller()?);
         Ok(Self { endpoints: config.endpoints.clone(), connector, state: Mutex::default() })
+    }
+
+    /// Its credentials. `None` in plaintext.
+    pub fn caller(&self) -> Option<&dynamo_tls::Caller> {
+        self.connector.caller.as_deref()
     }
 
     /// Makes one attempt. After a failure, the next call connects again, to the next endpoint.

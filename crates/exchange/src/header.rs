@@ -65,7 +65,7 @@ pub fn read(header: &Value) -> Result<Dataset, String> {
         Header { bucket: Some(bucket), table: None } => bucket_of(bucket).map(Dataset::from),
         Header { bucket: None, table: Some(TableSettings { name, mut definition }) } => {
             definition.sort_all_objects();
-            Ok(DynamoDbTable { name, id: 0, definition: definition.to_string() }.into())
+            Ok(DynamoDbTable { name, definition: definition.to_string(), ..DynamoDbTable::default() }.into())
         }
         _ => Err("the header needs either \"bucket\" or \"table\"".to_owned()),
     }

@@ -3311,6 +3311,10 @@ pub struct DynamoDbTable {
     /// JSON: keys, indexes, TTL, tags and the other settings. Only DescribeDatasets and CreateDataset use it.
     #[prost(string, tag = "3")]
     pub definition: ::prost::alloc::string::String,
+    /// All regions of a global table. A restore ends with a CreateDataset that has them. If the cluster is one of these
+    /// regions, the table then reports that it is split.
+    #[prost(string, repeated, tag = "4")]
+    pub regions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DescribeDatasetsRequest {
@@ -3340,6 +3344,9 @@ pub struct DescribeDatasetsResponse {
     /// As in StatusResponse.
     #[prost(message, optional, tag = "8")]
     pub possible_loss: ::core::option::Option<PossibleLoss>,
+    /// The tables that this region has closed. They can be scanned, but may lack items or have outdated ones.
+    #[prost(message, repeated, tag = "9")]
+    pub closed: ::prost::alloc::vec::Vec<Dataset>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateDatasetRequest {
@@ -9810,6 +9817,25 @@ pub mod regions_client {
             req.extensions_mut().insert(GrpcMethod::new("dynamo.v1.Regions", "Order"));
             self.inner.unary(req, path, codec).await
         }
+        /// The calls of `dynamo region rejoin` and `keep`. They are no interface for other programs.
+        pub async fn rejoin(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RegionMessage>,
+        ) -> std::result::Result<tonic::Response<super::RegionMessage>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/dynamo.v1.Regions/Rejoin");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("dynamo.v1.Regions", "Rejoin"));
+            self.inner.unary(req, path, codec).await
+        }
         /// The calls of `dynamo replicate` to its own cluster. They are no interface for other programs.
         pub async fn replicate(
             &mut self,
@@ -9875,6 +9901,11 @@ pub mod regions_server {
         async fn order(
             &self,
             request: tonic::Request<super::RegionOrder>,
+        ) -> std::result::Result<tonic::Response<super::RegionMessage>, tonic::Status>;
+        /// The calls of `dynamo region rejoin` and `keep`. They are no interface for other programs.
+        async fn rejoin(
+            &self,
+            request: tonic::Request<super::RegionMessage>,
         ) -> std::result::Result<tonic::Response<super::RegionMessage>, tonic::Status>;
         /// The calls of `dynamo replicate` to its own cluster. They are no interface for other programs.
         async fn replicate(
@@ -10034,6 +10065,49 @@ pub mod regions_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = OrderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/dynamo.v1.Regions/Rejoin" => {
+                    #[allow(non_camel_case_types)]
+                    struct RejoinSvc<T: Regions>(pub Arc<T>);
+                    impl<T: Regions> tonic::server::UnaryService<super::RegionMessage>
+                    for RejoinSvc<T> {
+                        type Response = super::RegionMessage;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RegionMessage>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Regions>::rejoin(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RejoinSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

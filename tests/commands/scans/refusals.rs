@@ -45,7 +45,14 @@ async fn bad_scans(records: &Records) {
 }
 
 async fn bad_datasets(records: &Records) {
-    let table = || Dataset::from(DynamoDbTable { name: "absent".to_owned(), id: 1, definition: "{".to_owned() });
+    let table = || {
+        Dataset::from(DynamoDbTable {
+            name: "absent".to_owned(),
+            id: 1,
+            definition: "{".to_owned(),
+            regions: Vec::new(),
+        })
+    };
     for (dataset, code, says) in [
         (Dataset::default(), Code::InvalidArgument, "no bucket or table"),
         (bucket("absent"), Code::UnknownBucket, "absent"),

@@ -68,7 +68,7 @@ async fn known_records_do_not_travel(client: &Client, dataset: &Dataset) {
 async fn a_dynamodb_table_needs_no_port(records: &Records) {
     let keyed = |key: &str| {
         let definition = with_keys(&[(key.to_owned(), "S".to_owned())]).unwrap();
-        DynamoDbTable { name: "users".to_owned(), id: 0, definition }
+        DynamoDbTable { name: "users".to_owned(), id: 0, definition, regions: Vec::new() }
     };
     let users = records.create(keyed("id").into()).await.unwrap().dataset.unwrap();
     refused(records.create(keyed("name").into()).await, Code::BucketConflict, "users");

@@ -15,11 +15,11 @@ use dynamo_test_cluster::{
 
 use super::{items, link, put, until_link};
 
-const EU: &str = "--partitions 4 --set gossip.interval_ms=200 --region eu --link us=us";
-const US: &str = "--partitions 8 --region us --link eu=eu";
+pub(super) const EU: &str = "--partitions 4 --set gossip.interval_ms=200 --region eu --link us=us";
+pub(super) const US: &str = "--partitions 8 --region us --link eu=eu";
 
 /// Starts a region, and points the folder of its name at it.
-fn start(user: &User, name: &str, nodes: usize, flags: &str) -> (Cluster, User) {
+pub(super) fn start(user: &User, name: &str, nodes: usize, flags: &str) -> (Cluster, User) {
     let cluster = Cluster::start_prepared(nodes, &Vec::from_iter(flags.split(' ')), |_| user.program(dynamo()));
     fs::remove_file(user.path(name)).ok();
     symlink(cluster.dir(), user.path(name)).unwrap();

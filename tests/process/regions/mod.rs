@@ -3,6 +3,7 @@
 mod failover;
 mod laptop;
 mod refusals;
+mod rejoin;
 
 use dynamo_test_cluster::{backups::until, cluster::dynamo, user::User};
 use serde_json::Value;

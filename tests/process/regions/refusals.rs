@@ -18,7 +18,7 @@ struct Region {
     nodes: Nodes,
     authority: Authority,
     admin: User,
-    _pki: Pki,
+    pki: Pki,
 }
 
 impl Region {
@@ -42,7 +42,7 @@ impl Region {
                 .with("DYNAMO_ENDPOINT", &nodes.endpoint("node-1"))
                 .with("DYNAMO_DYNAMODB_ENDPOINT", &format!("https://{}", nodes.dynamodb_address("node-1")))
                 .with_keys("boss", "a-secret-for-tests");
-        Self { nodes, authority, admin, _pki: pki }
+        Self { nodes, authority, admin, pki }
     }
 
     /// Fills a folder with credentials for this cluster.
@@ -58,7 +58,8 @@ impl Region {
     /// Starts the replicator, with one link that leads to `to`.
     fn replicates(&self, name: &str, link: &str, to: &Region, folder: &str) -> Running {
         let endpoint = to.nodes.endpoint("node-1");
-        self.admin.start(&format!("replicate --region {name} --link {link}={endpoint} --credentials {link}={folder}"))
+        let link = format!("--link {link}={endpoint} --credentials {link}={folder}");
+        self.admin.start(&format!("replicate --region {name} {link} --announce {name}.pem"))
     }
 }
 
@@ -106,4 +107,38 @@ fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
     assert_eq!(items(&us.admin), ["first=1"]);
     us.grants("to-us", Role::Link, Life::Now);
     until("the write arrives", || items(&us.admin) == ["first=1", "waits=1"]);
+}
+
+#[test]
+fn a_link_outlives_the_other_regions_new_authority_without_new_files() {
+    let user = User::new();
+    let [eu, us] = [(); 2].map(|()| Region::start(&user));
+    eu.grants("to-eu", Role::Link, Life::Now);
+    us.grants("to-us", Role::Link, Life::Now);
+    let replicator = eu.replicates("eu", "us", &us, "to-us");
+    let _back = us.replicates("us", "eu", &eu, "to-eu");
+    until_link(&eu.admin, None);
+
+    let next = Authority::new("next");
+    us.pki.renew(1, &next);
+    us.pki.trust(&[&next]);
+    until("us has only the new authority", || {
+        us.admin.program(dynamo_test_cluster::cluster::dynamo()).arg("status").output().unwrap().status.success()
+    });
+    drop(replicator);
+    let mut replicator = eu.replicates("eu", "us", &us, "to-us");
+    replicator.until_it_says("The link to us fails");
+    until("the status says so", || eu.admin.json("region status")["problems"][0]["reason"] == "LinkDown");
+
+    let name = Name::new(CLUSTER, Role::Link, "other");
+    let key = rcgen::KeyPair::from_pem(&fs::read_to_string(user.path("to-us/tls.key")).unwrap()).unwrap();
+    let mut params = rcgen::CertificateParams::default();
+    params.subject_alt_names.push(rcgen::SanType::URI(name.to_string().try_into().unwrap()));
+    let renewed = next.sign_request(&params.serialize_request(&key).unwrap().pem().unwrap());
+    // The file also has the certificate of a third region, and by mistake its key.
+    let (third, third_key) = next.sign(&name, Life::Now);
+    let file = [next.pem.as_str(), &renewed, &third, &third_key].concat().replace('\n', "\r\n");
+    assert!(!dynamo_tls::only_certificates(&file).contains("KEY"));
+    user.write("us.pem", file);
+    replicator.until_it_says("The link to us works");
 }

@@ -342,7 +342,11 @@ impl Recovery {
                 )));
             }
         }
-        self.replay(Some(cluster)).await.map(|_| all)
+        self.replay(Some(cluster)).await?;
+        for restore in &self.restores {
+            restore.name_regions(cluster).await?;
+        }
+        Ok(all)
     }
 
     /// The items and bytes of all restored datasets, after [`Recovery::apply`]. `None` if the cluster does not tell.

@@ -231,6 +231,12 @@ async fn begin(cluster: &dyn Cluster, options: &CreateOptions) -> Result<Summary
     let may_be_lost = source::check_loss(&description, options.coverage)?.is_some();
     let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
     if let Some(missing) = options.selection.missing_in(&labels) {
+        if description.closed.iter().any(|dataset| Label::of(dataset) == missing) {
+            refuse!(
+                Incomplete,
+                "this region has closed the {missing}: nothing was written; see `dynamo region status`"
+            );
+        }
         refuse!(BadOption, "the cluster has no {missing}: nothing was written; it has {}", enumerate(&labels));
     }
     let mut datasets = Vec::new();

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use crate::{
-    Cluster, DatasetSummary, Error, Summary, Traffic,
+    Cluster, DatasetSummary, Error, Label, Summary, Traffic,
     cluster::{check_page, new_scan},
     dataset::enumerate,
     error::{Result, refuse},
@@ -142,6 +142,12 @@ impl<'a> Source<'a> {
         }
         if !deleted.is_empty() {
             warnings.push(format!("the backup leaves out what was deleted while it ran: {deleted}"));
+        }
+        if summary.everything && !description.closed.is_empty() {
+            let closed = enumerate(&Vec::from_iter(description.closed.iter().map(Label::of)));
+            warnings.push(format!(
+                "the backup leaves out what this region has closed: {closed}; see `dynamo region status`"
+            ));
         }
         if let Some(PossibleLoss { id, summary, .. }) = loss {
             warnings

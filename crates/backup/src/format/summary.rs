@@ -108,6 +108,9 @@ pub enum Settings {
         id: u64,
         /// Its keys, indexes, TTL and other settings, as JSON.
         definition: String,
+        /// All its regions, if it was a global table.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        regions: Vec<String>,
     },
 }
 
@@ -123,7 +126,11 @@ impl DatasetSummary {
                 let last_write_wins = BucketMode::try_from(*mode).ok()? == BucketMode::LastWriteWins;
                 Settings::Bucket { last_write_wins, r: *r, w: *w, strict: *strict }
             }
-            Kind::DynamodbTable(table) => Settings::DynamoDb { id: table.id, definition: table.definition.clone() },
+            Kind::DynamodbTable(table) => Settings::DynamoDb {
+                id: table.id,
+                definition: table.definition.clone(),
+                regions: table.regions.clone(),
+            },
         };
         Some(Self { name: dataset.name().to_owned(), settings, keys: 0, bytes: 0 })
     }
@@ -140,8 +147,15 @@ impl DatasetSummary {
                 Bucket { name, mode: Bucket::mode_named(&mode).unwrap_or(i32::MAX), r, w, strict }.into()
             }
             Settings::Table => Bucket::table(name).into(),
-            Settings::DynamoDb { id, definition } => DynamoDbTable { name, id, definition }.into(),
+            Settings::DynamoDb { id, definition, .. } => {
+                DynamoDbTable { name, id, definition, regions: Vec::new() }.into()
+            }
         }
+    }
+
+    /// All its regions, if it was a global table.
+    pub fn regions(&self) -> &[String] {
+        if let Settings::DynamoDb { regions, .. } = &self.settings { regions } else { &[] }
     }
 
     /// Its name and kind.

@@ -106,11 +106,27 @@ impl Restore {
                 tally.failures
             )));
         }
+        self.name_regions(cluster).await?;
         let warnings = Vec::from_iter(tally.damage_warning().filter(|new| !self.plan.warnings.contains(new)));
         let unchanged = tally.counts.iter().map(|counts| counts.unchanged).sum();
         let changed: u64 = tally.counts.iter().map(|counts| counts.changed).sum();
         let kept = tally.restored.kept + if overwrite { 0 } else { changed };
         Ok(Restored { unchanged, kept, warnings, ..tally.restored })
+    }
+
+    /// Tells the cluster which tables were global. It takes all later writes for those of clients.
+    pub(crate) async fn name_regions(&self, cluster: &dyn Cluster) -> Result<()> {
+        let targets = self.targets.lock().clone();
+        for Target { source, mut dataset, .. } in targets {
+            if let Some(Kind::DynamodbTable(table)) = &mut dataset.kind
+                && table.name == source.name
+                && !source.regions().is_empty()
+            {
+                table.regions = source.regions().to_vec();
+                cluster.create(dataset).await?;
+            }
+        }
+        Ok(())
     }
 
     /// In the result a target that was just created counts as absent, which spares its scan.

@@ -38,9 +38,22 @@ impl Target {
         for source in sources {
             let wanted = wanted(source, options)?;
             let label = wanted.label();
+            if cluster.closed.iter().any(|dataset| Label::of(dataset) == label) {
+                refuse!(
+                    Conflict,
+                    "this region has closed the {label}: nothing was restored; see `dynamo region status`, or restore \
+                     it under another name with --as"
+                );
+            }
             let existing = cluster.datasets.iter().find(|dataset| Label::of(dataset) == label);
             if let Some(existing) = existing {
                 warnings.extend(check_fit(&wanted, existing)?);
+            } else if wanted.name == source.name && !source.regions().is_empty() {
+                warnings.push(format!(
+                    "the {label} was a global table in {}, and is restored without its other regions: if one of them \
+                     still has it, run `dynamo region rejoin` before clients use it",
+                    source.regions().join(", ")
+                ));
             }
             let dataset = existing.cloned().unwrap_or_else(|| wanted.to_dataset());
             if options.no_ttl && Expiry::of(&dataset).is_some() {

@@ -36,7 +36,12 @@ pub fn bucket(name: &str) -> Bucket {
 }
 
 pub fn table(name: &str, key: &str) -> DynamoDbTable {
-    DynamoDbTable { name: name.to_owned(), id: 0, definition: with_keys(&[(key.into(), "S".into())]).unwrap() }
+    DynamoDbTable {
+        name: name.to_owned(),
+        id: 0,
+        regions: Vec::new(),
+        definition: with_keys(&[(key.into(), "S".into())]).unwrap(),
+    }
 }
 
 fn name_of(dataset: &Dataset) -> String {

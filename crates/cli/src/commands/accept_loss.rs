@@ -60,9 +60,8 @@ impl Command {
         };
         if !global.is_empty() {
             dynamo_output::errln!(
-                "warning: accepting lets this region copy {} to the other regions. A disk that is more than a day old \
-                 can bring deleted items back in all of them. In that case first remove this region with \
-                 `dynamo region remove --force` in another one, delete the tables here, and add it again.",
+                "warning: accepting lets this region copy {} to the other regions. A table whose disks are too old for \
+                 that closes instead, unless a region runs 0.4. See `dynamo region status` afterwards.",
                 global.join(", ")
             );
         }

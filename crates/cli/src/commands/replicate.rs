@@ -1,6 +1,9 @@
 //! `dynamo replicate`: runs a cluster's replicator.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use clap::Args;
@@ -38,6 +41,10 @@ pub struct Command {
     /// Use TLS for this link. The folder has ca.crt, and a token or else tls.crt and tls.key, and may have server-name
     #[arg(long, value_name = "NAME=FOLDER", value_parser = replicator::named_place)]
     credentials: Vec<(String, String)>,
+    /// A file with this cluster's authorities and the certificates of the links to it. The other regions renew their
+    /// links from it
+    #[arg(long, value_name = "FILE", env = "DYNAMO_ANNOUNCE")]
+    announce: Option<PathBuf>,
     #[command(flatten)]
     endpoint: args::Endpoint,
 }
@@ -47,8 +54,7 @@ struct RemoteLink {
     place: String,
     config: Config,
     folder: Option<PathBuf>,
-    certificate: Option<PathBuf>,
-    open: Mutex<Option<(Option<CallerFiles>, std::sync::Arc<RegionLink>)>>,
+    open: Mutex<Option<(Option<CallerFiles>, Arc<RegionLink>)>>,
 }
 
 impl Command {
@@ -62,15 +68,18 @@ impl Command {
         let mut links = Links::new();
         for (name, place) in self.links {
             let folder = self.credentials.iter().find(|its| its.0 == name).map(|(_, folder)| PathBuf::from(folder));
-            let (config, certificate) = (Config::parse(&place)?, folder.as_ref().map(|folder| folder.join("tls.crt")));
-            links.insert(name, Box::new(RemoteLink { place, config, folder, certificate, open: Mutex::default() }));
+            let config = Config::parse(&place)?;
+            links.insert(name, Box::new(RemoteLink { place, config, folder, open: Mutex::default() }));
         }
         let own = Config { routing: self.endpoint.routing(), ..self.endpoint.config()? };
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         dynamo_output::in_background();
         let tell = |sentence: &str| dynamo_output::errln!("{:.0} {sentence}", Timestamp::now());
+        if let Some(file) = self.announce.as_ref().filter(|file| replicator::certificates_in(file).is_none()) {
+            tell(&format!("{} has no certificate yet, so the other regions can't renew their links.", file.display()));
+        }
         tokio::select! {
-            never = replicator::run(own, self.region, links, tell) => match never {},
+            never = replicator::run(own, self.region, links, self.announce.as_deref(), tell) => match never {},
             _ = stop.told() => Ok(()),
         }
     }
@@ -87,28 +96,34 @@ fn credentials(folder: &Path) -> CallerFiles {
     }
 }
 
+impl RemoteLink {
+    fn opened(&self) -> Result<Arc<RegionLink>, dynamo_client::Error> {
+        let tls = self.folder.as_deref().map(credentials);
+        let mut open = self.open.lock();
+        if let Some((_, link)) = open.as_ref().filter(|(files, _)| *files == tls) {
+            return Ok(link.clone());
+        }
+        let link = RegionLink::new(&Config { tls: tls.clone(), ..self.config.clone() })?;
+        Ok(open.insert((tls, link.into())).1.clone())
+    }
+}
+
 impl Link for RemoteLink {
     fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
-        let call = async {
-            let tls = self.folder.as_deref().map(credentials);
-            let known = self.open.lock().clone().filter(|(files, _)| *files == tls);
-            let link = match known {
-                Some((_, link)) => link,
-                None => {
-                    let link = RegionLink::new(&Config { tls: tls.clone(), ..self.config.clone() })?;
-                    self.open.lock().insert((tls, link.into())).1.clone()
-                }
-            };
-            link.call(body).await
-        };
-        call.map(|answer| answer.map_err(|error| error.message)).boxed()
+        async { self.opened()?.call(body).await }.map(|answer| answer.map_err(|error| error.message)).boxed()
     }
 
     fn place(&self) -> String {
         self.place.clone()
     }
 
-    fn certificate(&self) -> Option<&Path> {
-        self.certificate.as_deref()
+    fn not_after_s(&self) -> Option<i64> {
+        self.opened().ok()?.caller()?.not_after_s()
+    }
+
+    fn renew(&self, pem: &str) {
+        if let Ok(link) = self.opened() {
+            link.caller().inspect(|caller| caller.renew(pem));
+        }
     }
 }

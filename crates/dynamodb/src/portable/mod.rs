@@ -7,7 +7,8 @@
 mod item;
 pub mod settings;
 
-use dynamo_database::{catalog, definition::Definition};
+use dynamo_admission::Access;
+use dynamo_database::{catalog, definition::Definition, regions::check_region_name, streams::about_now_ms};
 use dynamo_item::{Item, Key};
 use serde_json::json;
 
@@ -30,11 +31,21 @@ pub struct PortableTable {
     pub id: u64,
     /// Its keys, indexes and settings.
     pub definition: String,
+    /// All its regions, if it is a global table.
+    pub regions: Vec<String>,
+    /// Whether this region has closed it. It may then lack items, or have outdated ones.
+    pub is_closed: bool,
 }
 
 impl PortableTable {
     fn of(table: &Table) -> Self {
-        Self { name: table.name.to_string(), id: table.id.0, definition: template::write(&table.definition) }
+        Self {
+            name: table.name.to_string(),
+            id: table.id.0,
+            definition: template::write(&table.definition),
+            regions: table.definition.region_names(),
+            is_closed: !table.definition.is_open(),
+        }
     }
 }
 
@@ -44,8 +55,7 @@ pub fn table_in(key: &Key, entry: &Item) -> Option<PortableTable> {
     (!table.definition.deleting).then(|| PortableTable::of(&table))
 }
 
-/// All tables by name, without those that are being deleted, or filled by other regions.
-/// Fails if a later release has defined one of them.
+/// All tables by name, without those that are being deleted. Fails if a later release has defined one of them.
 pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
     let (mut tables, mut after) = (Vec::new(), String::new());
     let mut has_more = backend.are_tables_active().await?;
@@ -54,8 +64,7 @@ pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
         for (name, entry) in entries {
             let table = Table::open(&name, &entry);
             let table = table.map_err(|error| ApiError::from(error).prefixed(&format!("table {name}: ")))?;
-            tables
-                .extend((!table.definition.deleting && table.definition.is_open()).then(|| PortableTable::of(&table)));
+            tables.extend((!table.definition.deleting).then(|| PortableTable::of(&table)));
             after = name;
         }
         has_more = !end;
@@ -64,14 +73,17 @@ pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
 }
 
 /// Creates a table unless it exists, and says whether it is new. An existing table keeps its indexes and settings.
-/// Fails with `ResourceInUseException` if that table has other keys.
+/// Fails with `ResourceInUseException` if that table has other keys. With `regions`, the table has just been restored
+/// from a global one.
 pub async fn create(
     database: &Database,
     backend: &dyn Backend,
     name: &str,
     definition: &str,
+    regions: &[String],
 ) -> Result<(PortableTable, bool)> {
     check_name(name, "tableName")?;
+    regions.iter().try_for_each(|region| check_region_name(region)).map_err(ApiError::validation)?;
     let definition = template::read(definition)?;
     let wanted = ItemFormat::new(&definition)?;
     let (table, created) = database.catalog.find_or_create(backend, name, definition, None).await?;
@@ -84,11 +96,26 @@ pub async fn create(
         );
         return Err(ApiError::new(ErrorKind::InUse, message));
     }
+    crate::regions::check_open(&table)?;
+    if !regions.is_empty() {
+        let note = |definition: &mut Definition| {
+            definition.note_restored(regions.to_vec(), about_now_ms(backend));
+            Ok::<_, ApiError>(())
+        };
+        database.catalog.change(backend, name, &note).await?;
+    }
     Ok((PortableTable::of(&table), created))
 }
 
-/// The format of a table's items. Fails with `ResourceNotFoundException` unless the table exists with this id.
-pub async fn open(database: &Database, backend: &dyn Backend, name: &str, id: u64) -> Result<ItemFormat> {
+/// The format of a table's items. Fails with `ResourceNotFoundException` unless the table exists with this id. A
+/// closed table can only be read.
+pub async fn open(
+    database: &Database,
+    backend: &dyn Backend,
+    name: &str,
+    id: u64,
+    access: Access,
+) -> Result<ItemFormat> {
     check_name(name, "tableName")?;
     let table = match database
         .catalog
@@ -99,6 +126,7 @@ pub async fn open(database: &Database, backend: &dyn Backend, name: &str, id: u6
         cached => cached,
     };
     match table.filter(|table| table.id.0 == id && !table.definition.deleting) {
+        Some(table) if access == Access::Read => ItemFormat::new(&table.definition),
         Some(table) => crate::regions::check_open(&table).and_then(|()| ItemFormat::new(&table.definition)),
         None => Err(ApiError::new(ErrorKind::NotFound, format!("the table {name} was deleted"))),
     }

@@ -88,7 +88,7 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
     let name = required(input.backup_name.as_deref(), "backupName")?;
     check_name(name, "backupName")?;
     let (backend, table) = (context.backend, find_table(context, input, Access::Manage).await?);
-    if table.definition.deleting || check_restored(&table).is_err() {
+    if table.definition.deleting || !table.definition.is_open() || check_restored(&table).is_err() {
         return Err(error("TableInUseException", format!("Table is being created or deleted: {}", table.name)));
     }
     require_archiver(backend).await?;

@@ -221,14 +221,17 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     // The backups first, so that a table which is missing afterwards was deleted.
     let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
     let tables = database.catalog.read_all(backend).await?;
-    let tables = tables.iter().filter(|table| !table.definition.deleting).map(|table| OrderedTable {
-        name: table.name.to_string(),
-        id: table.id.0,
-        created_ms: table.definition.created_ms,
-        template: template::write(&table.definition),
-        recovery_days: table.definition.recovery_days,
-        restore: table.definition.restore.clone().filter(|restore| !restore.is_done),
-        encryption: table.definition.billing.encryption.clone(),
+    // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
+    let tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open()).map(|table| {
+        OrderedTable {
+            name: table.name.to_string(),
+            id: table.id.0,
+            created_ms: table.definition.created_ms,
+            template: template::write(&table.definition),
+            recovery_days: table.definition.recovery_days,
+            restore: table.definition.restore.clone().filter(|restore| !restore.is_done),
+            encryption: table.definition.billing.encryption.clone(),
+        }
     });
     let tables = tables.collect();
     let (partitions, losses, now_ms) = (backend.partitions().get(), backend.losses(), about_now_ms(backend));

@@ -7,12 +7,13 @@ use dynamo_database::{
     definition::Definition,
     desk,
     regions::{
-        Event, Global, Stage,
+        Event, Global, Stage, StoredFloors,
         calls::{Batch, Found, Greeting, Inspection, Json, LinkCall, Reply, Shared},
         partitions,
         receiving::{LinkAdmission, Receiver, Reception},
-        records::{Peer, SKEW_MAX_MS, Site},
+        records::{Peer, Progress, SKEW_MAX_MS, Site},
     },
+    streams::about_now_ms,
 };
 use dynamo_item::{Condition, codec::Codec, region::Version};
 use futures_util::{
@@ -34,6 +35,9 @@ use crate::{
     portable::ItemFormat,
     tables::template,
 };
+
+/// Room for about a hundred certificates.
+const CERTIFICATES_BYTES_MAX: usize = 64 << 10;
 
 /// Answers another region's replicator. `note` hears of each change of a definition, for the audit log.
 pub fn serve_link<'a>(
@@ -90,36 +94,31 @@ async fn listen(
     catalog: &Catalog,
     backend: &dyn Backend,
     site: &Site,
-    Greeting { from: (from, _), links, tables }: &Greeting,
+    Greeting { from: (from, _), links, tables, certificates }: &Greeting,
     note: &(dyn Fn(String) + Sync),
 ) -> Result<Vec<Found>> {
     let Some(tables) = tables else { return Ok(Vec::new()) };
-    let (before, version) = desk::get::<Peer>(backend, from).await?.unzip();
-    let before = before.unwrap_or_default();
+    let (peers, versions): (Vec<Peer>, Vec<_>) = desk::list::<Peer>(backend, "").await?.into_iter().unzip();
+    let position = peers.iter().position(|peer| peer.region == *from);
+    let version = position.map(|at| versions[at]);
+    let before = position.map(|at| peers[at].clone()).unwrap_or_default();
     let is_idle = tables.is_empty() && before.tables.is_empty();
     let known = if is_idle { Vec::new() } else { catalog.read_all(backend).await? };
-    let (mut peer, mut found) = (Peer { region: from.clone(), links: links.clone(), ..before.clone() }, Vec::new());
+    let mut peer = Peer { region: from.clone(), links: links.clone(), ..before.clone() };
+    peer.certificates = certificates.clone().filter(|pem| pem.len() <= CERTIFICATES_BYTES_MAX).or(peer.certificates);
+    let mut found = Vec::new();
     for shared in tables {
         let table = known.binary_search_by(|table| (*table.name).cmp(&shared.name)).ok().map(|at| known[at].clone());
-        let table = meet(catalog, backend, (&site.region, from), shared, table, note).await;
-        found.push(
-            match table.as_ref().map(|table| Some((table.as_ref()?, global_of(table.as_ref()?, shared.membership.id))))
-            {
-                Err(error) => Found::Failure(format!("{}: {}", site.region, error.message)),
-                Ok(None) => Found::Nothing,
-                Ok(Some((table, None))) => Found::Stranger(stranger(&site.region, table, shared)),
-                Ok(Some((_, Some(global @ Global { membership, .. })))) => {
-                    let held = peer.tables.entry(membership.id).or_default();
-                    let found = Found::Member(membership.clone(), held.clone());
-                    if global.listens_to(from, &shared.membership)
-                        && shared.progress.generation == membership.generation().hash
-                    {
-                        held.raise(&shared.progress, backend.wall_clock().us);
-                    }
-                    found
+        found.push(match meet(catalog, backend, (&site.region, from), shared, table, note).await {
+            Err(error) => Found::Failure(format!("{}: {}", site.region, error.message)),
+            Ok(None) => Found::Nothing,
+            Ok(Some(table)) => match global_of(&table, shared.membership.id) {
+                Some(global) if !have_removed_each_other(global, from, shared) => {
+                    take_report(&mut peer, &peers, global, shared, backend.wall_clock().us)
                 }
+                _ => Found::Stranger(stranger(&site.region, &table, shared)),
             },
-        );
+        });
     }
     // A late greeting must not undo a newer one: the sender would take this region's disks for older.
     let own = known.iter().filter_map(|table| Some(&table.definition.global.as_ref()?.membership));
@@ -133,11 +132,42 @@ async fn listen(
     Ok(found)
 }
 
+/// Whether the sender wants this region as a new member, although this one has removed the sender by force.
+fn have_removed_each_other(global: &Global, from: &str, shared: &Shared) -> bool {
+    let is_added_again = shared.membership.members.get(&global.region).is_some_and(|its| its.life > global.own().life);
+    is_added_again && !global.listens_to(from, &shared.membership)
+}
+
+/// Puts a member's report into its record. The reply has the report before it, and all floors that this region knows.
+fn take_report(peer: &mut Peer, peers: &[Peer], global: &Global, shared: &Shared, now_us: u64) -> Found {
+    let membership = &global.membership;
+    let held = peer.tables.entry(membership.id).or_default();
+    let before = Progress { floors: StoredFloors::heard(peers, membership), ..held.clone() };
+    if global.listens_to(&peer.region, &shared.membership) {
+        held.floors.unite(&shared.progress.floors, membership);
+        if shared.progress.generation == membership.generation().hash {
+            // Release 0.4 says only beside its report whether it is filled.
+            held.raise(&Progress { is_partial: !shared.is_filled, ..shared.progress.clone() }, now_us);
+        }
+    }
+    Found::Member(membership.clone(), before)
+}
+
+fn has_other_keys(table: &Table, shared: &Shared) -> bool {
+    template::read(&shared.settings.1).is_ok_and(|theirs| theirs.keys() != table.definition.keys())
+}
+
 fn stranger(region: &str, table: &Table, shared: &Shared) -> String {
-    let has_other_keys =
-        template::read(&shared.settings.1).is_ok_and(|theirs| theirs.keys() != table.definition.keys());
-    let keys = if has_other_keys { ", with other keys" } else { "" };
-    format!("{region} has a separate table {}{keys}: nothing was written there; delete that table first", table.name)
+    let name = &table.name;
+    match has_other_keys(table, shared) {
+        true => format!(
+            "{region} has a separate table {name}, with other keys: nothing was written there; delete that table first"
+        ),
+        false => format!(
+            "{region} has a separate table {name}: nothing was written there; run `dynamo region rejoin --table {name}` \
+             in {region}, which saves what only that table has"
+        ),
+    }
 }
 
 /// Creates the table, or takes what is newer in the other region. Returns the table that has its name then.
@@ -160,12 +190,25 @@ async fn meet(
         global.apply(&Event::Restart(None), backend.random());
         let mut definition = Definition { global: Some(global), ..template::read(&settings.1)? };
         SharedSettings::sent_in(shared).date(&mut definition);
+        definition.billing.replica.is_rebuilt = membership.stage_of(own) == Stage::Open;
         let (table, is_new) = catalog.find_or_create(backend, name, definition, shared.view).await?;
         if is_new {
             note(format!("create the table {name} for {from}"));
         }
         return Ok(Some(table));
     };
+    // The table stands in the place of a replica: it comes from an export or an old backup, or a client has created it.
+    if table.definition.global.is_none() && membership.stage_of(own) == Stage::Open && !has_other_keys(&table, shared) {
+        let split = |definition: &mut Definition| {
+            if definition.global.is_none() {
+                definition.note_restored(membership.members.keys().cloned().collect(), about_now_ms(backend));
+                definition.split_restored(own, backend);
+            }
+            Ok(())
+        };
+        note(format!("report the table {name} as split from {from}"));
+        return catalog.change(backend, name, &split).await;
+    }
     let Some(global) = global_of(&table, membership.id).filter(|its| its.listens_to(from, membership)) else {
         return Ok(Some(table));
     };
@@ -180,7 +223,7 @@ async fn meet(
         if definition.global.as_ref().is_some_and(|global| global.listens_to(from, membership)) {
             settings::hear(definition, shared, backend)?;
         }
-        definition.global.iter_mut().for_each(|global| global.apply(&event, 0));
+        definition.apply_event(&event, backend);
         Ok(())
     };
     let changed = change(catalog, backend, (name, membership.id), &edit).await?;

@@ -1,61 +1,32 @@
 //! Answers this region's replicator, and administrators.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_database::{
     DatabaseError,
     backend::Feature,
+    catalog,
     definition::Definition,
     desk,
     regions::{
-        Completeness, Event, Global, Stage,
-        calls::{Json, LocalCall, Survey, Surveyed},
+        Event, Global, SplitCause, Stage,
+        calls::{AgeRule, Json, LocalCall, Survey, Surveyed},
         partitions,
-        records::{Peer, Relay, Site},
+        records::{Peer, Site},
     },
     streams::about_now_ms,
     tasks::TaskBackend,
 };
 use dynamo_item::{Condition, codec::Codec};
 use futures_util::{FutureExt, future::BoxFuture};
-use serde::{Deserialize, Serialize};
 
-use super::{change, link, relay, settings::SharedSettings, site};
+use super::{change, link, relay, settings::SharedSettings};
 use crate::{
     Backend, Database,
     definition::{Catalog, Table},
     error::{ApiError, ErrorKind, Result, ensure, refuse},
 };
-
-/// What a cluster knows about its regions.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct RegionStatus {
-    /// The replicator's last report. `None` if the cluster has never had one.
-    pub site: Option<Site>,
-    /// The cluster's time.
-    pub now_ms: u64,
-    /// The regions that have told this one its tables.
-    pub peers: Vec<String>,
-    /// The tables with other regions, or with regions that could not be added.
-    pub tables: Vec<TableRegions>,
-}
-
-/// The regions of one table.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct TableRegions {
-    /// Its name.
-    pub name: String,
-    /// Each with its status in the API's words. This region is among them.
-    pub regions: BTreeMap<String, String>,
-    /// Why a region could not be added.
-    pub failures: BTreeMap<String, String>,
-    /// See [`Global::checks`].
-    pub checks: u64,
-    /// Whether this region has the writes of each other one. A node of release 0.4 leaves it empty.
-    #[serde(default)]
-    pub received: BTreeMap<String, Completeness>,
-}
 
 /// Answers this region's replicator.
 pub fn serve_local<'a>(
@@ -96,7 +67,7 @@ pub(super) async fn decide(
     event: &Event,
 ) -> Result<Option<Arc<Table>>> {
     let edit = |its: &mut Definition| {
-        its.global.iter_mut().for_each(|global| global.apply(event, backend.random()));
+        its.apply_event(event, backend);
         Ok(())
     };
     change(catalog, backend, table, &edit).await
@@ -108,7 +79,16 @@ fn global(table: &Table) -> Option<&Global> {
 
 async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: bool) -> Result<Survey> {
     backend.activate(Feature::Regions).await?;
-    let (tables, mut surveyed) = (catalog.read_all(backend).await?, Vec::new());
+    let tables = catalog.read_all(backend).await?;
+    for table in &tables {
+        if !table.definition.deleting && table.definition.is_restored_into(&site.region) {
+            let split = |definition: &mut Definition| {
+                definition.split_restored(&site.region, backend);
+                Ok::<_, ApiError>(())
+            };
+            catalog.change(backend, &table.name, &split).await?;
+        }
+    }
     let shared = Vec::from_iter(tables.into_iter().filter(|table| global(table).is_some_and(|its| !its.is_alone())));
     if let Some((table, own)) =
         shared.iter().find_map(|table| Some((table, global(table).filter(|its| its.region != site.region)?)))
@@ -122,7 +102,8 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
         );
     }
     let site = store(backend, site, is_first).await?;
-    let peers = Vec::from_iter(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer));
+    let peers = super::peers(backend).await?;
+    let mut surveyed = Vec::new();
     for table in shared {
         let Some(table) = upkeep(catalog, backend, table, &peers).await? else { continue };
         let Some(global) = global(&table).filter(|global| !global.is_alone()) else { continue };
@@ -136,11 +117,24 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
             view: table.definition.stream().map(|stream| stream.view),
             // This node may not have heard of the loss yet.
             awaits_acceptance: backend.awaits_acceptance() || backend.losses() < global.losses,
+            age_rule: Some(AgeRule {
+                // The other half is for long locks, and for clocks that differ.
+                margin_us: backend.tombstone_ms() * 1000 / 2,
+                created_us: table.definition.created_ms * 1000,
+                catalog_partition: catalog::partition(backend),
+            }),
         });
     }
-    let (relays, partitions): (Vec<Relay>, _) = (relay::waiting(backend).await?, backend.partitions().get());
-    let (now_us, promise_us) = (backend.wall_clock().us, backend.promise_us());
-    Ok(Survey { site, partitions, now_us, promise_us, tables: surveyed, peers, relays })
+    let relays = relay::waiting(backend).await?;
+    Ok(Survey {
+        site,
+        partitions: backend.partitions().get(),
+        now_us: backend.wall_clock().us,
+        promise_us: backend.promise_us(),
+        tables: surveyed,
+        peers,
+        relays,
+    })
 }
 
 async fn store(backend: &dyn Backend, site: Site, is_first: bool) -> Result<Site> {
@@ -160,59 +154,38 @@ async fn upkeep(
     table: Arc<Table>,
     peers: &[Peer],
 ) -> Result<Option<Arc<Table>>> {
-    let losses = backend.losses();
-    let keep_up = |global: &mut Global| {
-        if global.losses < losses {
-            global.losses = losses;
-            global.apply(&Event::Restart(None), backend.random());
-        }
-        let under = (global.membership.id, global.membership.generation().hash);
-        let has_copied =
-            |region: &str| peers.iter().any(|its| its.region == region && its.delivered_us(under, &global.region) > 0);
-        if !global.is_filled && global.others().all(|(region, _)| has_copied(region)) {
-            global.is_filled = true;
-        }
-        if global.is_filled {
-            global.membership.advance(&global.region, Stage::Open);
-        }
-    };
     let Some(before) = global(&table) else { return Ok(None) };
-    let mut after = before.clone();
-    keep_up(&mut after);
-    if after == *before {
+    let mut after = table.definition.clone();
+    keep_up(&mut after, peers, backend);
+    if after.global.as_ref() == Some(before) {
         return Ok(Some(table));
     }
-    let edit = |its: &mut Definition| {
-        its.global.iter_mut().for_each(keep_up);
+    let edit = |definition: &mut Definition| {
+        keep_up(definition, peers, backend);
         Ok(())
     };
     change(catalog, backend, (&table.name, before.membership.id), &edit).await
 }
 
-/// What the cluster knows about its regions.
-pub async fn status(database: &Database, backend: &dyn Backend) -> Result<RegionStatus> {
-    let mut status = RegionStatus { site: site(backend).await?, now_ms: about_now_ms(backend), ..Default::default() };
-    if status.site.is_none() {
-        return Ok(status);
+fn keep_up(definition: &mut Definition, peers: &[Peer], backend: &dyn Backend) {
+    let Some(global) = definition.global.as_mut().filter(|global| !global.is_alone()) else { return };
+    if global.losses < backend.losses() {
+        global.losses = backend.losses();
+        global.apply(&Event::Restart(None), backend.random());
     }
-    let peers = Vec::from_iter(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer));
-    status.peers.extend(peers.iter().map(|peer| peer.region.clone()));
-    for table in database.catalog.read_all(backend).await? {
-        let Some(global) = global(&table).filter(|its| !its.is_alone() || !its.failures.is_empty()) else { continue };
-        let regions = super::replicas::statuses(global).map(|(region, status)| (region.to_owned(), status.to_owned()));
-        let received = global.others().map(|(region, _)| {
-            let peer = peers.iter().find(|peer| peer.region == region);
-            (region.to_owned(), Completeness::of(global, peer, backend.losses(), status.now_ms))
-        });
-        status.tables.push(TableRegions {
-            name: table.name.to_string(),
-            regions: regions.collect(),
-            failures: global.failures.clone(),
-            checks: global.checks,
-            received: received.collect(),
-        });
+    let under = (global.membership.id, global.membership.generation().hash);
+    let has_copied =
+        |region: &str| peers.iter().any(|its| its.region == region && its.delivered_us(under, &global.region) > 0);
+    if !global.is_filled && global.others().all(|(region, _)| has_copied(region)) {
+        // Regions that were all being filled when they lost the last whole copy can't complete each other.
+        if !peers.iter().any(|peer| peer.is_filled(under)) {
+            return definition.split_off(SplitCause::Partial, backend);
+        }
+        global.is_filled = true;
     }
-    Ok(status)
+    if global.is_filled {
+        global.membership.advance(&global.region, Stage::Open);
+    }
 }
 
 /// Carries out an administrator's event for a table with other regions.

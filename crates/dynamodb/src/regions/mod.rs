@@ -7,25 +7,38 @@
 //! | `relay` | calls that are meant for another region |
 //! | `local` | answers this region's replicator, and administrators |
 //! | `link` | answers the replicators of other regions |
+//! | `rejoin`, `offer` | the ways out of a split |
+//! | `status`, `problems` | what a cluster reports about its regions |
 //! | `settings` | the part of a definition that all regions share |
 
 mod link;
 mod local;
+mod offer;
+mod problems;
+mod rejoin;
 pub(crate) mod relay;
 pub(crate) mod replicas;
 pub(crate) mod settings;
+mod status;
 
 use std::sync::Arc;
 
 use dynamo_database::{
     definition::Definition,
     desk,
-    regions::{Global, calls::GlobalName, records::Site},
+    regions::{
+        Global,
+        calls::GlobalName,
+        records::{Peer, Site},
+    },
 };
 
 pub use self::{
     link::serve_link,
-    local::{RegionStatus, TableRegions, order, serve_local, status},
+    local::{order, serve_local},
+    problems::{ProblemKind, RegionProblem},
+    rejoin::{RejoinCall, serve_rejoin},
+    status::{RegionStatus, SplitStatus, TableRegions, status},
 };
 use crate::{
     Backend,
@@ -42,11 +55,19 @@ pub async fn site(backend: &dyn Backend) -> Result<Option<Site>> {
     Ok(record.map(|(site, _)| site))
 }
 
-/// Refuses a call about the items of a table that this region has still to fill, or is leaving.
+async fn peers(backend: &dyn Backend) -> Result<Vec<Peer>> {
+    Ok(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer).collect())
+}
+
+/// Refuses a call about the items of a table that this region has closed.
 pub(crate) fn check_open(table: &Table) -> Result<()> {
     let Some(global) = table.definition.global.as_ref().filter(|global| !global.is_open()) else { return Ok(()) };
-    let state = if global.is_deleting() { "is being deleted" } else { "is being copied from its other regions" };
-    Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
+    let state = match SplitStatus::of(&table.definition) {
+        Some(split) => split.explain(&table.name),
+        None if global.is_deleting() => format!("{} is being deleted", table.name),
+        None => format!("{} is being copied from its other regions", table.name),
+    };
+    Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {state}")))
 }
 
 fn global_of(table: &Table, id: u64) -> Option<&Global> {
@@ -75,7 +96,7 @@ async fn change(
     let settled = |definition: &mut Definition| {
         if definition.global.as_ref().is_some_and(|global| global.membership.id == id) {
             edit(definition)?;
-            definition.settle_regions(backend.random());
+            definition.settle_regions(backend);
         }
         Ok::<_, ApiError>(())
     };

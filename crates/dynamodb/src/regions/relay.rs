@@ -6,7 +6,7 @@
 //!
 //! Nodes can't reach other regions. So a call waits at the desk until the replicator has brought its answer.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_admission::{Access, Kind, Rights};
@@ -19,7 +19,7 @@ use dynamo_item::Condition;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::Value as Json;
 
-use super::find;
+use super::{find, offer};
 use crate::{
     Api, Backend, Call, Operation, Setting,
     api::Context,
@@ -30,6 +30,8 @@ use crate::{
     value::text,
 };
 
+/// What each release answers to an operation that it does not relay.
+pub(super) const UNKNOWN_CALL: &str = "a link can't make this call";
 const WAIT_MS: u64 = 8000;
 /// A question does not wait for a region that has answered no heartbeat for this long.
 const SILENCE_MS: u64 = 5000;
@@ -104,13 +106,21 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
     context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
     let region = setting.region;
     let patience = if kind == Kind::Change { Patience::Full } else { Patience::WhileHeard };
-    let answer = ask(backend, &table, region, *operation, body, patience).await;
+    let answer = send(backend, Question { table: &table, region, operation: operation.name(), body }, patience).await;
     context.used = vec![table.name.clone()];
     match answer {
-        answer if *operation == Operation::DescribeTable => describe(context, answer.ok()).await.map(Some),
-        Ok(json) => Ok(Some(json.into())),
-        Err(error) if kind == Kind::Change => Err(error),
-        Err(_) => Ok(None),
+        answer if *operation == Operation::DescribeTable => describe(context, answer.ok().flatten()).await.map(Some),
+        Ok(Some(json)) => Ok(Some(json.into())),
+        Ok(None) if kind == Kind::Change => Err(ApiError::unavailable(format!(
+            "the call is meant for the region {region}, which does not answer: a change may or may not have happened \
+             there; see `dynamo region status`, or sign the call for this region"
+        ))),
+        Ok(None) => Ok(None),
+        // That region is away, or has lost the table. Any other refusal is its answer.
+        Err(error) if kind != Kind::Change && matches!(error.kind, ErrorKind::Unavailable | ErrorKind::NotFound) => {
+            Ok(None)
+        }
+        Err(error) => Err(error),
     }
 }
 
@@ -142,34 +152,29 @@ impl Patience {
     }
 }
 
-/// Has the replicator make a call in another region of a table.
-pub(super) async fn ask(
-    backend: &dyn Backend,
-    table: &Arc<Table>,
-    region: &str,
-    operation: Operation,
-    body: &[u8],
-    patience: Patience,
-) -> Result<String> {
+/// A call for another region.
+pub(super) struct Question<'a> {
+    pub table: &'a Table,
+    pub region: &'a str,
+    pub operation: &'a str,
+    pub body: &'a [u8],
+}
+
+/// Has the replicator make a call in another region. `None` if no answer has come.
+pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, patience: Patience) -> Result<Option<String>> {
+    let Question { table, region, operation, body } = question;
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiError::too_large());
     }
-    let silence = || {
-        ApiError::unavailable(format!(
-            "the call is meant for the region {region}, which does not answer: a change may or may not have happened \
-             there; see `dynamo region status`, or sign the call for this region"
-        ))
-    };
     if !patience.lasts(backend, region).await {
-        return Err(silence());
+        return Ok(None);
     }
-    let global = table.definition.global.as_ref().expect("only a global table has other regions");
     let relay = Relay {
         number: backend.random(),
         asked_ms: about_now_ms(backend),
         region: region.to_owned(),
-        table: (table.name.to_string(), global.membership.id),
-        operation: operation.name().to_owned(),
+        table: (table.name.to_string(), table.definition.global.as_ref().map_or(0, |global| global.membership.id)),
+        operation: operation.to_owned(),
         body: text(body).into_owned(),
         answer: None,
     };
@@ -182,7 +187,7 @@ pub(super) async fn ask(
     }
     // Otherwise the next survey removes it.
     desk::delete(backend, &relay).await.ok();
-    answer.ok_or_else(silence)?.map_err(|(name, message)| {
+    answer.transpose().map_err(|(name, message)| {
         use ErrorKind::*;
         let kinds = [Validation, NotFound, TableNotFound, InUse, LimitExceeded, Throttling, AccessDenied];
         let error = kinds.into_iter().map(|kind| ApiError::new(kind, message.clone())).find(|its| its.name() == name);
@@ -216,8 +221,12 @@ pub(super) async fn serve(
     Relay { table, operation, body, .. }: Relay,
     note: &(dyn Fn(String) + Sync),
 ) -> Result<Result<String, (String, String)>> {
+    let carried = |error: ApiError| (error.name().to_owned(), error.message);
+    if operation == offer::OPERATION {
+        return Ok(offer::make(&api.database.catalog, backend, &table.0, &body).await.map_err(carried));
+    }
     let is_meant = |its: &&Operation| its.name() == operation && is_relayed(**its, body.as_bytes());
-    let Some(&operation) = Operation::ALL.iter().find(is_meant) else { refuse!("a link can't make this call") };
+    let Some(&operation) = Operation::ALL.iter().find(is_meant) else { refuse!("{UNKNOWN_CALL}") };
     let run = async {
         let found = find(&api.database.catalog, backend, &table).await?;
         let region = super::site(backend).await?.map(|site| site.region).unwrap_or_default();
@@ -228,5 +237,5 @@ pub(super) async fn serve(
             (&Rights { manage: vec![table.0.clone()], ..Rights::default() }, &Setting::of_region(&region));
         api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
     };
-    Ok(run.await.map(|json| text(&json).into_owned()).map_err(|error| (error.name().to_owned(), error.message)))
+    Ok(run.await.map(|json| text(&json).into_owned()).map_err(carried))
 }

@@ -12,7 +12,10 @@ use dynamo_database::{
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Map, Value as Json, json};
 
-use super::relay::{self, Patience};
+use super::{
+    SplitStatus,
+    relay::{self, Patience, Question},
+};
 use crate::{
     Backend, Call, Operation,
     definition::Table,
@@ -102,6 +105,9 @@ impl Wishes {
     /// Refuses what the links or the other regions would not carry out.
     pub async fn check(&mut self, backend: &dyn Backend, table: &Arc<Table>) -> Result<()> {
         crate::recovery::check_restored(table)?;
+        if let Some(split) = SplitStatus::of(&table.definition).filter(|split| !split.is_open) {
+            refuse!("nothing was changed: {}", split.explain(&table.name));
+        }
         let others = Vec::from_iter(table.definition.global.iter().flat_map(Global::others));
         let named = |wanted| {
             self.updates.iter().filter(move |(verb, ..)| *verb == wanted).map(|(_, region, _)| region.as_str())
@@ -192,7 +198,11 @@ impl Wishes {
                 global.overrides.entry(region.clone()).or_default().extend(overrides.clone());
             }
         }
-        definition.settle_regions(backend.random());
+        // A client that gives a split table another region has decided to keep it.
+        if !global.is_alone() {
+            definition.billing.replica.split = None;
+        }
+        definition.settle_regions(backend);
         Ok(())
     }
 }
@@ -258,11 +268,12 @@ async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Resul
 
 async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
-    let answer = relay::ask(backend, table, region, Operation::DescribeTable, body.as_bytes(), Patience::Full).await;
+    let question = Question { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
+    let answer = relay::send(backend, question, Patience::Full).await;
     let described = match answer {
-        Ok(described) => parse::<Json>(described.as_bytes())?,
+        Ok(Some(described)) => parse::<Json>(described.as_bytes())?,
         Err(error) if error.kind == ErrorKind::NotFound => Json::Null,
-        Err(_) => refuse!(
+        Ok(None) | Err(_) => refuse!(
             "the region {region} does not answer, and has to send its last writes before it leaves: nothing was \
              changed; wait for it, or give these writes up with `dynamo region remove {region} --force`"
         ),
@@ -279,6 +290,7 @@ async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &s
 pub(crate) fn leave(definition: &mut Definition) -> bool {
     let Some(global) = definition.global.as_mut().filter(|global| !global.is_alone()) else { return false };
     global.membership.advance(&global.region, Stage::Deleting);
+    definition.billing.replica.is_dismissed = false;
     true
 }
 
@@ -307,6 +319,9 @@ pub(crate) fn describe(table: &Table, call: &Call<'_>, description: &mut Json) {
     let meant = other.unwrap_or(&global.region);
     if let Some((_, status)) = statuses(global).next().filter(|(_, status)| *status != "ACTIVE") {
         description["TableStatus"] = status.into();
+    }
+    if let Some(split) = SplitStatus::of(&table.definition) {
+        description["SplitDescription"] = split.explain(&table.name).into();
     }
     let replica = |(region, status): (&str, &str)| {
         let mut replica = Json::from(global.overrides.get(region).cloned().unwrap_or_default());

@@ -18,6 +18,7 @@ use dynamo_database::{
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
 
+pub(crate) use self::settings::add_stream;
 use self::{describe::Counts, input::Input};
 use crate::{
     Operation,
@@ -149,7 +150,7 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let stream = if let Some(view) = view { Some(streams::prepare(backend, view).await?) } else { None };
     let edit = |input: &Input, definition: &mut Definition| {
         settings::update(input, definition, backend)?;
-        stream.iter().for_each(|stream| settings::add_stream(stream, definition));
+        stream.iter().for_each(|stream| add_stream(stream, definition));
         Ok(())
     };
     let mut table = change(context, input, &edit).await?;

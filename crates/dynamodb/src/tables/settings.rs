@@ -58,7 +58,7 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
 }
 
 /// A stream's label is the time of its beginning, so no two streams of a table may share that.
-pub(super) fn add_stream(stream: &Stream, definition: &mut Definition) {
+pub(crate) fn add_stream(stream: &Stream, definition: &mut Definition) {
     let created_ms = definition.latest_stream_ms().map_or(0, |ms| ms + 1).max(stream.created_ms);
     definition.streams.push(Stream { created_ms, ..stream.clone() });
 }

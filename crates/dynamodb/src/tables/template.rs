@@ -113,8 +113,16 @@ fn add_billing(billing: &Billing, template: &mut Json) {
 
 fn add_throughput(billing: &Billing, template: &mut Json) {
     // A copy has its own history, and lies on other volumes.
-    let Billing { provisioned, on_demand, warm, class: _, on_demand_since_ms: _, encryption: _, setting_times: _ } =
-        billing;
+    let Billing {
+        provisioned,
+        on_demand,
+        warm,
+        class: _,
+        on_demand_since_ms: _,
+        encryption: _,
+        setting_times: _,
+        replica: _,
+    } = billing;
     let provisioned = provisioned.map_or([None; 2], |units| units.map(Some));
     for (setting, names, units) in [
         ("ProvisionedThroughput", ["ReadCapacityUnits", "WriteCapacityUnits"], provisioned),

@@ -99,6 +99,14 @@ impl Export {
         if cluster.partial && self.name.find(&cluster.datasets).and_then(Dataset::bucket).is_none() {
             cluster = records.describe(Coverage::Unspecified).await?;
         }
+        if let Some(closed) = self.name.find(&cluster.closed) {
+            progress.note(format!(
+                "warning: this region has closed the {}, so the export may lack items or have outdated ones. See \
+                 `dynamo region status`",
+                self.name
+            ));
+            cluster.datasets.push(closed.clone());
+        }
         let advice = "`dynamo bucket list` and `dynamo table list` show the names";
         let dataset = self.name.find(&cluster.datasets).ok_or_else(|| self.name.missing(&cluster.datasets, advice))?;
         let encoding = self.encoding(dataset)?;

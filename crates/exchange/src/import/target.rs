@@ -37,6 +37,10 @@ impl Target {
         let unnamed = || refusal(format!("{} has items, but not their table's name: add --table NAME", source.name));
         let name = import.name.clone().or(own_name).ok_or_else(unnamed)?;
         let wanted = wanted(&name, settings.as_ref(), &import.keys).map_err(refusal)?;
+        if name.find(&cluster.closed).is_some() {
+            let why = format!("this region has closed the {name}. Nothing was written. See `dynamo region status`");
+            return Err(Failure::usage(why));
+        }
         let existing = name.find(&cluster.datasets);
         let Some(dataset) = existing.or(wanted.as_ref()).cloned() else {
             return Err(name.missing(&cluster.datasets, &how_to_create(&name, settings.as_ref())));
@@ -122,7 +126,7 @@ fn wanted(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)]) ->
         }
         Name::Table(name) => {
             let definition = portable::with_keys(keys).map_err(|error| error.message().to_owned())?;
-            Ok(Some(DynamoDbTable { name, id: 0, definition }.into()))
+            Ok(Some(DynamoDbTable { name, definition, ..DynamoDbTable::default() }.into()))
         }
     }
 }

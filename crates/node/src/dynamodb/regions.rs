@@ -9,7 +9,7 @@ use metrics::{Label, describe_gauge, gauge};
 /// Further tables of a link share the label `(other)`.
 const TABLES_MAX: usize = 100;
 
-const GAUGES: [(&str, &str); 12] = [
+const GAUGES: [(&str, &str); 13] = [
     ("dynamo_region_report_age_seconds", "Time since the replicator's last report. One node reports it"),
     ("dynamo_region_link_down", "1 while the link to a region fails"),
     ("dynamo_region_skew_seconds", "How far that region's time is ahead of this one's"),
@@ -22,6 +22,7 @@ const GAUGES: [(&str, &str); 12] = [
     ("dynamo_region_ahead_seconds", "How far the times of earlier writes are ahead of this region's clock"),
     ("dynamo_region_complete_until_seconds", "This region has another one's writes up to this time, since 1970"),
     ("dynamo_region_incomplete", "1 while this region is behind with another one's writes, or can't tell"),
+    ("dynamo_region_problem", "1 for each problem that `dynamo region status` names"),
 ];
 
 type Series = (&'static str, Vec<(&'static str, String)>);
@@ -40,8 +41,8 @@ impl RegionMetrics {
     }
 
     /// Series that the report lacks fall to 0.
-    pub fn show(&mut self, RegionStatus { site, now_ms, tables, .. }: &RegionStatus) {
-        let [age, down, skew, expiry, lag, backlog, copying, failing, differences, ahead, until, incomplete] =
+    pub fn show(&mut self, status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) {
+        let [age, down, skew, expiry, lag, backlog, copying, failing, differences, ahead, until, incomplete, problem] =
             GAUGES.map(|(name, _)| name);
         let before = std::mem::take(&mut self.0);
         let seconds = |ms: u64| ms as f64 / 1000.0;
@@ -76,6 +77,12 @@ impl RegionMetrics {
                 set(until, labels, seconds(completeness.until_ms().unwrap_or(0)));
                 set(incomplete, labels, completeness.is_incomplete().into());
             }
+        }
+        // A split table needs a person also without a replicator.
+        for (number, found) in status.problems().iter().filter(|its| site.is_some() || its.table.is_some()).enumerate()
+        {
+            let table = if number < TABLES_MAX { found.table.as_deref().unwrap_or_default() } else { "(other)" };
+            set(problem, &[("reason", &found.reason.name()), ("table", table)], 1.0);
         }
         for series @ (name, labels) in before.keys().chain(self.0.keys()) {
             let labels = Vec::from_iter(labels.iter().map(|(key, value)| Label::new(*key, value.clone())));

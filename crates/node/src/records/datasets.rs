@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use dynamo_admission::Access;
 use dynamo_dynamodb::{
     ApiError,
     portable::{self, ItemFormat, PortableTable},
@@ -36,8 +37,12 @@ impl NodeRecords {
         };
         self.learn_buckets(coverage).await.or_else(&mut tolerate)?;
         let mut datasets: Vec<Dataset> = self.node.buckets.list().iter().map(|its| its.to_wire().into()).collect();
+        let mut closed = Vec::new();
         match portable::tables(&*self.dynamodb).await {
-            Ok(tables) => datasets.extend(tables.into_iter().map(dataset_of)),
+            Ok(mut tables) => {
+                closed.extend(tables.extract_if(.., |table| table.is_closed).map(dataset_of));
+                datasets.extend(tables.into_iter().map(dataset_of));
+            }
             Err(error) => tolerate(api_refusal(error))?,
         }
         let view = self.node.cluster.view();
@@ -49,6 +54,7 @@ impl NodeRecords {
             key_bytes_max: self.node.limits.key_bytes as u64,
             value_bytes_max: self.node.limits.value_bytes as u64,
             partial,
+            closed,
             possible_loss: self.node.losses.possible(),
         })
     }
@@ -58,8 +64,9 @@ impl NodeRecords {
         self.admit()?;
         let (dataset, created) = match dataset.kind.ok_or_else(unknown_kind)? {
             Kind::Bucket(bucket) => self.create_bucket(ticket, bucket).await?,
-            Kind::DynamodbTable(DynamoDbTable { name, definition, .. }) => {
-                let created = portable::create(self.dynamodb.database(), &*self.dynamodb, &name, &definition).await;
+            Kind::DynamodbTable(DynamoDbTable { name, definition, regions, .. }) => {
+                let created =
+                    portable::create(self.dynamodb.database(), &*self.dynamodb, &name, &definition, &regions).await;
                 created.map(|(table, created)| (dataset_of(table), created)).map_err(api_refusal)?
             }
         };
@@ -95,12 +102,14 @@ impl NodeRecords {
         self.node.buckets.get(name).map_err(|unknown| learnt.err().unwrap_or(unknown))
     }
 
-    pub(super) async fn open_table(&self, table: &DynamoDbTable) -> Result<ItemFormat, Refused> {
+    pub(super) async fn open_table(&self, table: &DynamoDbTable, access: Access) -> Result<ItemFormat, Refused> {
         if !tables::are_active(&self.node).await? {
             let why = format!("there is no DynamoDB table {:?}: nothing was read or written", table.name);
             return Err(Refused::new(ErrorCode::UnknownBucket, why));
         }
-        portable::open(self.dynamodb.database(), &*self.dynamodb, &table.name, table.id).await.map_err(api_refusal)
+        portable::open(self.dynamodb.database(), &*self.dynamodb, &table.name, table.id, access)
+            .await
+            .map_err(api_refusal)
     }
 
     /// Merges the members' tables of buckets into this node's. Fails if the members that don't answer are so many that
@@ -146,8 +155,8 @@ fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
     BucketSettings::from_wire(&Bucket { r, w, ..bucket }, n)
 }
 
-fn dataset_of(PortableTable { name, id, definition }: PortableTable) -> Dataset {
-    DynamoDbTable { name, id, definition }.into()
+fn dataset_of(PortableTable { name, id, definition, regions, .. }: PortableTable) -> Dataset {
+    DynamoDbTable { name, id, definition, regions }.into()
 }
 
 pub(super) fn unknown_kind() -> Refused {

@@ -5,6 +5,7 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
+use dynamo_admission::Access;
 use dynamo_admission::{Cost, Intent, Kind as Work};
 use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
@@ -123,7 +124,9 @@ impl NodeRecords {
                 true => Target::Table(ticket.clone(), bucket.name.into()),
                 false => Target::Bucket(ticket.clone(), bucket.name.into()),
             },
-            Kind::DynamodbTable(table) => Target::DynamoDb(TableId(table.id), self.open_table(&table).await?),
+            Kind::DynamodbTable(table) => {
+                Target::DynamoDb(TableId(table.id), self.open_table(&table, Access::Write).await?)
+            }
         };
         let until = Instant::now() + CALL_TIME;
         let groups = self.window.groups(self.in_order(&target, records)?);

@@ -149,15 +149,7 @@ impl<S: TableSchema> Catalog<S> {
         mut definition: Definition,
         view: Option<View>,
     ) -> Result<(Arc<Table<S>>, bool)> {
-        let (id, feature) = match (&definition.global_indexes[..], view) {
-            ([], None) => (TableId::from_random(backend.random()), Feature::Tables),
-            _ => (TableId::born_with_log(backend.random()), Feature::Logs),
-        };
-        (definition.id, definition.created_ms) = (id.0, streams::about_now_ms(backend));
-        for index in &mut definition.global_indexes {
-            (index.serving, index.filling) = (Some(TableId::of_index(backend.random()).0), None);
-            (index.is_original, index.losses) = (true, backend.losses());
-        }
+        let feature = identify(backend, &mut definition, view);
         backend.activate(Feature::Tables).await?;
         for _ in 0..ATTEMPTS_MAX {
             if let Some(old) = self.read(backend, name).await? {
@@ -171,15 +163,29 @@ impl<S: TableSchema> Catalog<S> {
             }
             // As late as possible, because it ends the way back to an earlier release.
             backend.activate(feature).await?;
-            if let Some(view) = view.filter(|_| definition.streams.is_empty()) {
-                let stream = streams::prepare(backend, view).await?;
-                definition.streams.push(Stream { phase: Phase::Enabled, is_original: true, ..stream });
-            }
+            add_first_stream(backend, &mut definition, view).await?;
             if let Some(table) = self.write(backend, name, &definition, Condition::Absent).await? {
                 return Ok((table, true));
             }
         }
         Err(DatabaseError::Contended)
+    }
+
+    /// Gives a table's name to a new, empty table in one write, unless the old definition has changed. The caller has
+    /// closed the old table's partitions, and names its ids in the new definition.
+    pub async fn replace(
+        &self,
+        backend: &dyn Backend,
+        old: &Table<S>,
+        mut definition: Definition,
+        view: Option<View>,
+    ) -> Result<()> {
+        assert!(old.definition.streams.is_empty(), "a stream can't end without its table");
+        backend.activate(identify(backend, &mut definition, view)).await?;
+        assert!(old.definition.ids().all(|id| definition.ids().any(|kept| kept == id)), "no item is left behind");
+        add_first_stream(backend, &mut definition, view).await?;
+        let written = self.write(backend, &old.name, &definition, Condition::Version(old.version)).await?;
+        written.map(drop).ok_or(DatabaseError::Contended)
     }
 
     /// Edits the newest definition, and returns the result. `None` if there is no such table.
@@ -308,6 +314,31 @@ impl<S: TableSchema> Catalog<S> {
             _ => Err(DatabaseError::StrangeResponse),
         }
     }
+}
+
+/// Gives a new table and its indexes their ids. Returns what all nodes have to know for it.
+fn identify(backend: &dyn Backend, definition: &mut Definition, view: Option<View>) -> Feature {
+    let (id, feature) = match (&definition.global_indexes[..], view) {
+        ([], None) => (TableId::from_random(backend.random()), Feature::Tables),
+        _ => (TableId::born_with_log(backend.random()), Feature::Logs),
+    };
+    definition.id = id.0;
+    definition.created_ms = streams::about_now_ms(backend);
+    for index in &mut definition.global_indexes {
+        index.serving = Some(TableId::of_index(backend.random()).0);
+        index.filling = None;
+        index.is_original = true;
+        index.losses = backend.losses();
+    }
+    feature
+}
+
+async fn add_first_stream(backend: &dyn Backend, definition: &mut Definition, view: Option<View>) -> Result<()> {
+    if let Some(view) = view.filter(|_| definition.streams.is_empty()) {
+        let stream = streams::prepare(backend, view).await?;
+        definition.streams.push(Stream { phase: Phase::Enabled, is_original: true, ..stream });
+    }
+    Ok(())
 }
 
 /// Puts the drop markers of these tables into all partitions.

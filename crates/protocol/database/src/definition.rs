@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::desk::Restore,
-    regions::{Global, SettingTimes},
+    regions::{Global, ReplicaState, SettingTimes},
     streams::{Phase, Stream},
 };
 
@@ -47,7 +47,7 @@ pub struct Definition {
     /// Its global indexes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub global_indexes: Vec<GlobalIndexDefinition>,
-    /// The ids of former global indexes that may lack their drop markers.
+    /// The ids of former global indexes and copies that may lack their drop markers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<u64>,
     /// Its stream, behind any that are ending.
@@ -154,10 +154,11 @@ impl Definition {
         self.global_indexes.iter().filter_map(|index| index.filling.map(TableId))
     }
 
-    /// Its own table, and those of its present and former indexes.
+    /// Its own table, its former copies, and the tables of its present and former indexes.
     pub fn ids(&self) -> impl Iterator<Item = TableId> {
         let indexes = self.index_tables().map(|consumer| consumer.id).chain(self.retired.iter().copied().map(TableId));
-        std::iter::once(TableId(self.id)).chain(indexes)
+        let former = self.billing.replica.former.iter().map(|former| TableId(former.id));
+        std::iter::once(TableId(self.id)).chain(indexes).chain(former)
     }
 }
 
@@ -197,6 +198,9 @@ pub struct Billing {
     /// else, and has to drop them when it changes a setting. [`Global::settings_us`] then dates all settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setting_times: Option<SettingTimes>,
+    /// This is here for the same reason. Release 0.4 takes a split table for a separate one.
+    #[serde(default, skip_serializing_if = "ReplicaState::is_empty")]
+    pub replica: ReplicaState,
 }
 
 /// An `SSESpecification` that is enabled.

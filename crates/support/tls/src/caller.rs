@@ -13,7 +13,8 @@ use rustls::{ClientConfig, pki_types::ServerName};
 
 use crate::{
     Connector, Dial, LoadError, Trust, client,
-    material::{certificates, digest_of, private_key, read},
+    material::{certificates, digest_of, private_key, read, validity},
+    renewal,
 };
 
 /// The files are checked at most this often. A check happens when a connection is opened or a token is sent.
@@ -35,6 +36,10 @@ pub struct CallerFiles {
 struct Loaded {
     config: Arc<ClientConfig>,
     token: Option<HeaderValue>,
+    not_after_s: Option<i64>,
+    /// Empty until [`Caller::renew`] gives one.
+    renewal: String,
+    /// Of the files alone.
     digest: [u8; 32],
     looked: Instant,
     number: u64,
@@ -57,7 +62,7 @@ impl Caller {
             ServerName::try_from(name.clone()).map_err(|error| format!("{name:?} is no name of a server: {error}"))
         };
         let server_name = files.server_name.as_ref().map(name).transpose()?;
-        let loaded = Mutex::new(load(&files, 0)?);
+        let loaded = Mutex::new(load(&files, "", 0)?);
         Ok(Arc::new(Self { files, server_name, loaded }))
     }
 
@@ -79,6 +84,22 @@ impl Caller {
         self.look(|loaded| loaded.number)
     }
 
+    /// When the client's certificate expires, in seconds since 1970.
+    pub fn not_after_s(&self) -> Option<i64> {
+        self.look(|loaded| loaded.not_after_s)
+    }
+
+    /// Takes the cluster's present authorities and certificates, in PEM. Only new connections use them. An open one
+    /// stays, because it may be the only way for a later renewal.
+    pub fn renew(&self, renewal: &str) {
+        let mut loaded = self.loaded.lock();
+        if loaded.renewal != renewal
+            && let Ok(newer) = load(&self.files, renewal, loaded.number)
+        {
+            *loaded = Loaded { number: loaded.number + u64::from(newer.digest != loaded.digest), ..newer };
+        }
+    }
+
     /// Checks the files from time to time, while a request waits: they are small, local and in the page cache. If they
     /// can't be used, the loaded credentials stay. The next check may find the files complete.
     fn look<T>(&self, take: impl FnOnce(&Loaded) -> T) -> T {
@@ -86,7 +107,7 @@ impl Caller {
         if loaded.looked.elapsed() >= LOOK {
             loaded.looked = Instant::now();
             let next = loaded.number + 1;
-            if let Ok(newer) = load(&self.files, next)
+            if let Ok(newer) = load(&self.files, &loaded.renewal, next)
                 && newer.digest != loaded.digest
             {
                 *loaded = newer;
@@ -96,15 +117,21 @@ impl Caller {
     }
 }
 
-fn load(files: &CallerFiles, number: u64) -> Result<Loaded, String> {
+fn load(files: &CallerFiles, renewal: &str, number: u64) -> Result<Loaded, String> {
     let words = |error: LoadError| error.to_string();
-    let trust = read(&files.trust).map_err(words)?;
-    let (mut own, mut parts) = (None, vec![trust.clone()]);
+    let mut trust = read(&files.trust).map_err(words)?;
+    let mut parts = vec![trust.clone()];
+    let mut own = None;
     if let Some((certificate, key)) = &files.certificate {
-        let (chain, pem) = (read(certificate).map_err(words)?, read(key).map_err(words)?);
+        let mut chain = read(certificate).map_err(words)?;
+        let pem = read(key).map_err(words)?;
+        parts.extend([chain.clone(), pem.clone()]);
+        renewal::apply(renewal, &mut trust, Some(&mut chain));
         own = Some((certificates(certificate, &chain).map_err(words)?, private_key(key, &pem).map_err(words)?));
-        parts.extend([chain, pem]);
+    } else {
+        renewal::apply(renewal, &mut trust, None);
     }
+    let not_after_s = own.as_ref().and_then(|(chain, _)| validity(chain.first()?)).map(|(_, seconds)| seconds);
     let mut token = None;
     if let Some(file) = &files.token {
         let text = read(file).map_err(words)?;
@@ -114,7 +141,15 @@ fn load(files: &CallerFiles, number: u64) -> Result<Loaded, String> {
     }
     let digest = digest_of(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>());
     let config = client::of_client(&Trust::read(&files.trust, &trust).map_err(words)?, own)?;
-    Ok(Loaded { config: Arc::new(config), token, digest, looked: Instant::now(), number })
+    Ok(Loaded {
+        config: Arc::new(config),
+        token,
+        not_after_s,
+        renewal: renewal.to_owned(),
+        digest,
+        looked: Instant::now(),
+        number,
+    })
 }
 
 fn header(token: &[u8]) -> Option<HeaderValue> {

@@ -20,6 +20,7 @@ mod connector;
 mod material;
 mod name;
 mod refusal;
+mod renewal;
 pub mod server;
 mod tokens;
 
@@ -29,9 +30,10 @@ use rustls::crypto::CryptoProvider;
 
 pub use caller::{Caller, CallerFiles};
 pub use connector::{Connector, Dial, Stream};
-pub use material::{Files, LoadError, Material, Trust, fingerprint, not_after_s};
+pub use material::{Files, LoadError, Material, Trust, fingerprint};
 pub use name::{ANY, Name, Role, names_of};
 pub use refusal::{Stranger, refusal};
+pub use renewal::only_certificates;
 pub use rustls::{ClientConfig, ServerConfig, pki_types::CertificateDer};
 pub use tokens::{TOKEN_BYTES_MIN, Token, Tokens, TokensError, bearer};
 pub use tokio_rustls;

@@ -248,12 +248,7 @@ pub(crate) fn digest_of(parts: &[&[u8]]) -> [u8; 32] {
     context.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// When the first certificate in a file expires, in seconds since 1970. `None` if it can't be read.
-pub fn not_after_s(file: &Path) -> Option<i64> {
-    validity(certificates(file, &read(file).ok()?).ok()?.first()?).map(|(_, not_after_s)| not_after_s)
-}
-
-fn validity(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
+pub(crate) fn validity(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
     let (_, parsed) = parse_x509_certificate(certificate).ok()?;
     let validity = parsed.validity();
     Some((validity.not_before.timestamp(), validity.not_after.timestamp()))

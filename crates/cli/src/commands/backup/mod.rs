@@ -121,7 +121,12 @@ fn merged(objects: impl IntoIterator<Item = Value>) -> Value {
 fn document(backup: &Summary) -> Value {
     let datasets = backup.datasets.iter().map(|dataset| {
         let label = dataset.label();
-        json!({ "name": label.name, "dynamodb": label.dynamodb, "keys": dataset.keys, "bytes": dataset.bytes })
+        let mut shown =
+            json!({ "name": label.name, "dynamodb": label.dynamodb, "keys": dataset.keys, "bytes": dataset.bytes });
+        if !dataset.regions().is_empty() {
+            shown["regions"] = dataset.regions().into();
+        }
+        shown
     });
     json!({
         "backup": backup.id,

@@ -1,14 +1,15 @@
 //! `dynamo region check` and `repair`: compares the regions of tables, and has them copied again.
 
+use std::ops::ControlFlow;
+
 use clap::Args;
-use dynamo_database::regions::records::Check as Comparison;
+use dynamo_database::regions::records::{Check as Comparison, FlowState};
+use dynamo_dynamodb::regions::{ProblemKind, RegionStatus, TableRegions};
 use dynamo_terminal::progress::counted;
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
-use indicatif::ProgressBar;
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
-use super::{POLL, check_replicator, chosen, connect, describe, status::state};
+use super::{check_replicator, chosen, connect, describe, status::state, waiting};
 use crate::{
     args, confirm,
     failure::{Exit, Failure},
@@ -45,6 +46,13 @@ pub struct Repair {
     endpoint: args::Endpoint,
 }
 
+/// The result for one table and one other region.
+struct Compared {
+    table: String,
+    region: String,
+    check: Comparison,
+}
+
 impl Check {
     pub async fn run(self) -> Result<(), Failure> {
         let records = connect(&self.endpoint).await?;
@@ -54,56 +62,53 @@ impl Check {
         for table in &tables {
             records.order_regions(RegionOrder { table: table.name.clone(), order: Some(Order::Check(true)) }).await?;
         }
-        let spinner = ProgressBar::new_spinner();
-        let results = loop {
-            let (status, mut results, mut waits) = (describe(&records).await?, Vec::new(), None);
-            check_replicator(&status)?;
-            let site = status.site.unwrap_or_default();
-            for (table, now) in
-                tables.iter().filter_map(|its| Some((its, status.tables.iter().find(|now| now.name == its.name)?)))
-            {
-                for region in now.regions.keys().filter(|its| **its != site.region && !now.failures.contains_key(*its))
-                {
-                    let link = site.link(region);
-                    if let Some(why) = link.and_then(|link| link.problem.as_ref()) {
-                        return Err(Failure::unavailable(format!(
-                            "{} can't be compared with {region} now: {why}",
-                            table.name
-                        )));
-                    }
-                    let flow = link.and_then(|link| link.tables.iter().find(|flow| flow.table == table.name));
-                    match flow.and_then(|flow| flow.check.clone()).filter(|check| check.number > table.checks) {
-                        Some(check) => results.push((table.name.clone(), region.clone(), check)),
-                        None => {
-                            let progress = flow.map(|flow| {
-                                flow.checking
-                                    .map_or_else(|| state(flow), |items| format!("{} read", counted(items, "item")))
-                            });
-                            waits.get_or_insert(format!(
-                                "{} with {region}: {}",
-                                table.name,
-                                progress.unwrap_or_default()
-                            ));
-                        }
-                    }
-                }
-            }
-            let Some(waits) = waits else { break results };
-            spinner.set_message(waits);
-            sleep(POLL).await;
-        };
-        spinner.finish_and_clear();
+        let results = waiting::until(&records, |status| self.results(status, &tables)).await?;
         self.show(&results)?;
-        if results.iter().all(|(.., check)| check.differences == 0) {
+        if results.iter().all(|result| result.check.differences == 0) {
             Ok(())
         } else {
             Err(Failure::Silent(Exit::NotFound))
         }
     }
 
-    fn show(&self, results: &[(String, String, Comparison)]) -> Result<(), Failure> {
+    /// The comparisons that have begun after the tables were as in `before`, or else what they wait for.
+    fn results(
+        &self,
+        status: &RegionStatus,
+        before: &[&TableRegions],
+    ) -> Result<ControlFlow<Vec<Compared>, String>, Failure> {
+        let named = status.tables.iter().filter(|table| self.table.as_ref().is_none_or(|name| table.name == *name));
+        for table in named {
+            let fatal = [ProblemKind::Split, ProblemKind::LinkDown, ProblemKind::ReplicaSplit];
+            if let Some(problem) = status.problems_of(table).iter().find(|problem| fatal.contains(&problem.reason)) {
+                return Err(Failure::unavailable(format!("{} can't be compared now. {}", table.name, problem.message)));
+            }
+        }
+        let mut results = Vec::new();
+        for TableRegions { name, checks, .. } in before {
+            let gone = || Failure::unavailable(format!("{name} has lost its other regions, and was not compared"));
+            let table = status.table(name).ok_or_else(gone)?;
+            for region in table.others(status.region()) {
+                let flow = status.flow(name, region);
+                if let Some(check) = flow.and_then(|flow| flow.check.clone()).filter(|check| check.number > *checks) {
+                    results.push(Compared { table: name.clone(), region: region.clone(), check });
+                    continue;
+                }
+                let progress = match flow {
+                    Some(flow) if let Some(items) = flow.checking => format!("{} read", counted(items, "item")),
+                    Some(flow) if flow.state != FlowState::Sending => state(flow),
+                    _ => format!("not begun, and {}", waiting::incoming(table)),
+                };
+                let progress = format!("the comparison of {name} with {region}: {progress}");
+                return Ok(ControlFlow::Continue(waiting::obstacle_or(status, table, progress)));
+            }
+        }
+        Ok(ControlFlow::Break(results))
+    }
+
+    fn show(&self, results: &[Compared]) -> Result<(), Failure> {
         if self.output.json() {
-            let result = |(table, region, check): &(String, String, Comparison)| {
+            let result = |Compared { table, region, check }: &Compared| {
                 json!({
                     "table": table, "region": region, "items": check.items, "differences": check.differences,
                     "cut_short": check.is_cut_short, "examples": check.examples,
@@ -111,7 +116,8 @@ impl Check {
             };
             return output::document(&json!({ "checks": Value::from_iter(results.iter().map(result)) }));
         }
-        for (table, region, Comparison { items, differences, is_cut_short, examples, .. }) in results {
+        for Compared { table, region, check: Comparison { items, differences, is_cut_short, examples, .. } } in results
+        {
             output::line(match differences {
                 0 => format!("{table} is equal to {region}: {}", counted(*items, "item")),
                 _ => format!(

@@ -1,14 +1,22 @@
 //! `dynamo region add` and `remove`: changes the regions of a table.
 
+use std::ops::ControlFlow;
+
 use clap::Args;
 use dynamo_client::Records;
-use dynamo_dynamodb::{Operation, regions::RegionStatus};
+use dynamo_database::regions::records::FlowState;
+use dynamo_dynamodb::{
+    Operation,
+    regions::{RegionStatus, TableRegions},
+};
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
-use indicatif::ProgressBar;
 use serde_json::json;
-use tokio::time::sleep;
 
-use super::{POLL, check_replicator, chosen, connect, describe, status::state};
+use super::{
+    chosen, connect, describe,
+    status::{state, time},
+    waiting,
+};
 use crate::{confirm, failure::Failure, output, replicator::region_name, tables::find::ApiEndpoint};
 
 /// Copies a table to another region, and keeps both equal from then on
@@ -36,7 +44,7 @@ pub struct Remove {
     /// The table [default with --force: all]
     #[arg(long, value_name = "NAME", required_unless_present = "force")]
     table: Option<String>,
-    /// Do not ask the region. Its unsent writes never arrive, and it keeps a separate table if it comes back
+    /// Do not ask the region. Its unsent writes never arrive, and its table is split if it comes back
     #[arg(long)]
     force: bool,
     /// Do not wait until the region has left
@@ -55,80 +63,94 @@ async fn update(endpoint: &ApiEndpoint, table: &str, (verb, region): (&str, &str
     Ok(())
 }
 
-/// Waits while a replica has this status. Returns the next one, and why it could not be added.
-async fn outlast(
-    records: &Records,
-    (table, region): (&str, &str),
-    passing: &str,
-) -> Result<Option<(String, String)>, Failure> {
-    let spinner = ProgressBar::new_spinner();
-    loop {
-        let status = describe(records).await?;
-        let Some(found) = status.tables.iter().find(|its| its.name == table) else { return Ok(None) };
-        if found.regions.get(region).is_none_or(|now| now != passing) {
-            spinner.finish_and_clear();
-            return Ok(found
-                .regions
-                .get(region)
-                .map(|now| (now.clone(), found.failures.get(region).cloned().unwrap_or_default())));
+/// Waits while a replica has the status `passing`. Returns the table's regions then, unless it has no other one.
+async fn outlast(records: &Records, name: &str, region: &str, passing: &str) -> Result<Option<TableRegions>, Failure> {
+    let judge = |status: &RegionStatus| {
+        let Some(table) = status.table(name) else { return Ok(ControlFlow::Break(None)) };
+        if let Some(split) = table.split {
+            return Err(Failure::unavailable(split.explain(name)));
         }
-        check_replicator(&status)?;
-        let link = status.site.as_ref().and_then(|site| site.link(region));
-        let flow = link.and_then(|link| link.tables.iter().find(|flow| flow.table == table));
-        let problem = link.and_then(|link| link.problem.clone()).or(flow.and_then(|flow| flow.problem.clone()));
-        spinner.set_message(format!("{table} in {region}: {}", problem.or(flow.map(state)).unwrap_or_default()));
-        sleep(POLL).await;
-    }
+        if table.regions.get(region).is_none_or(|now| now != passing) {
+            return Ok(ControlFlow::Break(Some(table.clone())));
+        }
+        let progress = match status.flow(name, region).filter(|flow| flow.state != FlowState::Sending) {
+            Some(flow) if let Some(why) = &flow.problem => format!("{}, {why}", state(flow)),
+            Some(flow) => state(flow),
+            None if passing == "DELETING" => "it sends its last writes. See `dynamo region status` there".to_owned(),
+            None => "it opens when it has all copies. See `dynamo region status` there".to_owned(),
+        };
+        Ok(ControlFlow::Continue(waiting::obstacle_or(status, table, format!("{name} in {region}: {progress}"))))
+    };
+    waiting::until(records, judge).await
 }
 
 impl Add {
     pub async fn run(self) -> Result<(), Failure> {
-        let (records, Self { region, table, .. }) = (connect(&self.endpoint.cluster).await?, &self);
+        let Self { region, table, .. } = &self;
+        let records = connect(&self.endpoint.cluster).await?;
         update(&self.endpoint, table, ("Create", region)).await?;
         if self.no_wait {
             return output::line(format!(
                 "{table} is being copied to {region}. `dynamo region status` shows how far it is."
             ));
         }
-        match outlast(&records, (table, region), "CREATING").await? {
-            Some((status, _)) if status == "ACTIVE" => output::line(format!("{region} serves {table}")),
-            Some((_, why)) if !why.is_empty() => Err(Failure::usage(why)),
+        match outlast(&records, table, region, "CREATING").await? {
+            Some(now) if now.regions.get(region).is_some_and(|status| status == "ACTIVE") => {
+                dynamo_output::errln!(
+                    "note: recovery, deletion protection and tags are not copied. Set them in {region}"
+                );
+                output::line(format!("{region} serves {table}"))
+            }
+            Some(ref now) if let Some(why) = now.failures.get(region) => Err(Failure::usage(why)),
             _ => Err(Failure::unavailable(format!("{region} was removed from {table} before it had its copy"))),
         }
     }
 }
 
-/// Whether this region was deleting a table that it shared with only one other region.
-fn holds_last_copy(status: &RegionStatus, name: &str) -> bool {
-    let Some(site) = &status.site else { return false };
-    let table = status.tables.iter().find(|table| table.name == name && table.received.len() == 1);
-    table.and_then(|table| table.regions.get(&site.region)).is_some_and(|own| own == "DELETING")
+/// What a forced removal gives up of one table.
+fn loss(status: &RegionStatus, table: &TableRegions, region: &str) -> String {
+    let name = &table.name;
+    let is_last = table.others(status.region()).eq([region]);
+    let until = table.received.get(region).and_then(|received| received.until_ms()).and_then(time);
+    match (table.regions.get(status.region()).map(String::as_str), until) {
+        (Some("CREATING"), _) if is_last => format!(
+            "{name} MAY LACK ANY ITEM, because its copy from {region} is not complete. It stays closed until you accept \
+             that with `dynamo region keep`."
+        ),
+        (Some("DELETING"), _) if is_last => {
+            format!("{name} was being deleted here. It stays as the last copy: delete it again if you do not need it.")
+        }
+        (_, Some(until)) => format!("{name} may lack the writes of {region} after {until}."),
+        (_, None) => format!("{name} may lack any write of {region}."),
+    }
 }
 
 impl Remove {
     pub async fn run(self) -> Result<(), Failure> {
-        let (records, region) = (connect(&self.endpoint.cluster).await?, &self.region);
+        let region = &self.region;
+        let records = connect(&self.endpoint.cluster).await?;
         if let Some(table) = self.table.as_ref().filter(|_| !self.force) {
             confirm::ask(&format!("{region} stops serving {table}, and deletes its copy. Go on?"), self.yes)?;
             update(&self.endpoint, table, ("Delete", region)).await?;
             if self.no_wait {
                 return output::line(format!("{region} is leaving {table}"));
             }
-            outlast(&records, (table, region), "DELETING").await?;
+            outlast(&records, table, region, "DELETING").await?;
             return output::line(format!("{region} has left {table}"));
         }
         let status = describe(&records).await?;
-        if status.site.as_ref().is_some_and(|site| site.region == *region) {
+        if status.region() == region {
             return Err(Failure::usage(format!(
                 "{region} is this region: nothing was changed. Remove it from another one"
             )));
         }
         let tables =
             chosen(&status, self.table.as_deref())?.into_iter().filter(|table| table.regions.contains_key(region));
-        let names = Vec::from_iter(tables.map(|table| table.name.as_str()));
+        let names = Vec::from_iter(tables.clone().map(|table| table.name.as_str()));
         if names.is_empty() {
             return Err(Failure::usage(format!("no such table has the region {region}: nothing was changed")));
         }
+        tables.for_each(|table| dynamo_output::errln!("note: {}", loss(&status, table, region)));
         let question =
             format!("The writes of {region} to {} that have not arrived yet never will. Remove it?", names.join(", "));
         confirm::ask(&question, self.yes)?;
@@ -137,12 +159,6 @@ impl Remove {
                 .order_regions(RegionOrder { table: table.to_owned(), order: Some(Order::Remove(region.clone())) })
                 .await?;
             output::line(format!("{region} is removed from {table}"))?;
-            if holds_last_copy(&status, table) {
-                dynamo_output::errln!(
-                    "note: {table} was being deleted here. This is its last copy now, so it stays if it was complete. \
-                     Delete it again if you do not need it"
-                );
-            }
         }
         Ok(())
     }

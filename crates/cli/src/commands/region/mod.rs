@@ -2,7 +2,10 @@
 
 mod check;
 mod members;
+mod rejoin;
+mod saving;
 pub mod status;
+mod waiting;
 
 use std::time::Duration;
 
@@ -10,10 +13,7 @@ use clap::{Args, Subcommand};
 use dynamo_client::{Client, Code, Records};
 use dynamo_dynamodb::regions::{RegionStatus, TableRegions};
 
-use crate::{args, failure::Failure};
-
-/// The pause between two looks while a command waits.
-const POLL: Duration = Duration::from_millis(500);
+use crate::{args, failure::Failure, patience::Patience, progress::Progress};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -24,10 +24,11 @@ Examples:
   dynamo region check                             # compares the regions of all global tables
   dynamo region remove us-east-1 --table Orders   # it sends its last writes, and deletes its table
   dynamo region remove us-east-1 --force          # it is gone for good
+  dynamo region rejoin                            # after a restore, old disks or a forced removal
 
 A cluster becomes a region with spec.region, `dynamo local --region` or `dynamo replicate`.";
 
-/// Adds, compares and removes the regions of global tables
+/// Adds, compares, rejoins and removes the regions of global tables
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -42,6 +43,8 @@ enum Action {
     Repair(check::Repair),
     Add(members::Add),
     Remove(members::Remove),
+    Rejoin(rejoin::Rejoin),
+    Keep(rejoin::Keep),
 }
 
 impl Command {
@@ -50,6 +53,8 @@ impl Command {
             Action::Status(command) => command.run().await,
             Action::Check(command) => command.run().await,
             Action::Repair(command) => command.run().await,
+            Action::Rejoin(command) => command.run().await,
+            Action::Keep(command) => command.run().await,
             Action::Add(command) => command.run().await,
             Action::Remove(command) => command.run().await,
         }
@@ -57,7 +62,7 @@ impl Command {
 }
 
 async fn connect(endpoint: &args::Endpoint) -> Result<Records, Failure> {
-    Ok(endpoint.connect().await?.records().with_patience(PATIENCE))
+    Ok(Patience { patience: PATIENCE }.records(&endpoint.connect().await?, &Progress::default()))
 }
 
 async fn describe(records: &Records) -> Result<RegionStatus, Failure> {
@@ -95,12 +100,8 @@ pub async fn global_tables(client: &Client) -> Result<Vec<(String, Vec<String>)>
         Err(error) if error.code == Code::InvalidArgument => RegionStatus::default(),
         answer => parse(&answer?)?,
     };
-    let own = status.site.map(|site| site.region).unwrap_or_default();
-    let others = |table: TableRegions| {
-        let others = table.regions.into_keys().filter(|region| *region != own && !table.failures.contains_key(region));
-        (table.name, Vec::from_iter(others))
-    };
-    Ok(status.tables.into_iter().map(others).filter(|(_, others)| !others.is_empty()).collect())
+    let others = |table: &TableRegions| (table.name.clone(), Vec::from_iter(table.others(status.region()).cloned()));
+    Ok(status.tables.iter().map(others).filter(|(_, others)| !others.is_empty()).collect())
 }
 
 /// The named table, or else all with other regions.
@@ -111,6 +112,10 @@ fn chosen<'a>(status: &'a RegionStatus, name: Option<&str>) -> Result<Vec<&'a Ta
     );
     if !tables.is_empty() {
         return Ok(tables);
+    }
+    let mut named = status.tables.iter().filter(|table| name.is_none_or(|name| table.name == name));
+    if let Some(why) = named.find_map(|table| Some(table.split?.explain(&table.name))) {
+        return Err(Failure::usage(format!("nothing was done: {why}")));
     }
     let what = name.map_or("no table".to_owned(), |name| format!("no table {name}"));
     Err(Failure::usage(format!(

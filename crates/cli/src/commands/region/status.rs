@@ -38,7 +38,7 @@ pub async fn of_cluster(client: &Client) -> Result<Value, Failure> {
     Ok(document(&super::describe(&client.records().with_patience(std::time::Duration::ZERO)).await?))
 }
 
-fn time(ms: u64) -> Option<String> {
+pub(super) fn time(ms: u64) -> Option<String> {
     Timestamp::from_millisecond(ms.try_into().ok()?).ok().filter(|_| ms > 0).map(|time| format!("{time:.0}"))
 }
 
@@ -53,7 +53,7 @@ fn document(status: &RegionStatus) -> Value {
         json!({
             "table": flow.table, "state": flow.state, "problem": flow.problem, "lag_ms": flow.lag_ms,
             "backlog_entries": flow.backlog, "copied_percent": flow.copied_percent, "copied_items": flow.copied_items,
-            "ahead_ms": flow.ahead_ms, "last_check": check,
+            "ahead_ms": flow.ahead_ms, "split": flow.is_split, "last_check": check,
         })
     };
     let link = |link: &LinkReport| {
@@ -72,7 +72,12 @@ fn document(status: &RegionStatus) -> Value {
     };
     let tables = status.tables.iter().map(|table| {
         let received = Value::from_iter(table.received.iter().map(received));
-        json!({ "name": table.name, "regions": table.regions, "failures": table.failures, "received": received })
+        let split =
+            table.split.map(|its| json!({ "cause": its.cause, "since": time(its.since_ms), "open": its.is_open }));
+        json!({
+            "name": table.name, "regions": table.regions, "failures": table.failures, "received": received,
+            "split": split, "note": lacks(table),
+        })
     });
     let site = status.site.as_ref();
     let replicator =
@@ -82,7 +87,19 @@ fn document(status: &RegionStatus) -> Value {
         "replicator": replicator,
         "links": Value::from_iter(site.iter().flat_map(|site| &site.links).map(link)),
         "tables": Value::from_iter(tables),
+        "problems": status.problems(),
     })
+}
+
+/// A text that may come from another region, without the characters that steer a terminal.
+pub(super) fn printable(text: &str) -> String {
+    text.replace(|sign: char| sign.is_control() && sign != '\n', "?")
+}
+
+fn lacks(TableRegions { name, lacks, .. }: &TableRegions) -> Option<String> {
+    let settings = lacks.join(" and ");
+    (!lacks.is_empty())
+        .then(|| format!("{name} was rebuilt from its other regions, without {settings}. Set what you need."))
 }
 
 /// Such as 250 ms, 3.2 s or 4 h.
@@ -114,6 +131,9 @@ fn received_rows(tables: &[TableRegions], now_ms: u64) -> Vec<Vec<String>> {
                 Completeness::Current(ms) | Completeness::Behind(ms) => {
                     format!("{}, {} ago", time(ms).unwrap_or_default(), span(now_ms.saturating_sub(ms)))
                 }
+                Completeness::Unknown if let Some(percent @ ..100) = table.received_percent.get(from) => {
+                    format!("not known before the copy has arrived: {percent} %")
+                }
                 Completeness::Unknown => format!("not known before the copy from {from} has arrived"),
                 Completeness::Unreported => "not known before both regions run 0.5".to_owned(),
             };
@@ -131,7 +151,7 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
     };
     let ago = |ms: u64| format!("{} ago", span(now_ms.saturating_sub(ms)));
     let mut parts = vec![format!("This is the region {}.", site.region)];
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(status.problems().into_iter().map(|problem| problem.message));
     if super::check_replicator(status).is_err() {
         parts[0] += &format!(
             " ITS REPLICATOR DOES NOT RUN, so nothing is sent. It reported the following {}.",
@@ -147,8 +167,9 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
             Some(_) => ("down", "-".to_owned(), "-".to_owned()),
         };
         links.push(vec![region.clone(), state.to_owned(), round_trip, skew, link.endpoint.clone()]);
-        let since = if link.heard_ms > 0 { format!(" It last worked {}.", ago(link.heard_ms)) } else { String::new() };
-        notes.extend(link.problem.iter().map(|why| format!("The link to {region} is down: {why}.{since}")));
+        if link.problem.is_some() && link.heard_ms > 0 {
+            notes.push(format!("The link to {region} last worked {}.", ago(link.heard_ms)));
+        }
         let expiry = link.expires_ms.filter(|ms| *ms < now_ms + EXPIRY_NOTICE_MS).and_then(time);
         notes.extend(
             expiry.map(|time| format!("The certificate of the link to {region} is valid until {time}: renew it.")),
@@ -162,16 +183,16 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
                 (Some(check), _) => format!("{} DIFFER, {}", HumanCount(check.differences), ago(check.ended_ms)),
                 (None, _) => "-".to_owned(),
             };
-            let (replica, backlog) =
-                (replica.map_or("-".to_owned(), |its| its.to_lowercase()), HumanCount(flow.backlog).to_string());
-            let state = if link.problem.is_some() && flow.state == FlowState::Sending {
-                "waiting".to_owned()
-            } else {
-                self::state(flow)
+            let replica = replica.map_or("-".to_owned(), |its| its.to_lowercase());
+            let backlog = HumanCount(flow.backlog).to_string();
+            let is_stuck = link.problem.is_some() || !site.is_alive(*now_ms);
+            let state =
+                if is_stuck && flow.state == FlowState::Sending { "waiting".to_owned() } else { self::state(flow) };
+            let facts = match flow.is_split {
+                true => ["SPLIT", "stopped", "-", "-", "-"].map(str::to_owned),
+                false => [replica, state, span(flow.lag_ms), backlog, check],
             };
-            flows.push(vec![flow.table.clone(), region.clone(), replica, state, span(flow.lag_ms), backlog, check]);
-            let problem = flow.problem.iter().filter(|_| link.problem.is_none());
-            notes.extend(problem.map(|why| format!("{} does not reach {region}: {why}", flow.table)));
+            flows.push([flow.table.clone(), region.clone()].into_iter().chain(facts).collect::<Vec<_>>());
         }
     }
     for table in tables {
@@ -184,18 +205,13 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
                 span(ahead_ms)
             ));
         }
-        let own = table.regions.get(&site.region).filter(|own| *own == "CREATING");
-        notes.extend(
-            own.map(|_| format!("{} is closed here until the copies of all other regions have arrived.", table.name)),
-        );
-        notes.extend(
-            table.failures.iter().map(|(region, why)| format!("{} could not be added to {region}: {why}", table.name)),
-        );
+        notes.extend(lacks(table));
     }
     flows.sort();
     let table = |header: &[&str], right: &[&str], rows| output::trimmed(&output::table(header, right, rows));
     parts.push(table(&["LINK", "STATE", "ROUND TRIP", "SKEW", "ENDPOINT"], &["ROUND TRIP", "SKEW"], links));
     parts.push(match flows.is_empty() {
+        true if tables.iter().any(|table| table.split.is_some()) => "No table replicates.".to_owned(),
         true => "No table has other regions. `dynamo region add REGION --table NAME` adds one.".to_owned(),
         false => table(&["TABLE", "TO", "REPLICA", "STATE", "LAG", "BACKLOG", "CHECK"], &["LAG", "BACKLOG"], flows),
     });
@@ -203,8 +219,6 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
     if !received.is_empty() {
         parts.push(table(&["TABLE", "FROM", "RECEIVED", "COMPLETE UNTIL"], &[], received));
     }
-    parts.extend(
-        (!notes.is_empty()).then(|| notes.join("\n").replace(|sign: char| sign.is_control() && sign != '\n', "?")),
-    );
+    parts.extend((!notes.is_empty()).then(|| printable(&notes.join("\n"))));
     parts.join("\n\n")
 }

@@ -113,6 +113,7 @@ fn print(table: &Description) -> Result<(), Failure> {
     ];
     let replica = |its: &Value| format!("{} ({})", text(&its["RegionName"]), plain(&its["ReplicaStatus"]));
     let regions = own.get("Replicas").map(|all| ("Regions", Vec::from_iter(list(all).map(replica)).join(", ")));
+    let regions = regions.or_else(|| own.get("SplitDescription").map(|why| ("Regions", text(why).to_owned())));
     facts
         .iter()
         .chain(&regions)

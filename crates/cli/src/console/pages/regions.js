@@ -6,12 +6,12 @@ import { number } from "./format.js";
 /**
  * @typedef {{ended: string, differences: number, examples: string[]}} Check
  * @typedef {Record<"table" | "state", string> & Record<"lag_ms" | "backlog_entries" | "copied_percent", number>
- *   & {problem: string | null, last_check: Check | null}} Flow
+ *   & {problem: string | null, split: boolean, last_check: Check | null}} Flow
  * @typedef {Record<"region" | "endpoint", string> & Record<"round_trip_ms" | "skew_ms", number>
  *   & {problem: string | null, tables: Flow[]}} Link
  * @typedef {{from: string, state: string, complete_until: string | null}} Received
  * @typedef {{region: string | null, replicator: {running: boolean, reported: string} | null, links: Link[],
- *   tables: {name: string, failures: Record<string, string>, received: Received[]}[]}} Status
+ *   tables: {name: string, note: string | null, received: Received[]}[], problems: {message: string}[]}} Status
  */
 
 /** The thresholds of the alerts. */
@@ -39,6 +39,7 @@ function linkRow(link) {
 
 /** @type {(link: Link, flow: Flow) => import("./dom.js").Child[]} */
 function flowRow(link, flow) {
+  if (flow.split) return [flow.table, link.region, pill("split", "bad"), "", "", ""];
   const isStuck = Boolean(link.problem || flow.problem);
   const word = isStuck && flow.state === "sending" ? "waiting" : flow.state;
   const copied = flow.state === "copying" && bar(flow.copied_percent / 100);
@@ -53,21 +54,16 @@ function receivedRow(name, { from, state, complete_until: until }) {
 }
 
 /** @type {(status: Status) => HTMLElement | false} */
-export function regionCard({ region, replicator, links, tables }) {
+export function regionCard({ region, replicator, links, tables, problems }) {
   if (!replicator) return false;
   const flows = links.flatMap((link) => link.tables.map((flow) => flowRow(link, flow)));
   const received = tables.flatMap((its) => its.received.map((one) => receivedRow(its.name, one)));
-  const problems = [
-    ...(replicator.running ? [] : [`The replicator does not run. It last reported at ${replicator.reported}.`]),
-    ...links.flatMap((link) => (link.problem ? [`The link to ${link.region} is down: ${link.problem}`] : [])),
-    ...links.flatMap((link) => link.tables.flatMap((its) => (its.problem && !link.problem ? [its.problem] : []))),
-    ...tables.flatMap((its) => Object.values(its.failures)),
-  ];
+  const notes = [...problems.map((its) => its.message), ...tables.flatMap((its) => its.note ?? [])];
   return card(
     `The region ${region}`,
-    ...problems.map((problem) => notice("warn", problem)),
+    ...notes.map((note) => notice("warn", note)),
     table(["Link", "State", "Round trip", "Skew", "Endpoint"], links.map(linkRow)),
-    flows.length ? table(FLOW_COLUMNS, flows) : muted("No table is global."),
+    flows.length ? table(FLOW_COLUMNS, flows) : muted("No table replicates."),
     received.length > 0 && table(["Table", "From", "Received", "Complete until"], received),
   );
 }

@@ -11,6 +11,7 @@ use dynamo_database::{
     definition::{Billing, Definition, GlobalIndexDefinition},
     regions::{SettingTimes, calls::Shared},
 };
+use serde::{Deserialize, Serialize};
 
 use self::parts::Parts;
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// The settings as one region has them.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SharedSettings {
     pub template: String,
     pub times: SettingTimes,
@@ -157,6 +158,7 @@ fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
     table.billing = Billing {
         encryption: table.billing.encryption.take(),
         on_demand_since_ms: table.billing.on_demand_since_ms,
+        replica: std::mem::take(&mut table.billing.replica),
         ..wanted.billing.clone()
     };
     table.attributes = wanted.attributes.clone();

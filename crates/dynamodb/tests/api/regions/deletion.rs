@@ -10,7 +10,7 @@ use crate::{
     support::{Node, json, key},
 };
 
-fn remove_by_force(node: &Node, region: &str) {
+pub(super) fn remove_by_force(node: &Node, region: &str) {
     let event = Event::Remove(region.to_owned());
     node.run(|database, backend| regions::order(database, backend, "things", &event).boxed()).unwrap();
 }

@@ -4,6 +4,7 @@
 mod completeness;
 mod deletion;
 mod expiry;
+mod rejoin;
 mod settings;
 
 use std::{

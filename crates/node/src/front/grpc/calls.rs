@@ -49,6 +49,7 @@ const CALLS: &[(&str, Right, Kind)] = &[
     ("Records/Archive", Right::Restore, Kind::Bulk),
     ("Regions/Describe", Right::Read, Kind::Look),
     ("Regions/Order", Right::Admin, Kind::Change),
+    ("Regions/Rejoin", Right::Admin, Kind::Bulk),
     ("Regions/Replicate", Right::Restore, Kind::Bulk),
     ("Regions/Link", Right::Link, Kind::Bulk),
     // Its service admits the operation inside, which may be a change.
@@ -132,6 +133,7 @@ mod tests {
             "/dynamo.v1.RingAdmin/Cancel",
             "/dynamo.v1.Losses/Accept",
             "/dynamo.v1.Regions/Order",
+            "/dynamo.v1.Regions/Rejoin",
             "/dynamo.v1.DynamoDbAdmin/Call",
             "/dynamo.v1.DynamoDbAdmin/ListAccessKeys",
             "/dynamo.v1.DynamoDbAdmin/Suspend",

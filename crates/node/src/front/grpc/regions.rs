@@ -8,11 +8,12 @@ use dynamo_admission::{Cost, Intent, Kind, Right, Rights};
 use dynamo_database::regions::{
     Event,
     calls::{LinkCall, LocalCall},
+    former::Differences,
     receiving::LinkAdmission,
 };
 use dynamo_dynamodb::{
     ApiError, BoxFuture,
-    regions::{self, RegionStatus},
+    regions::{self, RegionStatus, RejoinCall},
 };
 use dynamo_item::{Error, codec::Codec};
 use dynamo_wire::v1::{RegionMessage, RegionOrder, region_order::Order, regions_server::Regions};
@@ -21,7 +22,7 @@ use tonic::{Request, Response, Status};
 use super::admitted;
 use crate::{
     dynamodb::NodeApi,
-    front::{self, Refusal, Visitor},
+    front::{self, Refusal, Ticket, Visitor},
     local_node::LocalNode,
     records::api_refusal,
     requests::reply::status,
@@ -72,6 +73,25 @@ fn shown(mut status: RegionStatus, rights: &Rights) -> Bytes {
 }
 
 impl RegionsService {
+    async fn serve_rejoin(&self, ticket: &Ticket, message: RegionMessage) -> Result<Bytes, ApiError> {
+        let (ref table, call): (String, RejoinCall) = self.decoded(message)?;
+        let scans = &self.0.node.scans;
+        ticket.note_dataset(table);
+        match call {
+            RejoinCall::Begin { .. } => ticket.note_change("rejoin".to_owned()),
+            RejoinCall::Release(_) => ticket.note_change("delete the copy from before a rejoin".to_owned()),
+            RejoinCall::Keep => ticket.note_change("keep a split table".to_owned()),
+            RejoinCall::Compare { .. } => {
+                ticket.note_bulk(table);
+                scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
+            }
+        }
+        let body = regions::serve_rejoin(self.0.database(), &self.0.background(), table, call).await?;
+        // A comparison reads both copies.
+        scans.charge(Differences::decode(body.clone()).map_or(0, |page| 2 * page.read_bytes as usize));
+        Ok(body)
+    }
+
     fn decoded<T: Codec>(&self, RegionMessage { body }: RegionMessage) -> Result<T, ApiError> {
         if !self.0.is_serving() {
             return Err(ApiError::unavailable("the node is starting or stopping: nothing was read or written"));
@@ -100,6 +120,11 @@ impl Regions for RegionsService {
         ticket.note_dataset(&table);
         ticket.note_change(what);
         answer(regions::order(self.0.database(), &self.0.background(), &table, &event).await.map(|()| Bytes::new()))
+    }
+
+    async fn rejoin(&self, request: Request<RegionMessage>) -> Answer {
+        let (ticket, message) = admitted(request);
+        answer(self.serve_rejoin(&ticket, message).await)
     }
 
     async fn replicate(&self, request: Request<RegionMessage>) -> Answer {

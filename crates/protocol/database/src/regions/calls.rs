@@ -236,6 +236,19 @@ pub struct Surveyed {
     pub view: Option<View>,
     /// Whether the cluster reports a possible loss that is not accepted.
     pub awaits_acceptance: bool,
+    /// `None` from a node of release 0.4.
+    pub age_rule: Option<AgeRule>,
+}
+
+/// What the replicator needs to judge the age of a table's disks (rule 9).
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct AgeRule {
+    /// A partition may go back this far.
+    pub margin_us: u64,
+    /// When this region has created the table.
+    pub created_us: u64,
+    /// The partition that holds the definition.
+    pub catalog_partition: u16,
 }
 
 /// What a link tells the other region, about once a second.
@@ -247,6 +260,8 @@ pub struct Greeting {
     pub links: Vec<String>,
     /// The tables that both have. `None` until the link has found the right cluster.
     pub tables: Option<Vec<Shared>>,
+    /// In PEM: the authorities of the sender's cluster, and the present certificates of the links to it. No key.
+    pub certificates: Option<String>,
 }
 
 /// A table, as one of its regions has it.

@@ -7,8 +7,6 @@ use dynamo_item::{TableId, region::Generation};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{definition::Definition, streams::Stream};
-
 /// The most regions of a table, and of a cluster with its links.
 pub const REGIONS_MAX: usize = 5;
 
@@ -105,6 +103,8 @@ pub enum Event {
     Released,
     /// An administrator wants the regions compared.
     Check,
+    /// This region's disks have gone back too far in this life. Release 0.4 refuses it.
+    OldDisks(u32),
 }
 
 impl Event {
@@ -116,6 +116,7 @@ impl Event {
             Event::Remove(region) | Event::Gone(region, ..) => format!("remove {region}"),
             Event::Drained(_) | Event::Released => "leave".to_owned(),
             Event::Check => "check".to_owned(),
+            Event::OldDisks(_) => "close because of old disks".to_owned(),
         }
     }
 }
@@ -169,20 +170,23 @@ impl Global {
 
     /// That of a table which the other regions have still to fill.
     pub fn empty(region: &str, membership: Membership, losses: u64) -> Global {
-        let (is_filled, drained, settings_us, checks, failures, overrides) = Default::default();
-        let (region, is_protected) = (region.to_owned(), true);
         Global {
-            region,
+            region: region.to_owned(),
             membership,
-            is_filled,
-            drained,
+            is_filled: false,
+            drained: None,
             losses,
-            settings_us,
-            is_protected,
-            checks,
-            failures,
-            overrides,
+            settings_us: 0,
+            is_protected: true,
+            checks: 0,
+            failures: BTreeMap::new(),
+            overrides: BTreeMap::new(),
         }
+    }
+
+    /// This region's part.
+    pub fn own(&self) -> Member {
+        self.membership.members[&self.region]
     }
 
     /// This region's stage.
@@ -224,7 +228,7 @@ impl Global {
             return;
         }
         // Being removed does not undo a deletion, as long as the other region keeps the table.
-        let own = self.membership.members[&self.region];
+        let own = self.own();
         let is_removed = theirs.members.get(&self.region) >= Some(&Member { stage: Stage::Left, ..own });
         if is_removed && own.stage == Stage::Deleting && theirs.stage_of(region) == Stage::Open {
             self.drained = Some(Stage::Deleting);
@@ -240,7 +244,7 @@ impl Global {
         self.membership.restarts.extend(&theirs.restarts);
     }
 
-    /// Changes the membership. [`Definition::settle_regions`] has to follow.
+    /// Changes the membership alone.
     pub fn apply(&mut self, event: &Event, random: u64) {
         let generation = self.membership.generation().hash;
         let stage = self.stage();
@@ -253,7 +257,7 @@ impl Global {
                 self.membership.advance(region, Stage::Left);
                 self.failures.remove(region);
                 // The deletion was meant for one of several copies, and this is the last one now.
-                if self.is_deleting() && self.is_filled && self.is_alone() {
+                if self.is_deleting() && self.is_alone() {
                     self.drained = Some(Stage::Detaching);
                     self.membership.advance(&self.region, Stage::Left);
                 }
@@ -271,36 +275,20 @@ impl Global {
             }
             Event::Released if stage == Stage::Left => self.part_with_all(),
             Event::Check => self.checks += 1,
-            Event::Restart(_) | Event::Remove(_) | Event::Drained(_) | Event::Released => {}
+            Event::Restart(_) | Event::Remove(_) | Event::Drained(_) | Event::Released | Event::OldDisks(_) => {}
         }
+    }
+
+    /// Makes this a table of its own. Its generation rises, which opens closed partitions.
+    pub fn separate(&mut self, id: u64) {
+        self.part_with_all();
+        self.membership.join(&self.region, Stage::Open);
+        self.membership.id = id;
+        self.drained = None;
+        assert!(self.is_alone() && !self.is_deleting());
     }
 
     fn part_with_all(&mut self) {
         self.membership.members.values_mut().for_each(|member| member.stage = Stage::Left);
-    }
-}
-
-impl Definition {
-    /// Ends what nothing holds up any more: this region's wait for copies, or its leaving.
-    pub fn settle_regions(&mut self, random: u64) {
-        let Some(global) = &mut self.global else { return };
-        let is_removed = global.stage() == Stage::Left && global.drained.is_none();
-        global.failures.retain(|region, _| global.membership.stage_of(region) == Stage::Left);
-        global.overrides.retain(|region, _| global.membership.stage_of(region) != Stage::Left);
-        if !is_removed && !global.is_alone() {
-            return;
-        }
-        if global.stage() <= Stage::Open {
-            global.is_filled = true;
-            return global.membership.advance(&global.region, Stage::Open);
-        }
-        // A region that was removed by force may have writes that no other one has.
-        if global.is_deleting() && !self.deletion_protection || is_removed && !global.is_filled {
-            self.deleting = true;
-            return self.streams.iter_mut().for_each(Stream::disable);
-        }
-        global.part_with_all();
-        global.membership.join(&global.region, Stage::Open);
-        (global.membership.id, global.drained, global.is_filled) = (random, None, true);
     }
 }

@@ -4,6 +4,9 @@
 //! | module | who runs it | subject |
 //! | --- | --- | --- |
 //! | `global` | a node | the members of a table, and how they change |
+//! | `split` | a node | what becomes of a table that loses its other regions |
+//! | [`former`] | a node | the copy that a rejoin replaces |
+//! | `floors` | both | the floors that regions have stored |
 //! | `setting_times` | a node | when each shared setting has changed |
 //! | [`records`] | a node | what the replicator and the other regions have reported |
 //! | `completeness` | a node | up to which time this region has the writes of another one |
@@ -17,6 +20,8 @@
 
 pub mod calls;
 mod completeness;
+mod floors;
+pub mod former;
 mod global;
 mod heads;
 pub mod partitions;
@@ -24,10 +29,13 @@ pub mod receiving;
 pub mod records;
 pub mod replicator;
 mod setting_times;
+mod split;
 
 pub use self::{
     completeness::{Completeness, Watermark},
+    floors::StoredFloors,
     global::{Event, Global, Member, Membership, REGIONS_MAX, Stage, check_region_name},
     heads::Heads,
     setting_times::SettingTimes,
+    split::{FormerCopy, ReplicaState, Split, SplitCause},
 };

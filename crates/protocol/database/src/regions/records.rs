@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
-use super::Watermark;
+use super::{StoredFloors, Watermark};
 use crate::desk::DeskRecord;
 
 /// A replicator that has not reported for this long counts as gone.
@@ -60,6 +60,9 @@ pub struct FlowReport {
     pub state: FlowState,
     /// Why its last attempt has failed.
     pub problem: Option<String>,
+    /// Whether the other region has a separate table under this name.
+    #[serde(default)]
+    pub is_split: bool,
     /// How long the oldest write has waited that the other region lacks. It may be too high until the link works.
     pub lag_ms: u64,
     /// How far the times of this region's earlier writes are ahead of its clock. 0 unless the clock was wrong.
@@ -124,6 +127,8 @@ pub struct Peer {
     pub links: Vec<String>,
     /// By [`Membership::id`](super::Membership::id).
     pub tables: BTreeMap<u64, Progress>,
+    /// See [`Greeting::certificates`](super::calls::Greeting::certificates).
+    pub certificates: Option<String>,
 }
 
 /// How far a region's links have come with one table (rule 3).
@@ -140,6 +145,14 @@ pub struct Progress {
     pub greetings: u64,
     /// For the region that gets the report. `None` from release 0.4.
     pub watermark: Option<Watermark>,
+    /// How much of its copy that region has. `None` from release 0.4.
+    pub copied_percent: Option<u8>,
+    /// Whether the sender's own table was not filled yet. Then its copy alone opens no table.
+    #[serde(default)]
+    pub is_partial: bool,
+    /// They count under all generations.
+    #[serde(default)]
+    pub floors: StoredFloors,
 }
 
 /// A call of the API that is meant for another region. It waits here for the replicator, and then for its caller.
@@ -175,9 +188,18 @@ impl Site {
 
 impl Peer {
     /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.
-    pub fn delivered_us(&self, (id, generation): (u64, u64), to: &str) -> u64 {
-        let progress = self.tables.get(&id).filter(|its| its.generation == generation);
-        progress.and_then(|its| its.delivered_us.get(to)).copied().unwrap_or(0)
+    pub fn delivered_us(&self, under: (u64, u64), to: &str) -> u64 {
+        self.progress(under).and_then(|its| its.delivered_us.get(to)).copied().unwrap_or(0)
+    }
+
+    /// Its report for a table, if that is of this generation.
+    pub fn progress(&self, (id, generation): (u64, u64)) -> Option<&Progress> {
+        self.tables.get(&id).filter(|its| its.generation == generation)
+    }
+
+    /// Whether it has had the whole table under this generation.
+    pub fn is_filled(&self, under: (u64, u64)) -> bool {
+        self.progress(under).is_some_and(|its| !its.is_partial)
     }
 }
 
@@ -185,8 +207,11 @@ impl Progress {
     /// Takes a report of the present generation. A replicator that has just started reports less than it has done.
     pub fn raise(&mut self, newer: &Progress, now_us: u64) {
         if self.generation != newer.generation {
-            *self = Progress { generation: newer.generation, ..Progress::default() };
+            let floors = std::mem::take(&mut self.floors);
+            *self = Progress { generation: newer.generation, is_partial: true, floors, ..Progress::default() };
         }
+        self.is_partial &= newer.is_partial;
+        self.copied_percent = newer.copied_percent;
         self.promised_us = self.promised_us.max(newer.promised_us);
         let known_us = self.watermark.and_then(|known| known.believed_us(now_us));
         // With older disks, this region lacks writes that the sender counts as delivered.

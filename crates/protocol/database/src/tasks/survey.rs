@@ -19,7 +19,7 @@ use super::{
     tombstones::Tombstones,
     transactions::{Forget, Resolve},
 };
-use crate::{TableSchema, backend::eventual, catalog, definition::Table};
+use crate::{TableSchema, backend::eventual, catalog, definition::Table, regions::Global};
 
 /// The size of each table in each partition that the node leads.
 pub(super) type Census = Vec<(Leadership, BTreeMap<TableId, Count>)>;
@@ -79,7 +79,7 @@ pub(super) fn wanted<S: TableSchema>(
             .for_each(|shard| _ = shards.entry(shard.partition).or_default().insert(stream.table(), table));
     }
     let owners: BTreeMap<_, _> = alive().map(|table| (table.id.log(), table.id)).collect();
-    let globals = Vec::from_iter(alive().filter_map(|table| Some((table.id, table.definition.global.as_ref()?))));
+    let globals = Vec::from_iter(alive().filter_map(|table| Some((table, table.definition.global.as_ref()?))));
     let largest_log = largest_of_too_large_logs(backend, census, &owners);
     for (Leadership { partition, chosen }, counts) in census {
         let mut want = |kind, table, setting, task: Box<dyn Task<S>>| {
@@ -127,11 +127,15 @@ pub(super) fn wanted<S: TableSchema>(
         for (stream, table) in shards.remove(partition).unwrap_or_default() {
             want(TaskKind::Shards, stream, version(table), Box::new(Shards::new(table.clone())));
         }
-        for (table, global) in globals.iter().filter(|(table, _)| counts.contains_key(&table.fence())) {
-            let alone = global.is_alone().then(|| global.membership.generation());
-            if alone.is_some() || counts.contains_key(&table.tombstones()) {
-                let task = Box::new(Tombstones::new(*table, alone));
-                want(TaskKind::Tombstones, table.tombstones(), Some(format!("{alone:?}")), task);
+        for (table, global) in &globals {
+            let tombstones = table.id.tombstones();
+            // A restored table has no fence yet.
+            let is_split = table.definition.split().is_some();
+            if is_split
+                || counts.contains_key(&table.id.fence()) && (global.is_alone() || counts.contains_key(&tombstones))
+            {
+                let task = Box::new(Tombstones::new(table.id, Global::clone(global), is_split));
+                want(TaskKind::Tombstones, tombstones, Some(format!("{:?}", global.membership.generation())), task);
             }
         }
         for table in &filling {

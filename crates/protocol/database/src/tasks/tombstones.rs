@@ -4,12 +4,18 @@
 
 use dynamo_item::{
     Action, Key, PageSize, Response, TableId, log,
-    region::{FENCE, Fence, Generation, Origin, RegionStep, Round},
+    region::{FENCE, Fence, Origin, RegionStep, Round},
 };
 use futures_util::future::BoxFuture;
 
 use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
-use crate::{DatabaseError, TableSchema, backend::ResponseExt, error::Result};
+use crate::{
+    DatabaseError, TableSchema,
+    backend::ResponseExt,
+    desk,
+    error::Result,
+    regions::{Global, StoredFloors, records::Peer},
+};
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
 /// What reading a tombstone counts for in the rate of background work.
@@ -20,8 +26,9 @@ const REST_MAX_MS: u64 = 60 * 60 * 1000;
 
 pub(super) struct Tombstones {
     table: TableId,
-    /// The table's generation, if it has no other region.
-    alone: Option<Generation>,
+    global: Global,
+    /// A split table keeps all its tombstones. They tell a rejoin what this region has deleted.
+    is_split: bool,
     /// Of the pass under way, or else of the last one.
     floor_us: u64,
     after: Option<Key>,
@@ -30,16 +37,22 @@ pub(super) struct Tombstones {
 }
 
 impl Tombstones {
-    pub fn new(table: TableId, alone: Option<Generation>) -> Self {
-        Self { table, alone, floor_us: 0, after: None, kept: 0, units_kept: 0 }
+    pub fn new(table: TableId, global: Global, is_split: bool) -> Self {
+        Self { table, global, is_split, floor_us: 0, after: None, kept: 0, units_kept: 0 }
     }
 
     async fn floor_us<S>(&self, turn: &Turn<'_, S>) -> Result<u64> {
         let record = turn.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
         let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
-        let is_due = |generation: &Generation| fence.generation < *generation || turn.items > 0;
-        let Some(generation) = self.alone.filter(is_due) else { return Ok(fence.floor_us) };
-        let floor_us = turn.backend.promise_us();
+        if !self.global.is_alone() {
+            let peers = Vec::from_iter(desk::list::<Peer>(turn.backend, "").await?.into_iter().map(|(peer, _)| peer));
+            return Ok(fence.floor_us.min(StoredFloors::tombstone_limit_us(&peers, &self.global)));
+        }
+        let generation = self.global.membership.generation();
+        if fence.generation >= generation && (turn.items == 0 || self.is_split) {
+            return Ok(fence.floor_us);
+        }
+        let floor_us = if self.is_split { 0 } else { turn.backend.promise_us() };
         let round = RegionStep::Round(Round { generation, floor_us, ..Round::default() });
         turn.request(self.table, Action::Region(Box::new(round))).await?;
         Ok(floor_us)

@@ -125,6 +125,14 @@ struct_codec!(LinkProgress { link, position, is_copied });
 struct_codec!(Rounded { found, state, has_locks });
 enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions }, 3 => Forget(keys) });
 
+impl Round {
+    /// Whether it changes a partition with this fence. The floor of links lies below the promises of all partitions. So
+    /// a lower promise shows older disks, and a higher floor would hide how old they are (rule 9).
+    pub fn applies_to(&self, found: &Fence) -> bool {
+        found.generation == self.generation && (self.links.is_empty() || self.floor_us <= found.promised_us)
+    }
+}
+
 impl Origin {
     /// That of a write or a deletion.
     pub fn at(us: u64) -> Origin {

@@ -74,16 +74,20 @@ fn round<D: Draft>(draft: &mut D, table: TableId, wish: &Round) -> Result<Rounde
     let (stored, before) = (fence(draft, table)?, load(draft, table)?);
     let (mut state, has_locks) = (before.clone(), draft.count(table.locks()).items > 0);
     let found = match stored {
-        Some(found) if found.generation > wish.generation => return Ok(Rounded { found, state, has_locks }),
-        Some(found) if found.generation == wish.generation => found,
+        Some(found) if found.generation >= wish.generation => found,
         older => {
             begin_generation(&mut state, wish);
             let forgotten_us = older.map_or(0, |fence| fence.forgotten_us);
             Fence { generation: wish.generation, noted: state.head.last, forgotten_us, ..Fence::default() }
         }
     };
-    let (promised_us, floor_us) = (found.promised_us.max(wish.promise_us), found.floor_us.max(wish.floor_us));
-    let (forgotten_us, is_closed) = (found.forgotten_us.max(floor_us), found.is_closed || wish.closes);
+    if !wish.applies_to(&found) {
+        return Ok(Rounded { found, state: before, has_locks });
+    }
+    let promised_us = found.promised_us.max(wish.promise_us);
+    let floor_us = found.floor_us.max(wish.floor_us);
+    let forgotten_us = found.forgotten_us.max(floor_us);
+    let is_closed = found.is_closed || wish.closes;
     let fence = Fence { promised_us, floor_us, forgotten_us, is_closed, ..found };
     for cursor in &mut state.cursors.list {
         if wish.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {

@@ -38,6 +38,8 @@ pub(super) struct Flow {
     pub parts: Vec<Sent>,
     /// Whether the other region has this generation.
     pub is_agreed: bool,
+    /// Whether it has a separate table.
+    pub is_split: bool,
     /// Whether a log has lost entries that it needs.
     pub is_broken: bool,
     /// The same for its predecessor.
@@ -57,6 +59,8 @@ pub(super) struct Flow {
     pub pending: Option<PendingReport>,
     pub delivered_us: u64,
     pub is_drained: bool,
+    /// Whether its last reply has shown that it has the table, and knows that this region is leaving.
+    pub confirms_leaving: bool,
     /// Whether the other region knows that this one has left.
     pub is_released: bool,
 }
@@ -103,6 +107,10 @@ impl Flow {
     /// Whether its copy has still to make up for entries that a log has dropped.
     pub fn replaces_dropped(&self) -> bool {
         self.was_broken && !self.has_copied()
+    }
+
+    pub fn copied_percent(&self) -> u8 {
+        (100 * self.parts.iter().filter(|sent| sent.copy == CopyState::Done).count() / self.parts.len()) as u8
     }
 
     pub fn has_copied(&self) -> bool {

@@ -8,11 +8,14 @@ use dynamo_item::{
     region::{Generation, LinkProgress, Round, Rounded},
 };
 
-use super::flow::{CopyState, Flow, LogEnd, PendingReport, Sent, Since};
+use super::{
+    disk_age::DiskAge,
+    flow::{CopyState, Flow, LogEnd, PendingReport, Sent, Since},
+};
 use crate::regions::{
-    Event, Stage, Watermark,
-    calls::{Found, GlobalName, Shared, Surveyed},
-    records::{FlowReport, FlowState, Peer, Progress, SKEW_MAX_MS, Site},
+    Event, Stage, StoredFloors,
+    calls::{GlobalName, Surveyed},
+    records::{Peer, Site},
 };
 
 /// A clock that goes back by more than this was wrong.
@@ -24,13 +27,17 @@ pub(super) struct Followed {
     pub parts: Vec<Part>,
     pub flows: BTreeMap<String, Flow>,
     pub began_ms: u64,
+    pub disk_age: DiskAge,
+    /// What the other regions remember, and this region's own floor among that.
+    pub floors: StoredFloors,
+    pub own_floor_us: u64,
     /// Why all regions have to copy again.
-    restart: Option<&'static str>,
+    pub restart: Option<&'static str>,
     /// When all partitions last had a round, and when those did whose cursors could move.
     round_ms: u64,
     confirmed_ms: u64,
     /// The highest time that a log has given to a write.
-    logged_us: u64,
+    pub logged_us: u64,
 }
 
 /// One partition.
@@ -58,6 +65,9 @@ impl Followed {
         let generation = table.global.membership.generation();
         let parts = vec![Part::default(); partitions as usize];
         Self {
+            disk_age: DiskAge::new(table.age_rule, partitions),
+            floors: StoredFloors::default(),
+            own_floor_us: 0,
             table,
             generation,
             parts,
@@ -121,26 +131,50 @@ impl Followed {
             return Vec::new();
         }
         let take = |at_ms: &mut u64, pause_ms| (now_ms >= *at_ms + pause_ms).then(|| *at_ms = now_ms).is_some();
-        let (is_full, confirms) = (take(&mut self.round_ms, every_ms), take(&mut self.confirmed_ms, confirm_ms));
+        let is_full = take(&mut self.round_ms, every_ms);
+        let confirms = take(&mut self.confirmed_ms, confirm_ms);
         let floor_us = self.reports_us(peers).into_iter().min().unwrap_or(0);
-        let (closes, mut rounds) = (self.table.global.is_deleting(), Vec::new());
-        for (at, part) in self.parts.iter().enumerate() {
-            let wish = |flow: &Flow| (flow.parts[at].position, flow.parts[at].copy == CopyState::Done);
-            let has_news =
-                confirms && self.flows.values().any(|flow| !flow.is_broken && flow.parts[at].stored != wish(flow));
-            if is_full || has_news || part.promised_us == 0 || self.is_leaving() && !part.is_sealed {
-                let link = |flow: &Flow| LinkProgress {
-                    link: TableId(flow.link),
-                    position: wish(flow).0,
-                    is_copied: wish(flow).1,
-                };
-                // The first round raises nothing. So it shows what the partition had, even if it is repeated.
-                let promise_us = part.found_us.map_or(0, |_| promise_us.max(part.promised_us + 1));
-                let links = self.flows.values().map(link).collect();
-                rounds.push((at as u16, Round { generation: self.generation, links, promise_us, floor_us, closes }));
+        let mut rounds = Vec::new();
+        for (partition, part) in (0..=u16::MAX).zip(&self.parts) {
+            let has_moved = |flow: &Flow| {
+                let sent = &flow.parts[usize::from(partition)];
+                !flow.is_broken && sent.stored != (sent.position, sent.copy == CopyState::Done)
+            };
+            let has_news = confirms && self.flows.values().any(has_moved);
+            let is_unknown = part.promised_us == 0 || !self.disk_age.has_shown(partition, self.own_floor_us);
+            if !(is_full || has_news || is_unknown || self.is_leaving() && !part.is_sealed) {
+                continue;
             }
+            let mut round = self.probe(partition);
+            // The first round raises nothing. So it shows what the partition had, even if it is repeated.
+            round.promise_us = part.found_us.map_or(0, |_| promise_us.max(part.promised_us + 1));
+            if self.disk_age.may_raise(partition, floor_us, self.own_floor_us) {
+                round.floor_us = floor_us;
+            }
+            rounds.push((partition, round));
         }
         rounds
+    }
+
+    /// A round that raises neither the promise nor the floor.
+    pub fn probe(&self, partition: u16) -> Round {
+        let link = |flow: &Flow| {
+            let sent = &flow.parts[usize::from(partition)];
+            LinkProgress { link: TableId(flow.link), position: sent.position, is_copied: sent.copy == CopyState::Done }
+        };
+        let links = self.flows.values().map(link).collect();
+        Round { generation: self.generation, links, closes: self.table.global.is_deleting(), ..Round::default() }
+    }
+
+    pub fn hear_floors(&mut self, floors: &StoredFloors) {
+        let global = &self.table.global;
+        self.floors.unite(floors, &global.membership);
+        self.own_floor_us = self.floors.of(&global.region, global.own());
+    }
+
+    /// Whether a partition has this generation, and has shown that its disks are recent.
+    pub fn may_send(&self, partition: u16) -> bool {
+        self.parts[usize::from(partition)].found_us.is_some() && self.disk_age.may_send(partition, self.own_floor_us)
     }
 
     /// `seals` says that this region was leaving when the round began.
@@ -208,7 +242,7 @@ impl Followed {
         }
     }
 
-    fn promised_us(&self) -> u64 {
+    pub fn promised_us(&self) -> u64 {
         self.parts.iter().map(|part| part.promised_us).min().unwrap_or(0)
     }
 
@@ -238,115 +272,40 @@ impl Followed {
     }
 
     /// What this region has to decide now, with the reason.
-    pub fn event(&self) -> Option<(Event, &'static str)> {
-        let (generation, flows) = (self.generation.hash, || self.flows.values());
-        let held_us = flows().filter_map(|flow| flow.held_us).max().unwrap_or(0);
-        let restart = match self.restart {
-            _ if self.table.global.stage() == Stage::Left => {
-                return flows().all(|flow| flow.is_released).then_some((Event::Released, "this region has left"));
-            }
+    pub fn event(&self, peers: &[Peer]) -> Option<(Event, &'static str)> {
+        let global = &self.table.global;
+        if global.stage() == Stage::Left {
+            let is_released = self.flows.values().all(|flow| flow.is_released);
+            return is_released.then_some((Event::Released, "this region has left"));
+        }
+        if self.disk_age.is_too_old {
+            return Some((
+                Event::OldDisks(global.own().life),
+                "its disks are too old, so it is closed until it rejoins",
+            ));
+        }
+        if let Some(why) = self.restart_cause() {
+            return Some((Event::Restart(Some(self.generation.hash)), why));
+        }
+        // The last whole copy stays until another region has opened its own.
+        let has_heir =
+            !global.is_filled || peers.iter().any(|peer| peer.is_filled((global.membership.id, self.generation.hash)));
+        // A link without news is drained at once, also if its region is gone.
+        let is_drained =
+            self.is_leaving() && has_heir && self.flows.values().all(|flow| flow.is_drained && flow.confirms_leaving);
+        is_drained.then_some((Event::Drained(self.generation.hash), "the other regions have all writes of this one"))
+    }
+
+    fn restart_cause(&self) -> Option<&'static str> {
+        let held_us = self.flows.values().filter_map(|flow| flow.held_us).max().unwrap_or(0);
+        match self.restart {
             None if self.parts.iter().any(|part| part.found_us.is_some_and(|us| us < held_us)) => {
                 Some("another region holds a report that this one has forgotten")
             }
-            None if flows().any(|flow| flow.is_broken && flow.is_agreed) => {
+            None if self.flows.values().any(|flow| flow.is_broken && flow.is_agreed) => {
                 Some("a log has dropped writes that another region lacks")
             }
             restart => restart,
-        };
-        let is_drained = self.is_leaving() && flows().all(|flow| flow.is_drained);
-        let drained =
-            is_drained.then_some((Event::Drained(generation), "the other regions have all writes of this one"));
-        restart.map(|why| (Event::Restart(Some(generation)), why)).or(drained)
-    }
-
-    /// What a greeting says about the table. `None` if the region is no member.
-    pub fn shared_with(&self, region: &str, round_ms: u64) -> Option<Shared> {
-        let Surveyed { name, global, template, setting_times, view, .. } = &self.table;
-        let flow = self.flows.get(region)?;
-        let progress = Progress {
-            generation: self.generation.hash,
-            promised_us: flow.held_us.map_or(0, |_| self.promised_us()),
-            delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
-            greetings: flow.greetings,
-            watermark: Some(Watermark { us: flow.complete_us().filter(|_| self.restart.is_none()), round_ms }),
-        };
-        Some(Shared {
-            name: name.clone(),
-            membership: global.membership.clone(),
-            is_filled: global.is_filled,
-            settings: (global.settings_us, template.clone()),
-            setting_times: setting_times.clone(),
-            view: *view,
-            progress,
-        })
-    }
-
-    /// Takes a region's reply. `None` says that the link has failed.
-    pub fn on_found(&mut self, region: &str, found: Option<Found>) -> Option<Event> {
-        let (global, flow) = (&self.table.global, self.flows.get_mut(region)?);
-        (flow.is_agreed, flow.refusal) = (false, None);
-        let member = global.membership.members[region];
-        let (why, is_stranger) = match found? {
-            Found::Failure(why) => {
-                flow.refusal = Some(why);
-                return None;
-            }
-            Found::Nothing => (format!("{region} has no such table, and this region can't fill one"), false),
-            Found::Stranger(why) => (why, true),
-            Found::Member(theirs, held) => {
-                flow.is_agreed = theirs.generation() == self.generation;
-                flow.is_released = theirs.members.get(&global.region) >= global.membership.members.get(&global.region);
-                if flow.is_agreed {
-                    let held = if held.generation == self.generation.hash { held } else { Progress::default() };
-                    flow.held_us.get_or_insert(held.promised_us);
-                    if held.greetings < flow.greetings {
-                        self.restart = Some("another region has forgotten what this one has sent");
-                    }
-                    flow.greetings = flow.greetings.max(held.greetings);
-                }
-                let (event, mut heard) = (Event::Hear(region.to_owned(), theirs), global.clone());
-                heard.apply(&event, 0);
-                return (heard != *global).then_some(event);
-            }
-        };
-        (flow.is_released, flow.refusal) = (true, Some(why.clone()));
-        match member.stage {
-            Stage::Joining if is_stranger => Some(Event::Gone(region.to_owned(), member.life, Some(why))),
-            Stage::Deleting | Stage::Detaching => Some(Event::Gone(region.to_owned(), member.life, None)),
-            _ => None,
         }
-    }
-
-    /// Without the last comparison.
-    pub fn report(&self, region: &str, cluster_ms: u64, now_ms: u64) -> Option<FlowReport> {
-        let flow = self.flows.get(region)?;
-        let (table, id) = self.name();
-        let ahead_ms = (self.logged_us / 1000).saturating_sub(cluster_ms);
-        let known = || flow.parts.iter().zip(&self.parts).filter(|(_, part)| part.found_us.is_some());
-        // A partition that has not answered may have any of the inherited entries, and a copy may replace dropped ones.
-        let inherited = flow.inherited.filter(|_| known().count() < self.parts.len() || flow.replaces_dropped());
-        let oldest = known().filter_map(|(sent, _)| sent.since).chain(inherited).min();
-        let copied = flow.parts.iter().filter(|sent| sent.copy == CopyState::Done).count();
-        let state = match () {
-            () if self.is_leaving() => FlowState::Leaving,
-            () if flow.is_broken => FlowState::Overflowed,
-            () if copied == flow.parts.len() => FlowState::Sending,
-            () if self.table.awaits_acceptance => FlowState::AwaitsAcceptance,
-            () => FlowState::Copying,
-        };
-        Some(FlowReport {
-            table,
-            id,
-            state,
-            problem: flow.refusal.clone().or_else(|| flow.problem.clone()),
-            lag_ms: oldest.map_or(0, |since| since.age_ms(now_ms)),
-            ahead_ms: if ahead_ms > SKEW_MAX_MS { ahead_ms } else { 0 },
-            backlog: known().map(|(sent, part)| part.last.saturating_sub(sent.position)).sum(),
-            has_gap: flow.is_broken || flow.replaces_dropped(),
-            copied_percent: (100 * copied / flow.parts.len()) as u8,
-            copied_items: flow.copied_items,
-            checking: flow.checking,
-            check: None,
-        })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Replicator, Route, State, SurveyedClock, followed::Followed};
 use crate::regions::{
-    Event,
+    Event, StoredFloors,
     calls::{Found, GlobalName, Greeting, Json, LinkCall, LocalCall, Reply, Survey},
     records::{FlowReport, LinkReport, Relay, Site},
 };
@@ -22,10 +22,10 @@ impl Replicator<'_> {
                 self.around.tell(&now.as_ref().map_or_else(working, |why| format!("This cluster fails: {why}")));
             }
             problem = now;
-            let decided = |table: &Followed| Some((table.name(), table.event()?));
-            let events = Vec::from_iter(self.state.lock().tables.values().filter_map(decided));
-            for (table, (event, why)) in events {
-                let (name, is_restart) = (table.0.clone(), matches!(event, Event::Restart(_)));
+            let events = self.state.lock().events();
+            for (table, event, why) in events {
+                let name = table.0.clone();
+                let is_restart = matches!(event, Event::Restart(_));
                 if self.decide(table, event).await {
                     let then = if is_restart { ", so all regions copy it again" } else { "" };
                     self.around.tell(&format!("Table {name}: {why}{then}."));
@@ -65,6 +65,9 @@ impl Replicator<'_> {
     }
 
     fn adopt(&self, survey: Survey) {
+        for peer in &survey.peers {
+            peer.certificates.iter().for_each(|pem| self.around.on_certificates(&peer.region, pem));
+        }
         let now_ms = self.around.now_ms();
         let state = &mut *self.state.lock();
         if state.id.replace(survey.site.id).is_none() {
@@ -75,8 +78,9 @@ impl Replicator<'_> {
         let mut before = std::mem::take(&mut state.tables);
         for table in survey.tables {
             let id = (table.id, table.global.membership.generation());
-            let followed = match before.remove(&id) {
+            let mut followed = match before.remove(&id) {
                 Some(mut followed) => {
+                    followed.disk_age.rule = table.age_rule;
                     followed.table = table;
                     followed.on_clock(survey.promise_us);
                     followed
@@ -87,6 +91,7 @@ impl Replicator<'_> {
                     followed
                 }
             };
+            followed.hear_floors(&StoredFloors::heard(&state.peers, &followed.table.global.membership));
             state.tables.insert(id, followed);
         }
         let mut known = std::mem::take(&mut state.relays);
@@ -120,6 +125,7 @@ impl Replicator<'_> {
     }
 
     fn greeting(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Greeting)> {
+        let certificates = self.around.certificates();
         let state = self.state.lock();
         let round_ms = self.round_ms(&state);
         let shared = state
@@ -130,7 +136,7 @@ impl Replicator<'_> {
         let (ids, tables) = shared.unzip();
         let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
-        Some((ids, Greeting { from: (self.settings.region.clone(), state.id?), links, tables }))
+        Some((ids, Greeting { from: (self.settings.region.clone(), state.id?), links, tables, certificates }))
     }
 
     fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {
@@ -185,6 +191,12 @@ impl Replicator<'_> {
 }
 
 impl State {
+    /// What this region has to decide now, each with its reason.
+    fn events(&self) -> Vec<(GlobalName, Event, &'static str)> {
+        let due = |table: &Followed| table.event(&self.peers).map(|(event, why)| (table.name(), event, why));
+        self.tables.values().filter_map(due).collect()
+    }
+
     /// Takes over what only the reports of earlier replicators have.
     fn inherit(&mut self, site: Site) {
         for LinkReport { region, endpoint, id, heard_ms, tables, .. } in site.links {

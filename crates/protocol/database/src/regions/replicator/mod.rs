@@ -4,6 +4,8 @@
 //! | --- | --- |
 //! | `followed` | what it remembers about one table under one generation, and what follows from that |
 //! | `flow` | one link's part in that |
+//! | `disk_age` | whether its partitions are recent enough to send |
+//! | `reports` | what it tells others about that table |
 //! | `meeting` | reports to its cluster, greets the other regions, and relays calls |
 //! | `rounds` | writes to each partition now and then |
 //! | `sending` | sends entries and copies |
@@ -12,9 +14,11 @@
 //! It stores nothing of its own, and may be killed at any time. Two at once send everything twice, and do no harm.
 
 mod checking;
+mod disk_age;
 mod flow;
 mod followed;
 mod meeting;
+mod reports;
 mod rounds;
 mod sending;
 
@@ -60,6 +64,12 @@ pub trait Surroundings: Send + Sync {
     fn nodes(&self) -> usize;
     /// When the certificate of the link to a region expires, in milliseconds since 1970.
     fn expires_ms(&self, region: &str) -> Option<u64>;
+    /// See [`Greeting::certificates`](super::calls::Greeting::certificates).
+    fn certificates(&self) -> Option<String> {
+        None
+    }
+    /// Takes those of another region, for the next connections to it.
+    fn on_certificates(&self, _region: &str, _pem: &str) {}
     /// Waits.
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()>;
     /// A monotonic clock.

@@ -12,6 +12,7 @@ use futures_util::{StreamExt, stream};
 use super::{FollowedId, Replicator, Route, State};
 use crate::regions::calls::LocalCall;
 
+const ENDED: &str = "the generation has ended";
 const ROUNDS_IN_FLIGHT: usize = 16;
 /// The rounds of all tables together come no more often than this.
 const ROUNDS_PER_PERIOD: u64 = 5;
@@ -52,14 +53,32 @@ impl Replicator<'_> {
         due
     }
 
+    /// Also returns what the round has promised.
+    async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(Rounded, u64), String> {
+        let reported_us = self.with(id, |table| table.own_floor_us).ok_or(ENDED)?;
+        let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
+        let (rounded, promise_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
+        let found_us = rounded.found.forgotten_us;
+        let left_us = if round.applies_to(&rounded.found) { found_us.max(round.floor_us) } else { found_us };
+        self.with(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
+        Ok((rounded, promise_us))
+    }
+
+    /// Fails if a page that was just read may come from old disks. They can appear between two rounds.
+    pub(super) async fn check_disks(&self, id: FollowedId, partition: u16) -> Result<(), String> {
+        let probe = self.with(id, |table| table.probe(partition)).ok_or(ENDED)?;
+        self.call_round(id, partition, &probe).await?;
+        let may_send = self.with(id, |table| table.may_send(partition)).ok_or(ENDED)?;
+        if may_send { Ok(()) } else { Err("its disks may be too old".to_owned()) }
+    }
+
     /// After a failure, the partition's entries and reports wait for a later round.
     async fn make_round(&self, DueRound { id, partition, round, seals }: DueRound) {
         let table = TableId(id.0);
         let route = Route::Partition(partition);
         // The other clocks have shown these times before the round, so the round sees each write from before them.
         let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
-        let call = LocalCall::Round { table, partition, round: round.clone() };
-        let Ok((rounded, promise_us)) = self.local::<(Rounded, u64)>(route, call).await else { return };
+        let Ok((rounded, promise_us)) = self.call_round(id, partition, &round).await else { return };
         let round = Round { promise_us, ..round };
         self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
 

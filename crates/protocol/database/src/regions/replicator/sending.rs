@@ -63,7 +63,8 @@ impl Replicator<'_> {
     }
 
     fn on_grown(&self, node: usize, grown: Vec<Grown>) {
-        let (now_ms, mut state) = (self.around.now_ms(), self.state.lock());
+        let now_ms = self.around.now_ms();
+        let mut state = self.state.lock();
         let mut by_log = BTreeMap::from_iter(state.tables.values_mut().map(|table| (table.id().log(), table)));
         for ((log, partition), last) in grown {
             let Some(table) = by_log.get_mut(&log) else { continue };
@@ -120,12 +121,14 @@ impl Replicator<'_> {
 
     /// A lane's next batch, by the nodes that lead its logs, and whether more is left. The oldest entries come first.
     fn unsent(&self, region: &str, lane: usize) -> (ByLeader, bool) {
-        let (now_ms, state, mut due) = (self.around.now_ms(), self.state.lock(), Vec::new());
+        let now_ms = self.around.now_ms();
+        let state = self.state.lock();
+        let mut due = Vec::new();
         for (id, table) in &state.tables {
             let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
             let parts = (0..).zip(table.parts.iter().zip(&flow.parts)).skip(lane).step_by(LANES);
             for (partition, (part, sent)) in
-                parts.filter(|(_, (part, sent))| part.found_us.is_some() && sent.position < part.last)
+                parts.filter(|(at, (part, sent))| sent.position < part.last && table.may_send(*at))
             {
                 let (after, skips_noted) = (sent.position, table.table.awaits_acceptance);
                 let (link, last) = (TableId(flow.link), part.last.min(after + RUN_ENTRIES));
@@ -209,12 +212,17 @@ impl Replicator<'_> {
                 continue;
             };
             let call = LocalCall::Scan { table: TableId(id.0), partition, of_tombstones, after: after.clone() };
-            let (mut next, mut items) = (CopyState::Due(of_tombstones, after), 0);
-            match self.local::<(Vec<Version>, bool)>(Route::Partition(partition), call).await {
+            let mut next = CopyState::Due(of_tombstones, after);
+            let mut items = 0;
+            let mut page = self.local::<(Vec<Version>, bool)>(Route::Partition(partition), call).await;
+            if !of_tombstones && page.as_ref().is_ok_and(|(versions, _)| !versions.is_empty()) {
+                page = self.check_disks(id, partition).await.and(page);
+            }
+            match page {
                 Err(why) => self.note(id, region, Some(format!("this region can't read its copy: {why}"))),
                 Ok((versions, is_end)) => {
-                    let (last, count) =
-                        (versions.last().filter(|_| !is_end).map(|its| its.key.clone()), versions.len());
+                    let last = versions.last().filter(|_| !is_end).map(|its| its.key.clone());
+                    let count = versions.len();
                     if count == 0 {
                         self.note(id, region, None);
                     }
@@ -230,23 +238,25 @@ impl Replicator<'_> {
             }
             self.with(id, |table| {
                 let Some(flow) = table.flows.get_mut(region) else { return };
-                (flow.parts[usize::from(partition)].copy, flow.copied_items) = (next, flow.copied_items + items);
+                flow.parts[usize::from(partition)].copy = next;
+                flow.copied_items += items;
             });
         }
     }
 
     /// Takes the next page of a copy. The tables take turns.
     fn uncopied(&self, region: &str, turn: usize) -> Option<(FollowedId, u16, bool, Option<Key>)> {
-        let (now_ms, mut state) = (self.around.now_ms(), self.state.lock());
+        let now_ms = self.around.now_ms();
+        let mut state = self.state.lock();
         let mut due = Vec::new();
-        for (id, table) in state.tables.iter_mut().filter(|(_, its)| !its.table.awaits_acceptance) {
-            let Some(flow) = table.flows.get_mut(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
-            let mut parts = (0..).zip(table.parts.iter().zip(&mut flow.parts));
-            let next =
-                parts.find(|(_, (part, sent))| part.found_us.is_some() && matches!(sent.copy, CopyState::Due(..)));
-            due.extend(next.map(|(partition, (_, sent))| (*id, partition, &mut sent.copy)));
+        for (id, table) in state.tables.iter().filter(|(_, its)| !its.table.awaits_acceptance) {
+            let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
+            let mut parts = (0..=u16::MAX).zip(&flow.parts);
+            let next = parts.find(|(at, sent)| matches!(sent.copy, CopyState::Due(..)) && table.may_send(*at));
+            due.extend(next.map(|(partition, _)| (*id, partition)));
         }
-        let (id, partition, copy) = due.swap_remove(turn.checked_rem(due.len())?);
+        let (id, partition) = due[turn.checked_rem(due.len())?];
+        let copy = &mut state.tables.get_mut(&id)?.flows.get_mut(region)?.parts[usize::from(partition)].copy;
         let CopyState::Due(of_tombstones, after) = std::mem::replace(copy, CopyState::Running) else { return None };
         Some((id, partition, of_tombstones, after))
     }

@@ -1,0 +1,55 @@
+//! The floors that regions have stored (rule 9). The other regions remember them. So a region whose disks have gone
+//! back can tell whether it lacks deletions whose tombstones are gone.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Global, Member, Membership, records::Peer};
+
+/// For each region of a table, in its present life: all its partitions have had a floor this high. It never falls.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredFloors(BTreeMap<String, u64>);
+
+fn key(region: &str, member: Member) -> String {
+    format!("{region}/{}", member.life)
+}
+
+impl StoredFloors {
+    /// All that the other regions have reported about a table.
+    pub fn heard(peers: &[Peer], membership: &Membership) -> Self {
+        let mut floors = Self::default();
+        for progress in peers.iter().filter_map(|peer| peer.tables.get(&membership.id)) {
+            floors.unite(&progress.floors, membership);
+        }
+        floors
+    }
+
+    /// 0 until the region has reported one.
+    pub fn of(&self, region: &str, member: Member) -> u64 {
+        self.0.get(&key(region, member)).copied().unwrap_or(0)
+    }
+
+    /// Takes a region's own report.
+    pub fn raise(&mut self, region: &str, member: Member, floor_us: u64) {
+        self.0.insert(key(region, member), self.of(region, member).max(floor_us));
+    }
+
+    /// Takes the higher floor of each present member, and forgets the others.
+    pub fn unite(&mut self, other: &Self, membership: &Membership) {
+        let higher = |(region, member)| (key(region, member), self.of(region, member).max(other.of(region, member)));
+        self.0 = membership.present().map(higher).collect();
+    }
+
+    /// A region may drop tombstones only up to the floors that it remembers of all others.
+    pub fn tombstone_limit_us(peers: &[Peer], global: &Global) -> u64 {
+        let floors = Self::heard(peers, &global.membership);
+        // Release 0.4 reports neither a watermark nor a floor.
+        let is_too_old = |region: &str| {
+            let peer = peers.iter().find(|peer| peer.region == region);
+            peer.and_then(|peer| peer.tables.get(&global.membership.id)).is_some_and(|its| its.watermark.is_none())
+        };
+        let reporting = global.others().filter(|(region, _)| !is_too_old(region));
+        reporting.map(|(region, member)| floors.of(region, member)).min().unwrap_or(u64::MAX)
+    }
+}

@@ -1,0 +1,155 @@
+//! Closes the copy that a rejoin replaces, and later finds the items in which it differs from the new one (rule 10).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_item::{
+    Key, TableId, enum_codec,
+    region::{Generation, Round, Version},
+    struct_codec,
+};
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::{
+    FormerCopy, SplitCause,
+    partitions::{present, round, scan},
+};
+use crate::{Backend, backend::CONCURRENCY, error::Result, transactions::outlast_locks};
+
+/// A page ends with the item that reaches this size. A small tombstone can stand for a large item.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// How an item of a former copy differs from the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DifferenceKind {
+    /// This region has written it last, and the write has not reached the others.
+    Newer,
+    /// The others lack it. They may have deleted it, or may never have got it.
+    Missing,
+    /// The others have another value or a deletion, and nothing shows that this one is later.
+    Replaced,
+    /// This region has deleted it last, and the others still have it.
+    Deleted,
+}
+
+/// An item that differs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    /// How.
+    pub kind: DifferenceKind,
+    /// As the former copy stores it. For [`DifferenceKind::Deleted`], as the table does.
+    pub value: Bytes,
+}
+
+/// Where a page of differences begins. Each partition has first its items, and then its tombstones.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FormerCursor {
+    /// The partition.
+    pub partition: u16,
+    /// Whether its items are done.
+    pub of_tombstones: bool,
+    /// The page begins behind this key.
+    pub after: Option<Key>,
+}
+
+/// A page of differences. It may be empty although more follow.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Differences {
+    /// In no order.
+    pub list: Vec<Difference>,
+    /// The items and tombstones of the former copy that the page covers.
+    pub read: u64,
+    /// Their size.
+    pub read_bytes: u64,
+    /// `None` after the last page.
+    pub next: Option<FormerCursor>,
+}
+
+enum_codec!(DifferenceKind { 1 => Newer, 2 => Missing, 3 => Replaced, 4 => Deleted });
+struct_codec!(Difference { kind, value });
+struct_codec!(FormerCursor { partition, of_tombstones, after });
+struct_codec!(Differences { list, read, read_bytes, next });
+
+/// Ends all writes to a table, also those of nodes with an old definition. Returns the highest generation among its
+/// partitions. If that is not the given one, a partition is still open.
+pub async fn close(backend: &dyn Backend, table: TableId, generation: Generation) -> Result<Generation> {
+    let close_one = |partition: u16| async move {
+        let closing = Round { generation, closes: true, ..Round::default() };
+        let (rounded, _) = round(backend, table, partition, closing).await?;
+        if rounded.has_locks {
+            outlast_locks(backend, partition, table).await?;
+        }
+        Ok(rounded.found.generation)
+    };
+    let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));
+    let found: Result<Vec<_>> =
+        stream::iter(partitions).map(close_one).buffer_unordered(CONCURRENCY).boxed().try_collect().await;
+    Ok(found?.into_iter().fold(generation, Generation::max))
+}
+
+/// Compares one page of a former copy with the table.
+pub async fn differences(
+    backend: &dyn Backend,
+    table: TableId,
+    former: FormerCopy,
+    FormerCursor { partition, of_tombstones, after }: FormerCursor,
+) -> Result<Differences> {
+    let (versions, is_end) = scan(backend, (TableId(former.id), partition), of_tombstones, after.clone()).await?;
+    let count = versions.len() as u64;
+
+    // Most items are on the same page of the table, which spares their look-ups.
+    let (nearby, _) = scan(backend, (table, partition), of_tombstones, after).await?;
+    let nearby = &BTreeMap::from_iter(nearby.into_iter().map(|version| (version.key.clone(), version)));
+    let pair = |old: Version| async move {
+        let now = match nearby.get(&old.key) {
+            Some(now) => Ok(Some(now.clone())),
+            None => present(backend, table, partition, old.key.clone()).await,
+        };
+        now.map(|now| (old, now))
+    };
+    let mut pairs = stream::iter(versions).map(pair).buffered(CONCURRENCY).boxed();
+
+    let mut page = Differences::default();
+    let mut last = None;
+    let mut bytes = 0;
+    while bytes < PAGE_BYTES
+        && let Some((old, now)) = pairs.try_next().await?
+    {
+        page.read += 1;
+        page.read_bytes += old.bytes() as u64;
+        last = Some(old.key.clone());
+        if let Some(difference) = judge(former, old, now, backend.promise_us()) {
+            bytes += difference.value.len();
+            page.list.push(difference);
+        }
+    }
+    let is_last_partition = u32::from(partition) + 1 == backend.partitions().get();
+    page.next = match last.filter(|_| !is_end || page.read < count) {
+        None if !of_tombstones => Some(FormerCursor { partition, of_tombstones: true, after: None }),
+        None if is_last_partition => None,
+        None => Some(FormerCursor { partition: partition + 1, ..FormerCursor::default() }),
+        after => Some(FormerCursor { partition, of_tombstones, after }),
+    };
+    Ok(page)
+}
+
+/// All regions still have the tombstones after `promise_us`. It is 0 while the node does not know the time.
+fn judge(former: FormerCopy, old: Version, now: Option<Version>, promise_us: u64) -> Option<Difference> {
+    if old.value.as_ref() == now.as_ref().and_then(|now| now.value.as_ref()) {
+        return None;
+    }
+    let is_after_split = old.origin.us >= former.since_ms * 1000;
+    // The origin of a restored item is the time of the restore, if it has one.
+    let is_dated = is_after_split || former.cause != SplitCause::Restored;
+    let is_newer = match &now {
+        Some(now) => is_dated && old.origin.us > now.origin.us,
+        None => is_after_split || is_dated && promise_us > 0 && old.origin.us > promise_us,
+    };
+    let (kind, value) = match (old.value, now) {
+        (Some(value), _) if is_newer => (DifferenceKind::Newer, value),
+        (Some(value), None) => (DifferenceKind::Missing, value),
+        (Some(value), Some(_)) => (DifferenceKind::Replaced, value),
+        (None, now) => (DifferenceKind::Deleted, now?.value.filter(|_| is_newer)?),
+    };
+    Some(Difference { kind, value })
+}

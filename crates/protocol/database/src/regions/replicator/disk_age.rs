@@ -1,0 +1,62 @@
+//! Whether a table's partitions are recent enough to send (rule 9).
+//!
+//! A partition's highest floor never falls, unless its disks go back. A floor lies a day in the past, so a partition has
+//! the deletions of about a day after its floor. The other regions keep the tombstones above the floor that this region
+//! has reported. So a partition whose floor is only a little below that report misses no deletion for good.
+
+use crate::regions::calls::AgeRule;
+
+/// The highest floors of one table's partitions.
+pub(super) struct DiskAge {
+    /// `None` while nodes of release 0.4 answer, which can't split a table.
+    pub rule: Option<AgeRule>,
+    /// `None` until the partition has answered.
+    floors_us: Vec<Option<u64>>,
+    /// Whether a partition has proven to be too old.
+    pub is_too_old: bool,
+}
+
+impl DiskAge {
+    pub fn new(rule: Option<AgeRule>, partitions: u32) -> Self {
+        Self { rule, floors_us: vec![None; partitions as usize], is_too_old: false }
+    }
+
+    /// Takes the floor that a round has found, and the one that it has left. `reported_us` is from before the round.
+    /// A later report could come from a second replicator, whose rounds have overtaken this one.
+    pub fn on_round(&mut self, partition: u16, found_us: u64, left_us: u64, reported_us: u64) {
+        assert!(left_us >= found_us);
+        self.is_too_old |= !self.is_recent(partition, found_us, reported_us);
+        self.floors_us[usize::from(partition)] = Some(left_us);
+    }
+
+    fn is_recent(&self, partition: u16, floor_us: u64, reported_us: u64) -> bool {
+        let Some(rule) = self.rule else { return true };
+        match floor_us {
+            // The definition is there, so this partition was not emptied. It is from before the table's first floor.
+            0 if partition == rule.catalog_partition => rule.created_us >= reported_us,
+            0 => true,
+            _ => floor_us.saturating_add(rule.margin_us) >= reported_us,
+        }
+    }
+
+    /// Whether the partition's last round is enough for this report.
+    pub fn has_shown(&self, partition: u16, reported_us: u64) -> bool {
+        self.floors_us[usize::from(partition)].is_some_and(|us| self.is_recent(partition, us, reported_us))
+    }
+
+    pub fn may_send(&self, partition: u16, reported_us: u64) -> bool {
+        let is_dated = self.rule.is_none_or(|rule| self.has_shown(rule.catalog_partition, reported_us));
+        !self.is_too_old && is_dated && self.has_shown(partition, reported_us)
+    }
+
+    /// A new floor must neither hide old disks, nor make an emptied partition look old.
+    pub fn may_raise(&self, partition: u16, floor_us: u64, reported_us: u64) -> bool {
+        let raised_us = self.floors_us[usize::from(partition)].unwrap_or(0).max(floor_us);
+        self.may_send(partition, reported_us) && self.is_recent(partition, raised_us, reported_us)
+    }
+
+    /// What this region can report.
+    pub fn stored_us(&self) -> u64 {
+        self.floors_us.iter().copied().min().flatten().unwrap_or(0)
+    }
+}

@@ -509,6 +509,30 @@ groups:
             {{ $value }} items of {{ $labels.table }} differ from {{ $labels.to }}
           description: >-
             All their writes have arrived, so this does not pass by itself.
+      - alert: DynamoRegionSplit
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, table) (dynamo_region_problem{reason=~"Split|ReplicaSplit"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionsplit
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $labels.table }} is split between regions
+          description: >-
+            The regions do not get each other's writes until one of them rejoins.
+      - alert: DynamoRegionRejoinUnfinished
+        expr: >-
+          max by (namespace, dynamo_k8s_io_cluster, table) (dynamo_region_problem{reason="RejoinUnfinished"}) == 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionrejoinunfinished
+          summary: >-
+            {{ $labels.namespace }}/{{ $labels.dynamo_k8s_io_cluster }}:
+            {{ $labels.table }} still has its copy from before a rejoin
+          description: >-
+            Run `dynamo region rejoin` again, to save what only that copy has.
       - alert: DynamoRegionClockSkew
         expr: >-
           max by (namespace, dynamo_k8s_io_cluster, to) (abs(dynamo_region_skew_seconds)) > 5

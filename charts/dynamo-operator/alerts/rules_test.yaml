@@ -980,6 +980,46 @@ tests:
                 prod/shop: 3 items of Orders differ from us
               description: >-
                 All their writes have arrived, so this does not pass by itself.
+  - name: DynamoRegionSplit
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_problem{namespace="prod", dynamo_k8s_io_cluster="shop", reason="Split", table="T"}
+        values: '1x420'
+      - series: >-
+          dynamo_region_problem{namespace="test", dynamo_k8s_io_cluster="shop", reason="Replicating", table="T"}
+        values: '1x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionSplit
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: T, severity: critical}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionsplit
+              summary: >-
+                prod/shop: T is split between regions
+              description: >-
+                The regions do not get each other's writes until one of them rejoins.
+  - name: DynamoRegionRejoinUnfinished
+    interval: 1m
+    input_series:
+      - series: >-
+          dynamo_region_problem{namespace="prod", dynamo_k8s_io_cluster="shop", reason="RejoinUnfinished", table="T"}
+        values: '1x420'
+      - series: >-
+          dynamo_region_problem{namespace="test", dynamo_k8s_io_cluster="shop", reason="Replicating", table="T"}
+        values: '1x420'
+    alert_rule_test:
+      - eval_time: 7h
+        alertname: DynamoRegionRejoinUnfinished
+        exp_alerts:
+          - exp_labels: {namespace: prod, dynamo_k8s_io_cluster: shop, table: T, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoregionrejoinunfinished
+              summary: >-
+                prod/shop: T still has its copy from before a rejoin
+              description: >-
+                Run `dynamo region rejoin` again, to save what only that copy has.
   - name: DynamoRegionClockSkew
     interval: 1m
     input_series:

@@ -1,9 +1,16 @@
 //! Commands that `dynamo` carries out. This program runs it with a forwarded port as its endpoint, and tells it which
 //! authorities to trust.
 
-use std::{env, ffi::OsString, fs, os::unix::process::ExitStatusExt, path::PathBuf, process::ExitCode};
+use std::{
+    env,
+    ffi::OsString,
+    fs,
+    os::unix::process::ExitStatusExt,
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
-use dynamo_crd::{TlsMode, names};
+use dynamo_crd::{ClientAuth, ClientRole, TlsMode, names};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use tempfile::TempDir;
@@ -27,6 +34,9 @@ pub async fn run(target: &Target, command: &str, arguments: &[OsString]) -> Resu
         let forwarded = forward::begin(target, 0, forward::CLIENT_PORT).await?;
         let (variables, files) = variables(target, forwarded.port).await?;
         child.envs(variables);
+        if let Some(folder) = files.as_ref().filter(|_| needs_admin(target, command, arguments)) {
+            child.envs(admin_certificate(target, folder.path()).await?);
+        }
         let dynamodb =
             if uses_the_api(command, arguments) { dynamodb::prepare(target, &mut child).await? } else { None };
         kept = Some((forwarded, dynamodb, files));
@@ -50,6 +60,42 @@ fn uses_the_api(command: &str, arguments: &[OsString]) -> bool {
     ["console", "table", "sql"].contains(&command)
         || ["get", "put", "delete", "bench"].contains(&command) && names_table
         || command == "region" && arguments.first().is_some_and(|word| word == "add" || word == "remove") && names_table
+}
+
+/// Whether a region's runbook has the command, it needs a role, and the user has given no credentials.
+fn needs_admin(target: &Target, command: &str, arguments: &[OsString]) -> bool {
+    let is_order = |word: &OsString| ["rejoin", "keep", "check", "repair", "--force"].iter().any(|own| word == own);
+    let is_credential = |word: &OsString| {
+        ["--tls-cert", "--token", "--profile"].iter().any(|flag| word.as_encoded_bytes().starts_with(flag.as_bytes()))
+    };
+    let has_own = ["DYNAMO_TLS_CERT", "DYNAMO_TOKEN_FILE", "DYNAMO_PROFILE"].into_iter().any(is_set)
+        || arguments.iter().any(is_credential);
+    let spec = &target.cluster.spec;
+    let needs_role = match command {
+        "import" | "export" => true,
+        "region" => spec.tls.client_auth != ClientAuth::None || arguments.iter().any(is_order),
+        _ => false,
+    };
+    spec.region.is_some() && needs_role && !has_own
+}
+
+/// The variables for the first certificate of the role `admin` in `tls.clients`, if the user may read its Secret.
+async fn admin_certificate(target: &Target, folder: &Path) -> Result<Vec<(&'static str, PathBuf)>, Failure> {
+    let mut clients = target.cluster.spec.tls.clients.iter();
+    let Some(client) = clients.find(|client| client.role == ClientRole::Admin) else { return Ok(Vec::new()) };
+    let name = names::client(&target.name, &client.name);
+    let secrets: Api<Secret> = Api::namespaced(target.client.clone(), &target.namespace);
+    // The node's refusal then names the role.
+    let Ok(Secret { data: Some(data), .. }) = secrets.get(&name).await else { return Ok(Vec::new()) };
+    dynamo_output::errln!("note: using the certificate in Secret {name}");
+    let mut variables = Vec::new();
+    for (variable, key) in [("DYNAMO_TLS_CERT", "tls.crt"), ("DYNAMO_TLS_KEY", "tls.key")] {
+        let file = folder.join(key);
+        let content = data.get(key).map_or(&[][..], |bytes| &bytes.0);
+        dynamo_files::write_atomically(&file, content, dynamo_files::Readers::Owner)?;
+        variables.push((variable, file));
+    }
+    Ok(variables)
 }
 
 /// Whether an environment variable is set. An empty one counts as not set, as in `dynamo`.

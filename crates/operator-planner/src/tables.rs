@@ -10,6 +10,7 @@
 //! - Another resource takes over from one that is being deleted, as if it adopted the table.
 //! - Adopting a table removes nothing from it.
 //! - A table with other regions is created only if none of them has it. One that they have brought back is adopted.
+//! - A split table gets no other region. That would spread its outdated items.
 //! - Items that a restore has rescued from their TTL stay until a user releases them.
 
 use std::{
@@ -107,6 +108,8 @@ pub struct Found {
     pub leaving: Vec<String>,
     /// Why a region could not be added.
     pub failure: Option<String>,
+    /// Why it is split from its other regions, and the ways out.
+    pub split: Option<String>,
 }
 
 /// One call to the cluster.
@@ -148,6 +151,7 @@ pub enum Hold {
     LinkMissing { regions: Vec<String> },
     Replicating { regions: Vec<String> },
     ReplicaFailed { why: String },
+    Split { why: String },
 }
 
 /// What to do about a table.
@@ -215,13 +219,14 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
         };
     };
     let (wanted, has, is_own) = (&declared.wanted, &found.definition, owner == Some(&declared.name));
+    let split = found.split.clone().map(|why| Hold::Split { why });
     if found.status != "ACTIVE" {
-        return Next::Wait(Hold::Updating { status: found.status.clone() });
+        return Next::Wait(split.unwrap_or(Hold::Updating { status: found.status.clone() }));
     }
     let is_global = |table: &Definition| table.replicas.as_ref().is_some_and(|regions| !regions.is_empty());
     let has_come_back = owner.is_none() && is_global(wanted) && is_global(has);
     if !is_own && !declared.adopts && !inherits && !has_come_back {
-        return Next::Wait(Hold::TableExists);
+        return Next::Wait(split.unwrap_or(Hold::TableExists));
     }
     if wanted.keys != has.keys || wanted.local != has.local {
         return Next::Wait(Hold::KeysDiffer);
@@ -233,13 +238,19 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
     }
     let held = declared.ttl_held_until.clone().filter(|_| wanted.ttl.is_some() && has.ttl.is_none());
     changes.retain(|change| held.is_none() || !matches!(change, Change::StartTtl(_)));
+    // A restored table reports its split only once the links work.
+    let awaited = Vec::from_iter(
+        declared.unheard.iter().filter(|its| changes.contains(&Change::AddReplica(its.to_string()))).cloned(),
+    );
     changes.retain(|change| match change {
-        Change::AddReplica(_) => found.moving.is_empty(),
+        Change::AddReplica(region) => found.moving.is_empty() && split.is_none() && !awaited.contains(region),
         Change::RemoveReplica(region) => !found.leaving.contains(region),
         _ => true,
     });
     match (changes.into_iter().next(), held) {
         (Some(change), _) => Next::Make(change),
+        _ if let Some(split) = split.filter(|_| is_global(wanted)) => Next::Wait(split),
+        _ if !awaited.is_empty() => Next::Wait(Hold::LinkMissing { regions: awaited }),
         _ if let Some(why) = found.failure.clone() => Next::Wait(Hold::ReplicaFailed { why }),
         _ if !found.moving.is_empty() => Next::Wait(Hold::Replicating { regions: found.moving.clone() }),
         _ if !found.filling.is_empty() => Next::Wait(Hold::Backfilling { indexes: found.filling.clone() }),
@@ -370,7 +381,7 @@ impl fmt::Display for Hold {
             Hold::Backfilling { indexes } => write!(f, "the table serves while the nodes fill {}", listed(indexes)),
             Hold::LinkMissing { regions } => write!(
                 f,
-                "the table is not created yet, because {} may have it: link the regions in spec.region of both \
+                "the table waits for {}, which may have another copy: link the regions in spec.region of both \
                  clusters, and see `kubectl dynamo region status`",
                 listed(regions)
             ),
@@ -379,6 +390,7 @@ impl fmt::Display for Hold {
                 "the table serves while its replicas in {} change: `kubectl dynamo region status` shows how far",
                 listed(regions)
             ),
+            Hold::Split { why } => f.write_str(why),
             Hold::ReplicaFailed { why } => {
                 write!(f, "{why}. Then remove the region from spec.replicas, and add it again")
             }

@@ -39,6 +39,7 @@ pub mod operator;
 pub mod probe;
 mod readiness;
 pub mod render;
+mod replicated;
 mod replicator;
 pub mod report;
 pub mod ring;

@@ -77,6 +77,10 @@ pub async fn looked(
         wall_s,
     });
     status.region = region;
+    if let Some((condition, event)) = crate::replicated::of_cluster(context, cluster, seen).boxed().await {
+        status.conditions.push(condition);
+        told.extend(event);
+    }
     told.extend(restore.and_then(|restore| restore.report(cluster, &mut status, wall_s)));
     status::sum_up(cluster, &mut status, Some(plan), wall_s);
     finish(context, cluster, &status, seen.observed.slot.current.as_ref().map(|slot| &slot.work), told).await

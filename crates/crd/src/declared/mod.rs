@@ -28,6 +28,8 @@ pub const ANNOTATION_RESUME_TTL: &str = "dynamo-k8s.io/resume-ttl";
 pub const ROTATED: &str = "Rotated";
 /// The condition that nothing holds a trigger's records up.
 pub const DELIVERING: &str = "Delivering";
+/// The condition that a cluster or a table exchanges its writes with all its other regions.
+pub const REPLICATED: &str = "Replicated";
 
 /// Whether a condition reports a problem that does not pass by itself.
 pub fn needs_a_person(condition: &Condition) -> bool {

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{DynamoCluster, TlsClient, names};
+use dynamo_crd::{ClientRole, DynamoCluster, TlsClient, names};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
     Api, ResourceExt,
@@ -153,7 +153,11 @@ impl Given<'_> {
         {
             return Ok(kept);
         }
-        let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
+        // Another region has a copy of a link's key, and gets only the new certificate.
+        let shared = kept.filter(|_| of.role == ClientRole::Link).and_then(|(_, key)| KeyPair::from_pem(&key).ok());
+        let key = shared
+            .map_or_else(KeyPair::generate, Ok)
+            .map_err(|error| Unusable(format!("no key can be made: {error}")))?;
         Ok(Some((signer.sign(&key, &leaf, self.wall_s)?, key.serialize_pem())))
     }
 

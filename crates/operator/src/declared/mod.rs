@@ -23,7 +23,11 @@ use std::{
     time::Duration,
 };
 
-use dynamo_crd::{DynamoCluster, DynamoTable, declared::needs_a_person, status::ConditionKind};
+use dynamo_crd::{
+    DynamoCluster, DynamoTable,
+    declared::{REPLICATED, needs_a_person},
+    status::ConditionKind,
+};
 use dynamo_operator_planner::{HIBERNATED, HIBERNATING};
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -161,10 +165,14 @@ async fn pass_over_tables(
         gauge_of(&**table, &id.1, table.conditions());
     }
     let cluster = context.caches.clusters.get(&id.0, &id.1);
+    // A table's condition follows that of its cluster at once.
+    let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
+    let replicated = status.and_then(|status| find(&status.conditions, REPLICATED)).map(|its| its.reason.clone());
     let state = cluster.map(|cluster| (cluster.metadata.generation, serving(&cluster).map_err(|why| why.reason)));
     let inputs = |table: &DynamoTable| {
         let (meta, claimants) = (&table.metadata, &claimants[&table.table_name()]);
-        format!("{:?}", (meta.generation, &meta.finalizers, &meta.deletion_timestamp, claimants, &state))
+        let replicated = replicated.as_ref().filter(|_| meta.deletion_timestamp.is_none());
+        format!("{:?}", (meta.generation, &meta.finalizers, &meta.deletion_timestamp, claimants, &state, replicated))
     };
     *due = tables.iter().filter_map(|table| due.remove_entry(&table.uid())).collect();
     // Edits come first, then other changes, and then the checks for drift.
@@ -237,7 +245,9 @@ fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) {
         ("kind", K::kind(&()).into_owned()),
         ("name", resource.name_any()),
     ];
-    gauge!("dynamo_resource_blocked", &labels).set(u8::from(conditions.iter().any(needs_a_person)));
+    // Regions have their own alerts.
+    let is_blocked = |condition: &Condition| condition.type_ != REPLICATED && needs_a_person(condition);
+    gauge!("dynamo_resource_blocked", &labels).set(u8::from(conditions.iter().any(is_blocked)));
 }
 
 impl From<CallError> for Trouble {

@@ -2,9 +2,10 @@
 
 use dynamo_crd::{
     DynamoCluster, DynamoDb, DynamoTable, ReclaimPolicy,
-    declared::{ANNOTATION_RESUME_TTL, DynamoTableStatus, FINALIZER, IndexStatus, READY},
+    declared::{ANNOTATION_RESUME_TTL, DynamoTableStatus, FINALIZER, IndexStatus, READY, REPLICATED},
 };
 use dynamo_operator_planner::tables::{self, Change, Declared, Finalizer, Hold, Next};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{
     ResourceExt,
     api::{ListParams, Patch, PatchParams},
@@ -21,6 +22,7 @@ use crate::{
     context::{Context, id_of},
     dependent::{self, Conditions, api, cluster_of, patiently, trouble, unless_stale},
     events::Told,
+    replicated,
     ring::Nodes,
     status::Trouble,
 };
@@ -44,7 +46,8 @@ pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Cla
         Err(why) => condition_of(&conditions, READY, &why),
     };
     let unready = unready(&conditions, &ready);
-    status.conditions = [ready].into_iter().chain(unready).collect();
+    let replicated = replicated(context, table, &conditions).await;
+    status.conditions = [ready].into_iter().chain(unready).chain(replicated).collect();
     if status != before {
         match patiently(dependent::write(context, table, &status)).await {
             Ok(true) => context.recorder.send(table, warnings(&conditions, &status.conditions)).await,
@@ -53,6 +56,19 @@ pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Cla
         }
     }
     pause_s(&status.conditions)
+}
+
+/// `None` unless the table has other regions, or is split from them.
+async fn replicated(context: &Context, table: &DynamoTable, conditions: &Conditions<'_>) -> Option<Condition> {
+    let unknown = dependent::find(conditions.before, REPLICATED).map(|_| replicated::unknown(conditions));
+    let Some(cluster) = cluster_of(context, table, &table.spec.cluster).ok().filter(|its| serving(its).is_ok()) else {
+        return unknown;
+    };
+    if cluster.spec.region.is_none() && unknown.is_none() {
+        return None;
+    }
+    let Ok(regions) = context.rings.last_seen(id_of(&cluster)).regions().await else { return unknown };
+    Some(replicated::of_problems(conditions, &regions.problems_of(regions.table(&table.table_name())?)))
 }
 
 enum Outcome {
@@ -94,7 +110,7 @@ async fn advance(
     };
     // Before the description: a region that has been heard has brought its tables.
     if let Some(regions) = declared.wanted.replicas.as_ref().filter(|regions| !regions.is_empty() && !is_deleted) {
-        let peers = nodes.peers().await?;
+        let peers = nodes.regions().await?.peers;
         declared.unheard.extend(regions.iter().filter(|region| !peers.contains(region)).cloned());
     }
     for _ in 0..CHANGES_MAX {

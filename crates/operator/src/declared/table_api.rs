@@ -55,6 +55,7 @@ pub(super) fn found(description: &Value) -> Found {
         moving: regions(&["CREATING", "DELETING"]),
         leaving: regions(&["DELETING"]),
         failure: replicas(&["CREATION_FAILED"]).next().map(|replica| text(&replica["ReplicaStatusDescription"])),
+        split: description["SplitDescription"].as_str().map(str::to_owned),
         owner: definition.tags.remove(TAG_RESOURCE),
         definition,
         status: text(&description["TableStatus"]),

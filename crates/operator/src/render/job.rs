@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use dynamo_crd::{
     ClientRole, DynamoBackup, DynamoBackupSchedule, DynamoCluster, DynamoTrigger, PodOverrides, Region, RegionLink,
+    TlsMode,
     backup::{Coverage, JobSettings, Location, RestoreFrom, S3Location},
     names,
 };
@@ -47,6 +48,8 @@ const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
 pub const ANNOTATION_POD: &str = "dynamo-k8s.io/pod-hash";
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
+/// The key with the certificates that a replicator tells the other regions.
+pub const ANNOUNCED: &str = "announce.crt";
 
 /// Where a pod has its credentials for the cluster.
 pub const CLIENT_DIR: &str = "/etc/dynamo/client";
@@ -446,12 +449,19 @@ impl<'a> Task<'a> {
         Some(i64::from(timeout_s) + i64::from(grace_s) + TRIGGER_SAVING_S)
     }
 
+    /// Whether it is a replicator whose cluster has its certificates from the operator.
+    pub fn announces(&self) -> bool {
+        !self.links.is_empty() && self.cluster.spec.tls.mode == TlsMode::OperatorCA
+    }
+
     /// A trigger has its URL and its key here, so that `kubectl exec` can use them.
     fn variables(&self) -> (Vec<EnvVar>, Vec<EnvFromSource>) {
-        let Some(DynamoTrigger { spec, .. }) = self.trigger else {
-            return (self.settings.env.clone(), self.settings.env_from.clone());
-        };
         let variable = |name: &str, value| EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
+        let Some(DynamoTrigger { spec, .. }) = self.trigger else {
+            // Release 0.4 would refuse a flag.
+            let announced = self.announces().then(|| variable("DYNAMO_ANNOUNCE", format!("{CLIENT_DIR}/{ANNOUNCED}")));
+            return (announced.into_iter().chain(self.settings.env.clone()).collect(), self.settings.env_from.clone());
+        };
         let mut env = vec![
             variable("DYNAMO_TRIGGER_URL", plain(&spec.url)),
             variable("DYNAMO_DYNAMODB_ENDPOINT", "$(AWS_ENDPOINT_URL_DYNAMODB)".to_owned()),

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use dynamo_dynamodb::regions::RegionStatus;
 use dynamo_operator_planner::PodId;
 use dynamo_wire::v1::{
     AccessKeyRights, DynamoDbCallRequest, DynamoDbError, ListAccessKeysRequest, ListTasksRequest, RegionMessage,
@@ -17,7 +18,7 @@ use super::{ANSWER_BYTES, Nodes, link::Target};
 
 /// The timeout of a call. The first table of a cluster takes some seconds.
 const CALL: Duration = Duration::from_secs(10);
-/// The timeout of a question that a node answers from its memory.
+/// The timeout of a question that a node answers from its memory, or that must not hold up a pass.
 const OWN_STATE: Duration = Duration::from_secs(3);
 /// How long a suspension of the API lasts unless the operator renews it.
 const SUSPENDED_S: u32 = 30;
@@ -50,18 +51,18 @@ impl Nodes<'_> {
         .ok_or_else(|| CallError::Unanswered(format!("the answer of {} can't be read", target.pod)))
     }
 
-    /// The regions that have told the cluster their tables.
+    /// What the cluster knows about its regions.
     ///
     /// # Errors
-    /// The node does not say.
-    pub async fn peers(&self) -> Result<Vec<String>, CallError> {
+    /// No node answers.
+    pub async fn regions(&self) -> Result<RegionStatus, CallError> {
         let target = self.next_target()?;
         let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
-        let status = match self.answer(target, CALL, client.describe(RegionMessage::default())).await {
-            Err(CallError::TooOld) => return Ok(Vec::new()),
-            answer => serde_json::from_slice::<Value>(&answer?.body).unwrap_or_default(),
-        };
-        Ok(serde_json::from_value(status["peers"].clone()).unwrap_or_default())
+        match self.answer(target, OWN_STATE, client.describe(RegionMessage::default())).await {
+            Err(CallError::TooOld) => Ok(RegionStatus::default()),
+            answer => serde_json::from_slice(&answer?.body)
+                .map_err(|why| CallError::Unanswered(format!("the answer about regions can't be read: {why}"))),
+        }
     }
 
     fn next_target(&self) -> Result<&Target, CallError> {

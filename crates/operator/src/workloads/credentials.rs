@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_crd::{DynamoCluster, TlsClient, TlsMode, names};
+use dynamo_crd::{ClientRole, DynamoCluster, TlsClient, TlsMode, names};
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{ResourceExt, api::PostParams};
 use serde_json::json;
@@ -16,7 +16,7 @@ use crate::{
     dependent::{api, delete, is_owned_by, name_is_taken, trouble, unless_stale},
     render::{
         CLIENT_PORT,
-        job::{LABEL_JOB, PROFILE, Task, secret_name},
+        job::{ANNOUNCED, LABEL_JOB, PROFILE, Task, secret_name},
     },
     status::Trouble,
 };
@@ -75,8 +75,20 @@ pub(crate) async fn wanted(context: &Context, task: &Task<'_>, has: &Data) -> Re
             signed.await.map_err(|error| trouble("Certificates", error.to_string()))?
         }
     };
+    if task.announces() {
+        data.insert(ANNOUNCED.to_owned(), announced(context, task.cluster, &data["ca.crt"]));
+    }
     data.insert(PROFILE.to_owned(), profile(task.cluster, &data));
     Ok(data)
+}
+
+/// What the other regions need to renew their links: the authorities, and the certificates of the role `link`.
+fn announced(context: &Context, cluster: &DynamoCluster, authorities: &str) -> String {
+    let (namespace, name) = id_of(cluster);
+    let links = cluster.spec.tls.clients.iter().filter(|client| client.role == ClientRole::Link);
+    let secrets =
+        links.filter_map(|client| context.caches.secrets.get(&namespace, &names::client(&name, &client.name)));
+    [authorities.to_owned()].into_iter().chain(secrets.filter_map(|secret| texts(&secret).remove("tls.crt"))).collect()
 }
 
 /// The profile names nodes, because the clients' Service leads nowhere during a restore.

@@ -92,6 +92,12 @@ pub enum BadRegions {
     SettingsAsWhole,
     /// Rule 8: the watermark follows the rounds, whatever the link has sent.
     CompleteWhenPromised,
+    /// Rule 9: the regions do not remember each other's floors.
+    OldDisksSend,
+    /// Rule 10: a table opens when it loses its last other region, also with half of its copy.
+    PartialOpens,
+    /// Rule 10: a rejoin does not compare the items of the former copy.
+    RejoinSavesNothing,
 }
 
 /// A missing rule of sets, maps and counters.
@@ -253,7 +259,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 121] = [
+    pub const ALL: [(Self, &'static str); 124] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -355,6 +361,9 @@ impl KnownBad {
         (Self::Regions(BadRegions::NoRevival), "region-no-revival"),
         (Self::Regions(BadRegions::SettingsAsWhole), "region-settings-as-whole"),
         (Self::Regions(BadRegions::CompleteWhenPromised), "region-complete-when-promised"),
+        (Self::Regions(BadRegions::OldDisksSend), "region-old-disks-send"),
+        (Self::Regions(BadRegions::PartialOpens), "region-partial-opens"),
+        (Self::Regions(BadRegions::RejoinSavesNothing), "region-rejoin-saves-nothing"),
         (Self::WatermarkIgnoresLogs, "watermark-ignores-logs"),
         (Self::WatermarkIgnoresLocks, "watermark-ignores-locks"),
         (Self::Consumers(Rule::CutNeedsProof), "copy-cut-by-silence"),

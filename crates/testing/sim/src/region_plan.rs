@@ -7,7 +7,10 @@ use crate::Plan;
 /// The items from here on are *sessions*. Each is written once, and lives for half an hour, which outlasts a run.
 pub const FIRST_SESSION: u16 = 1000;
 
-/// The part of a plan about regions. The plan's own cluster is region 0, which creates the table and never leaves it.
+/// The other regions are added from this time on, under writes.
+pub const ADD_MS: u64 = 4_000;
+
+/// The part of a plan about regions. The plan's own cluster is region 0, which creates the table and keeps its copy.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RegionsPlan {
@@ -16,6 +19,9 @@ pub struct RegionsPlan {
     pub others: Vec<Plan>,
     /// The time of a message between two regions, milliseconds.
     pub delay_ms: u32,
+    /// Whether a person follows the runbook in the end, until all regions share the table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_runbook: bool,
     /// None waits for another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub acts: Vec<Act>,
@@ -79,4 +85,12 @@ pub enum ActKind {
     Overflow,
     /// The cluster is replaced by an empty one.
     Destroy,
+    /// Reads all items, for a later restore.
+    BackUp,
+    /// The cluster is replaced by one that is restored from the last backup. With 1, the backup knows its regions.
+    Restore,
+    /// `dynamo region rejoin`.
+    Rejoin,
+    /// `dynamo region keep`.
+    Keep,
 }

@@ -1,6 +1,9 @@
 //! What clients and administrators do with the table `shared`. Each put stores the number of its write in `v`.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dynamo_database::regions::{
     Event,
@@ -13,7 +16,7 @@ use serde_json::{Value as Json, json};
 
 use super::{
     claims::{self, FalseClaim},
-    name,
+    name, person,
     settings::{Setting, SettingChange},
     wire::{Place, Work},
 };
@@ -46,12 +49,25 @@ pub struct History {
     pub settings: Vec<SettingChange>,
     pub false_claims: Vec<FalseClaim>,
     /// The last comparison that each replicator has reported for each link, and any with differences.
-    pub checks: std::collections::BTreeMap<(String, String), Check>,
+    pub checks: BTreeMap<(String, String), Check>,
     pub difference: Option<String>,
+    /// The items of the last backup.
+    pub backup: Vec<Json>,
+    /// The regions that may have replaced their table, and the writes that they have saved from it.
+    pub rejoined: BTreeSet<usize>,
+    pub saved: BTreeSet<usize>,
+    /// Whether a person has made a table serve that may lack any item.
+    pub is_loss_accepted: bool,
+    /// The regions whose replicators have found their disks too old.
+    pub too_old: BTreeSet<usize>,
 }
 
 impl History {
-    pub fn watch(&mut self, work: &Work) {
+    pub fn watch(&mut self, region: usize, work: &Work) {
+        if let Work::Local(LocalCall::Decide { event: Carried(Event::OldDisks(_)), .. }) = work {
+            cover!("region.too_old");
+            self.too_old.insert(region);
+        }
         if let Work::Link(LinkCall::Receive(batches)) = work
             && batches.iter().flat_map(|batch| &batch.versions).any(|version| version.is_revival())
         {
@@ -86,6 +102,16 @@ pub fn index(key: &str, projection: &str) -> Json {
     json!({ "IndexName": format!("by_{key}"), "KeySchema": keys, "Projection": { "ProjectionType": projection } })
 }
 
+/// The parameters of `CreateTable`.
+pub fn definition() -> Json {
+    json!({
+        "AttributeDefinitions": [attribute("k"), attribute("g")], "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
+        "GlobalSecondaryIndexes": [index("g", "ALL")],
+        "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
+    })
+}
+
 /// An attribute that is a number.
 pub fn number(value: &Json) -> Option<usize> {
     value["N"].as_str()?.parse().ok()
@@ -103,13 +129,7 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
             write(what, about, &place, &history).await
         }
         ActKind::Create => {
-            let definition = json!({
-                "AttributeDefinitions": [attribute("k"), attribute("g")], "BillingMode": "PAY_PER_REQUEST",
-                "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
-                "GlobalSecondaryIndexes": [index("g", "ALL")],
-                "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
-            });
-            place.api(Operation::CreateTable, definition).await.ok();
+            place.api(Operation::CreateTable, definition()).await.ok();
             Setting::Ttl.set(1, &place, &history).await;
         }
         ActKind::SwitchIndex => Setting::Index.switch(&place, &history).await,
@@ -130,7 +150,13 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
         ActKind::Repair => drop(order(Event::Restart(None)).await),
         ActKind::Check => drop(order(Event::Check).await),
         ActKind::Overflow => drop(place.call(place.region, None, Work::DropCursors(about)).await),
-        ActKind::Cut | ActKind::Heal | ActKind::RestartReplicator | ActKind::Destroy => {
+        ActKind::BackUp => {
+            let scan = place.api(Operation::Scan, json!({})).await.unwrap_or_default();
+            history.lock().backup = scan["Items"].as_array().cloned().unwrap_or_default();
+        }
+        ActKind::Rejoin => drop(person::rejoin(&place, &history, None).await),
+        ActKind::Keep => drop(person::keep(&place, &history).await),
+        ActKind::Restore | ActKind::Cut | ActKind::Heal | ActKind::RestartReplicator | ActKind::Destroy => {
             unreachable!("these are faults")
         }
     }

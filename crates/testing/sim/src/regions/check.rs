@@ -12,11 +12,17 @@ use serde_json::{Value as Json, json};
 use super::{
     Regions,
     acts::{Write, number},
-    name,
+    name, person,
     settings::Setting,
     wire::{Place, Work},
 };
-use crate::{Violation, check::check_indexes, coverage::cover, region_plan::ActKind, world::World};
+use crate::{
+    Violation,
+    check::check_indexes,
+    coverage::cover,
+    region_plan::{ActKind, FIRST_SESSION},
+    world::World,
+};
 
 /// The regions get this long to become equal, and as long again to tidy up.
 const SETTLE_US: u64 = 60_000_000;
@@ -124,6 +130,9 @@ impl Regions {
         if described.is_err_and(|why| why.starts_with("ResourceNotFoundException")) {
             return None;
         }
+        if let Some(violation) = self.follow_runbook(first, &places) {
+            return Some(violation);
+        }
         let (until, mut equal_since) = (first.kernel.now + SETTLE_US, None);
         let Agreed { members, items, settings } = loop {
             match self.await_here(first, look(places.clone())) {
@@ -146,9 +155,44 @@ impl Regions {
         let wrong =
             self.wrong_winner(&items, &lost, has_right_clocks).map(|what| Violation::new("last-writer", None, what));
         let wrong = wrong.or(difference.map(|what| Violation::new("comparison", None, what)));
+        let wrong = wrong.or_else(|| self.wrong_rejoin(&items, &lost).map(|what| Violation::new("rejoin", None, what)));
         let wrong = wrong.or_else(|| self.false_claim(&lost, &wrong_clocks));
         let wrong = wrong.or_else(|| self.wrong_setting(first, &settings).filter(|_| is_healthy));
         wrong.or_else(|| self.untidy(first, &members, has_right_clocks && lost.is_empty()))
+    }
+
+    /// The runbook has to lead to a state in which no region reports a problem.
+    fn follow_runbook(&mut self, first: &mut World, places: &[Place]) -> Option<Violation> {
+        let until = first.kernel.now + SETTLE_US;
+        let mut wrong_at = first.kernel.now;
+        while self.has_runbook && first.kernel.now < wrong_at + STEADY_US {
+            match self.await_here(first, person::follow_runbook(places.to_vec(), self.history.clone())) {
+                Ok(()) => {}
+                Err(what) if first.kernel.now >= until => return Some(Violation::new("rejoin", None, what)),
+                Err(_) => wrong_at = first.kernel.now,
+            }
+            self.pause(first);
+        }
+        self.given_up.extend(&self.history.lock().rejoined);
+        None
+    }
+
+    /// Only old disks close a table. After the runbook, each session is in the table or in a rejoin's files.
+    fn wrong_rejoin(&self, items: &Items, lost: &[usize]) -> Option<String> {
+        let history = self.history.lock();
+        // The faults of a cluster that was destroyed are not known any more.
+        let is_intact = |region: &usize| !lost.contains(region) && !self.erased.contains(region);
+        if let Some(region) = history.too_old.iter().find(|region| is_intact(region)) {
+            return Some(format!("{} takes its disks for too old, and they have never gone back", name(*region)));
+        }
+        let (_, write) = history.writes.iter().enumerate().find(|(number, write)| {
+            let is_due = self.has_runbook && write.item >= FIRST_SESSION && write.ended_us.is_some();
+            is_due
+                && is_intact(&write.region)
+                && !items.contains_key(&write.item.into())
+                && !history.saved.contains(number)
+        })?;
+        Some(format!("neither the table nor a rejoin's files have {write:?}"))
     }
 
     /// A region's time is that of its own clock, and a region does not notice older disks at once.
@@ -175,14 +219,7 @@ impl Regions {
     fn wrong_winner(&self, items: &Items, lost: &[usize], has_right_clocks: bool) -> Option<String> {
         let writes = &self.history.lock().writes;
         let is_promised = |write: &Write| {
-            // A disk from before the floor can undo a deletion, with any value that the item has had until then.
-            let ends_it = |other: &Write| {
-                let is_earlier = other.ended_us.is_some_and(|us| us + CLOCK_ERROR_US < write.began_us);
-                other.item == write.item && !other.is_lasting && !other.is_refused && !is_earlier
-            };
-            let is_exempt = self.given_up.contains(&write.region)
-                || lost.contains(&write.region)
-                || !lost.is_empty() && writes.iter().any(ends_it);
+            let is_exempt = self.given_up.contains(&write.region) || lost.contains(&write.region);
             write.ended_us.is_some() && !is_exempt
         };
         let follows = |later: &Write, number: usize| {

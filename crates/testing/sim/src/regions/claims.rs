@@ -1,9 +1,10 @@
 //! A person reads a region's status, and then looks whether it is true. Sessions are written once and never deleted, so
-//! the region must have each one from before the time up to which it is complete.
+//! the region must have each one from before the time up to which it is complete. A table that serves also claims
+//! to have the sessions from before the first copy.
 
 use std::collections::BTreeSet;
 
-use dynamo_dynamodb::{Operation, regions::RegionStatus};
+use dynamo_dynamodb::Operation;
 use parking_lot::Mutex;
 use serde_json::json;
 
@@ -11,9 +12,13 @@ use super::{
     acts::{History, number},
     check::CLOCK_ERROR_US,
     name,
-    wire::{Place, Work},
+    wire::Place,
 };
-use crate::{coverage::cover, region_plan::FIRST_SESSION, world::EPOCH_MS};
+use crate::{
+    coverage::cover,
+    region_plan::{ADD_MS, FIRST_SESSION},
+    world::EPOCH_MS,
+};
 
 /// A session that a region lacked against its status. A loss or a wrong clock may excuse that.
 pub struct FalseClaim {
@@ -23,9 +28,7 @@ pub struct FalseClaim {
 }
 
 pub async fn audit(place: &Place, history: &Mutex<History>) {
-    let Ok(status) = place.call(place.region, None, Work::Status).await else { return };
-    let status: RegionStatus = serde_json::from_slice(&status).expect("a status is JSON");
-    let Some(table) = status.tables.first() else { return };
+    let Ok(status) = place.status().await else { return };
     let Ok(scan) = place.api(Operation::Scan, json!({ "ConsistentRead": true })).await else { return };
     // A slow scan ends its page early.
     if !scan["LastEvaluatedKey"].is_null() {
@@ -34,8 +37,9 @@ pub async fn audit(place: &Place, history: &Mutex<History>) {
     let items = BTreeSet::from_iter(scan["Items"].as_array().into_iter().flatten().filter_map(|its| number(&its["k"])));
     let history = &mut *history.lock();
     for write in history.writes.iter().filter(|write| write.item >= FIRST_SESSION) {
-        let Some(until_ms) = table.received.get(&name(write.region)).and_then(|its| its.until_ms()) else { continue };
-        let until_us = until_ms.saturating_sub(EPOCH_MS) * 1000;
+        let until_ms = status.tables.first().and_then(|table| table.received.get(&name(write.region))?.until_ms());
+        let copied_ms = if history.is_loss_accepted { 0 } else { ADD_MS };
+        let until_us = until_ms.unwrap_or(0).saturating_sub(EPOCH_MS).max(copied_ms) * 1000;
         if write.ended_us.is_none_or(|us| us + CLOCK_ERROR_US > until_us) {
             continue;
         }

@@ -5,6 +5,7 @@
 //! | `wire` | carries the calls of replicators and clients, and ends their pauses |
 //! | `acts` | what clients and administrators do |
 //! | `settings` | changes of the shared settings, and which one has to win |
+//! | `person` | restores, rejoins, and the runbook |
 //! | `claims` | whether a region's status is true |
 //! | `check` | what must hold in the end |
 //! | `tamper` | the known-bad variants of replicators |
@@ -12,6 +13,7 @@
 mod acts;
 mod check;
 mod claims;
+mod person;
 mod settings;
 mod tamper;
 pub mod wire;
@@ -65,6 +67,9 @@ pub struct Regions {
     history: Arc<Mutex<History>>,
     /// The regions whose writes may be lost, because they were destroyed or removed by force.
     given_up: BTreeSet<usize>,
+    /// The regions that have lost or deleted a copy, so that no rejoin could save it.
+    erased: BTreeSet<usize>,
+    has_runbook: bool,
 }
 
 struct Task(BoxFuture<'static, ()>, Arc<IsWoken>);
@@ -85,8 +90,18 @@ impl Regions {
         let others = regions.others.iter().map(|plan| World::new(plan.clone(), Trace::Off, first.kernel.known_bad));
         let acts = regions.acts.iter().rev().filter(|act| act.at_ms < plan.run_ms).copied().collect();
         let (wire, begun) = (Arc::new(Mutex::new(Wire::new(plan.seed, regions.delay_ms))), regions.others.len());
-        let (tasks, history, given_up) = Default::default();
-        Some(Self { others: others.collect(), wire, tasks, begun, acts, history, given_up })
+        let (tasks, history, given_up, erased) = Default::default();
+        Some(Self {
+            others: others.collect(),
+            wire,
+            tasks,
+            begun,
+            acts,
+            history,
+            given_up,
+            erased,
+            has_runbook: regions.has_runbook,
+        })
     }
 
     fn world<'a>(&'a mut self, first: &'a mut World, region: usize) -> &'a mut World {
@@ -108,11 +123,16 @@ impl Regions {
     }
 
     fn start_replicator(&mut self, first: &mut World, region: usize) {
+        let replicator = self.replicator(first, region);
+        self.spawn(region, replicator);
+    }
+
+    fn replicator(&mut self, first: &mut World, region: usize) -> BoxFuture<'static, ()> {
         let links = (0..=self.others.len()).filter(|other| *other != region).map(|other| (name(other), name(other)));
         let settings =
             Settings { tick_ms: TICK_MS, round_ms: ROUND_MS, ..Settings::new(name(region), links.collect()) };
         let place = self.place(first, region);
-        self.spawn(region, Box::pin(async move { replicate(&settings, &place).await }));
+        Box::pin(async move { replicate(&settings, &place).await })
     }
 
     /// Runs all regions until their faults are over and clients have stopped.
@@ -160,7 +180,7 @@ impl Regions {
         }
         while let Some(happening) = self.next_happening() {
             let Happening { number, region, via, mut work } = happening;
-            self.history.lock().watch(&work);
+            self.history.lock().watch(region, &work);
             let is_begun = tamper::work(first.kernel.known_bad, &mut work)
                 && self.world(first, region).give_work(number, via, work);
             if !is_begun {
@@ -183,10 +203,25 @@ impl Regions {
 
     fn act(&mut self, first: &mut World, act: Act) {
         let (region, other) = (usize::from(act.region), usize::from(act.about));
+        self.note_risk(act.what, region, other);
         match act.what {
             ActKind::Cut => drop(self.wire.lock().cuts.insert((region, other))),
             ActKind::Heal => self.wire.lock().cuts.retain(|(from, _)| *from != region),
             ActKind::RestartReplicator => self.start_replicator(first, region),
+            ActKind::Restore => {
+                self.act(first, Act { what: ActKind::Destroy, ..act });
+                self.history.lock().is_loss_accepted = true;
+                let names = (0..=self.others.len()).filter(|_| act.about == 1).map(name).collect();
+                let place = self.place(first, region);
+                let history = self.history.clone();
+                let replicator = self.replicator(first, region);
+                // The operator starts the replicator after the restore.
+                let restored = async move {
+                    person::restore(&place, &history, names).await;
+                    replicator.await;
+                };
+                self.spawn(region, Box::pin(restored));
+            }
             ActKind::Destroy => {
                 cover!("region.destroyed");
                 let (old, now) = (&self.others[region - 1].kernel, first.kernel.now);
@@ -201,14 +236,29 @@ impl Regions {
                 world.kernel.now = now;
                 world.begin();
                 self.others[region - 1] = world;
-                self.given_up.insert(region);
                 self.start_replicator(first, region);
             }
-            what => {
-                self.given_up.extend((what == ActKind::Force).then_some(other));
+            _ => {
                 let (place, history) = (self.place(first, region), self.history.clone());
                 self.spawn_next(Box::pin(acts::carry_out(act, place, history)));
             }
+        }
+    }
+
+    /// Notes whose writes an act may keep from region 0.
+    fn note_risk(&mut self, what: ActKind, region: usize, other: usize) {
+        match what {
+            ActKind::Force if other == 0 => self.given_up.extend(1..=self.others.len()),
+            ActKind::Force => self.given_up.extend([other]),
+            ActKind::Destroy | ActKind::Keep => self.given_up.extend([region]),
+            // The region may join a separate table.
+            ActKind::Add if self.has_runbook && self.given_up.contains(&region) => self.given_up.extend([other]),
+            _ => {}
+        }
+        match what {
+            ActKind::Destroy | ActKind::DeleteTable => self.erased.extend([region]),
+            ActKind::Remove => self.erased.extend([other]),
+            _ => {}
         }
     }
 

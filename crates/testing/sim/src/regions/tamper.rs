@@ -4,16 +4,16 @@ use dynamo_database::{
     Backend, DatabaseError,
     backend::ResponseExt,
     regions::{
-        Event,
+        Event, StoredFloors,
         calls::{Batch, Json, LinkCall, LocalCall},
     },
 };
-use dynamo_dynamodb::Api;
+use dynamo_dynamodb::{Api, regions::RejoinCall};
 use dynamo_item::{
     Action, Condition, Mutation, Request,
     codec::Codec,
     log, partition_of,
-    region::{FENCE, Fence},
+    region::{FENCE, Fence, Round},
 };
 
 use super::Work;
@@ -23,7 +23,23 @@ use crate::known_bad::{BadRegions, KnownBad};
 pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     let Some(KnownBad::Regions(variant)) = known_bad else { return true };
     match (variant, &mut *work) {
-        (BadRegions::FloorByAge, Work::Local(LocalCall::Round { round, .. })) => round.floor_us = round.promise_us,
+        (BadRegions::FloorByAge, Work::Local(LocalCall::Round { table, partition, round })) => {
+            let round = Round { floor_us: round.promise_us, ..round.clone() };
+            let by_age = Work::Local(LocalCall::Round { table: *table, partition: *partition, round });
+            *work = Work::Both(Box::new([work.clone(), by_age]));
+        }
+        (BadRegions::OldDisksSend, Work::Link(LinkCall::Greet(Json(greeting)))) => {
+            for table in greeting.tables.iter_mut().flatten() {
+                table.progress.floors = StoredFloors::default();
+                table.progress.watermark = None;
+            }
+        }
+        (BadRegions::PartialOpens, Work::Order(Event::Remove(_))) => {
+            *work = Work::Both(Box::new([work.clone(), Work::Rejoin(RejoinCall::Keep)]));
+        }
+        (BadRegions::RejoinSavesNothing, Work::Rejoin(RejoinCall::Compare { cursor, .. })) => {
+            cursor.of_tombstones = true
+        }
         (BadRegions::FloorIgnored, Work::Link(LinkCall::Receive(batches))) => {
             *work = Work::ReceiveWithoutFloor(std::mem::take(batches));
         }

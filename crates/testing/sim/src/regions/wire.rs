@@ -18,7 +18,7 @@ use dynamo_database::{
     },
     tasks::TaskBackend,
 };
-use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Rights, Setting, regions};
+use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Rights, Setting, portable, regions};
 use dynamo_item::{Action, Request, log::LogAction};
 use parking_lot::Mutex;
 
@@ -39,6 +39,11 @@ pub enum Work {
     Api(Operation, Bytes),
     Order(Event),
     Status,
+    Rejoin(regions::RejoinCall),
+    /// The last call of a restore.
+    NameRegions(Vec<String>),
+    /// Of a known-bad variant: the caller gets the answer to the first, and does not know of the second.
+    Both(Box<[Work; 2]>),
     /// Of a known-bad variant: the partitions forget their floors, and then take the batches.
     ReceiveWithoutFloor(Vec<Batch>),
     /// What the task `LogLimit` does in a partition.
@@ -48,6 +53,16 @@ pub enum Work {
 impl Work {
     pub async fn run(self, api: &Api, backend: &dyn TaskBackend) -> Result<Bytes, ApiError> {
         match self {
+            Work::Rejoin(call) => regions::serve_rejoin(&api.database, backend, TABLE, call).await,
+            Work::NameRegions(names) => {
+                let keys = portable::with_keys(&[("k".to_owned(), "N".to_owned())])?;
+                Box::pin(portable::create(&api.database, backend, TABLE, &keys, &names)).await.map(|_| Bytes::new())
+            }
+            Work::Both(both) => {
+                let [first, second] = *both;
+                let answer = Box::pin(first.run(api, backend)).await;
+                Box::pin(second.run(api, backend)).await.and(answer)
+            }
             Work::Local(call) => regions::serve_local(&api.database, backend, call).await,
             Work::Link(call) => regions::serve_link(api, backend, call, &AdmitAll, &drop).await,
             Work::Api(operation, body) => {
@@ -166,7 +181,8 @@ impl Place {
     pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, String> {
         let number = {
             let (wire, way) = (&mut *self.wire.lock(), Some((self.region, region)).filter(|(from, to)| from != to));
-            let patience_us = if matches!(work, Work::Api(..)) { API_PATIENCE_US } else { PATIENCE_US };
+            let patience_us =
+                if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_PATIENCE_US } else { PATIENCE_US };
             let number = wire.begin(way.map(|(from, to)| (to, from)), patience_us);
             let via = node.map(|node| node as u8).ok_or(wire.chance.below(64) as u8);
             if let Some(us) = wire.travel_us(way) {

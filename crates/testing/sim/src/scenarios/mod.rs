@@ -419,6 +419,12 @@ pub const ALL: &[Scenario] = &[
         plan: regions::lost_disks,
     },
     Scenario {
+        name: "region-disasters",
+        about: "a person removes by force, restores, deletes, keeps and rejoins in any order, and then follows the \
+                runbook",
+        plan: regions::disasters,
+    },
+    Scenario {
         name: "copy",
         about: "a table moves and moves back under kills, from a cluster among faults or from a model of AWS",
         plan: consumers::copy,

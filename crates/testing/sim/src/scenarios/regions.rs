@@ -9,12 +9,9 @@ use crate::{
     chance::{Chance, For},
     fault::Fault,
     plan::{BucketPlan, Plan},
-    region_plan::{Act, ActKind, ActKind::*, FIRST_SESSION, RegionsPlan},
+    region_plan::{ADD_MS, Act, ActKind, ActKind::*, FIRST_SESSION, RegionsPlan},
     table_plan::RequestKind,
 };
-
-/// The other regions are added from this time on, under writes.
-const ADD_MS: u64 = 4_000;
 
 /// Six nodes in three zones, with 100 ms between the zones in each direction.
 fn three_sites(seed: u64, shape: &mut Chance) -> Plan {
@@ -53,6 +50,7 @@ struct Story {
     plans: Vec<Plan>,
     acts: Vec<Act>,
     chance: Chance,
+    has_runbook: bool,
 }
 
 /// A cluster with few faults, or none.
@@ -76,7 +74,8 @@ impl Story {
             plans.push(Plan { run_ms, regions: Some(RegionsPlan::default()), ..plan });
         }
         plans.iter_mut().flat_map(|plan| &mut plan.table).for_each(|table| table.requests.clear());
-        let mut story = Story { plans, acts: Vec::new(), chance: Chance::new(seed, For::Api, 1 << 31) };
+        let mut story =
+            Story { plans, acts: Vec::new(), chance: Chance::new(seed, For::Api, 1 << 31), has_runbook: false };
         (2_000..9_000).step_by(1_000).for_each(|at_ms| story.act(at_ms, 0, Create, 0));
         for (step, at_ms) in (ADD_MS..ADD_MS + 6_000).step_by(750).enumerate() {
             story.act(at_ms, 0, Add, 1 + step as u64 % (count - 1));
@@ -146,7 +145,11 @@ impl Story {
             let by = Some(self.any()).filter(|by| *by != region).unwrap_or(0);
             match self.chance.below(5) {
                 0 | 1 => self.act(at_ms, by, Remove, region),
-                2 => self.act(at_ms, region, DeleteTable, 0),
+                2 => {
+                    self.act(at_ms, region, DeleteTable, 0);
+                    // A node with an old definition may take these while the region leaves.
+                    (0..80).for_each(|step| self.act(at_ms + 15 * step, region, Put, 500 + step));
+                }
                 3 => self.act(at_ms, region, Destroy, 0),
                 _ => {
                     self.act(at_ms, by, Force, region);
@@ -178,7 +181,10 @@ impl Story {
         self.audit();
         self.acts.sort_by_key(|act| act.at_ms);
         let first = self.plans.remove(0);
-        Plan { regions: Some(RegionsPlan { others: self.plans, delay_ms, acts: self.acts }), ..first }
+        Plan {
+            regions: Some(RegionsPlan { others: self.plans, delay_ms, has_runbook: self.has_runbook, acts: self.acts }),
+            ..first
+        }
     }
 }
 
@@ -223,7 +229,50 @@ pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
     if story.plans[1].edits.is_empty() && story.chance.permille(500) {
         story.act(22_000, 1, RestartReplicator, 0);
     }
-    story.end()
+    Story { has_runbook: true, ..story }.end()
+}
+
+/// Region 0 may be removed by force, but the person never gives its copy up.
+pub fn disasters(seed: u64, shape: &mut Chance) -> Plan {
+    let mut story = Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(3) { snapshots } else { quiet });
+    story.cut_links();
+    story.now_and_then(&[SwitchTtl, SetLimit, RestartReplicator, Repair], 6);
+    for step in 0..16 {
+        story.act(ADD_MS - 600 + 20 * step, 0, Put, u64::from(2 * FIRST_SESSION) + step);
+    }
+    story.act(2 * ADD_MS, 0, BackUp, 0);
+    for _ in 0..story.chance.between(2, 6) {
+        let mut at_ms = story.time();
+        let sick = story.any().max(1);
+        // One step often comes while the one before is under way.
+        for _ in 0..story.chance.between(1, 4) {
+            let other = Some(story.any()).filter(|other| *other != sick).unwrap_or(0);
+            match *story.chance.pick(&[
+                Force,
+                Force,
+                Force,
+                Restore,
+                Destroy,
+                DeleteTable,
+                Remove,
+                Add,
+                Keep,
+                Rejoin,
+                Rejoin,
+            ]) {
+                Force if story.chance.permille(400) => story.act(at_ms, sick, Force, other),
+                what @ (Force | Remove | Add) => story.act(at_ms, other, what, sick),
+                what => story.act(at_ms, sick, what, at_ms % 2),
+            }
+            at_ms += story.chance.below(3_000);
+        }
+    }
+    // A region loses its source while it is filled.
+    if story.chance.permille(200) {
+        let at_ms = ADD_MS + story.chance.between(300, 1_200);
+        story.act(at_ms, 1, Force, 0);
+    }
+    Story { has_runbook: true, ..story }.end()
 }
 
 fn snapshots(seed: u64, shape: &mut Chance) -> Plan {

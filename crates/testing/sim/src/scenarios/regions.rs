@@ -223,8 +223,7 @@ pub fn members(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Region 1 loses most of its disks, or all of its nodes go back to snapshots.
 pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
-    let mut story =
-        Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(2) { losses::most_disks } else { snapshots });
+    let mut story = Story::new(quiet(seed, shape), shape, if seed.is_multiple_of(2) { most_disks } else { snapshots });
     story.cut_links();
     if story.plans[1].edits.is_empty() && story.chance.permille(500) {
         story.act(22_000, 1, RestartReplicator, 0);
@@ -273,6 +272,11 @@ pub fn disasters(seed: u64, shape: &mut Chance) -> Plan {
         story.act(at_ms, 1, Force, 0);
     }
     Story { has_runbook: true, ..story }.end()
+}
+
+/// A cluster without tables could be no region.
+fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
+    std::iter::repeat_with(|| losses::most_disks(seed, shape)).find(|plan| plan.table.is_some()).expect("it is endless")
 }
 
 fn snapshots(seed: u64, shape: &mut Chance) -> Plan {

@@ -243,7 +243,7 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
         declared.unheard.iter().filter(|its| changes.contains(&Change::AddReplica(its.to_string()))).cloned(),
     );
     changes.retain(|change| match change {
-        Change::AddReplica(region) => found.moving.is_empty() && split.is_none() && !awaited.contains(region),
+        Change::AddReplica(_) => found.moving.is_empty() && split.is_none() && awaited.is_empty(),
         Change::RemoveReplica(region) => !found.leaving.contains(region),
         _ => true,
     });

@@ -42,7 +42,9 @@ fn a_restored_region_rejoins_without_losing_its_new_writes_and_can_keep_the_last
 
     until_link(&us, None);
     us.refused("region rejoin", "--yes");
-    let saved = us.json("region rejoin --yes --save saved")["tables"][0]["saved"].take();
+    us.ok("table update Orders --index only_here=v:N");
+    let printed = us.start("region rejoin --yes --save saved -o json").ends(0, "only_here");
+    let saved = printed.parse::<serde_json::Value>().unwrap()["tables"][0]["saved"].take();
     assert_eq!((items(&us), &saved[1]["kind"]), (vec!["kept=1".to_owned()], &"replaced".into()));
     us.ok(&format!("import {} --table Orders --winner file", saved[0]["path"].as_str().unwrap()));
     until("eu has the saved write", || items(&eu) == ["kept=1", "new=2"]);

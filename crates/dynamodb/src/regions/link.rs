@@ -109,6 +109,16 @@ async fn listen(
     let mut found = Vec::new();
     for shared in tables {
         let table = known.binary_search_by(|table| (*table.name).cmp(&shared.name)).ok().map(|at| known[at].clone());
+        if table.as_ref().is_none_or(|table| table.definition.deleting) && peer.is_outdated(&shared.membership) {
+            found.push(Found::Failure(format!(
+                "{own} has deleted this table, after the two regions had parted: nothing was written there; \
+                 run `dynamo region remove {own} --table {} --force` in {from}",
+                shared.name,
+                own = site.region
+            )));
+            continue;
+        }
+        peer.note_departures(&shared.membership, &site.region);
         found.push(match meet(catalog, backend, (&site.region, from), shared, table, note).await {
             Err(error) => Found::Failure(format!("{}: {}", site.region, error.message)),
             Ok(None) => Found::Nothing,
@@ -141,6 +151,7 @@ fn have_removed_each_other(global: &Global, from: &str, shared: &Shared) -> bool
 /// Puts a member's report into its record. The reply has the report before it, and all floors that this region knows.
 fn take_report(peer: &mut Peer, peers: &[Peer], global: &Global, shared: &Shared, now_us: u64) -> Found {
     let membership = &global.membership;
+    peer.note_departures(membership, &global.region);
     let held = peer.tables.entry(membership.id).or_default();
     let before = Progress { floors: StoredFloors::heard(peers, membership), ..held.clone() };
     if global.listens_to(&peer.region, &shared.membership) {
@@ -164,8 +175,8 @@ fn stranger(region: &str, table: &Table, shared: &Shared) -> String {
             "{region} has a separate table {name}, with other keys: nothing was written there; delete that table first"
         ),
         false => format!(
-            "{region} has a separate table {name}: nothing was written there; run `dynamo region rejoin --table {name}` \
-             in {region}, which saves what only that table has"
+            "{region} has a separate table {name}: nothing was written there; run `dynamo region rejoin --table \
+             {name}` in {region}, which saves what only that table has"
         ),
     }
 }

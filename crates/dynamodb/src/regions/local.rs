@@ -200,5 +200,20 @@ pub async fn order(database: &Database, backend: &dyn Backend, name: &str, event
     if let Event::Remove(region) = event {
         ensure!(*region != global.region, "{region} is this region: nothing was changed; remove it from another one");
     }
-    decide(&database.catalog, backend, (name, global.membership.id), event).await.map(drop)
+    decide(&database.catalog, backend, (name, global.membership.id), event).await?;
+    if let Event::Remove(region) = event {
+        note_removal(backend, global, region).await?;
+    }
+    Ok(())
+}
+
+/// A removed region must not create the table again, if a client deletes it here before that region returns.
+async fn note_removal(backend: &dyn Backend, global: &Global, region: &str) -> Result<()> {
+    let Some((mut peer, version)) = desk::get::<Peer>(backend, region).await? else { return Ok(()) };
+    let mut membership = global.membership.clone();
+    membership.advance(region, Stage::Left);
+    peer.note_departures(&membership, &global.region);
+    // If a heartbeat of that region comes between, its next one does the same.
+    desk::put(backend, &peer, Condition::Version(version)).await?;
+    Ok(())
 }

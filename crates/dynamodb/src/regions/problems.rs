@@ -3,7 +3,7 @@
 
 use dynamo_database::regions::{
     Completeness, SplitCause,
-    records::{FlowReport, FlowState, Site},
+    records::{FlowReport, FlowState, SKEW_MAX_MS, Site},
 };
 use serde::Serialize;
 
@@ -30,6 +30,8 @@ pub enum ProblemKind {
     ItemsDiffer,
     /// This region lacks older writes of another one.
     Behind,
+    /// The clocks of two regions differ.
+    ClockSkew,
     /// A rejoin has not saved its former copy.
     RejoinUnfinished,
     /// A copy is under way, or this region sends its last writes. That needs no person.
@@ -66,9 +68,13 @@ impl SplitStatus {
             SplitCause::Partial => "they were lost before its copy was complete, so it may lack any item",
         };
         let state = if self.is_open { "It serves, but neither sends nor receives" } else { "It is closed" };
+        let former = match self.has_former_copy {
+            true => " Its copy from before the last rejoin is intact. After either command, `rejoin` saves its items.",
+            false => "",
+        };
         format!(
             "{table} is split from its other regions, because {cause}. {state}. Run `dynamo region rejoin --table \
-             {table}`, or `dynamo region keep --table {table}` if no other region has a better copy."
+             {table}`, or `dynamo region keep --table {table}` if no other region has a better copy.{former}"
         )
     }
 }
@@ -85,12 +91,15 @@ impl RegionStatus {
             all.push(RegionProblem { reason, table: None, region: None, message: message.to_owned() });
         }
         for link in &site.links {
-            all.extend(link.problem.iter().map(|why| RegionProblem {
-                reason: ProblemKind::LinkDown,
-                table: None,
-                region: Some(link.region.clone()),
-                message: format!("The link to {} is down: {why}.", link.region),
-            }));
+            let region = &link.region;
+            let (reason, message) = match &link.problem {
+                Some(why) => (ProblemKind::LinkDown, format!("The link to {region} is down: {why}.")),
+                None if link.skew_ms.unsigned_abs() > SKEW_MAX_MS + link.round_trip_ms => {
+                    (ProblemKind::ClockSkew, format!("The time in {region} differs from this one: correct the clocks."))
+                }
+                None => continue,
+            };
+            all.push(RegionProblem { reason, table: None, region: Some(region.clone()), message });
         }
         all.extend(self.tables.iter().flat_map(|table| of_table(site, table)));
         all.sort();
@@ -128,8 +137,8 @@ fn of_table(site: &Site, table: &TableRegions) -> Vec<RegionProblem> {
         add(ProblemKind::Replicating, None, message);
     } else if !table.former.is_empty() {
         let message = format!(
-            "{name} still has its copy from before a rejoin. `dynamo region rejoin --table {name}` saves what only that \
-             copy has, and deletes it."
+            "{name} still has its copy from before a rejoin. `dynamo region rejoin --table {name}` saves what only \
+             that copy has, and deletes it."
         );
         add(ProblemKind::RejoinUnfinished, None, message);
     }
@@ -141,7 +150,7 @@ fn of_table(site: &Site, table: &TableRegions) -> Vec<RegionProblem> {
         .iter()
         .filter(|link| link.problem.is_none() && table.others(&site.region).any(|its| *its == link.region))
     {
-        let flow = link.tables.iter().find(|flow| flow.table == *name);
+        let flow = link.flow(name);
         if let Some((reason, message)) = flow.and_then(|flow| of_flow(flow, &link.region)) {
             add(reason, Some(&link.region), message);
         }
@@ -171,7 +180,7 @@ fn of_flow(flow: &FlowReport, region: &str) -> Option<(ProblemKind, String)> {
             (ProblemKind::PossibleLoss, format!("The copy of {name} to {region} waits for `dynamo accept-loss`."))
         }
         // A copy's first pages often arrive before the other region's partitions have begun its generation.
-        (FlowState::Copying, Some(why)) => {
+        (_, Some(why)) if *why == dynamo_item::Error::OtherGeneration.to_string() => {
             (ProblemKind::Replicating, format!("The copy of {name} does not reach {region} yet: {why}."))
         }
         (_, Some(why)) => (ProblemKind::SendingFails, format!("{name} does not reach {region}: {why}.")),

@@ -66,15 +66,18 @@ pub struct SplitStatus {
     pub since_ms: u64,
     /// Whether clients can use it.
     pub is_open: bool,
+    /// Whether it has split again before a rejoin had ended.
+    pub has_former_copy: bool,
 }
 
 impl SplitStatus {
     pub(super) fn of(definition: &Definition) -> Option<Self> {
         let is_open = definition.global.as_ref().filter(|global| global.is_alone())?.is_filled;
+        let has_former_copy = !definition.billing.replica.former.is_empty();
         match definition.split() {
-            Some(split) => Some(Self { cause: split.cause, since_ms: split.since_ms, is_open }),
+            Some(split) => Some(Self { cause: split.cause, since_ms: split.since_ms, is_open, has_former_copy }),
             // A node of release 0.4 has dropped the cause.
-            None => (!is_open).then_some(Self { cause: SplitCause::Partial, since_ms: 0, is_open }),
+            None => (!is_open).then_some(Self { cause: SplitCause::Partial, since_ms: 0, is_open, has_former_copy }),
         }
     }
 }
@@ -87,7 +90,7 @@ impl RegionStatus {
 
     /// What the link to a region does for a table.
     pub fn flow(&self, table: &str, region: &str) -> Option<&FlowReport> {
-        self.site.as_ref()?.link(region)?.tables.iter().find(|flow| flow.table == table)
+        self.site.as_ref()?.link(region)?.flow(table)
     }
 
     /// `None` for an ordinary table.

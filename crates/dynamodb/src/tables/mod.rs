@@ -185,6 +185,11 @@ fn begin_deletion(definition: &mut Definition) -> Result<bool> {
         !definition.deletion_protection,
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
     );
+    ensure!(
+        definition.billing.replica.former.is_empty(),
+        "the table still has its copy from before a rejoin, which may be the last one: nothing was deleted; let \
+         `dynamo region rejoin` save it first, after `dynamo region keep` if no other region is left"
+    );
     Ok(!regions::replicas::leave(definition))
 }
 

@@ -198,6 +198,10 @@ fn a_global_table_waits_for_its_regions_and_gets_them_one_by_one() {
     assert_eq!(next(&declared(with(&[])), Some(&copying)), Next::Make(Change::RemoveReplica("us".into())));
     assert_eq!(next(&declared(Definition::default()), Some(&own(&["us"]))), Next::Ready, "the key is left out");
 
+    let restored = Found { split: Some("why".into()), ..own(&[]) };
+    assert_eq!(next(&wants, Some(&restored)), Next::Wait(Hold::Split { why: "why".into() }));
+    assert_eq!(next(&cut_off, Some(&own(&[]))), Next::Wait(Hold::LinkMissing { regions: vec!["us".into()] }));
+
     assert_eq!(next(&wants, Some(&found(with(&["us"]), None))), Next::Make(Change::Adopt), "it has come back");
     assert_eq!(next(&wants, Some(&found(with(&[]), None))), Next::Wait(Hold::TableExists));
 }

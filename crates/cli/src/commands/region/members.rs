@@ -114,8 +114,8 @@ fn loss(status: &RegionStatus, table: &TableRegions, region: &str) -> String {
     let until = table.received.get(region).and_then(|received| received.until_ms()).and_then(time);
     match (table.regions.get(status.region()).map(String::as_str), until) {
         (Some("CREATING"), _) if is_last => format!(
-            "{name} MAY LACK ANY ITEM, because its copy from {region} is not complete. It stays closed until you accept \
-             that with `dynamo region keep`."
+            "{name} MAY LACK ANY ITEM, because its copy from {region} is not complete. It stays closed until you \
+             accept that with `dynamo region keep`."
         ),
         (Some("DELETING"), _) if is_last => {
             format!("{name} was being deleted here. It stays as the last copy: delete it again if you do not need it.")

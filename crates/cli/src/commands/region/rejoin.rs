@@ -6,8 +6,12 @@ use bytes::Bytes;
 use clap::Args;
 use dynamo_client::Records;
 use dynamo_database::regions::{SplitCause, former::DifferenceKind};
-use dynamo_dynamodb::regions::{RegionStatus, RejoinCall, TableRegions};
+use dynamo_dynamodb::{
+    portable::settings::SETTINGS,
+    regions::{RegionStatus, RejoinCall, TableRegions},
+};
 use dynamo_item::codec::Codec;
+use dynamo_wire::v1::{Coverage, Dataset};
 use serde_json::{Value, json};
 
 use super::{
@@ -29,7 +33,7 @@ Run it in the region whose table is split. The table closes, and the other regio
 recovery and protection. The command then writes each item that differed into a file, and you decide what to import.
 
 The cluster keeps the old items until they are saved, so it needs room for both copies. If the command is \
-interrupted, run it again.";
+interrupted, run it again. It waits for the other regions without a limit: --patience concerns only this cluster.";
 
 /// Fills split tables from their other regions, and saves what only this region has
 #[derive(Debug, Args)]
@@ -78,11 +82,28 @@ fn is_under_way(table: &TableRegions) -> bool {
     table.split.is_none() && !table.former.is_empty()
 }
 
+/// The definitions of all tables, by name.
+async fn definitions(records: &Records) -> Result<Value, Failure> {
+    let described = records.describe(Coverage::BestEffort).await?;
+    let tables = described.datasets.iter().chain(&described.closed).filter_map(Dataset::dynamodb_table);
+    Ok(tables.map(|table| (table.name.clone(), table.definition.parse::<Value>().unwrap_or_default())).collect())
+}
+
+/// Names the shared settings that have given way to those of the other regions, each with its former value.
+fn note_settings(before: &Value, after: &Value, tables: &[&str]) {
+    for name in tables.iter().filter(|name| before[name].is_object() && after[name].is_object()) {
+        for setting in SETTINGS.iter().filter(|setting| before[name][setting] != after[name][setting]) {
+            let former = before[name].get(setting).map_or("none".to_owned(), Value::to_string);
+            dynamo_output::errln!("note: {name} takes the {setting} of the other regions. It had {former}");
+        }
+    }
+}
+
 /// The table once it serves, or else what it waits for.
 fn filled(status: &RegionStatus, name: &str) -> Result<ControlFlow<TableRegions, String>, Failure> {
     let table = status.table(name).ok_or_else(|| Failure::unavailable(format!("{name} was deleted meanwhile")))?;
     if let Some(split) = &table.split {
-        return Err(Failure::unavailable(format!("{} Its former copy stays in the cluster", split.explain(name))));
+        return Err(Failure::unavailable(split.explain(name)));
     }
     Ok(match table.regions.get(status.region()).is_some_and(|own| own == "CREATING") {
         true => ControlFlow::Continue(waiting::obstacle_or(status, table, waiting::incoming(table))),
@@ -118,10 +139,12 @@ impl Rejoin {
         }
 
         // All tables are filled at once. One that fails holds up no other.
+        let before = definitions(&records).await?;
         let mut begun = Vec::new();
         for name in names {
             begun.push((name, call(&records, name, RejoinCall::Begin { from: self.from.clone() }).await));
         }
+        note_settings(&before, &definitions(&records).await?, &new);
         let mut documents = Vec::new();
         let mut failures = Vec::new();
         for (name, begun) in begun {
@@ -180,6 +203,13 @@ impl Rejoin {
             let import = self.endpoint.command(&format!("import {} --table {name} --winner file", file.path.display()));
             lines.push(format!("To write the newer items in all regions, run `{import}`"));
         }
+        if let Some(file) = files.iter().find(|file| file.kind == DifferenceKind::Missing) {
+            let import =
+                self.endpoint.command(&format!("import {} --table {name} --winner cluster", file.path.display()));
+            lines.push(format!(
+                "If the missing items were lost and not deleted, as after `region keep`, run `{import}`"
+            ));
+        }
         lines.join("\n")
     }
 }
@@ -202,6 +232,13 @@ impl Keep {
         confirm::ask(&format!("{losses}\nBackups then count it as complete. Accept that loss?"), self.yes)?;
         for (name, _) in &tables {
             call(&records, name, RejoinCall::Keep).await?;
+        }
+        for (name, _) in tables.iter().filter(|(name, _)| status.table(name).is_some_and(|its| !its.former.is_empty()))
+        {
+            dynamo_output::errln!(
+                "note: {name} still has its copy from before a rejoin. Run `dynamo region rejoin --table {name}` here, \
+                 and import what it saves before clients return"
+            );
         }
         if self.output.json() {
             return output::document(&json!({ "kept": Vec::from_iter(tables.iter().map(|(name, _)| name)) }));

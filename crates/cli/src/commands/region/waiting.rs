@@ -31,7 +31,8 @@ pub(super) async fn until<T>(
 
 /// What holds a table up, if this region knows of anything, and otherwise the progress.
 pub(super) fn obstacle_or(status: &RegionStatus, table: &TableRegions, progress: String) -> String {
-    let harmless = [ProblemKind::ItemsDiffer, ProblemKind::RejoinUnfinished, ProblemKind::Replicating];
+    let harmless =
+        [ProblemKind::ItemsDiffer, ProblemKind::ClockSkew, ProblemKind::RejoinUnfinished, ProblemKind::Replicating];
     let obstacle = status.problems_of(table).into_iter().find(|problem| !harmless.contains(&problem.reason));
     obstacle.map_or(progress, |problem| problem.message)
 }

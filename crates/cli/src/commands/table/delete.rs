@@ -46,6 +46,12 @@ impl Command {
             }
         }
         api.call(Operation::DeleteTable, &json!({ "TableName": name })).await?;
+        if table.0.get("Replicas").is_some() {
+            dynamo_output::errln!(
+                "note: the other regions keep {name}. This copy goes when they have its last writes: see `dynamo \
+                 region status`"
+            );
+        }
         if self.output.json() {
             return output::document(&json!({ "table": name, "deleted": table.0["ItemCount"] }));
         }

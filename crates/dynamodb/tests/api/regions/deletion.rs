@@ -56,3 +56,16 @@ fn the_arn_of_a_linked_regions_table_changes_no_table_here() {
         eu.ok("DeleteTable", json!({"TableName": arn("eu")}));
     });
 }
+
+#[test]
+fn a_removed_region_does_not_create_a_deleted_table_again() {
+    in_regions(|[eu, us], faults, pass| {
+        cut(faults);
+        eu.ok("DeleteTable", json!({}));
+        remove_by_force(us, "eu");
+        us.ok("DeleteTable", json!({}));
+        faults.lock().cuts.clear();
+        pass(10);
+        us.refuses("DescribeTable", json!({}), "not found");
+    });
+}

@@ -199,6 +199,7 @@ fn a_rejoin_that_loses_its_source_stays_closed_and_keeps_the_former_copy() {
         assert!(cause(us) == Some(SplitCause::Partial) && backed_up(us).is_closed);
         us.refuses("Scan", json!({}), "may lack any item");
         us.refuses("UpdateTable", update("Create", "eu"), "may lack any item");
+        us.refuses("DeleteTable", json!({}), "may be the last one");
         call(us, RejoinCall::Keep).unwrap();
         assert_eq!(save(us).len(), 13);
         us.put(item("new", 0, 2));
@@ -264,5 +265,37 @@ fn the_only_whole_copy_leaves_only_after_another_region_has_opened() {
         pass(40);
         eu.refuses("DescribeTable", json!({}), "not found");
         assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
+    });
+}
+
+#[test]
+fn old_disks_do_not_create_the_table_again_in_a_region_that_has_left() {
+    in_regions(|[eu, us], faults, pass| {
+        let snapshot = us.state().items.clone();
+        eu.ok("DeleteTable", json!({}));
+        pass(20);
+        us.state().items = snapshot;
+        faults.lock().restart = Some("us");
+        pass(15);
+        eu.refuses("DescribeTable", json!({}), "not found");
+        assert!(status(us).problems()[0].message.contains("region remove eu --table things --force"));
+        remove_by_force(us, "eu");
+        us.ok("UpdateTable", update("Create", "eu"));
+        pass(15);
+        assert_eq!(eu.get(key("old", 0)), item("old", 0, 1));
+    });
+}
+
+#[test]
+fn a_rejoin_whose_source_deletes_the_table_names_the_way_out() {
+    in_regions(|[eu, us], _, pass| {
+        remove_by_force(eu, "us");
+        pass(5);
+        begin(us, pass).unwrap();
+        eu.ok("DeleteTable", json!({}));
+        pass(5);
+        assert!(status(us).problems()[0].message.contains("remove eu by force"));
+        remove_by_force(us, "eu");
+        assert!(status(us).problems()[0].message.contains("before the last rejoin is intact"));
     });
 }

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
-use super::{StoredFloors, Watermark};
+use super::{Member, Membership, Stage, StoredFloors, Watermark};
 use crate::desk::DeskRecord;
 
 /// A replicator that has not reported for this long counts as gone.
 const SILENCE_MS: u64 = 15_000;
+/// The most departures in the record of one peer.
+const DEPARTURES_MAX: usize = 100;
 /// The clocks of two regions count as equal up to this difference. An alert fires above it.
 pub const SKEW_MAX_MS: u64 = 5000;
 
@@ -45,7 +47,7 @@ pub struct LinkReport {
     pub skew_ms: i64,
     /// When the link's certificate expires.
     pub expires_ms: Option<u64>,
-    /// The tables that both regions have.
+    /// The tables that both regions have, by name.
     pub tables: Vec<FlowReport>,
 }
 
@@ -54,7 +56,7 @@ pub struct LinkReport {
 pub struct FlowReport {
     /// The table's name.
     pub table: String,
-    /// See [`Membership::id`](super::Membership::id).
+    /// See [`Membership::id`].
     pub id: u64,
     /// In one word.
     pub state: FlowState,
@@ -125,10 +127,24 @@ pub struct Peer {
     pub region: String,
     /// The regions to which it has links.
     pub links: Vec<String>,
-    /// By [`Membership::id`](super::Membership::id).
+    /// By [`Membership::id`].
     pub tables: BTreeMap<u64, Progress>,
     /// See [`Greeting::certificates`](super::calls::Greeting::certificates).
     pub certificates: Option<String>,
+    /// The newest one last.
+    #[serde(default)]
+    pub departures: Vec<Departure>,
+}
+
+/// This region or its peer has begun to leave a table. That is remembered beyond the table's end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Departure {
+    /// See [`Membership::id`].
+    pub id: u64,
+    /// The region that leaves.
+    pub region: String,
+    /// How far it was.
+    pub member: Member,
 }
 
 /// How far a region's links have come with one table (rule 3).
@@ -164,7 +180,7 @@ pub struct Relay {
     pub asked_ms: u64,
     /// The other region.
     pub region: String,
-    /// The table's name, and its [`Membership::id`](super::Membership::id).
+    /// The table's name, and its [`Membership::id`].
     pub table: (String, u64),
     /// The operation's name.
     pub operation: String,
@@ -186,7 +202,33 @@ impl Site {
     }
 }
 
+impl LinkReport {
+    /// What the link does for a table.
+    pub fn flow(&self, table: &str) -> Option<&FlowReport> {
+        self.tables.binary_search_by(|flow| flow.table.as_str().cmp(table)).ok().map(|at| &self.tables[at])
+    }
+}
+
 impl Peer {
+    /// Remembers it if this region or the peer leaves a table.
+    pub fn note_departures(&mut self, membership: &Membership, own: &str) {
+        let both = membership.members.iter().filter(|(region, _)| *region == own || **region == self.region);
+        for (region, member) in both.filter(|(_, member)| member.stage > Stage::Open) {
+            let departure = Departure { id: membership.id, region: region.clone(), member: *member };
+            match self.departures.iter_mut().find(|its| its.id == departure.id && its.region == *region) {
+                Some(known) => known.member = known.member.max(*member),
+                None => self.departures.push(departure),
+            }
+        }
+        self.departures.drain(..self.departures.len().saturating_sub(DEPARTURES_MAX));
+    }
+
+    /// Whether a membership is from before a departure, as one from old disks is.
+    pub fn is_outdated(&self, membership: &Membership) -> bool {
+        let mut departures = self.departures.iter().filter(|departure| departure.id == membership.id);
+        departures.any(|its| membership.members.get(&its.region) < Some(&its.member))
+    }
+
     /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.
     pub fn delivered_us(&self, under: (u64, u64), to: &str) -> u64 {
         self.progress(under).and_then(|its| its.delivered_us.get(to)).copied().unwrap_or(0)

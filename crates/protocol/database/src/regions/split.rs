@@ -163,8 +163,7 @@ impl Definition {
 
         // A table that has never opened has no writes of its own. Another region can't give up a former copy.
         let is_unwanted = global.is_deleting() && !self.deletion_protection || is_removed && !global.is_filled;
-        let keeps_former = !replica.former.is_empty() && (is_removed || replica.is_dismissed);
-        if is_unwanted && !keeps_former {
+        if is_unwanted && replica.former.is_empty() {
             self.deleting = true;
             self.streams.iter_mut().for_each(Stream::disable);
         } else if is_removed || global.is_deleting() || !global.is_filled {

@@ -1,6 +1,6 @@
 //! Whether a table's partitions are recent enough to send (rule 9).
 //!
-//! A partition's highest floor never falls, unless its disks go back. A floor lies a day in the past, so a partition has
+//! A partition's highest floor never falls, unless its disks go back. A floor lies a day back, so a partition has
 //! the deletions of about a day after its floor. The other regions keep the tombstones above the floor that this region
 //! has reported. So a partition whose floor is only a little below that report misses no deletion for good.
 

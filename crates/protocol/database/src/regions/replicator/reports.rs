@@ -52,7 +52,13 @@ impl Followed {
                 flow.refusal = Some(why);
                 return None;
             }
-            Found::Nothing => (format!("{region} has no such table, and this region can't fill one"), false),
+            Found::Nothing => (
+                format!(
+                    "{region} has no such table, and this region can't fill one: unless a third region does, remove \
+                     {region} by force"
+                ),
+                false,
+            ),
             Found::Stranger(why) => (why, true),
             Found::Member(theirs, held) => {
                 flow.is_agreed = theirs.generation() == self.generation;

@@ -299,3 +299,37 @@ fn a_rejoin_whose_source_deletes_the_table_names_the_way_out() {
         assert!(status(us).problems()[0].message.contains("before the last rejoin is intact"));
     });
 }
+
+#[test]
+fn an_empty_region_does_not_carry_the_items_of_old_disks_to_a_healthy_one() {
+    for has_joined_later in [false, true] {
+        in_regions(|[eu, us, ap], faults, pass| {
+            if has_joined_later {
+                ap.ok("DeleteTable", json!({}));
+            }
+            pass(30);
+            let snapshot = us.state().items.clone();
+            delete(eu, "old");
+            if has_joined_later {
+                eu.ok("UpdateTable", update("Create", "ap"));
+            }
+            pass(15);
+            for node in [eu, us, ap] {
+                node.state().now_ms += 3 * DAY_MS;
+            }
+            pass(150);
+
+            faults.lock().cuts = vec![("ap", "us"), ("ap", "eu"), ("us", "ap"), ("eu", "ap")];
+            us.state().items = snapshot;
+            wipe(eu);
+            for region in ["us", "eu"] {
+                faults.lock().restart = Some(region);
+                pass(1);
+            }
+            pass(40);
+            faults.lock().cuts.clear();
+            pass(20);
+            assert_eq!((ap.get(key("old", 0)), cause(us)), (Json::Null, Some(SplitCause::OldDisks)));
+        });
+    }
+}

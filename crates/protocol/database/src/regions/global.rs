@@ -222,6 +222,15 @@ impl Global {
         self.membership.members.get(region).is_none_or(|known| *known < Member { stage: Stage::Left, ..*claimed })
     }
 
+    /// Whether this region has gone back to before a join. A new member opens only after the copies of all others, so
+    /// each of them has known it.
+    pub fn has_forgotten_member(&self, region: &str, theirs: &Membership) -> bool {
+        let life = |name: &str| self.membership.members.get(name).map(|member| member.life);
+        let is_counted = theirs.present().any(|(name, its)| name == self.region && Some(its.life) == life(name));
+        let has_stranger = theirs.present().any(|(name, its)| its.stage == Stage::Open && Some(its.life) > life(name));
+        self.listens_to(region, theirs) && is_counted && has_stranger
+    }
+
     fn hear(&mut self, region: &str, theirs: &Membership) {
         let life = |membership: &Membership| membership.members.get(&self.region).map(|member| member.life);
         if !self.listens_to(region, theirs) {

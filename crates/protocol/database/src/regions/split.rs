@@ -130,11 +130,21 @@ impl Definition {
     pub fn apply_event(&mut self, event: &Event, backend: &dyn Backend) {
         let Some(global) = &mut self.global else { return };
         let before = global.own();
+        // Floors can't show that if all the members that it remembers have gone back with it, or were emptied.
+        let has_gone_back = matches!(event, Event::Hear(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
         self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();
-        if *event == Event::OldDisks(before.life) && !global.is_alone() {
+        if has_gone_back && global.is_filled || *event == Event::OldDisks(before.life) && !global.is_alone() {
             self.split_off(SplitCause::OldDisks, backend);
+        } else if has_gone_back && self.billing.replica.former.is_empty() {
+            // Its copy so far may come from old disks. The other regions create it again.
+            self.delete();
         }
+    }
+
+    fn delete(&mut self) {
+        self.deleting = true;
+        self.streams.iter_mut().for_each(Stream::disable);
     }
 
     /// Ends what nothing holds up any more: this region's wait for copies, or its leaving.
@@ -164,8 +174,7 @@ impl Definition {
         // A table that has never opened has no writes of its own. Another region can't give up a former copy.
         let is_unwanted = global.is_deleting() && !self.deletion_protection || is_removed && !global.is_filled;
         if is_unwanted && replica.former.is_empty() {
-            self.deleting = true;
-            self.streams.iter_mut().for_each(Stream::disable);
+            self.delete();
         } else if is_removed || global.is_deleting() || !global.is_filled {
             self.split_off(SplitCause::Removed, backend);
         } else {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_database::regions::SplitCause;
 use dynamo_dynamodb::Operation;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -29,6 +30,9 @@ pub struct FalseClaim {
 
 pub async fn audit(place: &Place, history: &Mutex<History>) {
     let Ok(status) = place.status().await else { return };
+    if status.tables.iter().filter_map(|table| table.split).any(|split| split.cause == SplitCause::OldDisks) {
+        history.lock().too_old.insert(place.region);
+    }
     let Ok(scan) = place.api(Operation::Scan, json!({ "ConsistentRead": true })).await else { return };
     // A slow scan ends its page early.
     if !scan["LastEvaluatedKey"].is_null() {

@@ -228,6 +228,13 @@ pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
     if story.plans[1].edits.is_empty() && story.chance.permille(500) {
         story.act(22_000, 1, RestartReplicator, 0);
     }
+    // At the same time a third region is emptied, and the healthy one is out of reach.
+    if story.plans.len() == 3 && story.plans[1].edits.is_empty() && story.chance.permille(500) {
+        story.act(22_000, 2, Destroy, 0);
+        for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
+            story.act(22_000, from, Cut, to);
+        }
+    }
     Story { has_runbook: true, ..story }.end()
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Flow {
     pub parts: Vec<Sent>,
     /// Whether the other region has this generation.
     pub is_agreed: bool,
+    /// Whether it has told the floors that it remembers.
+    pub has_replied: bool,
     /// Whether it has a separate table.
     pub is_split: bool,
     /// Whether a log has lost entries that it needs.

@@ -61,6 +61,7 @@ impl Followed {
             ),
             Found::Stranger(why) => (why, true),
             Found::Member(theirs, held) => {
+                flow.has_replied = true;
                 flow.is_agreed = theirs.generation() == self.generation;
                 flow.is_released = theirs.members.get(&global.region) >= global.membership.members.get(&global.region);
                 if flow.is_agreed {

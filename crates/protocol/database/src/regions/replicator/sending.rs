@@ -249,7 +249,7 @@ impl Replicator<'_> {
         let now_ms = self.around.now_ms();
         let mut state = self.state.lock();
         let mut due = Vec::new();
-        for (id, table) in state.tables.iter().filter(|(_, its)| !its.table.awaits_acceptance) {
+        for (id, table) in state.tables.iter().filter(|(_, its)| its.may_copy_to(region, &state.peers)) {
             let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
             let mut parts = (0..=u16::MAX).zip(&flow.parts);
             let next = parts.find(|(at, sent)| matches!(sent.copy, CopyState::Due(..)) && table.may_send(*at));

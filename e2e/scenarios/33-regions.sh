@@ -116,11 +116,13 @@ machines_are_cut "$(worker_of a)" "$(worker_of b)"
 k delete dynamocluster/eu dynamotable/orders dynamobackupschedule/eu secret/us-link >/dev/null
 wait_for 180 "its disk is gone" tells NotFound k get pvc data-eu-a-0
 heal
+papers_are_made
 application_ends before
 reports dc/us Replicated LinkDown
 wait_for 60 "an event says so" event_told us LinkDown "The link to eu is down"
 until=$(at us region status -o json | jq -e '.tables[0].received[0].complete_until | fromdate')
-written before "$until" | sort -u -o "$papers/promised" - "$papers/promised"
+written before "$until" >"$papers/promised"
+[ -s "$papers/promised" ] || fails "us names a time before the first write"
 has_all us || fails "us is not complete up to the time that it names"
 application_begins meanwhile us
 
@@ -146,6 +148,6 @@ application_ends meanwhile
 application_begins after eu
 at eu region check >&2
 application_ends after
-is "$(k logs meanwhile | grep -c '^failed')" 0 "the failed writes in us"
+is "$(k logs meanwhile | awk '$1 == "failed"' | wc -l)" 0 "the failed writes in us"
 for pod in meanwhile early after; do written "$pod" >>"$papers/promised"; done
 for region in eu us; do wait_for 60 "$region has all $(wc -l <"$papers/promised") promised writes" has_all "$region"; done

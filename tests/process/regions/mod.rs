@@ -27,7 +27,7 @@ fn put(region: &User, id: &str, v: usize) {
 
 /// The region's only link.
 fn link(region: &User) -> Value {
-    region.json("region status")["links"][0].take()
+    region.json("region status")["links"][0].clone()
 }
 
 /// Waits until the link works, or until it fails with these words.

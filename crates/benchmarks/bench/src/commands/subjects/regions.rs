@@ -60,7 +60,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let (mut own, _other) = (replicator(&eu, ["eu", "us"], &us)?, replicator(&us, ["us", "eu"], &eu)?);
     eu.api.create("plain", false, json!({})).await?;
     eu.api.create("global", false, json!({})).await?;
-    let link = async || anyhow::Ok(finish(&mut eu.dynamo("region status -o json")).await?["links"][0].take());
+    let link = async || anyhow::Ok(finish(&mut eu.dynamo("region status -o json")).await?["links"][0].clone());
     until("the link", 0.5, async || Ok(link().await?["up"] == true)).await?;
     let add = json!({ "TableName": "global", "ReplicaUpdates": [{ "Create": { "RegionName": "us" } }] });
     eu.api.call(0, "UpdateTable", &add).await?;

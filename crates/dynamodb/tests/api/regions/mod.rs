@@ -260,3 +260,19 @@ fn wrong_updates_are_refused_and_a_region_that_disassociates_keeps_its_table() {
         }
     });
 }
+
+#[test]
+fn both_regions_delete_the_entries_of_a_backlog_bit_by_bit() {
+    in_regions(|regions @ [eu, _], _, pass| {
+        (0..1200).for_each(|number| eu.put(item(&format!("key-{}", number % 12), number, 1)));
+        let sizes = Vec::from_iter((0..25).map(|_| {
+            pass(1);
+            regions.map(log_bytes)
+        }));
+        for at in 0..2 {
+            let full = sizes.iter().map(|both| both[at]).max().unwrap();
+            assert!(sizes.windows(2).all(|pair| pair[0][at] < pair[1][at] + full / 2), "{sizes:?}");
+            assert!(sizes[24][at] < full / 4, "{sizes:?}");
+        }
+    });
+}

@@ -156,6 +156,14 @@ impl Followed {
         rounds
     }
 
+    /// How many entries of a log all links have passed since its last round.
+    pub fn passed_entries(&self, partition: u16) -> u64 {
+        let links = || self.flows.values().map(|flow| &flow.parts[usize::from(partition)]);
+        let passed = links().map(|sent| sent.position).min().unwrap_or(0);
+        let stored = links().map(|sent| sent.stored.0).min().unwrap_or(0);
+        passed.saturating_sub(stored)
+    }
+
     /// A round that raises neither the promise nor the floor.
     pub fn probe(&self, partition: u16) -> Round {
         let link = |flow: &Flow| {

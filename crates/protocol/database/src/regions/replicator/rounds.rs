@@ -1,5 +1,5 @@
 //! The loop that makes rounds. A round writes to one partition: it moves the cursors and the floor, and finds the end
-//! of the log.
+//! of the log. It also deletes the entries that the cursors have passed.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,10 @@ const ENDED: &str = "the generation has ended";
 const ROUNDS_IN_FLIGHT: usize = 16;
 /// The rounds of all tables together come no more often than this.
 const ROUNDS_PER_PERIOD: u64 = 5;
+/// Deleting so few entries costs about as much as the round itself.
+const FREE_ENTRIES: u64 = 16;
+/// Rounds delete further entries at this rate, as long as that takes at most half of their period.
+const ENTRIES_PER_MS: u64 = 4;
 
 struct DueRound {
     id: FollowedId,
@@ -23,12 +27,25 @@ struct DueRound {
     round: Round,
     /// Whether this region was leaving when the round became due.
     seals: bool,
+    /// About how many entries it deletes, beyond [`FREE_ENTRIES`].
+    entries: u64,
 }
 
 impl Replicator<'_> {
+    /// Rounds take no turns at the front door. All at once, they would put the deletions for a whole period of writes
+    /// in front of the clients.
     pub(super) async fn make_rounds(&self) {
         loop {
-            let rounds = stream::iter(self.due_rounds()).map(|due| self.make_round(due));
+            let due = self.due_rounds();
+            let entries: u64 = due.iter().map(|due| due.entries).sum();
+            let per_ms = (2 * entries).div_ceil(self.settings.round_ms).max(ENTRIES_PER_MS);
+            let paced = stream::iter(due).then(|due| async move {
+                if due.entries >= per_ms {
+                    self.around.sleep(due.entries / per_ms).await;
+                }
+                due
+            });
+            let rounds = paced.map(|due| self.make_round(due));
             rounds.buffer_unordered(ROUNDS_IN_FLIGHT).boxed().count().await;
             self.idle().await;
         }
@@ -47,7 +64,8 @@ impl Replicator<'_> {
         for (id, table) in &mut state.tables {
             table.review();
             for (partition, round) in table.rounds(now_ms, periods, state.clock.promise_us, &state.peers) {
-                due.push(DueRound { id: *id, partition, round, seals: table.is_leaving() });
+                let entries = table.passed_entries(partition).saturating_sub(FREE_ENTRIES);
+                due.push(DueRound { id: *id, partition, round, seals: table.is_leaving(), entries });
             }
         }
         due
@@ -73,7 +91,7 @@ impl Replicator<'_> {
     }
 
     /// After a failure, the partition's entries and reports wait for a later round.
-    async fn make_round(&self, DueRound { id, partition, round, seals }: DueRound) {
+    async fn make_round(&self, DueRound { id, partition, round, seals, .. }: DueRound) {
         let table = TableId(id.0);
         let route = Route::Partition(partition);
         // The other clocks have shown these times before the round, so the round sees each write from before them.

@@ -5,8 +5,7 @@
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
-use dynamo_admission::Access;
-use dynamo_admission::{Cost, Intent, Kind as Work};
+use dynamo_admission::{Access, Cost, Intent, Kind as Work};
 use dynamo_database::transactions::request_past_locks;
 use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_gossip::NodeInfo;

@@ -80,10 +80,14 @@ pub async fn restore_warnings(client: &Client, tables: &[&str]) -> Vec<String> {
     if tables.is_empty() {
         return Vec::new();
     }
+    warnings_for(tables, global_tables(client).await)
+}
+
+fn warnings_for(tables: &[&str], global: Result<Vec<(String, Vec<String>)>, Failure>) -> Vec<String> {
     let reaches = |(table, regions): (String, Vec<String>)| {
         format!("{table} is a global table: the restore's writes also replace its items in {}", regions.join(", "))
     };
-    match global_tables(client).await {
+    match global {
         Ok(global) => global.into_iter().filter(|(name, _)| tables.contains(&name.as_str())).map(reaches).collect(),
         Err(failure) => vec![format!(
             "the cluster does not tell which tables are global ({}): the restore's writes to such a table also replace \
@@ -130,5 +134,18 @@ fn check_replicator(status: &RegionStatus) -> Result<(), Failure> {
         false => Err(Failure::unavailable(
             "this region's replicator does not report: start it. The cluster keeps the writes for it",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_warns_of_other_regions_unless_the_cluster_says_that_there_are_none() {
+        let global = || Ok(vec![("Orders".to_owned(), vec!["us".to_owned()])]);
+        assert!(warnings_for(&["Carts"], global()).is_empty());
+        assert!(warnings_for(&["Orders"], global())[0].ends_with("its items in us"));
+        assert!(warnings_for(&["Carts"], Err(Failure::unavailable("busy")))[0].contains("does not tell"));
     }
 }

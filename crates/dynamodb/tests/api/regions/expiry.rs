@@ -1,5 +1,13 @@
 //! Regions disagree on whether an item has expired.
 
+use dynamo_database::regions::{
+    calls::{Batch, LinkCall},
+    receiving::AdmitAll,
+};
+use dynamo_dynamodb::regions::serve_link;
+use dynamo_item::region::Version;
+use futures_util::FutureExt;
+
 use super::{DAY_MS, cut, in_regions, lease, status, switch_ttl};
 use crate::{
     streams::{follow, follower, item},
@@ -71,5 +79,28 @@ fn a_region_gets_back_the_items_that_it_has_expired_after_another_one_switched_t
         pass(15);
         assert_eq!(us.get(key("session", 0)), session);
         assert_eq!(events(eu), json!(["INSERT"]));
+    });
+}
+
+#[test]
+fn a_revival_whose_tombstone_is_gone_brings_the_item_back_by_a_copy() {
+    in_regions(|[_, us], _, pass| {
+        pass(30);
+        let table = us.run(|database, backend| database.catalog.read(backend, "things").boxed()).unwrap().unwrap();
+        let membership = &table.definition.global.as_ref().unwrap().membership;
+        let taken = us.state().items.iter_mut().filter(|(id, _)| id.1 == table.id).find_map(|(_, all)| all.pop_first());
+        let (stored_key, stored) = taken.unwrap();
+        let mut revival = Version::of_item(stored_key, stored);
+        revival.origin.kept_us += 1;
+        let name = ("things".to_owned(), membership.id);
+        let call = LinkCall::Receive(vec![Batch {
+            table: name,
+            generation: membership.generation(),
+            versions: vec![revival],
+        }]);
+        us.run(|_, backend| serve_link(&us.api, backend, call, &AdmitAll, &drop)).unwrap();
+        assert_eq!(us.get(key("old", 0)), Json::Null, "it lies below the floor");
+        pass(15);
+        assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
     });
 }

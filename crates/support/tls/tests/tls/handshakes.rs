@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use dynamo_tls::{Connector, Dial, Material, Name, client, names_of, refusal, server, tokio_rustls::TlsAcceptor};
+use dynamo_tls::{
+    Caller, CallerFiles, Connector, Dial, Material, Name, client, names_of, refusal, server, tokio_rustls::TlsAcceptor,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
@@ -100,4 +102,24 @@ async fn a_client_without_a_certificate_gets_in_where_none_is_required_and_names
     assert!(met.server.unwrap_err().contains("showed no certificate") && met.client.is_err());
     let met = meet(&one, client(Some("elsewhere")), server::Certificates::Asked).await;
     assert!(met.client.unwrap_err().contains("another host"));
+}
+
+#[tokio::test]
+async fn a_renewal_adds_authorities_for_a_token_and_nothing_for_a_certificate_that_it_does_not_renew() {
+    let [old, next] = ["old", "next"].map(Authority::new);
+    let folder = Folder::new();
+    let files = folder.files(&old, &node("link"));
+    let plain = CallerFiles { trust: files.trust, certificate: None, token: None, server_name: None };
+    let with_token = CallerFiles { token: Some(folder.put("token", "abcdefgh-ijklmnop")), ..plain.clone() };
+    let with_certificate = CallerFiles { certificate: Some((files.certificate, files.key)), ..plain };
+    for (files, is_renewed) in [(with_token, true), (with_certificate, false)] {
+        let caller = Caller::open(files).unwrap();
+        let trusts = async |authority| {
+            let server = material(authority, "one", false, &old);
+            meet(&server, caller.connector(), server::Certificates::Asked).await.client.is_ok()
+        };
+        assert!(!trusts(&next).await);
+        caller.renew(&(next.pem.clone() + &next.sign(&node("link"), Life::Now).0));
+        assert_eq!([trusts(&old).await, trusts(&next).await], [true, is_renewed]);
+    }
 }

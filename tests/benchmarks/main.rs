@@ -182,6 +182,12 @@ fn regions_measures_the_cost_the_lag_and_a_backlog() {
 }
 
 #[test]
+fn backlog_serves_a_quiet_table_beside_both_neighbours() {
+    let rows = like_published("backlog", &mut bench("backlog --rounds 1 --seconds 1 --items 500"));
+    assert!(rows.iter().all(|row| positive(&row["p99_ms"])), "{rows:?}");
+}
+
+#[test]
 fn writes_measures_each_kind() {
     let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");

@@ -1,5 +1,6 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
+mod backlog;
 mod backup;
 mod changes;
 mod failover;
@@ -34,6 +35,8 @@ use crate::{
 /// Each appends its rows to OUT/COMMAND.jsonl.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    /// The latency of a quiet table beside another region's backlog
+    Backlog(Subject<backlog::Flags>),
     /// Backups to S3 and a restore, and what clients notice of them; needs curl and MinIO
     Backup(Subject<backup::Flags>),
     /// CPU and lag of a stream and of the archive
@@ -108,6 +111,7 @@ impl Command {
     /// The store failed, or gave a wrong answer. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         match self {
+            Self::Backlog(subject) => subject.run("backlog", backlog::measure).await,
             Self::Backup(subject) => subject.run("backup", backup::measure).await,
             Self::Changes(subject) => subject.run("changes", changes::measure).await,
             Self::Failover(subject) => subject.run("failover", failover::signals).await,

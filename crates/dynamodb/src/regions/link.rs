@@ -109,7 +109,9 @@ async fn listen(
     let mut found = Vec::new();
     for shared in tables {
         let table = known.binary_search_by(|table| (*table.name).cmp(&shared.name)).ok().map(|at| known[at].clone());
-        if table.as_ref().is_none_or(|table| table.definition.deleting) && peer.is_outdated(&shared.membership) {
+        if table.as_ref().is_none_or(|table| table.definition.deleting)
+            && peer.is_outdated(&shared.membership, &site.region)
+        {
             found.push(Found::Failure(format!(
                 "{own} has deleted this table, after the two regions had parted: nothing was written there; \
                  run `dynamo region remove {own} --table {} --force` in {from}",

@@ -4,7 +4,7 @@ use dynamo_database::regions::Event;
 use dynamo_dynamodb::regions;
 use futures_util::FutureExt;
 
-use super::{cut, in_regions};
+use super::{cut, in_regions, status, update};
 use crate::{
     streams::item,
     support::{Node, json, key},
@@ -67,5 +67,22 @@ fn a_removed_region_does_not_create_a_deleted_table_again() {
         faults.lock().cuts.clear();
         pass(10);
         us.refuses("DescribeTable", json!({}), "not found");
+    });
+}
+
+#[test]
+fn a_region_that_has_removed_the_other_one_and_deleted_its_table_can_be_added_again() {
+    in_regions(|[eu, us], faults, pass| {
+        cut(faults);
+        remove_by_force(us, "eu");
+        us.ok("DeleteTable", json!({}));
+        faults.lock().cuts.clear();
+        pass(10);
+        assert!(status(eu).problems()[0].message.contains("`dynamo region remove us --table things --force`"));
+        remove_by_force(eu, "us");
+        eu.ok("UpdateTable", update("Create", "us"));
+        pass(25);
+        assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
+        assert_eq!(status(eu).problems(), []);
     });
 }

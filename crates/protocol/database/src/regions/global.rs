@@ -141,6 +141,11 @@ impl Membership {
         self.members.get(region).map_or(Stage::Left, |member| member.stage)
     }
 
+    /// How often a region has joined.
+    pub fn life_of(&self, region: &str) -> u32 {
+        self.members.get(region).map_or(0, |member| member.life)
+    }
+
     /// Moves a region on, unless it is further.
     pub fn advance(&mut self, region: &str, stage: Stage) {
         self.members.get_mut(region).into_iter().for_each(|member| member.stage = member.stage.max(stage));
@@ -148,7 +153,7 @@ impl Membership {
 
     /// Begins a region's next life.
     pub fn join(&mut self, region: &str, stage: Stage) {
-        let life = self.members.get(region).map_or(0, |member| member.life).saturating_add(1);
+        let life = self.life_of(region).saturating_add(1);
         self.members.insert(region.to_owned(), Member { life, stage });
     }
 }

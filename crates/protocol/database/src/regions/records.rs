@@ -145,6 +145,9 @@ pub struct Departure {
     pub region: String,
     /// How far it was.
     pub member: Member,
+    /// This region's life at that time.
+    #[serde(default)]
+    pub own_life: u32,
 }
 
 /// How far a region's links have come with one table (rule 3).
@@ -212,21 +215,28 @@ impl LinkReport {
 impl Peer {
     /// Remembers it if this region or the peer leaves a table.
     pub fn note_departures(&mut self, membership: &Membership, own: &str) {
+        let own_life = membership.life_of(own);
         let both = membership.members.iter().filter(|(region, _)| *region == own || **region == self.region);
         for (region, member) in both.filter(|(_, member)| member.stage > Stage::Open) {
-            let departure = Departure { id: membership.id, region: region.clone(), member: *member };
+            let departure = Departure { id: membership.id, region: region.clone(), member: *member, own_life };
             match self.departures.iter_mut().find(|its| its.id == departure.id && its.region == *region) {
-                Some(known) => known.member = known.member.max(*member),
+                Some(known) => {
+                    known.member = known.member.max(*member);
+                    known.own_life = known.own_life.max(own_life);
+                }
                 None => self.departures.push(departure),
             }
         }
         self.departures.drain(..self.departures.len().saturating_sub(DEPARTURES_MAX));
     }
 
-    /// Whether a membership is from before a departure, as one from old disks is.
-    pub fn is_outdated(&self, membership: &Membership) -> bool {
+    /// Whether a membership is from before a departure, as one from old disks is. A departure does not count once a
+    /// person has added this region again: the peer may never hear that it was removed.
+    pub fn is_outdated(&self, membership: &Membership, own: &str) -> bool {
         let mut departures = self.departures.iter().filter(|departure| departure.id == membership.id);
-        departures.any(|its| membership.members.get(&its.region) < Some(&its.member))
+        departures.any(|its| {
+            membership.members.get(&its.region) < Some(&its.member) && membership.life_of(own) <= its.own_life
+        })
     }
 
     /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.

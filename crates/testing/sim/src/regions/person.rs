@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_database::regions::{
-    SplitCause,
+    Event, SplitCause,
     former::{Differences, FormerCursor},
     replicator::Surroundings,
 };
@@ -107,6 +107,11 @@ pub async fn follow_runbook(places: Vec<Place>, history: Arc<Mutex<History>>) ->
         let left = problems.iter().filter(|problem| problem.reason != ProblemKind::ItemsDiffer);
         wrong.extend(left.map(|problem| format!("{region}: {}", problem.message)));
         if place.region == 0 {
+            continue;
+        }
+        let refusal = best.flow(TABLE, &region).and_then(|flow| flow.problem.as_ref());
+        if refusal.is_some_and(|why| why.contains("has deleted this table")) {
+            places[0].call(0, None, Work::Order(Event::Remove(region))).await?;
             continue;
         }
         let is_member = best.table(TABLE).is_some_and(|table| table.others(best.region()).any(|its| *its == region));

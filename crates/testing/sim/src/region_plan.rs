@@ -49,6 +49,8 @@ pub enum ActKind {
     Create,
     /// Puts an item with a new value.
     Put,
+    /// The same through a node that has not heard that its region is leaving.
+    StalePut,
     /// Puts one that expires in a second.
     Lease,
     /// Deletes an item.

@@ -95,7 +95,7 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("region-expiry-is-deletion", "region-links", 5, "last-writer"),
     ("region-no-copy", "region-links", 3, "regions"),
     ("region-no-restart", "region-links", 1, "regions"),
-    ("region-leaves-open", "region-members", 7, "last-writer"),
+    ("region-leaves-open", "region-members", 6, "last-writer"),
     ("region-expiry-obeyed", "region-links", 5, "last-writer"),
     ("region-no-revival", "region-settings", 12, "regions"),
     ("region-settings-as-whole", "region-settings", 5, "settings"),

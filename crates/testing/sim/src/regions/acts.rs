@@ -125,7 +125,7 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
     let has =
         |list: &Json, is_meant: &dyn Fn(&Json) -> bool| list.as_array().is_some_and(|list| list.iter().any(is_meant));
     match what {
-        ActKind::Put | ActKind::Lease | ActKind::Delete | ActKind::Transact => {
+        ActKind::Put | ActKind::StalePut | ActKind::Lease | ActKind::Delete | ActKind::Transact => {
             write(what, about, &place, &history).await
         }
         ActKind::Create => {
@@ -165,7 +165,7 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
 async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>) {
     let (began_us, first) = (place.now_us(), history.lock().writes.len());
     let items = item..=item + u16::from(what == ActKind::Transact);
-    let is_lasting = matches!(what, ActKind::Put | ActKind::Transact);
+    let is_lasting = matches!(what, ActKind::Put | ActKind::StalePut | ActKind::Transact);
     let begun = |item| Write {
         region: place.region,
         item,
@@ -195,7 +195,13 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
         }
         _ => (Operation::PutItem, json!({ "Item": values[0], "ReturnValues": "ALL_OLD" })),
     };
-    let (answer, ended_us) = (place.api(operation, parameters).await, place.now_us());
+    let answer = if what == ActKind::StalePut {
+        let line = json!({ "Item": values[0] }).to_string();
+        place.call(place.region, None, Work::StalePut(line)).await.map(|_| Json::Null)
+    } else {
+        place.api(operation, parameters).await
+    };
+    let ended_us = place.now_us();
     for write in &mut history.lock().writes[first..first + values.len()] {
         match &answer {
             Ok(answer) => (write.ended_us, write.replaced) = (Some(ended_us), number(&answer["Attributes"]["v"])),

@@ -18,8 +18,12 @@ use dynamo_database::{
     },
     tasks::TaskBackend,
 };
-use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Rights, Setting, portable, regions};
-use dynamo_item::{Action, Request, log::LogAction};
+use dynamo_dynamodb::{
+    Api, ApiError, BoxFuture, Call, Operation, Rights, Setting,
+    portable::{self, ItemFormat},
+    regions,
+};
+use dynamo_item::{Action, Request, log::LogAction, partition_of};
 use parking_lot::Mutex;
 
 use super::{acts::TABLE, name, tamper};
@@ -48,6 +52,13 @@ pub enum Work {
     ReceiveWithoutFloor(Vec<Batch>),
     /// What the task `LogLimit` does in a partition.
     DropCursors(u16),
+    /// What a node with an old definition does with an item. Here, heartbeats renew all definitions too soon for that.
+    StalePut(String),
+}
+
+/// A definition with only the table's key.
+fn keys() -> Result<String, ApiError> {
+    portable::with_keys(&[("k".to_owned(), "N".to_owned())])
 }
 
 impl Work {
@@ -55,8 +66,7 @@ impl Work {
         match self {
             Work::Rejoin(call) => regions::serve_rejoin(&api.database, backend, TABLE, call).await,
             Work::NameRegions(names) => {
-                let keys = portable::with_keys(&[("k".to_owned(), "N".to_owned())])?;
-                Box::pin(portable::create(&api.database, backend, TABLE, &keys, &names)).await.map(|_| Bytes::new())
+                Box::pin(portable::create(&api.database, backend, TABLE, &keys()?, &names)).await.map(|_| Bytes::new())
             }
             Work::Both(both) => {
                 let [first, second] = *both;
@@ -76,6 +86,18 @@ impl Work {
             Work::ReceiveWithoutFloor(batches) => {
                 tamper::forget_floors(api, backend, &batches).await?;
                 regions::serve_link(api, backend, LinkCall::Receive(batches), &AdmitAll, &drop).await
+            }
+            Work::StalePut(line) => {
+                let table = api.database.catalog.read(backend, TABLE).await?;
+                let table = table.filter(|table| table.definition.global.as_ref().is_some_and(|its| its.is_filled));
+                let table = table.ok_or_else(|| ApiError::validation("the table has not served here"))?;
+                let format = ItemFormat::of_definition(&keys()?)?;
+                let (key, value) = format.from_json(line.as_bytes())?;
+                let partition = partition_of(backend.partitions(), &key.partition_key);
+                let action = Action::Write { mutation: format.put(&key, value.clone(), false)?, key };
+                let response =
+                    backend.request(Request { partition, table: table.id, consistent: true, action }).await?;
+                ItemFormat::is_kept(response, &value).map(|_| Bytes::new())
             }
             Work::DropCursors(partition) => {
                 let Some(table) = api.database.catalog.read(backend, TABLE).await? else { return Ok(Bytes::new()) };

@@ -147,8 +147,7 @@ impl Story {
                 0 | 1 => self.act(at_ms, by, Remove, region),
                 2 => {
                     self.act(at_ms, region, DeleteTable, 0);
-                    // A node with an old definition may take these while the region leaves.
-                    (0..80).for_each(|step| self.act(at_ms + 15 * step, region, Put, 500 + step));
+                    (0..80).for_each(|step| self.act(at_ms + 25 * step, region, StalePut, 500 + step));
                 }
                 3 => self.act(at_ms, region, Destroy, 0),
                 _ => {

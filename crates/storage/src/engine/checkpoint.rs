@@ -132,6 +132,7 @@ impl CompactionFilter for Filter {
     }
 
     fn finish(self: Box<Self>) {
+        self.shared.merging.entries.fetch_add(self.entries, Ordering::Relaxed);
         self.shared.merging.has_ended.store(true, Ordering::Release);
     }
 }

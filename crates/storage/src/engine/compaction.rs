@@ -3,7 +3,7 @@
 //! Each keyspace is merged from the top, one level into the next. Only neighbouring levels can be merged safely beside
 //! fjall's own compactions, and only a merge into the last level removes the markers of deleted keys. Each merge is
 //! atomic, so a crash costs only the one that was under way. A merge begins only if the disk has room for it. Levels
-//! that are too large for that are merged [in steps](super::steps).
+//! that are too large for that are merged [in steps](super::steps), and so is a [large tree](super::large_tree).
 //!
 //! fjall's `major_compact` would do this in one call. But it stops all other compactions, so writes would soon have to
 //! wait, and it can't be slowed down or stopped. Here [a compaction filter](super::checkpoint) serves as a checkpoint.
@@ -13,7 +13,7 @@ use std::{
     rc::Rc,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -25,6 +25,7 @@ use super::{
     EngineError,
     checkpoint::{ENTRIES_AT_ONCE, MovedKeys, SLICE, watched},
     database::{LEVEL_0_RUNS_MERGED, Open, engine_error},
+    large_tree,
     large_values::DEAD_SHARE,
     room::{TABLE_BYTES, level_sizes},
 };
@@ -106,8 +107,10 @@ pub(super) struct Merging {
     pub is_closing: AtomicBool,
     /// One of our merges, or one of fjall's, has ended.
     pub has_ended: AtomicBool,
-    /// Our compaction is in a merge below level 1.
-    is_deep: AtomicBool,
+    /// The values that finished merges have written.
+    pub entries: AtomicU64,
+    /// Our merges below level 1 that are under way.
+    deep: AtomicUsize,
     /// Level 0 was merged into level 1 meanwhile.
     has_relieved: AtomicBool,
 }
@@ -125,6 +128,8 @@ pub struct Files {
     pub dead_blob_bytes: u64,
     /// What a compaction would save by compressing files that were written before the conversion, roughly.
     pub avoidable_bytes: u64,
+    /// The sorted files of the records in each level.
+    pub by_level: [usize; LAST_LEVEL as usize + 1],
     /// It changes with each flush.
     pub flushes: u64,
     /// Whether the database was converted.
@@ -133,6 +138,7 @@ pub struct Files {
 
 pub(super) fn files(open: &Open) -> Files {
     let mut files = Files { is_compressed: open.large_values.is_some(), ..Files::default() };
+    files.by_level = std::array::from_fn(|level| open.records.tree.level_table_count(level).unwrap_or(0));
     for keyspace in open.keyspaces() {
         let version = keyspace.tree.current_version();
         files.table_bytes += version.iter_levels().map(|level| level.size()).sum::<u64>();
@@ -163,7 +169,7 @@ pub(super) fn merge(
 /// Makes room in level 0 if our compaction keeps fjall from it. fjall merges level 0 into the highest level with files,
 /// and that one is busy. So this gives it a higher one.
 pub(super) fn relieve(open: &Open, keyspace: &Keyspace) -> Result<(), EngineError> {
-    if keyspace.tree.l0_run_count() < CROWDED || !open.merging.is_deep.load(Ordering::Acquire) {
+    if keyspace.tree.l0_run_count() < CROWDED || open.merging.deep.load(Ordering::Acquire) == 0 {
         return Ok(());
     }
     open.merging.has_relieved.store(true, Ordering::Release);
@@ -191,7 +197,7 @@ fn entries_in(keyspace: &Keyspace, level: u8) -> u64 {
 
 /// One compaction. After an error, unfinished files stay until the database is opened again.
 pub(super) struct Run {
-    open: Arc<Open>,
+    pub open: Arc<Open>,
     pub allowance: Allowance,
     /// It gets the progress in percent.
     pace: Box<dyn Fn(u8) -> Pace>,
@@ -221,7 +227,16 @@ impl Run {
             lacked.extend(self.merge_all_levels(&large.keyspace)?);
             lacked.extend(self.rewrite_blob_files(&large.keyspace)?);
         }
-        lacked.extend(self.merge_all_levels(&self.open.records)?);
+        let mut lacked_for_records = None;
+        if large_tree::is_large(&self.open) {
+            lacked_for_records = self.compact_large_tree()?;
+        }
+        // A tree that has become small gets fjall's small files back.
+        if !large_tree::is_large(&self.open) {
+            let _all = self.lock(1..=LAST_LEVEL)?;
+            lacked_for_records = self.merge_all_levels(&self.open.records)?;
+        }
+        lacked.extend(lacked_for_records);
         Ok(lacked.into_iter().min().map_or(Compacted::Fully, |needs_bytes| Compacted::Partly { needs_bytes }))
     }
 
@@ -294,13 +309,18 @@ impl Run {
     }
 
     fn pull_down(self: &Rc<Run>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<(), EngineError> {
+        if self.merge_whole(keyspace, upper, lower)? { self.release(keyspace) } else { Ok(()) }
+    }
+
+    /// Returns false if the upper level is empty. The old files stay until the next flush.
+    pub(super) fn merge_whole(self: &Rc<Run>, keyspace: &Keyspace, upper: u8, lower: u8) -> Result<bool, EngineError> {
         while keyspace.tree.level_table_count(upper.into()) > Some(0) {
             if self.merge(keyspace, upper, Arc::new(PullDown(upper, lower)), &MovedKeys::default())? {
-                return self.release(keyspace);
+                return Ok(true);
             }
             self.wait(WAIT)?;
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Rewrites a level, which may be empty. The values of these keys go into new blob files.
@@ -326,10 +346,10 @@ impl Run {
     ) -> Result<bool, EngineError> {
         self.pace()?;
         let (run, merged, mut began) = (self.clone(), keyspace.clone(), Instant::now());
-        self.open.merging.is_deep.store(upper > 1, Ordering::Release);
+        self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
         let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
         let (result, has_begun) = watched(checkpoint, moved, || merge(&self.open.database, keyspace, strategy));
-        self.open.merging.is_deep.store(false, Ordering::Release);
+        self.open.merging.deep.fetch_sub(usize::from(upper > 1), Ordering::AcqRel);
         result.map_err(|error| self.state.borrow_mut().ended_by.take().unwrap_or(error))?;
         Ok(has_begun)
     }
@@ -369,7 +389,7 @@ impl Run {
         Ok(())
     }
 
-    fn pace(&self) -> Result<Pace, EngineError> {
+    pub(super) fn pace(&self) -> Result<Pace, EngineError> {
         let percent = (self.state.borrow().entries * 100 / self.planned).min(99) as u8;
         let pace = if self.open.merging.is_closing.load(Ordering::Acquire) { Pace::Stop } else { (self.pace)(percent) };
         if pace == Pace::Stop { Err(EngineError::GaveUp) } else { Ok(pace) }

@@ -43,6 +43,7 @@ use super::{
     gaps::{Gaps, Watch},
     gradual_sync::GradualSync,
     journal::{self, JournalSync},
+    large_tree::LevelLocks,
     large_values::{self, LargeValues},
     new_journal, presence, room, stored_settings,
     stretch::Memtables,
@@ -71,7 +72,7 @@ const PRESSURE_POLL: Duration = Duration::from_millis(2);
 
 pub(super) struct Open {
     // Fields are dropped in this order. The handles must go before the database, whose drop waits for its threads.
-    _gradual_sync: GradualSync,
+    pub gradual_sync: GradualSync,
     pub records: Keyspace,
     pub large_values: Option<LargeValues>,
     pub memtables: Memtables,
@@ -82,14 +83,21 @@ pub(super) struct Open {
     /// The batch that is being committed has at least this sequence number. `u64::MAX` if there is none.
     committing_from: AtomicU64,
     pub merging: Arc<Merging>,
+    pub levels: LevelLocks,
+    /// See [`FjallSettings::table_bytes`].
+    pub table_bytes: u64,
     pub database: Database,
+}
+
+fn strategy(table_bytes: u64) -> Arc<Leveled> {
+    Arc::new(Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED).with_table_target_size(table_bytes))
 }
 
 /// For a new keyspace that release 0.2.0 can read.
 fn plain_options(memtable_bytes: u64) -> KeyspaceCreateOptions {
     KeyspaceCreateOptions::default()
         .max_memtable_size(memtable_bytes)
-        .compaction_strategy(Arc::new(Leveled::default().with_l0_threshold(LEVEL_0_RUNS_MERGED)))
+        .compaction_strategy(strategy(room::TABLE_BYTES))
         .data_block_compression_policy(CompressionPolicy::disabled())
 }
 
@@ -115,7 +123,7 @@ impl Open {
             presence::check(path)?;
         }
         let was_there = journal::mend(path)?;
-        let memtable_bytes = settings.memtable_bytes.max(1 << 20);
+        let memtable_bytes = settings.memtable_bytes.max(settings.table_bytes / 64);
         // A node with a full disk has to start all the same. fjall reports damage by itself.
         let changed = stored_settings::set(path, memtable_bytes, settings.compressed)
             .inspect_err(|error| tracing::warn!(%error, "the engine keeps its settings until the next start"));
@@ -139,10 +147,15 @@ impl Open {
             return Err(EngineError::Damaged(what));
         }
         let options = if settings.compressed { compressed_options } else { plain_options };
-        let records = database.keyspace(KEYSPACE, || options(memtable_bytes)).map_err(damaged)?;
+        let options = || options(memtable_bytes).compaction_strategy(strategy(settings.table_bytes));
+        let records = database.keyspace(KEYSPACE, options).map_err(damaged)?;
         if !settings.must_exist {
             // fjall syncs the content of the tree's folder, but not the entry that names the folder.
             dynamo_files::sync_name(records.path())?;
+        }
+        if !was_there {
+            // With these the last level spans all keys, so a step can bring each file into it.
+            write_outermost_keys(&records)?;
         }
         let may_flush = flushes_left(&records).is_some();
         if was_there && may_flush && disk_probe(path).free_bytes()? > database.write_buffer_size() + OPENING_BYTES {
@@ -158,7 +171,7 @@ impl Open {
             folders.extend(["tables", "blobs"].map(|name| large.keyspace.path().join(name)));
         }
         Ok(Open {
-            _gradual_sync: GradualSync::follow(folders, settings.files_open_max / 16)?,
+            gradual_sync: GradualSync::follow(folders, settings.files_open_max / 16)?,
             records,
             large_values,
             memtables: Memtables::default(),
@@ -167,6 +180,8 @@ impl Open {
             committing: Mutex::default(),
             committing_from: AtomicU64::new(u64::MAX),
             merging,
+            levels: LevelLocks::default(),
+            table_bytes: settings.table_bytes,
             database,
         })
     }
@@ -312,8 +327,12 @@ fn check_writable(database: &Database) -> Result<(), EngineError> {
 
 /// Writes two keys, and flushes the memtable with them. Nothing else may append to the journal meanwhile.
 fn begin_flush(keyspace: &Keyspace) -> Result<(), EngineError> {
-    let written = [NOBODYS_KEY, HIGHEST_KEY].into_iter().try_for_each(|key| keyspace.insert(key, []));
-    written.and_then(|()| keyspace.rotate_memtable()).map(|_| ()).map_err(engine_error)
+    write_outermost_keys(keyspace)?;
+    keyspace.rotate_memtable().map(|_| ()).map_err(engine_error)
+}
+
+fn write_outermost_keys(keyspace: &Keyspace) -> Result<(), EngineError> {
+    [NOBODYS_KEY, HIGHEST_KEY].into_iter().try_for_each(|key| keyspace.insert(key, [])).map_err(engine_error)
 }
 
 /// As [`Open::flush`], while the database is being opened.

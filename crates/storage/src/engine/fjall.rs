@@ -18,7 +18,7 @@ use super::{
     Allowance, Batch, Compacted, Engine, EngineError, EngineStats, Files, Needs, Pace, Page, Reading, Scan, Space,
     compaction::{self, Run},
     database::{OPENING_BYTES, Open, has_room_to_flush},
-    journal, room, stored_settings,
+    journal, large_tree, room, stored_settings,
     view::View,
 };
 
@@ -57,6 +57,9 @@ pub struct FjallSettings {
     pub compressed: bool,
     /// A merge that fjall has begun by itself fails if less than this is free, bytes.
     pub floor_bytes: u64,
+    /// The size of the sorted files that fjall writes. Only models change it: tiny files stand for a large store. It
+    /// must stay the same for a database.
+    pub table_bytes: u64,
 }
 
 impl FjallSettings {
@@ -73,6 +76,7 @@ impl FjallSettings {
             sync_failed_before: false,
             compressed: false,
             floor_bytes: 0,
+            table_bytes: room::TABLE_BYTES,
         }
     }
 }
@@ -85,8 +89,8 @@ struct Shared {
     settings: Mutex<FjallSettings>,
     /// `None` once closed. Each read holds the read lock for one call. Only reopening and closing take the write lock.
     open: RwLock<Option<Arc<Open>>>,
-    /// Held by a compaction, which has handles of the database but not the read lock.
-    compacting: Mutex<()>,
+    /// Shared by our merges, which have handles of the database but not the read lock.
+    compacting: RwLock<()>,
     /// Counts reopenings. A snapshot from before a reopening can't be used any more.
     generation: AtomicU64,
     /// A sync has failed, and the journal was not rewritten since.
@@ -105,7 +109,7 @@ impl FjallEngine {
         Ok(FjallEngine(Arc::new(Shared {
             open: RwLock::new(Some(Arc::new(Open::new(&settings)?))),
             settings: Mutex::new(FjallSettings { must_exist: true, ..settings }),
-            compacting: Mutex::default(),
+            compacting: RwLock::default(),
             generation: AtomicU64::new(0),
             to_rewrite: AtomicBool::new(false),
         })))
@@ -159,13 +163,43 @@ impl FjallEngine {
         self.run(allowance, pace, Run::collect)
     }
 
+    /// Whether the store is so large that it needs [`FjallEngine::drain`].
+    pub fn needs_drains(&self) -> bool {
+        self.with(|open| Ok(large_tree::needs_drains(open))).unwrap_or(false)
+    }
+
+    /// Merges one full level of a large store into the next. Returns false if none is due. Two threads should repeat
+    /// this, or else the files multiply.
+    ///
+    /// # Errors
+    /// As for [`FjallEngine::compact`].
+    pub fn drain(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<bool, EngineError> {
+        self.run(allowance, pace, Run::drain_due_level)
+    }
+
+    /// Whether fjall itself flushes or merges.
+    pub fn is_merging(&self) -> bool {
+        let is_busy = |open: &Open| open.database.active_compactions() + open.records.sealed_memtable_count() > 0;
+        self.with(|open| Ok(is_busy(open))).unwrap_or(false)
+    }
+
+    /// The values that merges have rewritten since the engine was opened.
+    pub fn merged_entries(&self) -> u64 {
+        self.with(|open| Ok(open.merging.entries.load(Ordering::Relaxed))).unwrap_or(0)
+    }
+
+    /// Counts how often the engine was opened again or closed. That ends all merges, and deletes their files.
+    pub fn generation(&self) -> u64 {
+        self.0.generation.load(Ordering::Acquire)
+    }
+
     fn run<T>(
         &self,
         allowance: Allowance,
         pace: impl Fn(u8) -> Pace + 'static,
         act: impl FnOnce(&Rc<Run>) -> Result<T, EngineError>,
     ) -> Result<T, EngineError> {
-        let (open, _compacting) = self.with(|open| Ok((open.clone(), self.0.compacting.lock())))?;
+        let (open, _compacting) = self.with(|open| Ok((open.clone(), self.0.compacting.read())))?;
         surviving(move || act(&Run::new(open, allowance, pace)))
     }
 
@@ -282,7 +316,7 @@ impl FjallEngine {
         self.0.generation.fetch_add(1, Ordering::AcqRel);
         if let Some(open) = slot.take() {
             open.merging.is_closing.store(true, Ordering::Release);
-            drop(self.0.compacting.lock());
+            drop(self.0.compacting.write());
         }
     }
 

@@ -17,10 +17,15 @@ use std::{
     io,
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
-    sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel},
+    sync::{
+        Arc,
+        mpsc::{RecvTimeoutError, SyncSender, sync_channel},
+    },
     thread::JoinHandle,
     time::{Duration, SystemTime},
 };
+
+use parking_lot::Mutex;
 
 /// About 3 ms for a disk that writes 350 MB a second.
 const SLICE_BYTES: u64 = 1 << 20;
@@ -34,7 +39,11 @@ const COMPLETE_AFTER_LOOKS: u32 = 100;
 /// The thread. It ends when this is dropped.
 pub(super) struct GradualSync {
     thread: Option<(SyncSender<()>, JoinHandle<()>)>,
+    expected: Expected,
 }
+
+/// Old files that a merge is about to replace.
+type Expected = Arc<Mutex<BTreeMap<PathBuf, File>>>;
 
 impl GradualSync {
     /// Follows the files in these folders that have a number as their name. Newer files have higher numbers. In each
@@ -42,7 +51,8 @@ impl GradualSync {
     /// a file handle.
     pub(super) fn follow(folders: impl IntoIterator<Item = PathBuf>, held_max: usize) -> io::Result<GradualSync> {
         let folders = folders.into_iter().map(|folder| Folder::new(folder, held_max)).collect();
-        let mut followed = Followed { folders, leaving: VecDeque::new() };
+        let expected = Expected::default();
+        let mut followed = Followed { folders, expected: expected.clone(), leaving: VecDeque::new() };
         let (stop, stopped) = sync_channel(0);
         let thread = std::thread::Builder::new().name("store-slices".to_owned()).spawn(move || {
             let mut wait = IDLE;
@@ -50,7 +60,13 @@ impl GradualSync {
                 wait = if followed.look() { BUSY } else { IDLE };
             }
         })?;
-        Ok(GradualSync { thread: Some((stop, thread)) })
+        Ok(GradualSync { thread: Some((stop, thread)), expected })
+    }
+
+    /// Holds these files until fjall has deleted them. It does so under its lock, and freeing gigabytes takes seconds.
+    pub(super) fn expect_deletion(&self, paths: &[PathBuf]) {
+        let opened = paths.iter().filter_map(|path| Some((path.clone(), Held::open(path)?.file)));
+        self.expected.lock().extend(opened);
     }
 }
 
@@ -66,6 +82,7 @@ impl Drop for GradualSync {
 
 struct Followed {
     folders: Vec<Folder>,
+    expected: Expected,
     /// Deleted files that still have some of their bytes. The first one is being shortened.
     leaving: VecDeque<File>,
 }
@@ -93,6 +110,9 @@ impl Followed {
         for folder in &mut self.folders {
             folder.update(&mut self.leaving);
             grows |= folder.sync_what_grows();
+        }
+        if self.leaving.is_empty() {
+            self.leaving.extend(self.expected.lock().extract_if(.., |_, file| is_deleted(file)).map(|(_, file)| file));
         }
         self.shorten();
         grows || !self.leaving.is_empty()
@@ -130,14 +150,17 @@ impl Folder {
                 self.held.insert(number, held);
             }
         }
-        let deleted = |held: &Held| held.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
-        leaving.extend(held.into_values().filter(deleted).map(|held| held.file));
+        leaving.extend(held.into_values().map(|held| held.file).filter(is_deleted));
     }
 
     fn sync_what_grows(&mut self) -> bool {
         let growing = self.held.values_mut().filter(|held| held.looks_since_growth < COMPLETE_AFTER_LOOKS);
         growing.map(Held::sync_when_due).count() > 0
     }
+}
+
+fn is_deleted(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
 }
 
 /// The files with the highest numbers.
@@ -174,7 +197,11 @@ mod tests {
     const HELD_MAX: usize = 64;
 
     fn followed(folder: &Path) -> Followed {
-        Followed { folders: vec![Folder::new(folder.to_owned(), HELD_MAX)], leaving: VecDeque::new() }
+        Followed {
+            folders: vec![Folder::new(folder.to_owned(), HELD_MAX)],
+            expected: Expected::default(),
+            leaving: VecDeque::new(),
+        }
     }
 
     fn write(path: &Path, slices: u64) {
@@ -218,6 +245,20 @@ mod tests {
         }
         assert_eq!(lengths, [2, 1], "the last goes with its handle");
         assert_eq!((held(&followed), fs::metadata(&kept).unwrap().len()), (vec![], 3 * SLICE_BYTES));
+    }
+
+    #[test]
+    fn an_old_file_whose_deletion_is_expected_stays_whole_until_then() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("old");
+        write(&path, 3);
+        let mut followed = followed(dir.path());
+        GradualSync { thread: None, expected: followed.expected.clone() }.expect_deletion(std::slice::from_ref(&path));
+        let seen = File::open(&path).unwrap();
+        assert!(!followed.look());
+        fs::remove_file(&path).unwrap();
+        assert!(followed.look());
+        assert_eq!(seen.metadata().unwrap().len(), 2 * SLICE_BYTES);
     }
 
     #[test]

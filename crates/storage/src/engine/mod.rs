@@ -20,6 +20,7 @@ mod fjall;
 mod gaps;
 mod gradual_sync;
 mod journal;
+mod large_tree;
 mod large_values;
 mod memory;
 mod new_journal;

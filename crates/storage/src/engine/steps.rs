@@ -7,7 +7,7 @@
 //! A step can't take a part of a file. A few files of markers would each cover most of the next level, so the level is
 //! first split into narrow files. A file at either end stays if it has keys outside of the next level's range.
 
-use std::{rc::Rc, sync::Arc};
+use std::{path::PathBuf, rc::Rc, sync::Arc};
 
 use fjall::{AbstractTree, Keyspace};
 use lsm_tree::compaction::{Choice, CompactionStrategy, Leveled};
@@ -20,14 +20,14 @@ use super::{
 };
 
 /// A level is split into this many files. One merge can't make more than [`WINDOW_TABLES`].
-const PIECES: u64 = WINDOW_TABLES - 2;
+pub(super) const PIECES: u64 = WINDOW_TABLES - 2;
 /// A step writes files of this part of their level, so that later steps are small.
 const TABLE_PART: u64 = 64;
 const TABLE_BYTES_MIN: u64 = 1 << 20;
 
 /// A `Leveled` by which only `level` is over its limit. Level 1 must have files, because it counts the levels from the
 /// highest one that has any. That one's limit can't be chosen.
-pub(super) fn over_limit(level: u8, table_bytes: u64) -> Leveled {
+fn over_limit(level: u8, table_bytes: u64) -> Leveled {
     let limit = |its: u8| match its {
         1 => 1.0,
         _ if its == level => 1e-20,
@@ -37,22 +37,49 @@ pub(super) fn over_limit(level: u8, table_bytes: u64) -> Leveled {
     Leveled::default().with_l0_threshold(u8::MAX).with_table_target_size(table_bytes).with_level_ratio_policy(ratios)
 }
 
-/// The smallest step from a level, and the room that it needs. Its files are larger than `table_bytes` only if the step
-/// is too wide for these.
-fn next_step(keyspace: &Keyspace, level: u8, mut table_bytes: u64) -> Option<(Leveled, u64)> {
-    let (version, config) = (keyspace.tree.current_version(), keyspace.tree.tree_config());
-    loop {
-        let step = over_limit(level, table_bytes);
-        #[expect(clippy::default_trait_access, reason = "lsm-tree does not export the type")]
-        match step.choose(&version, config, &Default::default()) {
-            Choice::Move(input) if input.dest_level == level + 1 => return Some((step, 0)),
-            Choice::Merge(input) if input.dest_level == level + 1 => {
-                let tables = version.iter_tables().filter(|table| input.table_ids.contains(&table.id()));
-                return Some((step, tables.map(|table| table.metadata.file_size).sum()));
-            }
-            _ if WINDOW_TABLES * table_bytes >= version.level(usize::from(level) + 1)?.size() => return None,
-            _ => table_bytes *= 2,
+/// A merge of some files of a level into the next one.
+pub(super) struct Step {
+    pub strategy: Leveled,
+    /// The room that it needs. It is 0 if it only moves files.
+    pub bytes: u64,
+    /// Those of its files that are much larger than fjall's own.
+    pub large_files: Vec<PathBuf>,
+}
+
+impl Step {
+    /// The same step with larger files.
+    pub(super) fn with_files_of(self, table_bytes: u64) -> Step {
+        Step { strategy: self.strategy.with_table_target_size(table_bytes), ..self }
+    }
+}
+
+/// The smallest step from a level that writes files of this size.
+pub(super) fn smallest_step(keyspace: &Keyspace, level: u8, table_bytes: u64) -> Option<Step> {
+    let version = keyspace.tree.current_version();
+    let strategy = over_limit(level, table_bytes);
+    #[expect(clippy::default_trait_access, reason = "lsm-tree does not export the type")]
+    match strategy.choose(&version, keyspace.tree.tree_config(), &Default::default()) {
+        Choice::Move(input) if input.dest_level == level + 1 => {
+            Some(Step { strategy, bytes: 0, large_files: Vec::new() })
         }
+        Choice::Merge(input) if input.dest_level == level + 1 => {
+            let tables = || version.iter_tables().filter(|table| input.table_ids.contains(&table.id()));
+            let large = tables().filter(|table| table.metadata.file_size > 2 * TABLE_BYTES);
+            let large_files = large.map(|table| table.path.to_path_buf()).collect();
+            Some(Step { strategy, bytes: tables().map(|table| table.metadata.file_size).sum(), large_files })
+        }
+        _ => None,
+    }
+}
+
+/// The smallest step from a level. Its files are larger than `table_bytes` only if the step is too wide for these.
+fn next_step(keyspace: &Keyspace, level: u8, mut table_bytes: u64) -> Option<Step> {
+    loop {
+        let step = smallest_step(keyspace, level, table_bytes);
+        if step.is_some() || WINDOW_TABLES * table_bytes >= level_sizes(&keyspace.tree)[usize::from(level) + 1] {
+            return step;
+        }
+        table_bytes *= 2;
     }
 }
 
@@ -74,7 +101,7 @@ impl Run {
         let tables = || keyspace.tree.level_table_count(level.into());
         // The files that steps have replaced. They go at a flush, which costs as much as a small step.
         let (mut replaced, mut lacked) = (0, None);
-        while let Some((step, bytes)) = next_step(keyspace, level, table_bytes) {
+        while let Some(Step { strategy, bytes, .. }) = next_step(keyspace, level, table_bytes) {
             if replaced > 0 && replaced + bytes > self.allowance.ample() {
                 self.release(keyspace)?;
                 replaced = 0;
@@ -84,7 +111,7 @@ impl Run {
                 break;
             }
             let before = tables();
-            if self.merge(keyspace, level, Arc::new(step), &MovedKeys::default())? {
+            if self.merge(keyspace, level, Arc::new(strategy), &MovedKeys::default())? {
                 replaced += bytes;
             } else if tables() == before {
                 self.wait(WAIT)?;

@@ -242,7 +242,7 @@ impl Compactor {
     /// Returns whether the store is converted.
     fn compress(&mut self) -> Result<bool, EngineError> {
         self.directory.raise_format(COMPRESSED_FORMAT)?;
-        let is_compressed = self.engine.compress().inspect_err(|_| self.on_reload_failed())?;
+        let is_compressed = self.engine.compress().inspect_err(|_| self.shared.on_reload_failed())?;
         self.conversion_ticks += 1;
         if is_compressed {
             info!("the store compresses its files from now on; release 0.2.0 can't open it any more");
@@ -254,30 +254,20 @@ impl Compactor {
         Ok(is_compressed)
     }
 
-    /// Our merges stop below this.
-    fn floor(&self) -> u64 {
-        book_keeping_bytes(self.shared.settings.reserve_bytes) / 2
-    }
-
-    fn allowance(&self) -> Allowance {
-        let (shared, reserve_bytes) = (self.shared.clone(), self.shared.settings.reserve_bytes);
-        // The plans leave a margin, for the writes that go on meanwhile.
-        let floor_bytes = self.floor() / 2 * 3;
-        Allowance { free: Box::new(move || free(&shared)), floor_bytes, reserve_bytes, ..Allowance::default() }
-    }
-
     fn compact(&mut self, before: Files, (live, deleted): (u64, u64), headroom: Headroom) -> Result<(), EngineError> {
-        let (shared, floor, began) = (self.shared.clone(), self.floor(), Instant::now());
+        let shared = self.shared.clone();
+        let began = Instant::now();
         shared.compaction.status.lock().phase = CompactionPhase::Running;
         self.written_before = Some(shared.compaction.written_bytes.load(Ordering::Relaxed));
         info!(deleted_bytes = deleted, "a compaction begins");
-        let mut allowance = Allowance { live_share: live as f64 / (live + deleted).max(1) as f64, ..self.allowance() };
+        let mut allowance =
+            Allowance { live_share: live as f64 / (live + deleted).max(1) as f64, ..shared.allowance() };
         if headroom.is_short() {
             allowance.dead_share = DEAD_SHARE_WHEN_SHORT;
         }
         let kept = allowance.floor_bytes;
-        let compacted = self.engine.compact(allowance, move |percent| pace(&shared, percent, floor));
-        let compacted = compacted.or_else(|error| self.delete_unfinished_files().and(Err(error)));
+        let compact = || self.engine.compact(allowance, move |percent| pace(&shared, percent));
+        let compacted = self.shared.merging(&self.engine, compact);
         let after = self.engine.files();
         self.unfinished = match compacted {
             Ok(Compacted::Fully) => None,
@@ -299,20 +289,6 @@ impl Compactor {
         Ok(())
     }
 
-    /// Call it after a merge has failed.
-    fn delete_unfinished_files(&self) -> Result<(), EngineError> {
-        if self.shared.closing.load(Ordering::SeqCst) {
-            return Ok(());
-        }
-        self.engine.reload().inspect_err(|_| self.on_reload_failed())
-    }
-
-    /// The applying thread then opens the engine again, and finds out whether commits are missing.
-    fn on_reload_failed(&self) {
-        self.shared.update_high_water(|state| state.sync_failed = true);
-        self.shared.live.broken.store(true, Ordering::Release);
-    }
-
     /// The jobs that do not wait for the node's turn.
     fn tidy(&mut self, files: Files, headroom: Headroom) -> Result<(), EngineError> {
         if self.flushed.1 != files.flushes {
@@ -323,14 +299,14 @@ impl Compactor {
             self.engine.delete_replaced_files()?;
         }
         if headroom.is_short() {
-            let kept = self.engine.keep_merges_small(headroom.free.saturating_sub(self.floor()));
-            kept.or_else(|error| self.delete_unfinished_files().and(Err(error)))?;
+            let room = headroom.free.saturating_sub(self.shared.floor());
+            self.shared.merging(&self.engine, || self.engine.keep_merges_small(room))?;
         }
         if headroom.is_short() && headroom.free >= self.engine.reopening_bytes() {
             // Requests wait during a reload, so it happens only if it frees much space.
             let is_full = self.shared.live.counters.disk() == DiskState::Full;
             let worth = if is_full { (2 * self.quarter_of_reserve()).max(TINY_BYTES) } else { u64::MAX };
-            self.engine.delete_journals(worth).inspect_err(|_| self.on_reload_failed())?;
+            self.engine.delete_journals(worth).inspect_err(|_| self.shared.on_reload_failed())?;
         }
         self.collect(files)
     }
@@ -342,12 +318,10 @@ impl Compactor {
         if files.dead_blob_bytes - self.blob_residue < worth {
             return Ok(());
         }
-        let (shared, floor) = (self.shared.clone(), self.floor());
-        // It has to keep up with the writes, so it does not rest.
-        let pace = move |_| if must_stop(&shared, floor) { Pace::Stop } else { Pace::Rest(0) };
-        let collected = self.engine.collect(self.allowance(), pace);
+        let Compactor { shared, engine, .. } = self;
+        let collected = shared.merging(engine, || engine.collect(shared.allowance(), shared.without_rest()));
         self.blob_residue = self.engine.files().dead_blob_bytes;
-        collected.or_else(|error| self.delete_unfinished_files().and(Err(error)))
+        collected
     }
 
     fn on_failed(&mut self, error: &EngineError) -> CompactionPhase {
@@ -363,25 +337,16 @@ impl Compactor {
     }
 }
 
-/// The applying thread checks the free space, too, but not while it waits for a flush.
-fn free(shared: &Shared) -> u64 {
-    shared.probe.lock().free_bytes().unwrap_or_else(|_| shared.live.counters.disk_free())
-}
-
-fn must_stop(shared: &Shared, floor: u64) -> bool {
-    shared.closing.load(Ordering::SeqCst) || free(shared) < floor
-}
-
 /// A compaction takes at most half of a core, and a quarter while writes wait. On a full disk the writes wait for
 /// the compaction, so it does not rest.
-fn pace(shared: &Shared, percent: u8, floor: u64) -> Pace {
+fn pace(shared: &Shared, percent: u8) -> Pace {
     let has_turn = shared.compaction.has_turn.load(Ordering::Acquire);
     {
         let mut status = shared.compaction.status.lock();
         status.percent = percent;
         status.phase = if has_turn { CompactionPhase::Running } else { CompactionPhase::Waiting };
     }
-    if must_stop(shared, floor) {
+    if shared.must_stop_merging() {
         Pace::Stop
     } else if has_turn && shared.live.counters.disk() == DiskState::Full {
         Pace::Rest(0)

@@ -19,6 +19,7 @@
 
 mod compactor;
 mod headroom;
+mod merges;
 mod op;
 mod open;
 mod peak;
@@ -145,7 +146,8 @@ struct Threads {
     syncer: JoinHandle<()>,
     readers: Vec<JoinHandle<()>>,
     long_reader: JoinHandle<()>,
-    compactor: Option<JoinHandle<()>>,
+    /// The compacting thread, and those that drain levels.
+    merging: Vec<JoinHandle<()>>,
     // Dropped last, when no thread uses the directory any more.
     _directory: Option<Arc<DataDir>>,
 }
@@ -304,9 +306,9 @@ impl<C: Completion> Store<C> {
         while self.shared.submitting.load(Ordering::SeqCst) > 0 {
             std::thread::yield_now();
         }
-        if let Some(compactor) = threads.compactor {
-            compactor.thread().unpark();
-            let _ = compactor.join();
+        for merging in threads.merging {
+            merging.thread().unpark();
+            let _ = merging.join();
         }
         for _ in &threads.readers {
             let _ = self.reads.send(Question::Close);

@@ -20,6 +20,7 @@ use super::{
     Completion, Durability, Identity, Shared, Store, Threads,
     compactor::Compactor,
     headroom::book_keeping_bytes,
+    merges::{DRAINING_THREADS, drain_levels},
     reader::{self, Reader},
     syncer::{self, BATCHES_WAITING_MAX},
     writer::{Health, Held, Writer},
@@ -291,7 +292,12 @@ fn spawn<C: Completion>(shared: Arc<Shared>, compactor: Option<Compactor>, core:
         move || reader::run_long(shared, long_rx)
     })?;
     let compactor = compactor.map(|compactor| named("store-compact").spawn(|| compactor.run())).transpose()?;
-    let threads = Threads { writer, syncer, readers, long_reader, compactor, _directory: directory };
+    let mut merging = Vec::from_iter(compactor);
+    for engine in std::iter::repeat_n(shared.on_disk.clone(), DRAINING_THREADS).flatten() {
+        let shared = shared.clone();
+        merging.push(named("store-drain").spawn(move || drain_levels(&shared, &engine))?);
+    }
+    let threads = Threads { writer, syncer, readers, long_reader, merging, _directory: directory };
     Ok(Store { shared, ops, reads, threads: Mutex::new(Some(threads)) })
 }
 

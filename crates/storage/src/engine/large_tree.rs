@@ -1,0 +1,220 @@
+//! Keeps a large tree of records below about a thousand files.
+//!
+//! After each merge, lsm-tree compares each file of a level with all others, under the lock that every request needs.
+//! fjall writes files of one size, so its levels would get too many. In a *large tree* it therefore merges only into
+//! levels 1 and 2, under [a lid](super::room). We keep the deeper levels far below its limits, and merge them
+//! [in steps](super::steps) whose files grow with their level. Nothing about this is stored.
+//!
+//! A level that is over its limit is *drained*: all of it goes into the next one. Stopping at the limit would double
+//! the writes, because fjall chooses the smallest step, which then moves the least.
+
+use std::{ops::RangeInclusive, rc::Rc, sync::Arc};
+
+use fjall::AbstractTree;
+use parking_lot::{Mutex, MutexGuard};
+
+use super::{
+    EngineError,
+    checkpoint::MovedKeys,
+    compaction::{LAST_LEVEL, Run, WAIT},
+    database::Open,
+    room::level_sizes,
+    steps::{PIECES, Step, smallest_step},
+};
+
+/// The files of the last level. A tree is large once fjall would need more for it.
+const LAST_LEVEL_FILES: u64 = 384;
+/// The limit of level 2, in fjall's files. fjall's own limit is 120.
+const LEVEL_2_FILES: u64 = 80;
+/// Each level's limit is this part of the next one's. A higher ratio saves space, and costs writes.
+const RATIO: u64 = 4;
+/// A step takes at least a few files of the lower level, so it can shrink them only by this factor.
+const SHRINK_MAX: u64 = 8;
+
+/// A drain has its two levels to itself. Each lock holds the bytes that the level's last drain has left in it.
+#[derive(Default)]
+pub(super) struct LevelLocks([Mutex<u64>; LAST_LEVEL as usize + 1]);
+
+type Locked<'a> = Vec<MutexGuard<'a, u64>>;
+
+impl LevelLocks {
+    fn try_lock(&self, levels: RangeInclusive<u8>) -> Option<Locked<'_>> {
+        levels.map(|level| self.0[usize::from(level)].try_lock()).collect()
+    }
+}
+
+pub(super) fn is_large(open: &Open) -> bool {
+    level_sizes(&open.records.tree).iter().sum::<u64>() > LAST_LEVEL_FILES * open.table_bytes
+}
+
+/// A tree that has shrunk may still have files that are too large for fjall's own merges.
+pub(super) fn needs_drains(open: &Open) -> bool {
+    let has_large_file = || largest_file(open, LAST_LEVEL) > SHRINK_MAX * open.table_bytes;
+    is_large(open) || has_large_file()
+}
+
+fn largest_file(open: &Open, level: u8) -> u64 {
+    let version = open.records.tree.current_version();
+    let runs = version.level(level.into()).into_iter().flat_map(|level| level.iter());
+    runs.flat_map(|run| run.iter()).map(|table| table.metadata.file_size).max().unwrap_or(0)
+}
+
+/// A level that would hold little more than level 2 has no use. Its limit is 0, so files only pass through it.
+fn limit_of(level: u8, last_level_bytes: u64, table_bytes: u64) -> u64 {
+    let of_level_2 = LEVEL_2_FILES * table_bytes;
+    let part = last_level_bytes / RATIO.pow((LAST_LEVEL - level).into());
+    match level {
+        2 => of_level_2,
+        _ if part < of_level_2 / 2 * 3 => 0,
+        _ => part,
+    }
+}
+
+/// The size of the files that a step from this level should write.
+fn file_bytes(open: &Open, level: u8) -> u64 {
+    let sizes = level_sizes(&open.records.tree);
+    let lower = sizes[usize::from(level) + 1];
+    let wanted = match level + 1 {
+        LAST_LEVEL => ((sizes[usize::from(level)] + lower) / LAST_LEVEL_FILES).max(open.table_bytes),
+        _ => (sizes[usize::from(level)] + lower) / PIECES,
+    };
+    // fjall tries each window of up to 50 new files' worth. That takes long among the small files of an old store.
+    let files = open.records.tree.level_table_count(usize::from(level) + 1).unwrap_or(0) as u64;
+    let wanted = if files > 4 * LAST_LEVEL_FILES { lower / (4 * LAST_LEVEL_FILES) } else { wanted };
+    wanted.max(largest_file(open, level + 1) / SHRINK_MAX).max(1024)
+}
+
+/// The next step of a drain. Its files are equal, because a small last one would later take a whole step for itself.
+fn next_step(open: &Open, level: u8) -> Option<Step> {
+    let wanted = file_bytes(open, level);
+    let step = smallest_step(&open.records, level, wanted)?;
+    let files = (step.bytes / wanted).max(1);
+    let equal = (step.bytes / files / 50 * 51).max(wanted);
+    Some(step.with_files_of(equal))
+}
+
+impl Run {
+    /// Drains one level that is over its limit, unless other threads have all of these. Returns whether it did.
+    pub(super) fn drain_due_level(self: &Rc<Run>) -> Result<bool, EngineError> {
+        if !needs_drains(&self.open) {
+            return Ok(false);
+        }
+        self.keep_lid()?;
+        for level in (2..LAST_LEVEL).rev() {
+            let Some(mut locked) = self.open.levels.try_lock(level..=level + 1) else { continue };
+            let sizes = level_sizes(&self.open.records.tree);
+            let limit = limit_of(level, sizes[usize::from(LAST_LEVEL)], self.open.table_bytes);
+            if sizes[usize::from(level)] > limit.max(*locked[0] + limit / 4) {
+                // The other thread may need as much.
+                self.drain(level, &mut locked, |bytes| Ok(2 * bytes <= self.allowance.ample()))?;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Drains all levels. Returns the room for the next step, if one had none.
+    pub(super) fn compact_large_tree(self: &Rc<Run>) -> Result<Option<u64>, EngineError> {
+        let mut lacked = Vec::new();
+        // The first drain keeps the merge of the top short. The second one takes the top. The third one takes a flush
+        // that spans all keys, and so splits level 3 into narrow files.
+        for (round, level) in [2, 2, 2, 3, 4, 5].into_iter().enumerate() {
+            let mut locked = self.lock(level..=level + 1)?;
+            if level == 2 && round > 0 {
+                let _top = self.lock(1..=1)?;
+                lacked.extend(self.renew_lid()?);
+            }
+            lacked.extend(self.drain(level, &mut locked, |bytes| self.has_room(bytes))?);
+        }
+        self.release(&self.open.records)?;
+        Ok(lacked.into_iter().min())
+    }
+
+    /// Waits for the drains that use these levels.
+    pub(super) fn lock(&self, levels: RangeInclusive<u8>) -> Result<Locked<'_>, EngineError> {
+        let mut locked = Vec::new();
+        for level in levels {
+            locked.push(loop {
+                match self.open.levels.0[usize::from(level)].try_lock_for(WAIT) {
+                    Some(guard) => break guard,
+                    None => self.pace().map(|_| ())?,
+                }
+            });
+        }
+        Ok(locked)
+    }
+
+    /// A file stays if it spans too much of the next level, or has keys outside of that level's range.
+    fn drain(
+        self: &Rc<Run>,
+        level: u8,
+        locked: &mut Locked<'_>,
+        fits: impl Fn(u64) -> Result<bool, EngineError>,
+    ) -> Result<Option<u64>, EngineError> {
+        let records = &self.open.records;
+        let mut lacked = None;
+        self.keep_lid()?;
+        // fjall may add files meanwhile, so the level need not ever be empty.
+        for _ in 0..2 * records.tree.level_table_count(level.into()).unwrap_or(0) {
+            let Some(step) = next_step(&self.open, level) else { break };
+            if !fits(step.bytes)? {
+                self.release(records)?;
+                if !fits(step.bytes)? {
+                    lacked = Some(step.bytes);
+                    break;
+                }
+            }
+            self.open.gradual_sync.expect_deletion(&step.large_files);
+            self.merge(records, level, Arc::new(step.strategy), &MovedKeys::default())?;
+        }
+        *locked[0] = level_sizes(&records.tree)[usize::from(level)];
+        self.keep_lid()?;
+        Ok(lacked)
+    }
+
+    /// Levels 1 and 2 must have files. fjall would move all of level 1 into an empty level 2, and so take the lid off.
+    fn keep_lid(self: &Rc<Run>) -> Result<(), EngineError> {
+        let Some(_top) = self.open.levels.try_lock(1..=1) else { return Ok(()) };
+        let sizes = level_sizes(&self.open.records.tree);
+        if sizes[1] > 0 && sizes[2] > 0 || !self.has_room(sizes[0] + sizes[1])? {
+            return Ok(());
+        }
+        if sizes[2] > 0 {
+            self.open.flush(&self.open.records)?;
+            return self.merge_top(0);
+        }
+        self.renew_lid().map(|_| ())
+    }
+
+    /// Brings all writes so far into level 2, with the lowest and the highest key, and leaves a new lid.
+    fn renew_lid(self: &Rc<Run>) -> Result<Option<u64>, EngineError> {
+        let records = &self.open.records;
+        let bytes = 2 * level_sizes(&records.tree)[..=2].iter().sum::<u64>();
+        if !self.has_room(bytes)? {
+            return Ok(Some(bytes));
+        }
+        self.open.flush(records)?;
+        self.merge_top(0)?;
+        // fjall looks for merges after each flush. So the flush for the new lid comes while the old one is still on.
+        self.open.flush(records)?;
+        self.merge_top(1)?;
+        self.merge_top(0).map(|()| None)
+    }
+
+    fn merge_top(self: &Rc<Run>, upper: u8) -> Result<(), EngineError> {
+        self.merge_whole(&self.open.records, upper, upper + 1).map(|_| ())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terabyte_uses_all_levels_and_stays_below_the_limits_of_fjall() {
+        let limits = |files| [2, 3, 4, 5].map(|level| limit_of(level, files, 1));
+        assert_eq!(limits(400), [80, 0, 0, 0]);
+        assert_eq!(limits(2_000), [80, 0, 125, 500]);
+        assert_eq!(limits(16_000), [80, 250, 1_000, 4_000]);
+    }
+}

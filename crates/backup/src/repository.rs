@@ -19,7 +19,7 @@ use crate::{
     format::{Flaw, MAGIC, VERSION, first_line, names},
     location::Location,
     progress::Listener,
-    tasks::{SMALL, concurrently},
+    tasks::{LARGE, SMALL, concurrently},
 };
 
 /// How long a command waits for a write that it can do without.
@@ -34,6 +34,8 @@ pub struct Limits {
     pub part_records: u64,
     /// The memory in which a restore holds keys of the cluster.
     pub compare_bytes: usize,
+    /// The memory that a backup may use. It needs about 256 MiB in any case.
+    pub memory_bytes: u64,
     /// A lock expires so long after its last heartbeat.
     pub lock_expiry: Duration,
     /// `prune` removes an interrupted backup so long after its last checkpoint.
@@ -47,6 +49,7 @@ impl Default for Limits {
             // A segment is split at twice this number, well before its fingerprints outgrow a request.
             part_records: 24 << 10,
             compare_bytes: 128 << 20,
+            memory_bytes: 1 << 30,
             lock_expiry: Duration::from_secs(120),
             run_expiry: Duration::from_secs(7 * 24 * 3600),
         }
@@ -54,6 +57,13 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// How many ranges a backup scans at once: two for each node, as far as the memory allows. A lane holds one part
+    /// that it fills, and several forms of one that it stores.
+    pub(crate) fn lanes(&self, nodes: u32) -> usize {
+        let affordable = self.memory_bytes / (8 * self.part_bytes);
+        (affordable.min(2 * u64::from(nodes)) as usize).max(LARGE)
+    }
+
     /// Whether so many records or bytes fill a part.
     pub(crate) fn is_full(&self, records: u64, bytes: u64) -> bool {
         records >= self.part_records || bytes >= self.part_bytes

@@ -6,6 +6,7 @@
 //!
 //! All sizes are divided by 2,048, so the model has as many files as the real store. Put FOLDER into memory, because
 //! the model syncs as often as a terabyte would. `--no-drains` leaves all merges to fjall, as release 0.4.0 does.
+#![expect(clippy::print_stdout, reason = "it prints its results")]
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -20,7 +21,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 const SCALE: u64 = 2048;
 const TABLE_BYTES: u64 = (64 << 20) / SCALE;
 const VALUE_BYTES: u64 = 500;
-/// One batch fills a memtable of half a file.
+/// One batch stands for a memtable of 32 MiB.
 const BATCH_KEYS: usize = (TABLE_BYTES / 2 / VALUE_BYTES) as usize;
 
 struct Model {
@@ -32,8 +33,9 @@ struct Model {
 impl Model {
     /// The writes wait for the merges. In the model, they would otherwise come thousands of times too fast.
     fn write(&self, keys: &[u64], value: Option<&Bytes>) {
-        for keys in keys.chunks(BATCH_KEYS) {
+        for keys in keys.chunks(if value.is_some() { BATCH_KEYS } else { 8 * BATCH_KEYS }) {
             let mut batch = Batch::new();
+            batch.put(Space::Meta, "totals".into(), Bytes::new());
             for key in std::collections::BTreeSet::from_iter(keys) {
                 let key = Bytes::copy_from_slice(&key.to_be_bytes());
                 match value {
@@ -42,9 +44,7 @@ impl Model {
                 }
             }
             self.engine.commit(batch).expect("the disk works");
-            while self.engine.is_merging() {
-                sleep(Duration::from_micros(200));
-            }
+            self.engine.settle().expect("the disk works");
             while self.drains && self.engine.drain(Allowance::default(), |_| Pace::Rest(0)).expect("the disk works") {}
             self.most_files.fetch_max(self.files(), Ordering::Relaxed);
         }
@@ -86,7 +86,7 @@ fn main() {
     let keys = gigabytes.parse::<u64>().expect("GB is a number") * 1_000_000_000 / SCALE / VALUE_BYTES;
     let folder = tempfile::tempdir_in(folder).expect("FOLDER exists");
     let settings = FjallSettings::new(folder.path());
-    let settings = FjallSettings { table_bytes: TABLE_BYTES, memtable_bytes: TABLE_BYTES / 2, ..settings };
+    let settings = FjallSettings { table_bytes: TABLE_BYTES, ..settings };
     let engine = FjallEngine::open(settings).expect("the disk works");
     let model = Model { engine, drains: flags != ["--no-drains"], most_files: AtomicU64::new(0) };
     let value = Bytes::from(vec![7; VALUE_BYTES as usize]);

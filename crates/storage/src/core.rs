@@ -28,7 +28,11 @@ use crate::{
     per_partition::PerPartition,
     plan::{Bounds, PlanSettings, Planned, Planner, Sweeps},
     store::{Identity, Op, Outcome, Read},
-    tables::{ReplicaState, state::TableStates},
+    tables::{
+        HistoryFiles, HistoryInMemory, ReplicaState,
+        history::{self, History},
+        state::TableStates,
+    },
     trees::{
         TREE_DEPTH_MAX, Trees,
         load::{self, Loaded},
@@ -163,13 +167,15 @@ impl Core {
         let trees = Trees::new(settings.tree_shape);
         let tables = TableStates::new();
         tables.load(&*engine)?;
+        let mut history = History::open(Arc::new(HistoryInMemory::default()), tables.all());
+        history.set_limit(history::limit_bytes(0, u64::MAX, false));
         let live = Arc::new(Live {
             engine,
             counters: Counters::default(),
             trees,
             fences,
             tables,
-            history: Default::default(),
+            history: history.into(),
             hinted: PerPartition::new(),
             broken: AtomicBool::new(false),
         });
@@ -243,6 +249,7 @@ impl Core {
             return Ok(0);
         }
         let bytes = batch.bytes();
+        self.live.history.lock().write_down();
         let committed = self.commit(batch, totals);
         // Counted even after a failure, because the engine may have the batch when it is reopened.
         for partition in hinted {
@@ -351,6 +358,16 @@ impl Core {
     /// What the disk has of tables, by partition.
     pub fn table_states(&self) -> Vec<(u16, ReplicaState)> {
         self.live.tables.all()
+    }
+
+    /// Continues the history of the tables in these files. Call it right after the opening, and then set a limit.
+    pub fn keep_history_in(&mut self, files: Arc<dyn HistoryFiles>) {
+        *self.live.history.lock() = History::open(files, self.table_states());
+    }
+
+    /// Sets the size of the history. Each call deletes only a part of the excess.
+    pub fn limit_history(&mut self, bytes: u64) {
+        self.live.history.lock().set_limit(bytes);
     }
 
     /// Live figures.

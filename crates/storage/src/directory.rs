@@ -70,6 +70,10 @@ impl DataDir {
         self.path.join("engine")
     }
 
+    pub(crate) fn history_path(&self) -> PathBuf {
+        self.path.join("history")
+    }
+
     pub(crate) fn high_water_path(&self) -> PathBuf {
         self.path.join("HIGHWATER")
     }

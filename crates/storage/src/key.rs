@@ -19,6 +19,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use dynamo_item::cursor::escape;
 use dynamo_ring::{NodeId, Partition};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -152,16 +153,6 @@ impl fmt::Debug for RecordKey {
         let parts = self.parts();
         write!(f, "{}/{:?}/{:?}", parts.partition.0, parts.bucket, parts.key)?;
         if parts.sort.is_empty() { Ok(()) } else { write!(f, "/{:?}", parts.sort) }
-    }
-}
-
-/// Appends a partition key, with `FF` behind each zero byte.
-pub(crate) fn escape(key: &[u8], out: &mut Vec<u8>) {
-    for part in key.split_inclusive(|byte| *byte == 0) {
-        out.extend_from_slice(part);
-        if part.last() == Some(&0) {
-            out.push(0xFF);
-        }
     }
 }
 

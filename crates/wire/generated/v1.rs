@@ -33,6 +33,9 @@ pub struct Task {
     /// For people: why it fails, or what it waits for.
     #[prost(string, tag = "7")]
     pub note: ::prost::alloc::string::String,
+    /// An estimate from its recent progress. 0 if there is none.
+    #[prost(uint64, tag = "8")]
+    pub seconds_left: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
@@ -3347,6 +3350,9 @@ pub struct DescribeDatasetsResponse {
     /// The tables that this region has closed. They can be scanned, but may lack items or have outdated ones.
     #[prost(message, repeated, tag = "9")]
     pub closed: ::prost::alloc::vec::Vec<Dataset>,
+    /// The members of the ring. 0 in releases before 0.5.0.
+    #[prost(uint32, tag = "10")]
+    pub nodes: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateDatasetRequest {

@@ -18,7 +18,7 @@ use crate::{
     },
     parts::Inventory,
     runs::Run,
-    tasks::{LARGE, SMALL, concurrently},
+    tasks::{SMALL, concurrently},
 };
 
 #[derive(Default)]
@@ -28,6 +28,8 @@ pub(super) struct Base {
     /// The newest backup that a group comes from.
     pub backup: Option<Summary>,
     pub is_resumed: bool,
+    /// How many segments are scanned at once.
+    pub lanes: usize,
     /// What is wrong with the parts that were left out.
     pub problems: BTreeSet<String>,
 }
@@ -40,10 +42,11 @@ struct Interrupted {
 }
 
 impl Base {
-    pub async fn find(repository: &Repository, catalog: &[Entry], wanted: &Summary) -> Result<Self> {
+    pub async fn find(repository: &Repository, catalog: &[Entry], wanted: &Summary, lanes: usize) -> Result<Self> {
         let interrupted = read_interrupted(repository, wanted).await?;
         let inventory = repository.inventory().await?;
-        let (mut base, mut manifests) = (Self::default(), HashMap::new());
+        let mut base = Self { lanes, ..Self::default() };
+        let mut manifests = HashMap::new();
         let groups = BTreeSet::from_iter(wanted.datasets.iter().map(|dataset| dataset.group()));
         for name in groups {
             let (mut group, mut sequence) = (Group { name, seed: rand::random(), segments: Vec::new() }, 0);
@@ -61,7 +64,7 @@ impl Base {
             }
             let runs = Vec::from_iter(interrupted.iter().filter(|run| run.sequence > sequence));
             let segments = base.overlay(&mut group, &runs, &inventory);
-            group.segments = segments.into_work(wanted.partitions, &repository.limits);
+            group.segments = segments.into_work(wanted.partitions, lanes, &repository.limits);
             base.groups.push(group);
         }
         Ok(base)
@@ -143,8 +146,8 @@ impl Overlay {
     }
 
     /// Joins small neighbours, but keeps enough segments to scan several partitions at once.
-    fn into_work(mut self, partitions: u32, limits: &Limits) -> Vec<Segment> {
-        let lanes = partitions.min(LARGE.next_power_of_two() as u32);
+    fn into_work(mut self, partitions: u32, lanes: usize, limits: &Limits) -> Vec<Segment> {
+        let lanes = partitions.min(lanes.next_power_of_two() as u32);
         let borders = Vec::from_iter((0..u64::from(lanes)).map(|lane| Point::at(lane * width(lanes))));
         borders.iter().cloned().chain([Point::at(POSITIONS)]).for_each(|point| self.split_at(point));
         let ends = Vec::from_iter(self.0.keys().skip(1).cloned());

@@ -12,7 +12,7 @@ mod writer;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 
-use dynamo_wire::v1::Coverage;
+use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -33,7 +33,7 @@ use crate::{
     lock::{Lock, Purpose},
     progress::Meter,
     repository::optional,
-    tasks::{LARGE, concurrently},
+    tasks::concurrently,
 };
 
 /// What to back up, and how.
@@ -87,10 +87,14 @@ impl Repository {
     /// Creates a backup, or resumes an interrupted one.
     pub async fn create(&self, cluster: &dyn Cluster, options: &CreateOptions) -> Result<Created> {
         let repository = self.with_new_counters();
-        let summary = begin(cluster, options).await?;
+        let started = Timestamp::now();
+        options.id.as_deref().map(check_id).transpose()?;
+        let description = cluster::describe(cluster, options.coverage).await?;
+        let lanes = self.limits.lanes(description.nodes);
+        let summary = begin(description, options, started)?;
         repository.initialize().await?;
         let lock = Lock::write(&repository, Purpose::Create, &summary.id).await?;
-        let created = Box::pin(repository.create_locked(cluster, options, summary, &lock)).await;
+        let created = Box::pin(repository.create_locked(cluster, options, summary, lanes, &lock)).await;
         lock.release().await;
         created
     }
@@ -100,6 +104,7 @@ impl Repository {
         cluster: &dyn Cluster,
         options: &CreateOptions,
         mut summary: Summary,
+        lanes: usize,
         lock: &Lock,
     ) -> Result<Created> {
         lock.exclude_others(&summary.id).await?;
@@ -109,12 +114,12 @@ impl Repository {
             return self.report_finished(entry, &summary, options).await;
         }
         summary.sequence = self.next_sequence(&catalog, summary.started).await?;
-        let base = Base::find(self, &catalog, &summary).await?;
+        let base = Base::find(self, &catalog, &summary, lanes).await?;
         summary.full = base.backup.is_none();
 
         let writer = Writer::open(self, lock, &summary, &base).await?;
         let source = Source::new(cluster, &summary, options.coverage);
-        let groups = self.scan_groups(&base.groups, &summary, &source, &writer).await;
+        let groups = self.scan_groups(&base, &summary, &source, &writer).await;
         if matches!(groups, Err(Error::Cluster(_))) {
             optional(writer.checkpoint()).await;
         }
@@ -148,16 +153,15 @@ impl Repository {
     /// Scans the range of each old segment, and returns the groups with their new segments.
     async fn scan_groups(
         &self,
-        groups: &[Group],
+        Base { groups, lanes, .. }: &Base,
         summary: &Summary,
         source: &Source<'_>,
         writer: &Writer<'_>,
     ) -> Result<Vec<Group>> {
         let meter = &Meter::start(&self.listener, Phase::Backup, groups.len() as u64 * u64::from(summary.partitions));
-        let ranges = Vec::from_iter(groups.iter().flat_map(|group| group.segments.iter().map(move |old| (group, old))));
         let scans = concurrently(
-            LARGE,
-            ranges.into_iter().map(|(group, old)| async move {
+            *lanes,
+            interleaved(groups).into_iter().map(|(group, old)| async move {
                 Ok((&group.name, Scanner::new(source, writer, meter, group, old).await?.run().await?))
             }),
         );
@@ -221,13 +225,22 @@ impl Repository {
     }
 }
 
+/// The segments of each group, one from each partition in turn. Neighbours in one partition would all ask one leader.
+fn interleaved(groups: &[Group]) -> Vec<(&Group, &Segment)> {
+    let mut all = Vec::new();
+    for group in groups {
+        let partitions = group.segments.chunk_by(|one, next| one.from.position == next.from.position);
+        let mut ranked = Vec::from_iter(partitions.flat_map(|segments| segments.iter().enumerate()));
+        ranked.sort_by_key(|(rank, _)| *rank);
+        all.extend(ranked.into_iter().map(|(_, segment)| (group, segment)));
+    }
+    all
+}
+
 /// The summary of a backup that has no keys yet.
-async fn begin(cluster: &dyn Cluster, options: &CreateOptions) -> Result<Summary> {
-    let started = Timestamp::now();
+fn begin(description: DescribeDatasetsResponse, options: &CreateOptions, started: Timestamp) -> Result<Summary> {
     let by_time = || format!("{}-{:04x}", started.strftime("%Y%m%d-%H%M%S"), rand::random::<u16>());
     let id = options.id.clone().unwrap_or_else(by_time);
-    check_id(&id)?;
-    let description = cluster::describe(cluster, options.coverage).await?;
     let may_be_lost = source::check_loss(&description, options.coverage)?.is_some();
     let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
     if let Some(missing) = options.selection.missing_in(&labels) {

@@ -26,7 +26,7 @@ use crate::{
     ledger::Release,
     lock::Lock,
     repository::optional,
-    tasks::{LARGE, compute},
+    tasks::compute,
 };
 
 /// A checkpoint follows the first part, and then so many parts or the first part after this time.
@@ -64,6 +64,7 @@ struct Sample {
     keys: u64,
     stored_bytes: u64,
     positions: u64,
+    lanes: u64,
 }
 
 impl Sample {
@@ -73,7 +74,7 @@ impl Sample {
         self.stored_bytes += part.stored_bytes();
         self.positions += segment.to.position - segment.from.position;
         // Each scanner may be almost through one more partition.
-        let done = (self.positions + LARGE as u64 * width(partitions)) as f64 / POSITIONS as f64;
+        let done = (self.positions + self.lanes * width(partitions)) as f64 / POSITIONS as f64;
         if self.keys < SAMPLE_KEYS { 0 } else { (0.8 * self.stored_bytes as f64 * (1.0 / done - 1.0)) as u64 }
     }
 }
@@ -83,7 +84,8 @@ impl<'a> Writer<'a> {
     pub async fn open(repository: &'a Repository, lock: &'a Lock, summary: &Summary, base: &Base) -> Result<Self> {
         let first = Manifest { summary: summary.clone(), groups: Vec::new() };
         repository.put(&names::checkpoint(&lock.run, 0), first.encode()).await?;
-        let state = Mutex::new(State { problems: base.problems.clone(), ..State::default() });
+        let sample = Sample { lanes: base.lanes as u64, ..Sample::default() };
+        let state = Mutex::new(State { problems: base.problems.clone(), sample, ..State::default() });
         let summary = Summary { datasets: Vec::new(), ..summary.clone() };
         Ok(Self { repository, lock, is_from_scratch: summary.full && !base.is_resumed, summary, state })
     }

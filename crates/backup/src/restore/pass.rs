@@ -1,6 +1,9 @@
 //! One pass over a backup and a cluster: compares their keys by digest, and acts on the differences.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::RangeInclusive,
+};
 
 use bytes::Bytes;
 use dynamo_client::Stored;
@@ -9,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::{
     Restore,
-    slice::{ENTRY_BYTES, Key, Present, Reader, Slice},
+    slice::{ENTRY_BYTES, Key, Present, Reader, Slice, table_cursor},
     target::{Expiry, Needs, Target},
 };
 use crate::{
@@ -75,6 +78,8 @@ struct Join<'a> {
     slice: Slice,
     /// The cluster's keys that were not found in the backup so far.
     unmatched: Mutex<HashMap<Key, Present>>,
+    /// The cursors of the parts that earlier slices have read. A segment's own cursors do not bound amended layers.
+    cursors: &'a Mutex<HashMap<String, RangeInclusive<Bytes>>>,
 }
 
 /// A record of a part that the action applies to.
@@ -111,14 +116,10 @@ impl<'a> Pass<'a> {
         }
         let reader = self.reader(group, &members);
         let mut slices = self.slices(&reader);
-        while let Some(slice) = slices.pop() {
-            let Some(present) = reader.read(&slice).await? else {
-                slices.extend(slice.halves());
-                continue;
-            };
-            let layers = self.layers(group, &slice);
-            let join = Join { group, members: &members, slice, unmatched: Mutex::new(present) };
-            concurrently(LARGE, layers.into_iter().map(|layer| self.layer(layer, &join))).await?;
+        let cursors = Mutex::default();
+        while let Some((slice, present)) = reader.next(&mut slices).await? {
+            let join = Join { group, members: &members, slice, unmatched: Mutex::new(present), cursors: &cursors };
+            concurrently(LARGE, self.layers(&join).into_iter().map(|layer| self.layer(layer, &join))).await?;
             self.new_keys(join.unmatched.into_inner()).await?;
         }
         Ok(())
@@ -134,29 +135,49 @@ impl<'a> Pass<'a> {
         let datasets = targets.iter().map(|target| self.targets[*target].dataset.clone()).collect();
         let (scan, seed) = (self.scan, group.seed);
         let request = ScanRequest { scan, datasets, seed, without_values: true, ..ScanRequest::default() };
-        Reader { cluster: self.cluster, request, targets, bytes_max: self.restore.repository.limits.compare_bytes }
+        Reader {
+            cluster: self.cluster,
+            request,
+            targets,
+            meter: &self.meter,
+            bytes_max: self.restore.repository.limits.compare_bytes,
+        }
     }
 
-    /// Slices that fit into memory if the cluster has about the backup's keys. None is narrower than a partition of the
-    /// backup, whose parts each such slice would have to read.
+    /// For buckets: slices that fit into memory if the cluster has about the backup's keys. None is narrower than a
+    /// partition of the backup, whose parts each such slice would have to read.
     fn slices(&self, reader: &Reader<'_>) -> Vec<Slice> {
+        if reader.is_of_table() {
+            return Slice::divide(self.restore.partitions, 1);
+        }
         let keys = reader.targets.iter().map(|target| self.targets[*target].source.keys).fold(0, u64::saturating_add);
         let wanted = keys.div_ceil((reader.bytes_max / (3 * ENTRY_BYTES)).max(1) as u64);
         let count = wanted.min(self.restore.manifest.summary.partitions.into()).next_power_of_two();
         Slice::divide(self.restore.partitions, count as u32)
     }
 
-    fn layers<'g>(&self, group: &'g Group, slice: &Slice) -> Vec<&'g Layer> {
-        let (wanted, partitions) = (slice.positions(), self.restore.manifest.summary.partitions);
-        let segments = group.segments.iter().filter(|segment| {
-            let own = segment.positions(partitions);
-            own.start < wanted.end && wanted.start < own.end
-        });
-        segments.flat_map(|segment| &segment.layers).collect()
+    fn layers<'g>(&self, join: &Join<'g>) -> Vec<&'g Layer> {
+        let cursors = join.cursors.lock();
+        let mut layers = Vec::new();
+        for segment in &join.group.segments {
+            let positions = segment.positions(self.restore.manifest.summary.partitions);
+            if join.slice.overlaps(&positions, None) {
+                let overlaps = |layer: &&Layer| join.slice.overlaps(&positions, cursors.get(&layer.part.name));
+                layers.extend(segment.layers.iter().filter(overlaps));
+            }
+        }
+        layers
     }
 
     async fn layer(&self, layer: &Layer, join: &Join<'_>) -> Result<()> {
         let Some(index) = self.index(&layer.part, join.group).await? else { return Ok(()) };
+        if join.slice.is_cut() {
+            let keys = index.keys.keys.iter().zip(&index.keys.sort_keys);
+            let cursors = Vec::from_iter(keys.map(|(key, sort_key)| table_cursor(key, sort_key)));
+            if let Some((first, last)) = cursors.iter().min().zip(cursors.iter().max()) {
+                join.cursors.lock().insert(layer.part.name.clone(), first.clone()..=last.clone());
+            }
+        }
         let (differences, keys, bytes) = self.compare(layer, index, join);
         if let Some(&Difference { target, .. }) = differences.first() {
             match self.action {

@@ -1,19 +1,27 @@
 //! Reads the keys that the cluster has, one slice at a time, so that they fit into memory.
 //!
 //! The order of a scan depends on the cluster. So a restore can't merge two sorted lists, and looks keys up instead.
+//!
+//! A table's slice ends at the cursors where the memory is full, so each item is scanned once. The cursors of buckets
+//! can't be computed from a key. So a slice of buckets that is too large is halved, and scanned again.
 
-use std::{collections::HashMap, ops::Range};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::{Range, RangeInclusive},
+};
 
 use bytes::Bytes;
-use dynamo_wire::v1::{Record, ScanRequest};
+use dynamo_item::cursor::cursor_of;
+use dynamo_wire::v1::{Dataset, Record, ScanRequest};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
     Cluster,
-    cluster::check_page,
+    cluster::{bad_answer, check_page},
     error::Result,
     format::segment::{position_of, width},
+    progress::Meter,
     tasks::{LARGE, concurrently},
 };
 
@@ -34,10 +42,35 @@ pub(super) struct Present {
     pub context: Bytes,
 }
 
-/// Some partitions of the target cluster, or a share of the keys of one partition.
+/// The cursors behind `after`, up to and with `until`. An empty one is the partition's start or end.
+#[derive(Clone, Default)]
+struct Cursors {
+    after: Bytes,
+    until: Bytes,
+}
+
+impl Cursors {
+    fn overlap(&self, others: &RangeInclusive<Bytes>) -> bool {
+        *others.end() > self.after && (self.until.is_empty() || *others.start() <= self.until)
+    }
+
+    fn have(&self, key: &Key) -> bool {
+        if self.after.is_empty() && self.until.is_empty() {
+            return true;
+        }
+        let cursor = table_cursor(&key.key, &key.sort_key);
+        self.overlap(&(cursor.clone()..=cursor))
+    }
+}
+
+pub(super) fn table_cursor(key: &Bytes, sort_key: &Bytes) -> Bytes {
+    cursor_of(&dynamo_item::Key { partition_key: key.clone(), sort_key: sort_key.clone() })
+}
+
+/// Some partitions of the target cluster. Of a table it may have ranges, and of buckets a share of the keys.
 #[derive(Clone)]
 pub(super) struct Slice {
-    partitions: Range<u32>,
+    partitions: BTreeMap<u32, Cursors>,
     /// The positions in each partition.
     width: u64,
     shares: u64,
@@ -47,32 +80,63 @@ pub(super) struct Slice {
 impl Slice {
     /// Divides all partitions into equal slices. Both numbers are powers of two.
     pub fn divide(partitions: u32, slices: u32) -> Vec<Self> {
-        let (length, width) = ((partitions / slices).max(1), width(partitions));
-        let starts = (0..partitions).step_by(length as usize);
-        starts.map(|start| Self { partitions: start..start + length, width, shares: 1, share: 0 }).collect()
+        let length = (partitions / slices).max(1);
+        let slice_from = |start| Self {
+            partitions: (start..start + length).map(|partition| (partition, Cursors::default())).collect(),
+            width: width(partitions),
+            shares: 1,
+            share: 0,
+        };
+        (0..partitions).step_by(length as usize).map(slice_from).collect()
     }
 
-    pub fn halves(&self) -> [Self; 2] {
-        let Range { start, end } = self.partitions;
-        if end - start > 1 {
-            let middle = start.midpoint(end);
-            return [start..middle, middle..end].map(|partitions| Self { partitions, ..*self });
+    fn halves(mut self) -> [Self; 2] {
+        if let Some(&middle) = self.partitions.keys().nth(self.partitions.len().div_ceil(2)) {
+            let upper = Self { partitions: self.partitions.split_off(&middle), ..self };
+            return [self, upper];
         }
         [self.share, self.share + self.shares].map(|share| Self { shares: 2 * self.shares, share, ..self.clone() })
     }
 
-    pub fn positions(&self) -> Range<u64> {
-        u64::from(self.partitions.start) * self.width..u64::from(self.partitions.end) * self.width
+    /// Ends the slice where the scans have stopped, and returns the rest.
+    fn split_off(&mut self, stops: Vec<Stop>) -> Self {
+        let mut rest = Self { partitions: BTreeMap::new(), ..*self };
+        for Stop { partition, cursor } in stops {
+            let Cursors { after, until } = self.partitions.remove(&partition).expect("it was scanned");
+            if cursor != after {
+                self.partitions.insert(partition, Cursors { after, until: cursor.clone() });
+            }
+            rest.partitions.insert(partition, Cursors { after: cursor, until });
+        }
+        rest
+    }
+
+    /// Whether it ends within a partition.
+    pub fn is_cut(&self) -> bool {
+        self.partitions.values().any(|cursors| !cursors.until.is_empty())
+    }
+
+    /// Whether it may have keys with these positions, and with these cursors if they are known.
+    pub fn overlaps(&self, positions: &Range<u64>, cursors: Option<&RangeInclusive<Bytes>>) -> bool {
+        let partitions = (positions.start / self.width) as u32..positions.end.div_ceil(self.width) as u32;
+        self.partitions.range(partitions).any(|(_, own)| cursors.is_none_or(|cursors| own.overlap(cursors)))
     }
 
     pub fn contains(&self, key: &Key) -> bool {
-        self.has_in_share(key) && self.positions().contains(&position_of(&key.key))
+        let cursors = || self.partitions.get(&((position_of(&key.key) / self.width) as u32));
+        self.has_in_share(key) && cursors().is_some_and(|cursors| cursors.have(key))
     }
 
     fn has_in_share(&self, Key { target, key, sort_key }: &Key) -> bool {
         self.shares == 1
             || xxh3_64_with_seed(sort_key, xxh3_64_with_seed(key, *target as u64)) % self.shares == self.share
     }
+}
+
+/// Where the scan of a partition was when the memory became full.
+struct Stop {
+    partition: u32,
+    cursor: Bytes,
 }
 
 /// Scans the targets of one group.
@@ -83,6 +147,8 @@ pub(super) struct Reader<'a> {
     /// The target for each dataset of the request.
     pub targets: Vec<usize>,
     pub bytes_max: usize,
+    /// It hears of each page, as a sign of life.
+    pub meter: &'a Meter,
 }
 
 #[derive(Default)]
@@ -98,28 +164,48 @@ impl Gathered {
 }
 
 impl Reader<'_> {
-    /// The keys of a slice, or `None` if they need too much memory.
-    pub async fn read(&self, slice: &Slice) -> Result<Option<HashMap<Key, Present>>> {
-        let gathered = Mutex::new(Gathered::default());
-        let partitions = if self.targets.is_empty() { 0..0 } else { slice.partitions.clone() };
-        concurrently(LARGE, partitions.map(|partition| self.read_partition(partition, slice, &gathered))).await?;
-        let gathered = gathered.into_inner();
-        Ok(gathered.fits(self.bytes_max).then_some(gathered.keys))
+    pub fn is_of_table(&self) -> bool {
+        self.request.datasets.iter().any(Dataset::is_table)
     }
 
-    async fn read_partition(&self, partition: u32, slice: &Slice, gathered: &Mutex<Gathered>) -> Result<()> {
-        let mut after = Bytes::new();
+    /// Takes the next slice that fits into memory from `unread`, and reads its keys.
+    pub async fn next(&self, unread: &mut Vec<Slice>) -> Result<Option<(Slice, HashMap<Key, Present>)>> {
+        while let Some(mut slice) = unread.pop() {
+            let gathered = Mutex::new(Gathered::default());
+            let partitions = Vec::from_iter(slice.partitions.keys().copied().filter(|_| !self.targets.is_empty()));
+            let scans = partitions.into_iter().map(|partition| self.read_partition(partition, &slice, &gathered));
+            let stops = Vec::from_iter(concurrently(LARGE, scans).await?.into_iter().flatten());
+            if !stops.is_empty() && !self.is_of_table() {
+                unread.extend(slice.halves());
+                continue;
+            }
+            if !stops.is_empty() {
+                unread.push(slice.split_off(stops));
+            }
+            let keys = gathered.into_inner().keys;
+            // Such a key would count as new, and might be deleted.
+            if slice.is_cut() && !keys.keys().all(|key| slice.contains(key)) {
+                return Err(bad_answer("items in an unknown order"));
+            }
+            return Ok(Some((slice, keys)));
+        }
+        Ok(None)
+    }
+
+    async fn read_partition(&self, partition: u32, slice: &Slice, gathered: &Mutex<Gathered>) -> Result<Option<Stop>> {
+        let mut after = slice.partitions[&partition].after.clone();
         while gathered.lock().fits(self.bytes_max) {
             let page =
                 self.cluster.scan(ScanRequest { partition, after: after.clone(), ..self.request.clone() }).await?;
             check_page(&page, &after, self.targets.len())?;
             self.add(page.records, slice, &mut gathered.lock());
+            self.meter.add(0, 0, 0);
             if page.next.is_empty() {
-                break;
+                return Ok(None);
             }
-            after = page.next;
+            after = Bytes::copy_from_slice(&page.next);
         }
-        Ok(())
+        Ok(Some(Stop { partition, cursor: after }))
     }
 
     fn add(&self, records: Vec<Record>, slice: &Slice, gathered: &mut Gathered) {

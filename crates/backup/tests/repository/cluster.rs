@@ -24,6 +24,12 @@ pub struct State {
     pub page_bytes: usize,
     pub partial: bool,
     pub writes: u64,
+    /// The records that scans have returned.
+    pub scanned: u64,
+    /// No scan gets an answer.
+    pub is_frozen: bool,
+    /// The partition of each scan so far.
+    pub asked: Vec<u32>,
     /// Scans and stores so far.
     pub calls: u64,
     pub fails_from: Option<u64>,
@@ -101,10 +107,14 @@ impl Memory {
 }
 
 impl State {
-    /// The order mixes the datasets, and depends on the number of partitions.
+    /// The order of buckets mixes them, and depends on the number of partitions.
     fn place(&self, dataset: &str, record: &Record) -> (u32, Bytes) {
         let partitions = self.description.partitions;
         let partition = dynamo_item::partition_of(partitions.try_into().unwrap(), &record.key);
+        if self.description.datasets.iter().any(|own| own.is_table() && name_of(own) == dataset) {
+            let key = dynamo_item::Key { partition_key: record.key.clone(), sort_key: record.sort_key.clone() };
+            return (partition.into(), dynamo_item::cursor::cursor_of(&key));
+        }
         let hash = xxh3_64_with_seed(&record.key, partitions.into()).to_be_bytes();
         (partition.into(), [&hash[..], dataset.as_bytes(), b"/", &record.sort_key].concat().into())
     }
@@ -156,6 +166,10 @@ impl Cluster for Memory {
 
     async fn scan(&self, request: ScanRequest) -> Result<ScanResponse, Error> {
         let ScanRequest { datasets, partition, after, until, known, .. } = request;
+        self.0.lock().asked.push(partition);
+        if self.0.lock().is_frozen {
+            std::future::pending::<()>().await;
+        }
         let mut state = self.0.lock();
         state.begin_call(&datasets)?;
         assert!(datasets.len() == 1 || (datasets.len() > 1 && !datasets.iter().any(Dataset::is_table)));
@@ -183,6 +197,7 @@ impl Cluster for Memory {
                 break;
             }
         }
+        state.scanned += page.records.len() as u64;
         Ok(ScanResponse { unchanged: unchanged.into(), ..page })
     }
 

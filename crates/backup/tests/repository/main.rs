@@ -8,6 +8,7 @@ mod interruptions;
 mod missing;
 mod prune;
 mod restore;
+mod scale;
 mod store;
 
 use dynamo_backup::{CreateOptions, Error, PruneOptions, Refusal, RestoreOptions, Selection};

@@ -6,6 +6,7 @@ use dynamo_wire::v1::{ListTasksResponse, Task};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
+use super::region::status::span;
 use crate::{args, failure::Failure, output};
 
 const EXAMPLES: &str = "\
@@ -42,7 +43,7 @@ impl Command {
             return output::document(&of_nodes(&lists, &silent));
         }
         let rows = lists.iter().flat_map(|list| list.tasks.iter().map(|task| row(&list.node, task))).collect();
-        output::print_table(&output::table(&["NODE", "TASK", "TABLE", "STATE", "PROGRESS"], &[], rows))?;
+        output::print_table(&output::table(&["NODE", "TASK", "TABLE", "STATE", "PROGRESS", "TIME LEFT"], &[], rows))?;
         let all = lists.iter().flat_map(|list| list.tasks.iter().map(move |task| (&list.node, task)));
         for (node, task) in all.filter(|(_, task)| task.state == "failing") {
             output::line(format!("{node}: {} fails: {}", format!("{} {}", task.kind, task.table).trim(), task.note))?;
@@ -94,7 +95,7 @@ fn of_nodes(lists: &[ListTasksResponse], silent: &[(String, String)]) -> Value {
 }
 
 fn row(node: &str, task: &Task) -> Vec<String> {
-    let Task { kind, table, state, done, left, unit, note } = task;
+    let Task { kind, table, state, done, left, unit, note, seconds_left } = task;
     let progress = match (done, left) {
         (0, 0) if state == "working" && !note.is_empty() => note.clone(),
         (0, 0) => "-".to_owned(),
@@ -102,12 +103,13 @@ fn row(node: &str, task: &Task) -> Vec<String> {
         (done, left) => format!("{done} of {} {unit}", done + left),
     };
     let table = if table.is_empty() { "-" } else { table };
-    vec![node.to_owned(), kind.clone(), table.to_owned(), state.clone(), progress]
+    let time_left = if *seconds_left == 0 { String::new() } else { span(seconds_left.saturating_mul(1000)) };
+    vec![node.to_owned(), kind.clone(), table.to_owned(), state.clone(), progress, time_left]
 }
 
 fn document(list: &ListTasksResponse) -> Value {
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
-    let task = |Task { kind, table, state, done, left, unit, note }: &Task| {
+    let task = |Task { kind, table, state, done, left, unit, note, seconds_left }: &Task| {
         json!({
             "kind": kind,
             "table": text(table),
@@ -116,6 +118,7 @@ fn document(list: &ListTasksResponse) -> Value {
             "left": left,
             "unit": text(unit),
             "note": text(note),
+            "seconds_left": (*seconds_left > 0).then_some(seconds_left),
         })
     };
     json!({ "id": list.node, "tasks": list.tasks.iter().map(task).collect::<Value>() })

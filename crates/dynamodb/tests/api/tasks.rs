@@ -148,6 +148,38 @@ fn a_backlog_does_not_lengthen_the_rest_of_expiry() {
 }
 
 #[test]
+fn writes_pay_for_as_many_deletions_so_that_expiry_keeps_up_with_them() {
+    let node = Node::with_table("N");
+    set_expiry(&node, true);
+    (0..300).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    assert!(node.work().surveyed && node.work().bytes > 0);
+    (300..370).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    let free = std::iter::repeat_with(|| node.work()).take_while(|step| step.bytes == 0).take(40);
+    // Its own writes count, too.
+    assert_eq!(free.map(|step| step.expired.unwrap().1).sum::<u64>(), 77);
+}
+
+#[long]
+#[test]
+fn each_new_leader_begins_a_long_pass_elsewhere_and_then_reads_everything() {
+    let node = Node::with_table("N");
+    set_expiry(&node, true);
+    (0..5000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    let mut beginnings = std::collections::BTreeSet::new();
+    for _ in 0..3 {
+        node.state().ballot.number += 1;
+        while !node.work().surveyed {}
+        node.state().requests.clear();
+        node.work();
+        let Action::Scan { after: Some(key), .. } = node.state().requests[0].action.clone() else { panic!() };
+        beginnings.insert(key);
+    }
+    assert_eq!(beginnings.len(), 3);
+    node.sweep(10_000);
+    assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
+}
+
+#[test]
 fn items_that_expiry_fails_to_delete_count_as_its_backlog() {
     let node = Node::with_table("N");
     set_expiry(&node, true);

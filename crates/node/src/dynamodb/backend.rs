@@ -45,6 +45,7 @@ pub struct NodeApi {
     api: Api,
     membership: Arc<Membership>,
     stream_limits: StreamLimits,
+    processors: usize,
     pub metrics: ApiMetrics,
 }
 
@@ -56,7 +57,14 @@ impl NodeApi {
     pub fn new(node: Arc<LocalNode>, membership: Arc<Membership>, config: &Config) -> Arc<Self> {
         let stream_limits = config.dynamodb.stream_limits();
         let api = Api::new(node.tables.database.clone(), config.dynamodb.deliver_before_reads);
-        Arc::new(Self { node, api, membership, stream_limits, metrics: ApiMetrics::new() })
+        Arc::new(Self {
+            node,
+            api,
+            membership,
+            stream_limits,
+            processors: config.runtime.threads,
+            metrics: ApiMetrics::new(),
+        })
     }
 
     /// What runs the calls.
@@ -286,6 +294,10 @@ impl TaskBackend for Background<'_> {
 
     fn bytes_per_s(&self) -> u64 {
         self.0.node.scans.bytes_per_s()
+    }
+
+    fn processors(&self) -> usize {
+        self.0.processors
     }
 
     fn full_partitions(&self) -> Vec<u16> {

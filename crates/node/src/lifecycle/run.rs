@@ -377,6 +377,7 @@ impl Assembly {
                 api,
                 records: records.clone(),
                 maintenance: ring_admin.maintenance_status(),
+                trends: Default::default(),
             },
             ring: ring_admin,
             records: records.clone(),
@@ -385,6 +386,7 @@ impl Assembly {
             http_transfer: Duration::from_millis(config.timeouts.http_transfer_ms),
             metrics: metrics.clone(),
         };
+        tasks.spawn(clients.tasks.clone().watch(end.clone()));
         servers.spawn(serve_clients(listeners.client, clients, health));
         servers.spawn(serve_peers(
             listeners.peer,

@@ -218,6 +218,8 @@ impl MaintenanceTask {
         self.maintenance.on_older_peers(older.collect());
         let reachable = protocols.into_keys().collect();
         let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
+        let fullest = self.membership.with(|gossip| gossip.members().map(|(info, _)| info.load.bytes).max());
+        self.maintenance.on_stored_bytes(self.node.store.counters().bytes(), fullest.unwrap_or(0), now);
         let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
             maintenance.on_durable(durable);

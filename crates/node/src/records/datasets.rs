@@ -49,6 +49,7 @@ impl NodeRecords {
         Ok(DescribeDatasetsResponse {
             cluster: self.node.cluster.name.clone(),
             partitions: view.ring().partitions().get(),
+            nodes: view.ring().members().len() as u32,
             replicas: view.ring().n().into(),
             datasets,
             key_bytes_max: self.node.limits.key_bytes as u64,

@@ -54,7 +54,7 @@ impl NodeRecords {
         let left = self.node.cluster.view().ring().partitions().get() - done;
         let (state, note) = problem.as_ref().map_or(("working", ""), |refused| ("failing", &refused.message));
         let [kind, table, state, unit, note] = ["delete-bucket", name, state, "partitions", note].map(String::from);
-        Some(Task { kind, table, state, done: (*done).into(), left: left.into(), unit, note })
+        Some(Task { kind, table, state, done: (*done).into(), left: left.into(), unit, note, seconds_left: 0 })
     }
 
     fn pause(&self) -> Duration {

@@ -5,8 +5,10 @@
 
 use rustix::process::{Resource, getrlimit};
 
-/// The most table files and journals that the engine holds open. More would bring nothing.
-const ENGINE_MOST: usize = 512;
+/// The most table files and journals that the engine holds open. Half of them cover the sorted files of any store.
+const ENGINE_MOST: usize = 2048;
+/// What it gets before a sixteenth of the limit is more.
+const ENGINE_COMMON: usize = 512;
 /// Enough for eight peers.
 const PEERS_LEAST: usize = 32;
 /// Up to this many, peers get an eighth of the handles. Beyond it they get a sixteenth, and clients the rest.
@@ -35,7 +37,7 @@ impl FilesOpen {
     }
 
     fn of(limit: usize) -> Self {
-        let engine = (limit / 4).min(ENGINE_MOST);
+        let engine = (limit / 4).min(ENGINE_COMMON).max(limit / 16).min(ENGINE_MOST);
         let from_peers = (limit / 8).min(PEERS_COMMON).max(limit / 16).clamp(PEERS_LEAST, PEERS_MOST);
         let clients = limit.saturating_sub(engine + 2 * from_peers + OTHERS).max(1);
         Self { engine, from_peers, clients }

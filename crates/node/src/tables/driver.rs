@@ -102,7 +102,10 @@ impl Driver {
                     self.machine.on_unsent(call, now);
                 }
             }
-            Effect::Answer { place, answer: answer @ (Answer::Served(_) | Answer::Difference { .. }) } => {
+            Effect::Answer {
+                place,
+                answer: answer @ (Answer::Served(_) | Answer::Difference { .. } | Answer::History(_)),
+            } => {
                 return Some(Later::Answer(self.places.try_remove(place as usize)?, answer));
             }
             Effect::Answer { place, answer } => {

@@ -212,7 +212,8 @@ pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary
         machine.exchange(maintenance, fitness, now);
     });
     let summary = node.tables.summary();
-    node.tables.metrics.sample(&summary);
+    node.store.keep_history(summary.needs_history);
+    node.tables.metrics.sample(&summary, node.store.history_bytes());
     let skew_s = summary.clock_skew_ms / 1000;
     if node.tables.clock_skew_s.swap(skew_s, Ordering::Relaxed).abs_diff(skew_s) > 1 {
         tracing::warn!(skew_s, "this machine's clock has changed against the cluster's time, which dates the data");

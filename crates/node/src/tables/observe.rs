@@ -10,6 +10,8 @@ pub(super) struct TableMetrics {
     clock_skew: Gauge,
     elections: Counter,
     copied: Counter,
+    read: Counter,
+    history: Gauge,
     follower_reads: Counter,
 }
 
@@ -22,7 +24,11 @@ impl TableMetrics {
         describe_counter!("dynamo_table_elections_total", "Elections that this node has won");
         describe_counter!("dynamo_table_items_copied_total", "Items that this node has changed to catch up");
         describe_counter!("dynamo_table_follower_reads_total", "Reads that this home has answered without leading");
+        describe_counter!("dynamo_table_catch_up_reads_total", "Items that this node has read to let a home catch up");
+        describe_gauge!("dynamo_table_history_bytes", "The size of the history of changes, by which homes catch up");
         Self {
+            read: counter!("dynamo_table_catch_up_reads_total"),
+            history: gauge!("dynamo_table_history_bytes"),
             led: gauge!("dynamo_table_partitions_led"),
             behind: gauge!("dynamo_table_partitions_behind"),
             leaderless: gauge!("dynamo_table_partitions_leaderless"),
@@ -33,7 +39,8 @@ impl TableMetrics {
         }
     }
 
-    pub fn sample(&self, summary: &Summary) {
+    pub fn sample(&self, summary: &Summary, history_bytes: u64) {
+        self.history.set(history_bytes as f64);
         self.led.set(summary.led.len() as f64);
         self.behind.set(summary.behind as f64);
         self.leaderless.set(summary.leaderless as f64);
@@ -45,6 +52,7 @@ impl TableMetrics {
         match event {
             Event::Elected(_) => self.elections.increment(1),
             Event::Copied(items) => self.copied.increment(items as u64),
+            Event::Read(items) => self.read.increment(items),
             Event::ReadAsFollower => self.follower_reads.increment(1),
             Event::Damaged => tracing::warn!(
                 target: "dynamo_node::tables",

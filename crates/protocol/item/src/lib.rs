@@ -7,6 +7,7 @@
 
 pub mod clock;
 pub mod codec;
+pub mod cursor;
 mod error;
 pub mod log;
 mod mutation;

@@ -31,6 +31,7 @@ pub mod admin;
 mod cluster;
 pub mod compaction;
 pub mod consensus;
+pub mod deadlines;
 pub mod driver;
 mod effect;
 mod input;

@@ -1,24 +1,54 @@
-//! Background work on items: the pace at which followers catch up (§6.5), and the scrubber.
+//! The pace of background work on items (§6.5): catching up, on both sides, and deleting what a node has given away.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
 
-use bytes::Bytes;
-use dynamo_maintenance::Maintenance;
-use dynamo_storage::tables::{Detail, TableRead};
+use dynamo_storage::tables::TableRead;
 
-use crate::{
-    node::{Node, Waiter},
-    replica::Replica,
-};
+use crate::node::Waiter;
 
-/// The chunks that are compared at once. Each takes a few MiB of memory at most.
+/// The chunks that are compared at once, and as many more if clients wait. Each takes a few MiB of memory at most.
 const CHUNKS_MAX: usize = 8;
-/// The shortest pause between two pages of the scrubber, which makes about 1 MiB a second, and that between two passes.
-const SCRUB_PAGE_US: u64 = 250_000;
-const SCRUB_PASS_US: u64 = 60_000_000;
+/// What may be moved at once.
+const BURST_BYTES: u64 = 4 << 20;
+/// A leader answers after this time, whatever its rate. Clients may have begun to wait for the follower meanwhile.
+const DELAY_MAX_US: u64 = 2_000_000;
+/// What an entry of a history counts for in the rate of background work.
+pub(crate) const TRANSITION_BYTES: usize = 8;
+
+/// Keeps one kind of work to its share of the node's background rate.
+#[derive(Default)]
+pub(crate) struct Budget {
+    /// The bytes that were moved ahead of the rate.
+    debt: u64,
+    /// The bytes that maintenance was not told of.
+    moved: u64,
+    paced_at: u64,
+}
+
+impl Budget {
+    pub fn has_room(&self) -> bool {
+        self.debt < BURST_BYTES
+    }
+
+    /// What had to go on without room is forgiven beyond a few bursts. Otherwise later work would wait for hours.
+    pub fn charge(&mut self, bytes: usize) {
+        let bytes = (bytes as u64).min(4 * BURST_BYTES - self.debt);
+        self.debt += bytes;
+        self.moved += bytes;
+    }
+
+    /// `report` takes the bytes that were moved, and returns the bytes that may be moved in a second.
+    pub fn pace(&mut self, now: u64, report: impl FnOnce(u64) -> u64) {
+        let passed = now - std::mem::replace(&mut self.paced_at, now);
+        if self.debt > 0 {
+            let rate = report(std::mem::take(&mut self.moved));
+            self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
+        }
+    }
+}
 
 /// The partitions that wait to compare their next chunk. The lowest goes first, so that few are half done.
 #[derive(Default)]
@@ -30,16 +60,21 @@ pub(crate) struct CopyQueue {
     pub running: usize,
     /// Each [`HeldChunk`] is a reference to this.
     held: Arc<()>,
-    /// The bytes that were moved ahead of the rate.
-    debt: u64,
-    /// The bytes that maintenance was not told of.
-    moved: u64,
-    paced_at: u64,
+    delayed: VecDeque<DelayedRead>,
+    pub budget: Budget,
 }
 
 /// A chunk that waits in memory. It counts as running until this is dropped.
 pub(crate) struct HeldChunk {
     _counted: Arc<()>,
+}
+
+/// What a leader has to read for a follower.
+pub(crate) struct DelayedRead {
+    pub partition: u16,
+    pub read: TableRead,
+    pub waiter: Waiter,
+    pub since: u64,
 }
 
 impl CopyQueue {
@@ -53,72 +88,18 @@ impl CopyQueue {
     }
 
     pub fn pop(&mut self) -> Option<u16> {
-        /// What may be moved at once.
-        const BURST_BYTES: u64 = 4 << 20;
-        let held = Arc::strong_count(&self.held) - 1;
-        if self.running + held >= CHUNKS_MAX {
-            return None;
+        let chunks = self.running + Arc::strong_count(&self.held) - 1;
+        if chunks < 2 * CHUNKS_MAX && !self.urgent.is_empty() {
+            return self.urgent.pop_first();
         }
-        self.urgent.pop_first().or_else(|| if self.debt < BURST_BYTES { self.paced.pop_first() } else { None })
+        if chunks < CHUNKS_MAX && self.budget.has_room() { self.paced.pop_first() } else { None }
     }
 
-    pub fn charge(&mut self, bytes: usize) {
-        self.debt += bytes as u64;
-        self.moved += bytes as u64;
+    pub fn delay(&mut self, read: DelayedRead) {
+        self.delayed.push_back(read);
     }
 
-    /// Takes this node's share of the rate of all background work.
-    pub fn pace(&mut self, maintenance: &mut Maintenance, now: u64) {
-        let passed = now - std::mem::replace(&mut self.paced_at, now);
-        if self.debt > 0 {
-            let rate = maintenance.items_moved(std::mem::take(&mut self.moved), now);
-            self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
-        }
-    }
-}
-
-/// Reads all items in small steps, to find damaged ones early.
-#[derive(Default)]
-pub(crate) struct Scrubber {
-    in_pass: bool,
-    partition: u16,
-    after: Option<Bytes>,
-    not_before: u64,
-    /// The bytes and the damaged items of the last page that are not reported to maintenance yet.
-    unreported: Option<(u64, u64)>,
-}
-
-impl Scrubber {
-    /// The partition that it reads. `None` between two passes.
-    pub fn position(&self) -> Option<u16> {
-        self.in_pass.then_some(self.partition)
-    }
-
-    pub fn on_time(&mut self, replicas: &BTreeMap<u16, Replica>, node: &mut Node) {
-        if node.now < self.not_before {
-            return;
-        }
-        let Some((&partition, _)) = replicas.range(self.partition..).next() else {
-            *self = Scrubber { not_before: node.now + SCRUB_PASS_US, ..Scrubber::default() };
-            return;
-        };
-        (self.in_pass, self.partition, self.not_before) = (true, partition, u64::MAX);
-        node.read(partition, TableRead::Scrub(self.after.take()), Waiter::Scrub);
-    }
-
-    /// If the page could not be read, the scrubber goes on with the next partition.
-    pub fn on_page(&mut self, page: Option<&Detail>) {
-        (self.after, self.unreported) = match page {
-            Some(Detail::Scrubbed { damaged, go_on, bytes }) => (go_on.clone(), Some((*bytes, damaged.len() as u64))),
-            _ => (None, Some((0, 0))),
-        };
-        self.partition += u16::from(self.after.is_none());
-    }
-
-    /// Pauses until the last page is paid for. It leaves half of the rate to the scrubber of buckets.
-    pub fn pace(&mut self, maintenance: &mut Maintenance, now: u64) {
-        let Some((bytes, damaged)) = self.unreported.take() else { return };
-        let pause_us = if bytes > 0 { 2_000_000 * bytes / maintenance.items_scrubbed(bytes, damaged, now) } else { 0 };
-        self.not_before = now + pause_us.max(SCRUB_PAGE_US);
+    pub fn pop_delayed(&mut self, now: u64) -> Option<DelayedRead> {
+        self.delayed.pop_front_if(|read| self.budget.has_room() || now >= read.since + DELAY_MAX_US)
     }
 }

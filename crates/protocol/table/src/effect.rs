@@ -89,6 +89,10 @@ pub enum Event {
     Vouched,
     /// As a follower, it has taken so many records or deletions by a comparison.
     Copied(usize),
+    /// It has read so many items to let itself or a follower catch up.
+    Read(u64),
+    /// As a follower, it has traced the histories, which have left so many leaves unexplained.
+    Traced(usize),
     /// As a follower, it has held back an answer that had overtaken the leader's writes.
     AnswerHeld,
     /// Before it leads, it has restored so many records that a catch-up had changed.

@@ -31,6 +31,8 @@ mod node;
 mod peers;
 mod replica;
 mod router;
+mod scrubber;
+pub mod trace;
 
 pub use clocks::ClockReading;
 pub use effect::{Attempts, Effect, Event};

@@ -1,9 +1,10 @@
 //! What nodes say to each other about tables. [`Codec`] encodes it.
 
+use bytes::Bytes;
 use dynamo_item::{Ballot, Error, Request, Response, Stamp, codec::Codec, enum_codec, struct_codec};
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
-use dynamo_storage::tables::{Change, Chunk, Difference};
+use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
 
 /// A question to a peer.
@@ -85,6 +86,29 @@ pub enum Ask {
         /// The root of the sender's tree.
         root: u64,
     },
+    /// The same, from release 0.5.0 on: [`Answer::Outline`].
+    Outline {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The root of the sender's tree.
+        root: u64,
+    },
+    /// For a page of the leader's history: [`Answer::History`].
+    History {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The wanted leaves, in ascending order.
+        leaves: Vec<u32>,
+        /// The page has what is older than this.
+        cursor: HistoryCursor,
+    },
+    /// For single records of the leader: [`Answer::Difference`].
+    Fetch {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// Their slots, in ascending order.
+        slots: Vec<Bytes>,
+    },
     /// How the sender's items differ from the leader's: [`Answer::Difference`].
     Compare {
         /// The leader's ballot.
@@ -133,6 +157,17 @@ pub enum Answer {
         /// The leader's last write by then.
         at: Stamp,
     },
+    /// The same, and what else the leader has.
+    Outline {
+        /// As in `Leaves`.
+        leaves: Option<Vec<(u32, u64)>>,
+        /// As in `Leaves`.
+        at: Stamp,
+        /// Its size and its history.
+        extent: Extent,
+    },
+    /// A page of the leader's history.
+    History(HistoryPage),
     /// The result of a comparison.
     Difference {
         /// What the follower has to change.
@@ -221,6 +256,9 @@ enum_codec!(Ask {
     8 => Compare { ballot, chunk },
     9 => CaughtUp,
     10 => Seal { ballot, epoch },
+    11 => Outline { ballot, root },
+    12 => History { ballot, leaves, cursor },
+    13 => Fetch { ballot, slots },
 });
 enum_codec!(Answer {
     1 => Pong { clock, health },
@@ -230,6 +268,8 @@ enum_codec!(Answer {
     5 => Difference { difference, at },
     6 => Refused,
     7 => WallPong { clock, health, wall_ms },
+    8 => Outline { leaves, at, extent },
+    9 => History(page),
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
 enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });
@@ -257,7 +297,9 @@ impl Question {
     /// The stream that carries the question and its answer.
     pub fn class(&self) -> Class {
         match self {
-            Question::Replica { ask: Ask::Compare { .. }, .. } => Class::Background,
+            Question::Replica { ask: Ask::Compare { .. } | Ask::History { .. } | Ask::Fetch { .. }, .. } => {
+                Class::Background
+            }
             _ => Class::Foreground,
         }
     }

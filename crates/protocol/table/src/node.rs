@@ -122,7 +122,7 @@ pub(crate) enum Waiter {
     Source {
         ballot: Ballot,
         place: u64,
-        root: Option<u64>,
+        sought: Sought,
     },
     Follow {
         session: u64,
@@ -138,8 +138,18 @@ pub(crate) enum Waiter {
     Seal {
         ballot: Ballot,
     },
+    /// The read before the first step of a deletion.
+    BeforeTidy,
     Tidy,
     Scrub,
+}
+
+/// What a follower that catches up wants from its leader.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Sought {
+    Leaves { unless_root: u64 },
+    Outline { unless_root: u64 },
+    Changes { is_paced: bool },
 }
 
 pub(crate) struct Call {

@@ -11,18 +11,19 @@ use dynamo_request::{Class, Lost};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{
     StoreError,
-    tables::{ReplicaState, TableOutcome},
+    tables::{Detail, ReplicaState, TableOutcome},
 };
 
 use crate::{
     ClockReading, Effect, Event, Fitness, Settings,
-    background::Scrubber,
+    background::{Budget, DelayedRead},
     coordinator::Coordinator,
     homes::Homes,
     message::{Answer, Health, Question, Served},
     node::{Asked, Call, Node, Origin, Ticket, Waiter},
     peers::SILENCE_US,
     replica::Replica,
+    scrubber::Scrubber,
 };
 
 /// How often all replicas are visited, and how often requests that wait for a leader.
@@ -30,6 +31,10 @@ const TICK_US: u64 = 50_000;
 const TICK_WAITING_US: u64 = 5_000;
 /// A call ends after this time, even if its peer answers others.
 const CALL_US: u64 = 10_000_000;
+/// A node keeps its history for this long after it has last seen a home behind. It sees only some of them.
+const HISTORY_US: u64 = 60_000_000;
+/// What one step of [`Replica::tidy`] counts for in the rate of background work.
+const TIDY_BYTES: usize = 64 << 10;
 
 /// The tables of one node. After each call, the driver carries out [`Tables::next_effect`] until there is none.
 ///
@@ -41,7 +46,10 @@ pub struct Tables {
     replicas: BTreeMap<u16, Replica>,
     coordinator: Coordinator,
     scrubber: Scrubber,
+    tidying: Budget,
     visited_at: u64,
+    /// When a home was last seen to be behind.
+    behind_at: u64,
 }
 
 /// A node's part in the tables, in partitions.
@@ -53,6 +61,12 @@ pub struct Summary {
     pub transferable: usize,
     /// Its home partitions in which it has not caught up since its start or since it missed writes.
     pub behind: usize,
+    /// An estimate of the bytes that it has still to compare or copy to catch up, unless a history spares that.
+    pub bytes_to_compare: u64,
+    /// An estimate of the bytes that the scrubber's pass has still to read.
+    pub bytes_to_scrub: u64,
+    /// Whether the store should keep a long history, because a home may be behind.
+    pub needs_history: bool,
     /// Its home partitions in which it knows no leader.
     pub leaderless: usize,
     /// Its home partitions in which it last heard that the disk of a home is full or failing.
@@ -68,8 +82,17 @@ impl Tables {
     pub fn new(settings: Settings, on_disk: Vec<(u16, ReplicaState)>, now: u64) -> Tables {
         let replicas =
             on_disk.into_iter().map(|(partition, state)| (partition, Replica::new(partition, state))).collect();
-        let (config, coordinator, scrubber) = Default::default();
-        Tables { node: Node::new(settings, now), config, replicas, coordinator, scrubber, visited_at: now }
+        let (config, coordinator, scrubber, tidying) = Default::default();
+        Tables {
+            node: Node::new(settings, now),
+            config,
+            replicas,
+            coordinator,
+            scrubber,
+            tidying,
+            visited_at: now,
+            behind_at: now,
+        }
     }
 
     /// The next thing to do.
@@ -78,6 +101,8 @@ impl Tables {
         while node.effects.is_empty() {
             if let Some((request, served)) = node.served.pop_front() {
                 coordinator.on_served(request, node.me(), served, node);
+            } else if let Some(DelayedRead { partition, read, waiter, .. }) = node.copies.pop_delayed(node.now) {
+                node.read(partition, read, waiter);
             } else if !coordinator.resume(config.as_ref()?.ring(), replicas, node) {
                 replicas.get_mut(&node.copies.pop()?)?.compare_next_chunk(node);
             }
@@ -104,7 +129,8 @@ impl Tables {
         node.has_logs = config.has_logs();
         node.had_loss = maintenance.accepted_losses() > 0;
         node.extent_of_losses = maintenance.extent_of_losses();
-        node.copies.pace(maintenance, node.now);
+        node.copies.budget.pace(node.now, |bytes| maintenance.items_moved(bytes, node.now));
+        self.tidying.pace(node.now, |bytes| maintenance.items_deleted(bytes, node.now));
         self.scrubber.pace(maintenance, node.now);
         if self.adopt(&config) || changed {
             self.visit_replicas();
@@ -308,8 +334,14 @@ impl Tables {
         if let (Ok(outcome), Some(_)) = (&result, ticket.submitted) {
             replica.on_durable(number, outcome.state);
         }
+        let has_tidied = matches!(ticket.waiter, Waiter::Tidy)
+            && result.as_ref().is_ok_and(|outcome| matches!(outcome.detail, Detail::Done | Detail::Forgot { .. }));
         replica.on_stored(ticket.waiter, result, &mut self.node);
         replica.assert_invariants(&self.node);
+        if has_tidied && self.tidying.has_room() {
+            self.tidying.charge(TIDY_BYTES);
+            self.tidy();
+        }
     }
 
     /// Time has passed. Call this every [`Tables::tick_us`].
@@ -337,7 +369,15 @@ impl Tables {
         self.node.watch_disk();
         self.visit_replicas();
         self.scrubber.on_time(&self.replicas, &mut self.node);
-        // One partition at a time, because a deletion holds up the writes behind it.
+        if self.replicas.values().any(|replica| replica.has_home_behind(&self.node)) {
+            self.behind_at = now;
+        }
+        self.tidy();
+    }
+
+    /// One partition at a time, because a deletion holds up the writes behind it. Each tick begins a step, and further
+    /// ones follow within the background rate.
+    fn tidy(&mut self) {
         if let Some(replica) = self.replicas.values_mut().find(|replica| replica.is_untidy(&self.node)) {
             replica.tidy(&mut self.node);
         }
@@ -355,7 +395,12 @@ impl Tables {
 
     /// This node's part in the tables.
     pub fn summary(&self) -> Summary {
-        let mut summary = Summary { clock_skew_ms: self.node.clocks.skew_ms(), ..Summary::default() };
+        let mut summary = Summary {
+            clock_skew_ms: self.node.clocks.skew_ms(),
+            bytes_to_scrub: self.scrubber.bytes_left,
+            needs_history: self.node.now < self.behind_at + HISTORY_US,
+            ..Summary::default()
+        };
         self.replicas.values().for_each(|replica| replica.summarize(&mut summary, &self.node));
         summary
     }

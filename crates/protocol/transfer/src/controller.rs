@@ -94,6 +94,14 @@ impl Controller {
         }
     }
 
+    /// A rate that was at the least one follows it, also downwards.
+    pub(crate) fn set_least_rate(&mut self, bytes_per_s: u64) {
+        if self.rate_bytes_per_s <= self.settings.rate_min_bytes_per_s.max(bytes_per_s) {
+            self.rate_bytes_per_s = bytes_per_s;
+        }
+        self.settings.rate_min_bytes_per_s = bytes_per_s;
+    }
+
     /// The present rate, in bytes per second. Without any foreground traffic it is the greatest one.
     pub(crate) fn rate(&self) -> u64 {
         match (self.idle, self.resting) {

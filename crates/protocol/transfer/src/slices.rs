@@ -180,6 +180,13 @@ impl Slices {
         self.controller.travel_us = round_trip_us.saturating_mul(2);
     }
 
+    /// Sets a least rate that the data requires. It counts only between the configured least and greatest one.
+    pub fn require(&mut self, bytes_per_s: u64, now: u64) {
+        self.refill(now);
+        let SliceSettings { rate_min_bytes_per_s: min, rate_max_bytes_per_s: max, .. } = self.settings;
+        self.controller.set_least_rate(bytes_per_s.clamp(min, max));
+    }
+
     /// What the driver waits for before the next sample.
     pub fn watch(&self) -> Watch {
         self.controller.watch()

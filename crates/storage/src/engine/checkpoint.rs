@@ -1,4 +1,4 @@
-//! The compaction filter, which is our only way into a merge that is under way. It keeps every key.
+//! The compaction filter, which is our only way into a merge that is under way. It keeps every key of the data.
 //!
 //! In our own merges it calls a checkpoint, and moves the large values whose files are to go. In fjall's merges it
 //! watches the free space, and ends the merge before the disk is full. That is a last resort, because fjall then
@@ -16,7 +16,7 @@ use std::{
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{compaction::Merging, large_values};
+use super::{compaction::Merging, database::LID_KEY, large_values};
 use crate::space::{SpaceProbe, disk_probe};
 
 /// The work between two checkpoints.
@@ -38,24 +38,31 @@ impl MovedKeys {
     }
 }
 
+/// What one of our merges changes.
+#[derive(Default)]
+pub(super) struct Edits {
+    pub moved: MovedKeys,
+    pub drops_lid_key: bool,
+}
+
 thread_local! {
     /// Set while this thread is in one of our merges, and outside the checkpoint itself.
     static CHECKPOINT: RefCell<Option<Box<dyn FnMut() -> bool>>> = const { RefCell::new(None) };
     /// Set until fjall begins our merge. It does not say whether it has declined one.
-    static MOVED: Cell<Option<MovedKeys>> = const { Cell::new(None) };
+    static EDITS: Cell<Option<Edits>> = const { Cell::new(None) };
 }
 
 /// Runs `merge` with a checkpoint, which returns whether the merge goes on. Also returns whether fjall has begun it.
 pub(super) fn watched<T>(
     checkpoint: impl FnMut() -> bool + 'static,
-    moved: &MovedKeys,
+    edits: Edits,
     merge: impl FnOnce() -> T,
 ) -> (T, bool) {
     CHECKPOINT.set(Some(Box::new(checkpoint)));
-    MOVED.set(Some(moved.clone()));
+    EDITS.set(Some(edits));
     let _end = EndOfWatch;
     let result = merge();
-    (result, MOVED.take().is_none())
+    (result, EDITS.take().is_none())
 }
 
 /// The checkpoint has a handle of the database, so it must not outlive a merge that panics.
@@ -79,7 +86,7 @@ pub(super) struct Checkpoints {
 /// fjall calls it only for keys that stay. So a long run of deleted keys has no checkpoint.
 struct Filter {
     shared: Checkpoints,
-    moved: MovedKeys,
+    edits: Edits,
     entries: u64,
     probed: Instant,
 }
@@ -90,8 +97,8 @@ impl Factory for Checkpoints {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        let moved = MOVED.take().unwrap_or_default();
-        Box::new(Filter { shared: self.clone(), moved, entries: 0, probed: Instant::now() })
+        let edits = EDITS.take().unwrap_or_default();
+        Box::new(Filter { shared: self.clone(), edits, entries: 0, probed: Instant::now() })
     }
 }
 
@@ -121,7 +128,10 @@ impl CompactionFilter for Filter {
         if self.entries.is_multiple_of(ENTRIES_AT_ONCE) {
             self.check()?;
         }
-        if !self.moved.has(item.key()) {
+        if self.edits.drops_lid_key && **item.key() == LID_KEY {
+            return Ok(Verdict::Destroy);
+        }
+        if !self.edits.moved.has(item.key()) {
             return Ok(Verdict::Keep);
         }
         // A damaged value stays in its file until the node has mended the record.

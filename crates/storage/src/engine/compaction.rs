@@ -23,7 +23,7 @@ use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
 
 use super::{
     EngineError,
-    checkpoint::{ENTRIES_AT_ONCE, MovedKeys, SLICE, watched},
+    checkpoint::{ENTRIES_AT_ONCE, Edits, MovedKeys, SLICE, watched},
     database::{LEVEL_0_RUNS_MERGED, Open, engine_error},
     large_tree,
     large_values::DEAD_SHARE,
@@ -348,7 +348,8 @@ impl Run {
         let (run, merged, mut began) = (self.clone(), keyspace.clone(), Instant::now());
         self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
         let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
-        let (result, has_begun) = watched(checkpoint, moved, || merge(&self.open.database, keyspace, strategy));
+        let edits = Edits { moved: moved.clone(), drops_lid_key: upper > 0 };
+        let (result, has_begun) = watched(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
         self.open.merging.deep.fetch_sub(usize::from(upper > 1), Ordering::AcqRel);
         result.map_err(|error| self.state.borrow_mut().ended_by.take().unwrap_or(error))?;
         Ok(has_begun)

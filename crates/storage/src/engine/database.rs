@@ -56,6 +56,9 @@ const KEYSPACE: &str = "records";
 pub(super) const NOBODYS_KEY: [u8; 1] = [0];
 /// The same above all spaces. Our flushes have both, so their files span all keys. [`super::steps`] needs that.
 const HIGHEST_KEY: [u8; 1] = [0xff];
+/// Only level 1 of a [large tree](super::large_tree) has this key. Its file is then beyond the range of level 2, so
+/// fjall can't merge it, and never empties the level.
+pub(super) const LID_KEY: [u8; 2] = [0xff, 0xff];
 /// Another one, for [`Open::mark_end`].
 const MARK_KEY: [u8; 2] = [0, 2];
 /// fjall itself sleeps at 4. A flush that was already requested can still add one after our check.
@@ -123,7 +126,7 @@ impl Open {
             presence::check(path)?;
         }
         let was_there = journal::mend(path)?;
-        let memtable_bytes = settings.memtable_bytes.max(settings.table_bytes / 64);
+        let memtable_bytes = settings.memtable_bytes.max(1 << 20);
         // A node with a full disk has to start all the same. fjall reports damage by itself.
         let changed = stored_settings::set(path, memtable_bytes, settings.compressed)
             .inspect_err(|error| tracing::warn!(%error, "the engine keeps its settings until the next start"));
@@ -254,14 +257,37 @@ impl Open {
 
     /// Flushes a memtable, even an empty one. fjall then also deletes the files that no snapshot needs any more.
     pub(super) fn flush(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
+        self.flush_with(keyspace, None)
+    }
+
+    /// The same with one more key that belongs to no space.
+    pub(super) fn flush_with(&self, keyspace: &Keyspace, key: Option<&[u8]>) -> Result<(), EngineError> {
         if self.journal.failed() {
             return Err(EngineError::Broken);
         }
         let alone = self.journal.prepare(0);
         self.wait_for_flushes()?;
+        key.into_iter().try_for_each(|key| keyspace.insert(key, [])).map_err(engine_error)?;
         begin_flush(keyspace)?;
         drop(alone);
         wait_for_flush(&self.database, keyspace)
+    }
+
+    /// No commit may be under way.
+    pub(super) fn settle(&self) -> Result<(), EngineError> {
+        let Open { database, records, .. } = self;
+        records.rotate_memtable().map_err(engine_error)?;
+        wait_for_flush(database, records)?;
+        loop {
+            let before = records.tree.current_version().id();
+            compaction::merge(database, records, records.config.compaction_strategy.clone())?;
+            while database.active_compactions() > 0 {
+                std::thread::sleep(PRESSURE_POLL / 8);
+            }
+            if records.tree.current_version().id() == before {
+                return Ok(());
+            }
+        }
     }
 
     /// Writes a new number behind all batches, durably. No commit may be under way.

@@ -177,10 +177,12 @@ impl FjallEngine {
         self.run(allowance, pace, Run::drain_due_level)
     }
 
-    /// Whether fjall itself flushes or merges.
-    pub fn is_merging(&self) -> bool {
-        let is_busy = |open: &Open| open.database.active_compactions() + open.records.sealed_memtable_count() > 0;
-        self.with(|open| Ok(is_busy(open))).unwrap_or(false)
+    /// Flushes the records, and returns when fjall has no more merges to make. A model keeps its pace with this.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn settle(&self) -> Result<(), EngineError> {
+        self.with(|open| open.settle())
     }
 
     /// The values that merges have rewritten since the engine was opened.

@@ -17,13 +17,17 @@ use super::{
     EngineError,
     checkpoint::MovedKeys,
     compaction::{LAST_LEVEL, Run, WAIT},
-    database::Open,
+    database::{LID_KEY, Open},
     room::level_sizes,
     steps::{PIECES, Step, smallest_step},
 };
 
 /// The files of the last level. A tree is large once fjall would need more for it.
 const LAST_LEVEL_FILES: u64 = 384;
+/// The files of levels 4 and 5. One step can't take that many, so a few stray keys don't rewrite a whole level.
+const MIDDLE_LEVEL_FILES: u64 = 96;
+/// The size of files that are appended to the last level, in fjall's files.
+const APPENDED_FILE: u64 = 48;
 /// The limit of level 2, in fjall's files. fjall's own limit is 120.
 const LEVEL_2_FILES: u64 = 80;
 /// Each level's limit is this part of the next one's. A higher ratio saves space, and costs writes.
@@ -53,6 +57,11 @@ pub(super) fn needs_drains(open: &Open) -> bool {
     is_large(open) || has_large_file()
 }
 
+fn has_lid_key(open: &Open) -> bool {
+    let version = open.records.tree.current_version();
+    version.level(1).is_some_and(|level| !level.is_empty() && **level.aggregate_key_range().max() == LID_KEY)
+}
+
 fn largest_file(open: &Open, level: u8) -> u64 {
     let version = open.records.tree.current_version();
     let runs = version.level(level.into()).into_iter().flat_map(|level| level.iter());
@@ -76,7 +85,9 @@ fn file_bytes(open: &Open, level: u8) -> u64 {
     let lower = sizes[usize::from(level) + 1];
     let wanted = match level + 1 {
         LAST_LEVEL => ((sizes[usize::from(level)] + lower) / LAST_LEVEL_FILES).max(open.table_bytes),
-        _ => (sizes[usize::from(level)] + lower) / PIECES,
+        // One step must be able to split all of level 3.
+        3 => (sizes[usize::from(level)] + lower) / PIECES,
+        _ => (sizes[usize::from(level)] + lower) / MIDDLE_LEVEL_FILES,
     };
     // fjall tries each window of up to 50 new files' worth. That takes long among the small files of an old store.
     let files = open.records.tree.level_table_count(usize::from(level) + 1).unwrap_or(0) as u64;
@@ -86,8 +97,13 @@ fn file_bytes(open: &Open, level: u8) -> u64 {
 
 /// The next step of a drain. Its files are equal, because a small last one would later take a whole step for itself.
 fn next_step(open: &Open, level: u8) -> Option<Step> {
-    let wanted = file_bytes(open, level);
+    let mut wanted = file_bytes(open, level);
     let step = smallest_step(&open.records, level, wanted)?;
+    if level + 1 == LAST_LEVEL && step.upper_bytes > step.bytes / 3 * 2 {
+        // A fill in key order never rewrites these files, so they get the size that a larger store will need.
+        let roomy = (APPENDED_FILE * open.table_bytes).min(step.bytes / 12).min(3 * largest_file(open, LAST_LEVEL));
+        wanted = wanted.max(roomy);
+    }
     let files = (step.bytes / wanted).max(1);
     let equal = (step.bytes / files / 50 * 51).max(wanted);
     Some(step.with_files_of(equal))
@@ -176,11 +192,11 @@ impl Run {
     fn keep_lid(self: &Rc<Run>) -> Result<(), EngineError> {
         let Some(_top) = self.open.levels.try_lock(1..=1) else { return Ok(()) };
         let sizes = level_sizes(&self.open.records.tree);
-        if sizes[1] > 0 && sizes[2] > 0 || !self.has_room(sizes[0] + sizes[1])? {
+        if has_lid_key(&self.open) && sizes[2] > 0 || !self.has_room(sizes[0] + sizes[1])? {
             return Ok(());
         }
         if sizes[2] > 0 {
-            self.open.flush(&self.open.records)?;
+            self.open.flush_with(&self.open.records, Some(&LID_KEY))?;
             return self.merge_top(0);
         }
         self.renew_lid().map(|_| ())
@@ -196,7 +212,7 @@ impl Run {
         self.open.flush(records)?;
         self.merge_top(0)?;
         // fjall looks for merges after each flush. So the flush for the new lid comes while the old one is still on.
-        self.open.flush(records)?;
+        self.open.flush_with(records, Some(&LID_KEY))?;
         self.merge_top(1)?;
         self.merge_top(0).map(|()| None)
     }

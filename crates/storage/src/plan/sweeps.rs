@@ -2,41 +2,54 @@
 //! records.
 //!
 //! The engine keeps a marker for each deleted key, and a scan has to pass over them. If each step of a deletion began
-//! at the range's start, the deletion would take quadratic time. Nothing here is stored: after a restart, the first
-//! step passes over the markers once.
+//! at the range's start, the deletion would take quadratic time. Nothing here is stored: after a restart or an
+//! election, a read before the first step notes the markers as a gap.
+
+use std::{collections::BTreeMap, ops::Bound};
 
 use bytes::Bytes;
 
-/// A node deletes few ranges at a time. The oldest one is forgotten, because its deletion may have been abandoned.
-const SWEEPS_MAX: usize = 8;
+/// A node deletes all its ranges in turn. A deletion that has missed this many turns of all others was abandoned.
+const TURNS_MAX: u64 = 1024;
 
 /// The deletions that are under way.
 #[derive(Default)]
-pub struct Sweeps(Vec<Sweep>);
+pub struct Sweeps {
+    /// No prefix begins with another one.
+    by_prefix: BTreeMap<Bytes, Sweep>,
+    steps: u64,
+}
 
 struct Sweep {
-    prefix: Bytes,
     /// No record with the prefix is left up to this key.
     reached: Bytes,
+    last_step: u64,
 }
 
 impl Sweeps {
     /// The key behind which the records with this prefix begin, if it is known.
     pub(super) fn reached(&self, prefix: &[u8]) -> Option<&[u8]> {
-        self.0.iter().find(|sweep| sweep.prefix == prefix).map(|sweep| &sweep.reached[..])
+        self.by_prefix.get(prefix).map(|sweep| &sweep.reached[..])
     }
 
     /// The records with this prefix are deleted up to a key. `None` ends the deletion.
     pub(super) fn advance(&mut self, prefix: &[u8], reached: Option<Bytes>) {
-        self.0.retain(|sweep| sweep.prefix != prefix);
-        self.0.extend(reached.map(|reached| Sweep { prefix: Bytes::copy_from_slice(prefix), reached }));
-        if self.0.len() > SWEEPS_MAX {
-            self.0.remove(0);
+        self.steps += 1;
+        let is_new = self.by_prefix.remove(prefix).is_none();
+        let Some(reached) = reached else { return };
+        if is_new {
+            let oldest = self.steps.saturating_sub(TURNS_MAX * self.by_prefix.len() as u64);
+            let overlaps = |other: &[u8]| other.starts_with(prefix) || prefix.starts_with(other);
+            self.by_prefix.retain(|other, sweep| sweep.last_step >= oldest && !overlaps(other));
         }
+        self.by_prefix.insert(Bytes::copy_from_slice(prefix), Sweep { reached, last_step: self.steps });
     }
 
     /// A record is stored. A deletion that has passed its key begins again.
-    pub(super) fn on_stored(&mut self, slot: &Bytes) {
-        self.0.retain(|sweep| !slot.starts_with(&sweep.prefix) || *slot > sweep.reached);
+    pub(super) fn on_stored(&mut self, slot: &[u8]) {
+        let before = self.by_prefix.range::<[u8], _>((Bound::Unbounded, Bound::Included(slot))).next_back();
+        if let Some((prefix, _)) = before.filter(|(_, sweep)| *slot <= *sweep.reached) {
+            self.by_prefix.remove(&prefix.clone());
+        }
     }
 }

@@ -268,7 +268,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn is_touched(&self, space: Space, slot: &Bytes) -> bool {
+    pub(super) fn is_touched(&self, space: Space, slot: &Bytes) -> bool {
         self.overlay.contains_key(&(space, slot.clone()))
     }
 

@@ -106,6 +106,9 @@ struct Shared {
     /// Calls of `send` that may have read `closing` as false, and have not queued their message yet.
     submitting: AtomicUsize,
     closing: AtomicBool,
+    /// See [`Store::keep_history`].
+    keeps_history: AtomicBool,
+    history_bytes: AtomicU64,
     /// How long a sync took recently, microseconds.
     sync_us: AtomicU64,
     high_water: Option<Mutex<HighWaterFile>>,
@@ -252,6 +255,16 @@ impl<C: Completion> Store<C> {
     /// Live figures.
     pub fn counters(&self) -> &Counters {
         &self.shared.live.counters
+    }
+
+    /// Says whether a home of tables may be behind. The history of changes then grows, up to 1 % of the disk.
+    pub fn keep_history(&self, is_wanted: bool) {
+        self.shared.keeps_history.store(is_wanted, Ordering::Relaxed);
+    }
+
+    /// The size of that history.
+    pub fn history_bytes(&self) -> u64 {
+        self.shared.history_bytes.load(Ordering::Relaxed)
     }
 
     /// Figures of the records that are kept in memory. Never waits.

@@ -32,6 +32,7 @@ use crate::{
     error::StoreError,
     highwater::{HighWater, HighWaterFile},
     space::{SpaceProbe, disk_probe},
+    tables::history::HistoryFolder,
 };
 
 /// Sizes, limits and durability of a store.
@@ -232,8 +233,11 @@ fn start<C: Completion>(
         tree_shape: settings.tree_shape,
         leaf_notes: LEAF_NOTES,
     };
-    let (core, opened) =
+    let (mut core, opened) =
         Core::try_open(engine, core_settings, facts).map_err(|error| StoreError::opening(&place, error))?;
+    if let Some((directory, _)) = &on_disk {
+        core.keep_history_in(Arc::new(HistoryFolder::new(directory.history_path())));
+    }
     let high_water = match file {
         None => None,
         Some(mut file) => {
@@ -249,6 +253,8 @@ fn start<C: Completion>(
         queued_bytes: AtomicUsize::new(0),
         submitting: AtomicUsize::new(0),
         closing: AtomicBool::new(false),
+        keeps_history: AtomicBool::new(true),
+        history_bytes: AtomicU64::new(0),
         sync_us: AtomicU64::new(0),
         high_water,
         compaction: Default::default(),

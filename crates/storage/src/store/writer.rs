@@ -27,6 +27,7 @@ use crate::{
     highwater::HighWater,
     plan::Bounds,
     space::Room,
+    tables::history,
 };
 
 /// How often to check free space.
@@ -294,6 +295,7 @@ impl<C: Completion> Writer<C> {
             self.health.bytes_since = 0;
             self.check_engine();
             self.probe_space();
+            self.limit_history();
         }
         if self.core.is_broken() && now >= self.health.reopen_at {
             if self.may_reopen() {
@@ -302,6 +304,15 @@ impl<C: Completion> Writer<C> {
                 self.health.reopen_at = now + PROBE_EVERY;
             }
         }
+    }
+
+    /// The history gives its space up before writes are refused.
+    fn limit_history(&mut self) {
+        let Shared { live, keeps_history, history_bytes, on_disk, .. } = &*self.shared;
+        let headroom = self.health.headroom;
+        let is_wanted = keeps_history.load(Ordering::Relaxed) && on_disk.is_some() && !headroom.is_short();
+        self.core.limit_history(history::limit_bytes(live.counters.bytes(), headroom.free, is_wanted));
+        history_bytes.store(live.history.lock().bytes(), Ordering::Relaxed);
     }
 
     /// A small reserve must not be gone between two checks.

@@ -1,19 +1,22 @@
 //! Finds the items in which a follower differs from its leader, and those that are damaged.
 //!
 //! All items of a partition key share a leaf of the hash tree. So the leaves that differ are compared in chunks of
-//! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it. The leader's
-//! [history](super::history) spares that if the follower has only missed the latest changes.
+//! bounded size. An item that is equal costs 8 bytes on the network, but both sides read it. The
+//! [history](super::history) spares that as far as it reaches: the follower then fetches single items.
+//!
+//! A follower of 0.3.0 or 0.4.0 first asks for an empty range, with the sums of whole leaves. It takes the empty answer
+//! for a history that is too short.
 
 use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
 use bytes::Bytes;
-use dynamo_item::TableId;
+use dynamo_item::{Count, Error, TableId};
 use dynamo_merkle::entry_sum;
 
-use super::{Change, Chunk, Detail, Difference, Failure, NO_RANGE, checked, layout};
+use super::{Change, Chunk, Detail, Difference, Extent, Failure, ScrubFrom, checked, history, layout};
 use crate::{
     engine::{Page, Reading, Scan, Space},
-    key::tree_hash,
+    key::{ENCODED_BYTES_MAX, tree_hash},
     live::Live,
     record::{Head, Record},
 };
@@ -23,6 +26,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Items to read after a jump to another leaf. The number doubles while the items are wanted.
 const FIRST_PAGE: usize = 4;
 const PAGE_BYTES: usize = 256 << 10;
+/// About the size of an item without attributes.
+const ITEM_BYTES_MIN: usize = 64;
 
 pub(super) struct Reader<'a> {
     pub engine: &'a dyn Reading,
@@ -39,7 +44,10 @@ pub(super) fn found_damage(live: &Live, slot: &[u8]) -> u32 {
 impl Reader<'_> {
     pub fn leaves(&self) -> Detail {
         let partition = layout::stored_as(self.partition);
-        self.live.trees.with(partition, |tree| Detail::Leaves { root: tree.root(), leaves: tree.leaves().collect() })
+        let extent =
+            Extent { size: self.size(), history_since: history::beginning(&self.live.history, self.partition) };
+        let (root, leaves) = self.live.trees.with(partition, |tree| (tree.root(), tree.leaves().collect()));
+        Detail::Leaves { root, leaves, extent }
     }
 
     pub fn list(&self, leaves: &[u32], after: Option<Bytes>) -> Result<Detail, Failure> {
@@ -53,10 +61,13 @@ impl Reader<'_> {
         Ok(Detail::Listed { items, end })
     }
 
-    pub fn compare(&self, chunk: &Chunk) -> Result<Difference, Failure> {
+    pub fn compare(&self, chunk: &Chunk) -> Result<Detail, Failure> {
+        let mut read = Count::default();
         let mut unmatched: BTreeSet<u64> = chunk.sums.iter().copied().collect();
         let (mut changes, mut bytes) = (Vec::new(), 0);
         let end = self.walk(&chunk.leaves, chunk.after.clone(), chunk.last.as_ref(), |slot, stored| {
+            read.items += 1;
+            read.bytes += (slot.len() + stored.len()) as u64;
             // Only the head counts here. So a follower that has the record is not held up by damage to its body.
             let head = Head::decode(slot, &stored).map_err(|_| Failure::Damaged(slot.clone()))?;
             if !unmatched.remove(&entry_sum(tree_hash(slot), head.digest)) {
@@ -67,34 +78,59 @@ impl Reader<'_> {
             Ok(changes.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
         })?;
         let reached = if end { chunk.last.clone() } else { changes.last().map(|change| change.slot.clone()) };
-        Ok(Difference { changes, unmatched: unmatched.into_iter().collect(), reached })
+        let difference = Difference { changes, unmatched: unmatched.into_iter().collect(), reached };
+        Ok(Detail::Difference { difference, read })
     }
 
-    /// See [`Chunk::of_leaf_sums`].
-    pub fn compare_leaf_sums(&self, chunk: &Chunk) -> Result<Difference, Failure> {
-        let added = self.live.trees.with(layout::stored_as(self.partition), |tree| {
-            let theirs = chunk.leaves.iter().zip(&chunk.sums);
-            theirs.map(|(leaf, sum)| (*leaf, tree.leaf(*leaf).wrapping_sub(*sum))).collect()
-        });
-        let missed = self.live.history.lock().explain(self.partition, added);
+    pub fn fetch(&self, slots: &[Bytes]) -> Result<Detail, Failure> {
+        let prefix = layout::partition_prefix(self.partition);
+        if !slots.iter().all(|slot| slot.starts_with(&prefix) && slot.len() <= ENCODED_BYTES_MAX) {
+            return Err(Error::Invalid.into());
+        }
         let mut difference = Difference { changes: Vec::new(), unmatched: Vec::new(), reached: None };
-        let Some(missed) = missed else { return Ok(Difference { reached: NO_RANGE, ..difference }) };
-        let mut bytes = 0;
-        for slot in missed.into_iter().filter(|slot| Some(slot) > chunk.after.as_ref()) {
-            if difference.changes.len() >= CHUNK_ITEMS || bytes >= CHUNK_BYTES {
+        let mut read = Count::default();
+        for slot in slots {
+            if difference.changes.len() >= CHUNK_ITEMS || read.bytes >= CHUNK_BYTES as u64 {
                 difference.reached = difference.changes.last().map(|change| change.slot.clone());
                 break;
             }
-            let record = self.engine.get(Space::Data, &slot)?.map(|stored| checked(&slot, stored)).transpose()?;
-            let change = Change { slot, record: record.map(|record| (record.set, record.digest)) };
-            bytes += change.bytes();
+            let record = self.engine.get(Space::Data, slot)?.map(|stored| checked(slot, stored)).transpose()?;
+            let change = Change { slot: slot.clone(), record: record.map(|record| (record.set, record.digest)) };
+            read.items += 1;
+            read.bytes += change.bytes() as u64;
             difference.changes.push(change);
         }
-        Ok(difference)
+        Ok(Detail::Difference { difference, read })
     }
 
-    pub fn scrub(&self, after: Option<&[u8]>) -> Result<Detail, Failure> {
-        let Page { entries, end } = self.page(after, None, CHUNK_ITEMS)?;
+    fn size(&self) -> Count {
+        let tables = self.live.tables.lock(self.partition);
+        let counts = || tables.counts.values();
+        Count { items: counts().map(|count| count.items).sum(), bytes: counts().map(|count| count.bytes).sum() }
+    }
+
+    /// A table has a chance by its size, and each hash in it the same.
+    fn random_slot(&self, random: u64) -> Option<Bytes> {
+        let mut skipped = (random >> 16).checked_rem(self.size().bytes)?;
+        for (table, count) in &self.live.tables.lock(self.partition).counts {
+            match skipped.checked_sub(count.bytes) {
+                Some(left) => skipped = left,
+                None => return Some(layout::hash_start(self.partition, *table, random as u16)),
+            }
+        }
+        None
+    }
+
+    pub fn scrub(&self, from: &ScrubFrom, bytes_max: usize) -> Result<Detail, Failure> {
+        let after = match from {
+            ScrubFrom::Start => None,
+            ScrubFrom::After(slot) => Some(slot.clone()),
+            ScrubFrom::Anywhere(random) => self.random_slot(*random),
+        };
+        let prefix = &layout::partition_prefix(self.partition);
+        let limit = bytes_max / ITEM_BYTES_MIN;
+        let scan = Scan { space: Space::Data, prefix, after: after.as_deref(), until: None, limit, bytes_max };
+        let Page { entries, end } = self.engine.scan(scan)?;
         let go_on = entries.last().filter(|_| !end).map(|(slot, _)| Bytes::copy_from_slice(slot));
         let bytes = entries.iter().map(|(slot, stored)| (slot.len() + stored.len()) as u64).sum();
         let damaged = entries.into_iter().filter(|(slot, stored)| checked(slot, stored.clone()).is_err());

@@ -14,9 +14,11 @@
 //! an item's key from a bucket's, whose name is never empty.
 
 use bytes::Bytes;
-use dynamo_item::{IndexKey, Key, TableId};
+use dynamo_item::{
+    IndexKey, Key, TableId,
+    cursor::{cursor_of, put_collection},
+};
 use dynamo_ring::{Partition, ring_config::TABLE_PARTITIONS_MAX};
-use xxhash_rust::xxh3::xxh3_64;
 
 const TABLE_AT: usize = 5;
 pub(crate) const HASH_AT: usize = TABLE_AT + 8;
@@ -52,9 +54,7 @@ pub(crate) fn hash_start(partition: u16, table: TableId, hash: u16) -> Bytes {
 pub(crate) fn in_collection(partition: u16, table: TableId, partition_key: &[u8], rest: &[u8]) -> Bytes {
     let mut slot = Vec::with_capacity(KEY_AT + partition_key.len() + 2 + rest.len());
     slot.extend_from_slice(&table_prefix(partition, table));
-    slot.extend_from_slice(&xxh3_64(partition_key).to_be_bytes()[..2]);
-    crate::key::escape(partition_key, &mut slot);
-    slot.extend_from_slice(&[0, 1]);
+    put_collection(partition_key, &mut slot);
     slot.extend_from_slice(rest);
     slot.into()
 }
@@ -87,11 +87,6 @@ pub(crate) fn key_of(slot: &Bytes) -> Option<Key> {
 pub(crate) fn index_entry(slot: &[u8], key: &IndexKey) -> Option<(Bytes, Bytes)> {
     let (collection, sort_key) = slot.split_at(sort_key_at(slot)?);
     Some(([collection, &[key.index], &key.order].concat().into(), Bytes::copy_from_slice(sort_key)))
-}
-
-/// An item's place in its table and partition. The byte order of cursors is the order of a scan.
-pub fn cursor_of(key: &Key) -> Bytes {
-    slot(0, TableId(0), key).slice(HASH_AT..)
 }
 
 /// The key of a cursor. `None` if [`cursor_of`] does not make these bytes.

@@ -19,10 +19,11 @@ pub(crate) mod undo;
 pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Error, Evaluate, Item, Request, Response, Stamp, TableId, WallClock, log, struct_codec,
+    Action, Ballot, Count, Error, Evaluate, Item, Request, Response, Stamp, TableId, WallClock, log, struct_codec,
     transaction::{Lock, Pending},
 };
-pub use layout::{cursor_of, key_at};
+pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Transition};
+pub use layout::key_at;
 pub use state::ReplicaState;
 
 use crate::{
@@ -138,8 +139,22 @@ pub enum TableRead {
     },
     /// How a follower's items differ from those here: [`Detail::Difference`].
     Compare(Chunk),
-    /// Checks the items behind this slot for damage: [`Detail::Scrubbed`].
-    Scrub(Option<Bytes>),
+    /// The latest changes in some leaves: [`Detail::History`].
+    History {
+        /// The leaves, in ascending order.
+        leaves: Vec<u32>,
+        /// The page has what is older than this.
+        cursor: HistoryCursor,
+    },
+    /// The records in the first of these slots, which are in ascending order: [`Detail::Difference`].
+    Fetch(Vec<Bytes>),
+    /// Checks items for damage: [`Detail::Scrubbed`].
+    Scrub {
+        /// Where.
+        from: ScrubFrom,
+        /// About how much.
+        bytes: usize,
+    },
 }
 
 /// All items that a follower has in some leaves, within a range of slots.
@@ -166,24 +181,28 @@ pub struct Difference {
     pub reached: Option<Bytes>,
 }
 
-/// The end of a range without any slot.
-const NO_RANGE: Option<Bytes> = Some(Bytes::new());
-
-impl Chunk {
-    /// Describes the follower's items by the sums of whole leaves, one for each. The leader can answer it if the
-    /// follower has only missed its latest changes. To a node of 0.2.0 it is an empty range, which it can't answer.
-    pub fn of_leaf_sums(leaves: Vec<u32>, sums: Vec<u64>, after: Option<Bytes>) -> Chunk {
-        Chunk { leaves, after, last: NO_RANGE, sums }
-    }
+/// What a replica has of a partition, besides its hash tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    /// The size of all tables.
+    pub size: Count,
+    /// Its history has the changes behind this stamp.
+    pub history_since: Stamp,
 }
 
-impl Difference {
-    /// Whether the leader could not answer [`Chunk::of_leaf_sums`].
-    pub fn is_unknown(&self) -> bool {
-        self.reached == NO_RANGE
-    }
+/// Where the scrubber reads.
+#[derive(Clone, Debug, Default)]
+pub enum ScrubFrom {
+    /// At the partition's start.
+    #[default]
+    Start,
+    /// Behind this slot.
+    After(Bytes),
+    /// At a place that this random number chooses.
+    Anywhere(u64),
 }
 
+struct_codec!(Extent { size, history_since });
 struct_codec!(Change { slot, record });
 struct_codec!(Chunk { leaves, after, last, sums });
 struct_codec!(Difference { changes, unmatched, reached });
@@ -219,7 +238,11 @@ pub enum Detail {
         root: u64,
         /// The leaves that are not empty, with their sums.
         leaves: Vec<(u32, u64)>,
+        /// What else a follower wants to know.
+        extent: Extent,
     },
+    /// A page of the history.
+    History(HistoryPage),
     /// Items of some leaves.
     Listed {
         /// Their slots and sums, in order. A damaged record has the sum 0.
@@ -228,7 +251,12 @@ pub enum Detail {
         end: bool,
     },
     /// The result of a comparison.
-    Difference(Difference),
+    Difference {
+        /// What the follower has to change.
+        difference: Difference,
+        /// The items that were read for it.
+        read: Count,
+    },
     /// Items were checked.
     Scrubbed {
         /// The leaves of the damaged ones.
@@ -377,9 +405,12 @@ pub(crate) fn answer(
         TableRead::Serve(request) => served(live, request, query::serve_unless_locked(engine, live, request)),
         TableRead::Leaves => Ok(reader.leaves()),
         TableRead::List { leaves, after } => reader.list(leaves, after.clone()),
-        TableRead::Compare(chunk) if chunk.last == NO_RANGE => reader.compare_leaf_sums(chunk).map(Detail::Difference),
-        TableRead::Compare(chunk) => reader.compare(chunk).map(Detail::Difference),
-        TableRead::Scrub(after) => reader.scrub(after.as_deref()),
+        TableRead::Compare(chunk) => reader.compare(chunk),
+        TableRead::History { leaves, cursor } => {
+            Ok(Detail::History(history::page(&live.history, partition, leaves, *cursor)))
+        }
+        TableRead::Fetch(slots) => reader.fetch(slots),
+        TableRead::Scrub { from, bytes } => reader.scrub(from, *bytes),
     };
     outcome(live, partition, result)
 }

@@ -31,8 +31,8 @@ impl PlannedLeaves {
         self.entry_changed(trees, key.partition(), key.tree_hash(), before, after);
     }
 
-    /// The same for the record whose key has this [`tree_hash`](crate::tree_hash). Returns its leaf, and what was
-    /// added to that.
+    /// The same for the record whose key has this [`tree_hash`](crate::tree_hash). Returns its leaf, with the sums
+    /// before and after this one change.
     pub fn entry_changed(
         &mut self,
         trees: &Trees,
@@ -40,12 +40,13 @@ impl PlannedLeaves {
         hash: u64,
         before: Option<u64>,
         after: Option<u64>,
-    ) -> (u32, u64) {
+    ) -> PlannedLeaf {
         let sum = |digest: Option<u64>| digest.map_or(0, |digest| entry_sum(hash, digest));
         let planned = self.at(trees, partition, trees.shape().leaf_of(hash));
         let added = sum(after).wrapping_sub(sum(before));
-        planned.after = planned.after.wrapping_add(added);
-        (planned.leaf, added)
+        let before = planned.after;
+        planned.after = before.wrapping_add(added);
+        PlannedLeaf { before, ..*planned }
     }
 
     /// Sets the sum of a leaf that was summed up again.

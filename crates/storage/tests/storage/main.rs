@@ -12,6 +12,7 @@ mod equal_values;
 mod full_disk;
 mod kept_in_step;
 mod large_records;
+mod large_tree;
 mod layout;
 mod little_room;
 mod many_records;

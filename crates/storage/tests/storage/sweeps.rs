@@ -68,6 +68,10 @@ impl Engine for Counting {
 }
 
 fn item(number: u16) -> Op {
+    item_of(TABLE, number)
+}
+
+fn item_of(table: TableId, number: u16) -> Op {
     let key = Key { partition_key: "large".into(), sort_key: number.to_be_bytes().to_vec().into() };
     let mutation = Mutation::Put { condition: Condition::Always, value: "v".into() };
     let evaluate = |_: &_, _: Option<&_>| unreachable!("no program is sent");
@@ -76,7 +80,7 @@ fn item(number: u16) -> Op {
         TableOp::Write {
             clock: Default::default(),
             ballot: BALLOT,
-            table: TABLE,
+            table,
             action: Action::Write { key, mutation },
             evaluate,
             uses_reserve: false,
@@ -134,4 +138,31 @@ fn an_item_that_is_written_behind_a_purge_is_deleted_too() {
         while step(&mut core, &purge()) {}
         assert_eq!(core.counters().keys(), 0);
     }
+}
+
+#[test]
+fn many_purges_that_take_turns_keep_their_places() {
+    const TABLES: u16 = 12;
+    let (engine, mut core) = filled(|number| item_of(TableId((number % TABLES + 1).into()), number));
+    let purge = |table: u16| Op::Table(0, TableOp::Purge { ballot: BALLOT, table: TableId(table.into()) });
+    let mut purges = Vec::from_iter((1..=TABLES).map(purge));
+    while !purges.is_empty() {
+        purges.retain(|purge| step(&mut core, purge));
+    }
+    assert_eq!((core.counters().keys(), *engine.passed.lock().unwrap()), (0, 0));
+}
+
+#[test]
+fn a_follower_deletes_what_its_leader_purges_also_if_that_has_changed_in_the_same_batch() {
+    let (_, mut leader) = filled(item);
+    let (_, mut follower) = filled(item);
+    let Op::Table(_, mut deletion) = item(100) else { unreachable!() };
+    let TableOp::Write { action: Action::Write { mutation, .. }, .. } = &mut deletion else { unreachable!() };
+    *mutation = Mutation::Delete(Condition::Always);
+    let Ok(Outcome::Table(purged)) = leader.apply(vec![purge()]).remove(0) else { panic!() };
+    let Detail::Served { changes, .. } = purged.detail else { panic!() };
+    let stamp = BALLOT.at(u64::from(RECORDS) + 2);
+    let append = TableOp::Append { stamp, changes, set_aside: false, undo: false };
+    follower.apply(vec![Op::Table(0, deletion), Op::Table(0, append)]);
+    assert_eq!([leader.counters().keys(), follower.counters().keys()], [u64::from(RECORDS) - 256; 2]);
 }

@@ -102,7 +102,7 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
         let Detail::Listed { items, end } = read(follower, list) else { panic!() };
         let last = items.last().filter(|_| !end).map(|(slot, _)| slot.clone());
         let chunk = Chunk { leaves: leaves.to_vec(), after, last, sums: items.iter().map(|(_, sum)| *sum).collect() };
-        let Detail::Difference(difference) = read(leader, TableRead::Compare(chunk)) else { panic!() };
+        let Detail::Difference { difference, .. } = read(leader, TableRead::Compare(chunk)) else { panic!() };
         travelled += difference.changes.len();
         after = difference.reached;
         let compared = items.into_iter().filter(|(slot, _)| after.as_ref().is_none_or(|reached| slot <= reached));
@@ -263,7 +263,8 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
 
         let get = |store| serve(store, TABLE, Action::Get(key(b"k", b"")));
         assert_eq!(get(&follower), Err(Error::Damaged));
-        let Detail::Scrubbed { damaged, go_on: None, .. } = read(&follower, TableRead::Scrub(None)) else { panic!() };
+        let scrub = TableRead::Scrub { from: Default::default(), bytes: 256 << 10 };
+        let Detail::Scrubbed { damaged, go_on: None, .. } = read(&follower, scrub) else { panic!() };
         assert_eq!(copy(&leader, &follower, &damaged), 1);
         assert_eq!((get(&follower), leaves(&follower)), (get(&leader), leaves(&leader)));
     }
@@ -449,44 +450,13 @@ fn a_damaged_undo_record_gives_a_damaged_item_and_a_blank_disk_keeps_none() {
     assert_eq!(undo_records(&engine), []);
 }
 
-/// Makes the follower equal to the leader by the sums of its leaves. Returns how many records travelled, if it worked.
-fn copy_by_sums(leader: &Store<Tell>, follower: &Store<Tell>) -> Option<usize> {
-    let own = BTreeMap::from_iter(leaves(follower));
-    let differing = BTreeSet::from_iter(leaves(leader).symmetric_difference(&leaves(follower)).map(|(leaf, _)| *leaf));
-    let sums = Vec::from_iter(differing.iter().map(|leaf| own.get(leaf).copied().unwrap_or(0)));
-    apply(follower, TableOp::Follow(SECOND.at(0)));
-    let (mut after, mut travelled) = (None, 0);
-    loop {
-        let chunk = Chunk::of_leaf_sums(differing.iter().copied().collect(), sums.clone(), after);
-        let Detail::Difference(difference) = read(leader, TableRead::Compare(chunk)) else { panic!() };
-        if difference.is_unknown() {
-            return None;
-        }
-        (after, travelled) = (difference.reached, travelled + difference.changes.len());
-        let changes = difference.changes;
-        apply(follower, TableOp::Copy { ballot: SECOND, changes, urgent: true, set_aside: false, undo: true });
-        if after.is_none() {
-            return Some(travelled);
-        }
-    }
-}
-
-#[long]
 #[test]
-fn a_follower_that_has_missed_only_the_latest_writes_gets_just_these_by_the_sums_of_its_leaves() {
-    let item = |number: u32, value: Option<&[u8]>| write(TABLE, key(b"large", &number.to_be_bytes()), value);
-    let [(leaders, leader), (followers, behind), (_, astray)] = [memory(), memory(), memory()];
-    for store in [&leader, &behind, &astray] {
-        lead(store);
-        for thousand in 0..6 {
-            apply_all(store, (0..1_000).map(|number| item(thousand * 1_000 + number, Some(b"old"))));
-        }
-    }
-    apply_all(&leader, (0..3_000).map(|number| item(2 * number, (number % 2 == 0).then_some(b"new"))));
-    apply(&leader, write(TABLE, key(b"other", b""), Some(b"new")));
-    assert_eq!(copy_by_sums(&leader, &behind), Some(3_001));
-    assert!(stored(&followers, Space::Data) == stored(&leaders, Space::Data));
-
-    apply(&astray, item(1, Some(b"a write that the leader does not have")));
-    assert_eq!(copy_by_sums(&leader, &astray), None);
+fn the_question_of_an_earlier_release_about_the_sums_of_leaves_gets_the_answer_for_a_short_history() {
+    let (_, leader) = memory();
+    lead(&leader);
+    apply(&leader, write(TABLE, key(b"key", b""), Some(b"value")));
+    let leaves = leaves(&leader).into_iter().map(|(leaf, _)| leaf).collect();
+    let chunk = Chunk { leaves, after: None, last: Some(Bytes::new()), sums: vec![0] };
+    let Detail::Difference { difference, .. } = read(&leader, TableRead::Compare(chunk)) else { panic!() };
+    assert_eq!((difference.changes, difference.reached), (Vec::new(), Some(Bytes::new())));
 }

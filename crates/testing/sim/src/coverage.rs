@@ -164,6 +164,8 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("table.stepped_down", "a leader stops leading"),
     ("table.vouched", "a leader lets a disk without a vote follow"),
     ("table.copied", "a follower takes items by a comparison"),
+    ("table.traced", "the histories explain all that a follower has missed"),
+    ("table.traced_in_part", "a follower compares the leaves that the histories do not explain"),
     ("table.answer_held", "a follower holds back an answer that has overtaken the leader's writes"),
     ("table.reverted", "an elected home takes back a catch-up that was not finished"),
     ("table.handed_over", "a leader hands a partition over to the homes of the next ring"),

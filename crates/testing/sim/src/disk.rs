@@ -14,6 +14,7 @@ use bytes::Bytes;
 use dynamo_storage::{
     Room,
     engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space},
+    tables::HistoryInMemory,
 };
 use parking_lot::Mutex;
 
@@ -48,6 +49,8 @@ struct State {
 #[derive(Default)]
 pub struct SimDisk {
     state: Mutex<State>,
+    /// A copy of the disk leaves these files as they are, so they may be far ahead of the items.
+    pub history: Arc<HistoryInMemory>,
 }
 
 /// The durable content of a disk at one moment.
@@ -71,7 +74,25 @@ impl SimDisk {
             state.committed -= 1;
         }
         state.restarted();
+        self.damage_history(state.committed);
         unsynced - kept
+    }
+
+    /// The history is never synced. Each of its files stays whole, is torn, gets a wrong byte, or is gone.
+    fn damage_history(&self, salt: u64) {
+        self.history.edit(|files| {
+            files.retain(|number, bytes| {
+                let random = (salt ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+                let at = (random >> 16) as usize % bytes.len().max(1);
+                match random >> 61 {
+                    0 => return false,
+                    1 => bytes.truncate(at),
+                    2 => bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1),
+                    _ => {}
+                }
+                true
+            });
+        });
     }
 
     /// The process ends. What was committed stays, and the operating system writes it to the disk in time.
@@ -81,6 +102,7 @@ impl SimDisk {
 
     /// Deletes everything.
     pub fn wipe(&self) {
+        self.history.edit(BTreeMap::clear);
         let mut state = self.state.lock();
         let State { full, at_reserve, failing, .. } = *state;
         *state = State { full, at_reserve, failing, ..State::default() };

@@ -192,6 +192,8 @@ pub enum BadTable {
     NoUndo,
     /// A follower uses an answer that has overtaken the leader's writes.
     CopiesFromTheFuture,
+    /// The history has no checksums, so a follower takes a damaged key for the one that has changed.
+    HistoryUnchecked,
     /// Expiry deletes an item that a client has written since it was read.
     ExpiryUnconditional,
     /// A leader expires items by its own clock.
@@ -259,7 +261,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 124] = [
+    pub const ALL: [(Self, &'static str); 125] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -295,6 +297,7 @@ impl KnownBad {
         (Self::Table(BadTable::NotSynced), "table-not-synced"),
         (Self::Table(BadTable::NoUndo), "table-no-undo"),
         (Self::Table(BadTable::CopiesFromTheFuture), "table-copies-from-the-future"),
+        (Self::Table(BadTable::HistoryUnchecked), "table-history-unchecked"),
         (Self::Table(BadTable::ExpiryUnconditional), "api-expiry-unconditional"),
         (Self::Table(BadTable::ExpiryByOwnClock), "clock-own-expires"),
         (Self::Table(BadTable::JumpBelievedAtOnce), "clock-jump-believed"),

@@ -17,14 +17,19 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// All of them.
+    /// Those that take turns. The large ones run only by name.
     pub fn all() -> &'static [Self] {
         scenarios::ALL
     }
 
+    /// All that can be named.
+    pub fn with_large() -> impl Iterator<Item = &'static Self> {
+        Self::all().iter().chain(scenarios::LARGE)
+    }
+
     /// The one with this name.
     pub fn named(name: &str) -> Option<&'static Self> {
-        Self::all().iter().find(|scenario| scenario.name == name)
+        Self::with_large().find(|scenario| scenario.name == name)
     }
 
     /// The scenario of a seed if none was requested. Scenarios take turns.

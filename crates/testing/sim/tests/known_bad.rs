@@ -54,6 +54,7 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-unknown-retried", "table-crashes", 4, "linearizable"),
     ("table-candidates-duel", "table-failover", 183, "availability"),
     ("table-no-undo", "table-transfers", 6, "atomic"),
+    ("table-history-unchecked", "table-transfers", 2, "atomic"),
     ("table-copies-from-the-future", "table-transfers", 82, "atomic"),
     ("api-expiry-unconditional", "api-faults", 1, "expiry"),
     ("api-no-drop-markers", "api-faults", 13, "catalog"),

@@ -10,6 +10,7 @@ pub mod regions;
 pub mod ring;
 pub mod tables;
 pub mod tasks;
+mod time_left;
 pub mod types;
 mod view;
 

@@ -1,14 +1,17 @@
 //! Lists this node's background work: the tasks of the partitions that it leads, and the upkeep of its own disk.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use dynamo_database::tasks::{TaskKind, TaskReport};
 use dynamo_storage::{CompactionPhase, CompactionStatus};
-use dynamo_table::Tables;
+use dynamo_table::{Summary, Tables};
 use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
+use parking_lot::Mutex;
+use tokio::{sync::watch, time::timeout};
 use tonic::{Request, Response, Status};
 
+use super::time_left::Trend;
 use crate::{
     dynamodb::NodeApi,
     local_node::LocalNode,
@@ -16,7 +19,15 @@ use crate::{
     records::NodeRecords,
 };
 
+/// How often the node notes how far its tasks are.
+const SAMPLE: Duration = Duration::from_secs(5);
+
+/// The progress of each task, by its kind and table.
+#[derive(Clone, Default)]
+pub struct Trends(Arc<Mutex<BTreeMap<(String, String), Trend>>>);
+
 /// Serves `dynamo.v1.Tasks`.
+#[derive(Clone)]
 pub struct TasksService {
     /// The node.
     pub node: Arc<LocalNode>,
@@ -26,12 +37,50 @@ pub struct TasksService {
     pub records: Arc<NodeRecords>,
     /// The last status of maintenance.
     pub maintenance: Arc<ArcSwap<MaintenanceStatus>>,
+    /// Filled by [`TasksService::watch`].
+    pub trends: Trends,
 }
 
 #[tonic::async_trait]
 impl Tasks for TasksService {
     async fn list(&self, _: Request<ListTasksRequest>) -> Result<Response<ListTasksResponse>, Status> {
-        let (status, tables) = (self.maintenance.load_full(), self.node.tables.summary());
+        let node = maintenance::name(&self.maintenance.load().ring_config, self.node.cluster.me);
+        Ok(Response::new(ListTasksResponse { node, tasks: self.estimated_tasks() }))
+    }
+}
+
+impl TasksService {
+    /// Notes the tasks' progress until `stop` turns true, so that the first question gets the time left.
+    pub async fn watch(self, mut stop: watch::Receiver<bool>) {
+        while timeout(SAMPLE, stop.wait_for(|stop| *stop)).await.is_err() {
+            self.estimated_tasks();
+        }
+    }
+
+    fn estimated_tasks(&self) -> Vec<Task> {
+        let tables = self.node.tables.summary();
+        let mut tasks = self.tasks(&tables);
+        let now_ms = self.node.clock.now_us() / 1000;
+        let mut trends = self.trends.0.lock();
+        let mut before = std::mem::take(&mut *trends);
+        for task in tasks.iter_mut().filter(|task| task.left > 0) {
+            // One partition may take hours.
+            let left = match task.kind.as_str() {
+                "catch-up" => task.left + tables.bytes_to_compare,
+                "scrub-tables" => tables.bytes_to_scrub,
+                _ => task.left,
+            };
+            let name = (task.kind.clone(), task.table.clone());
+            let mut trend = before.remove(&name).unwrap_or_default();
+            trend.note(left, now_ms);
+            task.seconds_left = trend.seconds_left(now_ms).unwrap_or(0);
+            trends.insert(name, trend);
+        }
+        tasks
+    }
+
+    fn tasks(&self, tables: &Summary) -> Vec<Task> {
+        let status = self.maintenance.load_full();
         let mut tasks: Vec<Task> = self.api.tasks().into_iter().map(of_leader).collect();
         tasks.extend(self.records.deletion_task());
         let left = [
@@ -52,8 +101,7 @@ impl Tasks for TasksService {
             let scrubbed = self.node.tables.look(Tables::scrubbed);
             tasks.push(task("scrub-tables", scrubbed.map(|(done, all)| (done as u64, all as u64)), "partitions"));
         }
-        let node = maintenance::name(&status.ring_config, self.node.cluster.me);
-        Ok(Response::new(ListTasksResponse { node, tasks }))
+        tasks
     }
 }
 

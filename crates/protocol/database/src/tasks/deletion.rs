@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use dynamo_item::{Action, Response, TableId, codec::Codec};
+use dynamo_item::{Action, PageSize, Response, TableId, codec::Codec};
 use futures_util::future::BoxFuture;
 
 use super::archive::WAIT_MAX_MS;
@@ -21,6 +21,8 @@ use crate::{
 
 /// About how many items one request of a purge deletes.
 const STEP_ITEMS: u64 = 256;
+/// What a purged item counts for in the rate of background work. A deletion in key order is cheap.
+const PURGED_BYTES: usize = 128;
 /// How often the purge of a log looks whether the archiver is done with it.
 const ARCHIVER_MS: u64 = 5000;
 
@@ -69,13 +71,22 @@ impl<S: TableSchema> Task<S> for Purge {
                 }
                 self.log_of = None;
             }
+            if self.left.is_none() && turn.items > STEP_ITEMS {
+                // An earlier leader may have deleted millions. A read passes their markers without holding up the
+                // writes, and notes them as a gap. Only then it finds that the table is deleted.
+                let first = Action::Scan { after: None, size: PageSize { items: 1, bytes: 1 } };
+                match turn.request(turn.table, first).await {
+                    Ok(_) | Err(dynamo_item::Error::Dropped | dynamo_item::Error::Damaged) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
             let items = self.left.unwrap_or(turn.items).max(1);
             let Response::Purged { left } = turn.request(turn.table, Action::Purge).await? else {
                 return Err(DatabaseError::StrangeResponse);
             };
             let deleted = if left { STEP_ITEMS } else { items.min(STEP_ITEMS) };
             let progress = Progress { left: *self.left.insert(items.saturating_sub(deleted)), backlog: 0 };
-            let bytes = deleted as usize * DELETION_BYTES;
+            let bytes = deleted as usize * PURGED_BYTES;
             Ok(Step { bytes, next: if left { Next::Work(progress) } else { Next::End }, ..Step::default() })
         })
     }

@@ -1,4 +1,7 @@
 //! Deletes the expired items of one table in one partition. A pass reads all of them.
+//!
+//! Each write to the partition pays for the deletion of one item, outside the background rate. So expiry keeps up with
+//! any load that the nodes can bear together with its deletions.
 
 use dynamo_item::{Action, Key, Mutation, PageSize, Response, Stamp};
 use futures_util::future::BoxFuture;
@@ -6,7 +9,7 @@ use futures_util::future::BoxFuture;
 use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
 use crate::{DatabaseError, TableSchema, backend::ResponseExt, error::Result};
 
-const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
+const PAGE: PageSize = PageSize { items: 256, bytes: 512 << 10 };
 /// What reading an item counts for in the rate of background work, besides its value.
 const READ_BYTES: usize = 256;
 /// DynamoDB ignores older times, which are probably no times at all.
@@ -22,11 +25,14 @@ pub(super) struct Expiry {
     pass: Option<Pass>,
     units_kept: u64,
     undeleted: u64,
+    /// The deletions that writes have paid for, and the last write that was counted.
+    prepaid: u64,
+    counted: Option<u64>,
 }
 
 struct Pass {
-    /// The last chosen write when it began.
-    began_at: Stamp,
+    /// The last chosen write when it began. `None` if it began in the middle.
+    began_at: Option<Stamp>,
     /// `None` before the first page and after the last.
     after: Option<Key>,
     /// The earliest time of an item that has not expired yet.
@@ -39,7 +45,7 @@ struct Pass {
 
 impl Expiry {
     pub fn new(attribute: String) -> Expiry {
-        Expiry { attribute, pass: None, units_kept: 0, undeleted: 0 }
+        Expiry { attribute, pass: None, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
     }
 
     async fn read_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
@@ -47,45 +53,57 @@ impl Expiry {
         let Some(now_ms) = turn.backend.cluster_ms() else { return Ok(rest) };
         let (now, chosen) = (now_ms / 1000, turn.leadership.chosen);
         // A client may have switched expiry off while the catalog can't be read.
-        let finds_nothing = |last: &Pass| last.after.is_none() && last.began_at == chosen && now <= last.next_seconds;
+        let finds_nothing =
+            |last: &Pass| last.after.is_none() && last.began_at == Some(chosen) && now <= last.next_seconds;
         if !turn.knows_catalog || self.pass.as_ref().is_some_and(finds_nothing) {
             return Ok(rest);
         }
-        let after = self.pass.as_ref().and_then(|pass| pass.after.clone());
-        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size: PAGE }).await.page()?;
+        let after = self.pass.as_ref().map_or_else(|| turn.first_place(), |pass| pass.after.clone());
+        let scan = Action::Scan { after: after.clone(), size: turn.page_size(PAGE) };
+        let (items, end) = turn.request(turn.table, scan).await.page()?;
+        let writes = self.counted.replace(chosen.sequence).map_or(0, |counted| chosen.sequence - counted);
+        self.prepaid = (self.prepaid + writes).min(turn.items);
 
         let (mut step, mut deletions, mut next_seconds, mut kept) = (Step::default(), Vec::new(), u64::MAX, 0);
         for (key, item) in &items {
-            step.bytes += READ_BYTES + item.value.len();
+            let read_bytes = READ_BYTES + item.value.len();
             match S::seconds_in(&item.value, &self.attribute) {
                 Some(time) if time >= now => next_seconds = next_seconds.min(time),
                 // An item that a client has written since then stays.
                 Some(time) if now - time <= EXPIRY_AGE_MAX_SECONDS => {
                     deletions.push((key.clone(), Mutation::Expire(item.version)));
+                    match self.prepaid.checked_sub(1) {
+                        Some(left) => self.prepaid = left,
+                        None => step.bytes += read_bytes + DELETION_BYTES,
+                    }
                     continue;
                 }
                 _ => {}
             }
+            step.bytes += read_bytes;
             kept += item.value.len().div_ceil(1024) as u64;
         }
         self.undeleted = deletions.len() as u64;
-        if !deletions.is_empty() {
-            step.bytes += deletions.len() * DELETION_BYTES;
-            let Response::WrittenMany(applied) = turn.request(turn.table, Action::WriteMany(deletions)).await? else {
+        // Other writes wait meanwhile, so a large page takes several.
+        for some in deletions.chunks(PAGE.items as usize) {
+            let Response::WrittenMany(applied) = turn.request(turn.table, Action::WriteMany(some.to_vec())).await?
+            else {
                 return Err(DatabaseError::StrangeResponse);
             };
-            (step.expired, self.undeleted) = (applied.into_iter().map(u64::from).sum(), 0);
+            step.expired += applied.into_iter().map(u64::from).sum::<u64>();
+            self.undeleted -= some.len() as u64;
         }
 
-        let new =
-            Pass { began_at: chosen, after: None, next_seconds, read: 0, expired: 0, total: turn.items, units_kept: 0 };
+        let began_at = after.is_none().then_some(chosen);
+        let new = Pass { began_at, after: None, next_seconds, read: 0, expired: 0, total: turn.items, units_kept: 0 };
         let going_on = self.pass.take().filter(|_| after.is_some());
         let pass = self.pass.insert(going_on.unwrap_or(new));
         pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
         pass.next_seconds = pass.next_seconds.min(next_seconds);
         (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);
         pass.units_kept += kept;
-        if !end {
+        // A whole pass follows at once on one that began in the middle.
+        if !end || pass.began_at.is_none() {
             return Ok(Step { next: Next::Work(pass.progress()), ..step });
         }
         // Only items that have stayed count. Otherwise a backlog would lengthen the rest, and so grow.

@@ -20,9 +20,6 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
-/// A step of the copy takes what the background rate allows in half a second, within these numbers of pages. Large
-/// steps cost less for each item. The rate falls if they slow clients down.
-const PAGES: std::ops::RangeInclusive<u64> = 1..=8;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;
 /// How soon a task looks again whether others have got on.
@@ -80,8 +77,7 @@ impl<S: TableSchema> Fill<S> {
         if turn.delivery.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
-        let pages = (turn.backend.bytes_per_s() / 2 / u64::from(PAGE.bytes)).clamp(*PAGES.start(), *PAGES.end()) as u32;
-        let size = PageSize { items: pages * PAGE.items, bytes: pages * PAGE.bytes };
+        let size = turn.page_size(PAGE);
         let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size }).await.page()?;
         let bytes = items.iter().map(|(key, item)| key.bytes() + item.value.len()).sum();
         let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();

@@ -41,8 +41,8 @@ const SURVEY_MS: u64 = 2000;
 const SURVEY_PER_TABLE_MS: u64 = 10;
 /// The pause of a task after a failed step.
 const RETRY_MS: u64 = 2000;
-/// Tasks never go faster, however high the background rate is. Their writes hold up those of clients.
-const BYTES_PER_MS_MAX: usize = 8 << 10;
+/// Tasks never go faster for each processor, however high the background rate is. Their writes hold up clients.
+const BYTES_PER_MS_MAX: usize = 4 << 10;
 
 /// The background tasks of one node. One caller repeats [`Tasks::step`], and any may ask for [`Tasks::reports`].
 pub struct Tasks<S>(Mutex<Schedule<S>>);
@@ -157,7 +157,7 @@ impl<S: TableSchema> Tasks<S> {
             }
             let schedule = self.0.lock();
             let next_ms = schedule.due.first().map_or(u64::MAX, |(at_ms, ..)| *at_ms).min(schedule.survey_at_ms);
-            let paid_ms = (worked.bytes / BYTES_PER_MS_MAX) as u64;
+            let paid_ms = (worked.bytes / (BYTES_PER_MS_MAX * backend.processors().max(2))) as u64;
             Worked { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(paid_ms), ..worked }
         })
     }

@@ -1,12 +1,16 @@
 //! The trait of background tasks, and the input and the result of a step.
 
-use dynamo_item::{Action, Ballot, Error, Leadership, Request, Response, TableId};
+use dynamo_item::{Action, Ballot, Error, Key, Leadership, PageSize, Request, Response, TableId, codec::Codec};
 use futures_util::future::BoxFuture;
 
 use crate::{Backend, catalog::Catalog, delivery::Delivery, error::Result};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
+/// A page is at most this many times as large as usual.
+const PAGES_MAX: u64 = 8;
+/// A pass over fewer items takes only seconds.
+const LONG_PASS_ITEMS: u64 = 4096;
 
 /// What tasks need from their node, besides a [`Backend`].
 pub trait TaskBackend: Backend {
@@ -27,6 +31,11 @@ pub trait TaskBackend: Backend {
 
     /// The rate that background work may have at present.
     fn bytes_per_s(&self) -> u64;
+
+    /// The processors that the node may use.
+    fn processors(&self) -> usize {
+        2
+    }
 
     /// Serves a request here, and only while the node leads under this ballot. Otherwise it fails at once.
     fn request_as_leader(&self, ballot: Ballot, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
@@ -70,7 +79,7 @@ pub enum TaskKind {
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
-/// next leader's task starts from the beginning. Two tasks may do the same work without harm.
+/// next leader's task starts a new pass. Two tasks may do the same work without harm.
 pub(super) trait Task<S>: Send {
     /// Does one bounded piece of the work. After an error, the step is repeated later.
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>>;
@@ -112,6 +121,20 @@ pub(super) struct Turn<'a, S> {
 }
 
 impl<S> Turn<'_, S> {
+    /// A multiple of a page that the background rate allows in half a second. Tasks make one step at a time, so only
+    /// large steps reach a high rate. The rate falls if they slow clients down.
+    pub fn page_size(&self, usual: PageSize) -> PageSize {
+        let pages = (self.backend.bytes_per_s() / 2 / u64::from(usual.bytes)).clamp(1, PAGES_MAX) as u32;
+        PageSize { items: pages * usual.items, bytes: pages * usual.bytes }
+    }
+
+    /// Behind which key a task's first pass begins. If a long one began at the start, frequent changes of the leader
+    /// would keep it from ever reaching the end. Items are in the order of a hash, so any random key will do.
+    pub fn first_place(&self) -> Option<Key> {
+        let random_key = || Key { partition_key: self.backend.random().encode(), sort_key: Default::default() };
+        (self.items > LONG_PASS_ITEMS).then(random_key)
+    }
+
     /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's stamp.
     pub fn request(&self, table: TableId, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
         let Leadership { partition, chosen } = self.leadership;

@@ -32,13 +32,26 @@ pub(super) struct Tombstones {
     /// Of the pass under way, or else of the last one.
     floor_us: u64,
     after: Option<Key>,
+    has_begun: bool,
+    /// Whether the pass began in the middle. A whole one follows at once.
+    is_partial: bool,
     kept: u64,
     units_kept: u64,
 }
 
 impl Tombstones {
     pub fn new(table: TableId, global: Global, is_split: bool) -> Self {
-        Self { table, global, is_split, floor_us: 0, after: None, kept: 0, units_kept: 0 }
+        Self {
+            table,
+            global,
+            is_split,
+            floor_us: 0,
+            after: None,
+            has_begun: false,
+            is_partial: false,
+            kept: 0,
+            units_kept: 0,
+        }
     }
 
     async fn floor_us<S>(&self, turn: &Turn<'_, S>) -> Result<u64> {
@@ -62,9 +75,13 @@ impl Tombstones {
         let least_ms = turn.backend.tombstone_ms().min(60_000);
         if self.after.is_none() {
             let (floor_us, rest) = (self.floor_us(turn).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
-            if floor_us <= self.floor_us {
+            if floor_us <= self.floor_us && !self.is_partial {
                 return Ok(rest);
             }
+            if !std::mem::replace(&mut self.has_begun, true) {
+                self.after = turn.first_place();
+            }
+            self.is_partial = self.after.is_some();
             (self.floor_us, self.kept) = (floor_us, 0);
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
@@ -78,7 +95,7 @@ impl Tombstones {
             return Err(DatabaseError::StrangeResponse);
         }
         (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
-        let next = if self.after.is_some() {
+        let next = if self.after.is_some() || self.is_partial {
             Next::Work(Progress { left: turn.items.saturating_sub(self.kept), backlog: 0 })
         } else {
             self.units_kept = self.kept;

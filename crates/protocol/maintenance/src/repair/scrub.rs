@@ -10,6 +10,7 @@ use dynamo_transfer::{Class, Slices};
 
 use crate::{
     cluster::NodeView,
+    deadlines,
     effect::{StoreAsk, StoreDone},
     input::Situation,
     outbox::{Outbox, Ticket},
@@ -18,7 +19,7 @@ use crate::{
 
 /// How many bytes are read at once.
 const PAGE_BYTES: usize = 256 << 10;
-/// The rest between the end of a pass and the next one, in microseconds: an hour.
+/// The shortest rest between the end of a pass and the next one, in microseconds: an hour.
 const REST_US: u64 = 3_600_000_000;
 /// The pause after a page could not be read, in microseconds.
 const RETRY_US: u64 = 10_000_000;
@@ -26,9 +27,15 @@ const RETRY_US: u64 = 10_000_000;
 /// How far the present pass has come.
 #[derive(Debug, Default)]
 pub(crate) struct Scrub {
-    partition: u16,
+    /// The partitions that it has read.
+    done: u16,
     after: Option<Bytes>,
     reading: bool,
+    /// Where each pass begins and ends. `None` before the first one.
+    first: Option<u16>,
+    began_at: u64,
+    /// What the node stores.
+    pub(crate) stored_bytes: u64,
     not_before: u64,
     /// Damaged records found since the start, with the items of tables.
     pub(crate) damaged: u64,
@@ -42,21 +49,33 @@ impl Scrub {
         (self.damaged, self.passes)
     }
 
-    /// The partition that it reads. `None` between two passes.
+    /// The partitions that it has read. `None` between two passes.
     pub(crate) fn position(&self) -> Option<u16> {
-        (self.reading || self.partition > 0 || self.after.is_some()).then_some(self.partition)
+        (self.reading || self.done > 0 || self.after.is_some()).then_some(self.done)
     }
 
     /// Reads the next page, if the share allows it.
-    pub(crate) fn read_next_page(&mut self, slices: &mut Slices, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn read_next_page(
+        &mut self,
+        node: &NodeView,
+        slices: &mut Slices,
+        at: &Situation<'_>,
+        out: &mut Outbox,
+    ) {
         if self.reading || at.now < self.not_before {
             return;
         }
         if !slices.take(Class::Scrub, PAGE_BYTES as u64, at.now) {
             return;
         }
+        if self.position().is_none() {
+            self.began_at = at.now;
+        }
         self.reading = true;
-        let (partition, after) = (self.partition, self.after.clone());
+        let random = if deadlines::begins_anywhere(self.stored_bytes) { at.random as u16 } else { 0 };
+        let first = u32::from(*self.first.get_or_insert(random));
+        let partition = ((first + u32::from(self.done)) % node.ring_config.ring().partitions().get()) as u16;
+        let after = self.after.clone();
         out.store(Ticket::Scrubbed, StoreAsk::Scrub { partition, after, bytes_max: PAGE_BYTES });
     }
 
@@ -78,12 +97,15 @@ impl Scrub {
         self.after = go_on;
         if self.after.is_none() {
             let partitions = node.ring_config.ring().partitions().get();
-            let next = u32::from(self.partition) + 1;
+            let next = u32::from(self.done) + 1;
             if next < partitions {
-                self.partition = next as u16;
+                self.done = next as u16;
             } else {
-                (self.partition, self.passes) = (0, self.passes + 1);
-                self.not_before = at.now.saturating_add(REST_US);
+                (self.done, self.passes) = (0, self.passes + 1);
+                // A large disk is not read all the time, as long as the next pass ends by its deadline.
+                let took_us = at.now.saturating_sub(self.began_at);
+                let rest_us = (6 * took_us).min((deadlines::SCRUB_S * 1_000_000).saturating_sub(took_us));
+                self.not_before = at.now.saturating_add(rest_us.max(REST_US));
             }
         }
         damaged

@@ -39,7 +39,7 @@ impl Maintenance {
         }
         let due = self.anti_entropy.compare_homes(&self.view(), at);
         self.scheduled(due, at);
-        self.scrub.read_next_page(&mut self.slices, at, &mut self.outbox);
+        self.scrub.read_next_page(&self.view(), &mut self.slices, at, &mut self.outbox);
         self.surrendered.scan(&self.view(), &self.handover, at);
         self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
         let admissible = self.completeness.refilling() == 0 && !self.losses.lacks_majority();
@@ -350,6 +350,22 @@ impl Maintenance {
     /// be copied in a second.
     pub fn items_moved(&mut self, bytes: u64, now: u64) -> u64 {
         self.slices.paced(Class::Transfers, bytes, now)
+    }
+
+    /// The same for surrendered items that were deleted.
+    pub fn items_deleted(&mut self, bytes: u64, now: u64) -> u64 {
+        self.slices.paced(Class::Forget, bytes, now)
+    }
+
+    /// Says how much this node stores, and how much the fullest member does. An empty disk is about to get as much.
+    pub fn on_stored_bytes(&mut self, own: u64, fullest: u64, now: u64) {
+        self.scrub.stored_bytes = own;
+        self.slices.require(own.max(fullest) / crate::deadlines::REFILL_S, now);
+    }
+
+    /// What this node stores.
+    pub fn stored_bytes(&self) -> u64 {
+        self.scrub.stored_bytes
     }
 
     /// The scrubber of tables has read this many bytes, and found this many damaged items. Returns how many bytes both

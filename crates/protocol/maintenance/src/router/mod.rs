@@ -229,7 +229,7 @@ impl Maintenance {
         self.scrub.figures()
     }
 
-    /// The partition that the scrubber reads. `None` between two passes.
+    /// The partitions that the scrubber has read. `None` between two passes.
     pub fn scrub_position(&self) -> Option<u16> {
         self.scrub.position()
     }

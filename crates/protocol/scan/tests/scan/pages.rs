@@ -1,8 +1,8 @@
 //! Where pages end, what they leave out, and what happens to bad input.
 
-use dynamo_item::{Error, Item, Key, Response, Stamp, TableId};
+use dynamo_item::{Error, Item, Key, Response, Stamp, TableId, cursor::cursor_of};
 use dynamo_scan::TableScan;
-use dynamo_storage::tables::{cursor_of, key_at};
+use dynamo_storage::tables::key_at;
 use dynamo_wire::{
     KNOWN_MAX, fingerprint,
     v1::{Coverage, ErrorCode},

@@ -1,9 +1,9 @@
 //! Makes a follower's items equal to the leader's, while the leader's new writes keep coming.
 //!
-//! The follower compares hash trees, and then the leaves that differ, chunk by chunk. Where they differ it takes the
-//! leader's record, also an older one or none. So a write that an earlier leader left half done disappears, and a
-//! deleted item needs no tombstone. First it shows only the sums of these leaves, which is enough if it has just missed
-//! the latest writes.
+//! The follower compares hash trees. It [traces](crate::trace) the leaves that differ, and fetches the items that have
+//! changed. It compares the leaves that are left, chunk by chunk. In both ways it takes the leader's record, also an
+//! older one or none. So a write that an earlier leader left half done disappears, and a deleted item needs no
+//! tombstone.
 //!
 //! An answer of the leader can overtake the writes that it shows. The follower uses it only when these have arrived.
 //! Otherwise it could become complete with one record of a write, and without the others.
@@ -11,18 +11,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, Count, Stamp};
 use dynamo_storage::{
     StoreError,
-    tables::{Change, Chunk, Detail, Difference, TableOp, TableOutcome, TableRead},
+    tables::{Change, Chunk, Detail, Difference, Extent, TableOp, TableOutcome, TableRead},
 };
 
 use super::{Replica, Role};
 use crate::{
     Event,
-    background::HeldChunk,
+    background::{HeldChunk, TRANSITION_BYTES},
     message::{Answer, Ask},
     node::{Asked, Node, Waiter},
+    trace::{LeafSums, Trace, TraceStep},
 };
 
 /// What an item that is only compared counts for in the rate of background work.
@@ -32,10 +33,16 @@ const COMPARED_BYTES: usize = 64;
 pub(super) struct CatchUp {
     step: Step,
     urgent: bool,
-    /// The leaves that differ.
+    /// It runs first. The leaves that it leaves open then join the others.
+    trace: Option<Trace>,
+    /// The leaves to compare item by item.
     leaves: Vec<u32>,
-    /// The follower's sums of these leaves, as long as the leader may find the difference from them.
-    sums: Option<Vec<u64>>,
+    /// The leader's size, if it has told it.
+    size: Count,
+    /// The leader's leaves that are not empty.
+    leaders_leaves: usize,
+    /// An estimate of the leader's bytes that are still to be compared.
+    pub bytes_left: u64,
     /// The items up to this slot are done.
     after: Option<Bytes>,
     /// An answer that waits for the leader's writes up to its stamp.
@@ -49,9 +56,13 @@ enum Step {
     OwnTree,
     LeadersTree {
         own: Vec<(u32, u64)>,
+        /// Set until the follower has repeated its question in the form that releases before 0.5.0 know.
+        untried_root: Option<u64>,
     },
     /// Its turn among the node's partitions.
     Queued,
+    OwnHistory,
+    LeadersHistory,
     OwnItems,
     /// `written` are the items that the stream has changed since the question. The answer may be older for them.
     Difference {
@@ -68,26 +79,43 @@ impl CatchUp {
         self.early.as_ref().map(|(at, ..)| *at)
     }
 
+    fn tracing(&mut self) -> &mut Trace {
+        self.trace.as_mut().expect("only a trace asks for history")
+    }
+
+    fn charge(&self, bytes: usize, node: &mut Node) {
+        if !self.urgent {
+            node.copies.budget.charge(bytes);
+        }
+    }
+
+    fn compare_also(&mut self, leaves: impl IntoIterator<Item = u32>) {
+        assert!(self.after.is_none(), "a comparison has the same leaves from its start on");
+        self.leaves.extend(leaves);
+        self.leaves.sort_unstable();
+        self.bytes_left = self.size.bytes / self.leaders_leaves.max(1) as u64 * self.leaves.len() as u64;
+    }
+
+    /// Notes how far the leader's records have come. The follower had listed so many of its own.
+    fn advance(&mut self, difference: &Difference, listed: usize, node: &mut Node) {
+        let copied: usize = difference.changes.iter().map(Change::bytes).sum();
+        self.charge(copied + listed * COMPARED_BYTES, node);
+        if let Some(trace) = &mut self.trace {
+            return difference.changes.iter().for_each(|change| trace.on_fetched(&change.slot));
+        }
+        let equal =
+            listed.saturating_sub(difference.unmatched.len()) as u64 * (self.size.bytes / self.size.items.max(1));
+        self.bytes_left = self.bytes_left.saturating_sub(copied as u64 + equal);
+        self.after = difference.reached.clone();
+        if self.after.is_none() {
+            self.leaves.clear();
+        }
+    }
+
     pub fn on_write(&mut self, changes: &[Change]) {
         if let Step::Difference { written, .. } = &mut self.step {
             written.extend(changes.iter().map(|change| Bytes::copy_from_slice(&change.slot)));
         }
-    }
-}
-
-/// The leader's side. What it has read counts only if it still led afterwards.
-pub(super) fn source_answer(ballot: Ballot, theirs: Option<u64>, result: Result<TableOutcome, StoreError>) -> Answer {
-    let Some(TableOutcome { state, detail }) =
-        result.ok().filter(|read| read.state.leading && read.state.promised == ballot)
-    else {
-        return Answer::Refused;
-    };
-    match detail {
-        Detail::Leaves { root, leaves } => {
-            Answer::Leaves { leaves: (theirs != Some(root)).then_some(leaves), at: state.applied }
-        }
-        Detail::Difference(difference) => Answer::Difference { difference, at: state.applied },
-        _ => Answer::Refused,
     }
 }
 
@@ -104,9 +132,12 @@ fn changes_of(difference: Difference, own: Vec<(Bytes, u64)>, written: &BTreeSet
     changes
 }
 
-/// `tree` has the leaves that are not empty, in order.
-fn sums_of(leaves: &[u32], tree: &[(u32, u64)]) -> Vec<u64> {
-    leaves.iter().map(|leaf| tree.binary_search_by_key(leaf, |(leaf, _)| *leaf).map_or(0, |at| tree[at].1)).collect()
+/// Each tree has the leaves that are not empty, in order.
+fn differing_leaves(own: &[(u32, u64)], leaders: &[(u32, u64)]) -> Vec<LeafSums> {
+    let sum = |tree: &[(u32, u64)], leaf| tree.binary_search_by_key(&leaf, |its| its.0).map_or(0, |at| tree[at].1);
+    let leaves = BTreeSet::from_iter(own.iter().chain(leaders).map(|(leaf, _)| *leaf));
+    let sums = leaves.into_iter().map(|leaf| LeafSums { leaf, own: sum(own, leaf), leaders: sum(leaders, leaf) });
+    sums.filter(|sums| sums.own != sums.leaders).collect()
 }
 
 impl Replica {
@@ -132,14 +163,28 @@ impl Replica {
         let (partition, ballot, session) = (self.partition, self.promised, self.session);
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|it| matches!(it.step, Step::Queued)) else { return };
-        if let Some(sums) = catch_up.sums.clone() {
-            let chunk = Chunk::of_leaf_sums(catch_up.leaves.clone(), sums, catch_up.after.clone());
-            catch_up.step = Step::Difference { own: Vec::new(), written: BTreeSet::new() };
-            return node.ask(follower.leader, partition, Ask::Compare { ballot, chunk }, Asked::CatchUp { session });
-        }
-        catch_up.step = Step::OwnItems;
-        let read = TableRead::List { leaves: catch_up.leaves.clone(), after: catch_up.after.clone() };
-        node.read(partition, read, Waiter::CatchUp { session });
+        let waiter = Waiter::CatchUp { session };
+        let Some(trace) = &catch_up.trace else {
+            catch_up.step = Step::OwnItems;
+            let read = TableRead::List { leaves: catch_up.leaves.clone(), after: catch_up.after.clone() };
+            return node.read(partition, read, waiter);
+        };
+        let ask = match trace.next_step() {
+            TraceStep::OwnPage(cursor) => {
+                catch_up.step = Step::OwnHistory;
+                return node.read(partition, TableRead::History { leaves: trace.open_leaves(), cursor }, waiter);
+            }
+            TraceStep::LeadersPage(cursor) => {
+                catch_up.step = Step::LeadersHistory;
+                Ask::History { ballot, leaves: trace.open_leaves(), cursor }
+            }
+            TraceStep::Fetch(slots) => {
+                catch_up.step = Step::Difference { own: Vec::new(), written: BTreeSet::new() };
+                Ask::Fetch { ballot, slots }
+            }
+            TraceStep::End => unreachable!("a trace that has ended is not queued"),
+        };
+        node.ask(follower.leader, partition, ask, Asked::CatchUp { session });
     }
 
     pub(super) fn on_catch_up_stored(
@@ -152,11 +197,16 @@ impl Replica {
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
         match (&catch_up.step, result.map(|outcome| outcome.detail)) {
-            (Step::OwnTree, Ok(Detail::Leaves { root, leaves })) => {
-                catch_up.step = Step::LeadersTree { own: leaves };
-                node.ask(follower.leader, partition, Ask::Leaves { ballot, root }, asked);
+            (Step::OwnTree, Ok(Detail::Leaves { root, leaves, .. })) => {
+                catch_up.step = Step::LeadersTree { own: leaves, untried_root: Some(root) };
+                node.ask(follower.leader, partition, Ask::Outline { ballot, root }, asked);
+            }
+            (Step::OwnHistory, Ok(Detail::History(page))) => {
+                catch_up.tracing().on_own_page(page);
+                self.go_on(node);
             }
             (Step::OwnItems, Ok(Detail::Listed { items, end })) => {
+                node.observe(partition, Event::Read(items.len() as u64));
                 let last = items.last().filter(|_| !end).map(|(slot, _)| slot.clone());
                 let sums = items.iter().map(|(_, sum)| *sum).collect();
                 let chunk = Chunk { leaves: catch_up.leaves.clone(), after: catch_up.after.clone(), last, sums };
@@ -164,10 +214,15 @@ impl Replica {
                 node.ask(follower.leader, partition, Ask::Compare { ballot, chunk }, asked);
             }
             (Step::Copy, Ok(Detail::Done)) => self.go_on(node),
+            (Step::Copy, Err(StoreError::DiskFull)) => {
+                self.lacked_room = true;
+                self.stop_following();
+            }
             (Step::Complete, Ok(Detail::Done)) => {
                 follower.catch_up = None;
                 node.ask(follower.leader, partition, Ask::CaughtUp, Asked::Nothing);
                 self.caught_up = true;
+                self.lacked_room = false;
                 self.damaged.clear();
                 self.update_readable();
             }
@@ -178,36 +233,30 @@ impl Replica {
     pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<Answer>, node: &mut Node) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|_| session == self.session) else { return };
-        if let Some(Answer::Leaves { at, .. } | Answer::Difference { at, .. }) = answer
+        if let Some(Answer::Leaves { at, .. } | Answer::Outline { at, .. } | Answer::Difference { at, .. }) = answer
             && at > follower.received
         {
             catch_up.early = answer.map(|answer| (at, answer, node.copies.hold()));
             return node.observe(self.partition, Event::AnswerHeld);
         }
         match (std::mem::replace(&mut catch_up.step, Step::Copy), answer) {
-            (Step::LeadersTree { own }, Some(Answer::Leaves { leaves, .. })) => {
-                let mut differing = self.damaged.clone();
-                if let Some(leaves) = leaves {
-                    let [own, theirs] = [own.clone(), leaves].map(BTreeSet::from_iter);
-                    differing.extend(own.symmetric_difference(&theirs).map(|(leaf, _)| *leaf));
-                }
-                catch_up.leaves = differing.into_iter().collect();
-                self.caught_up &= catch_up.leaves.is_empty();
-                // A leaf's sum does not show damage.
-                catch_up.sums = self.damaged.is_empty().then(|| sums_of(&catch_up.leaves, &own));
+            (Step::LeadersTree { own, untried_root: Some(root) }, Some(Answer::Refused)) => {
+                catch_up.step = Step::LeadersTree { own, untried_root: None };
+                let ask = Ask::Leaves { ballot: self.promised, root };
+                return node.ask(follower.leader, self.partition, ask, Asked::CatchUp { session });
             }
-            (Step::Difference { .. }, Some(Answer::Difference { difference, .. })) if difference.is_unknown() => {
-                catch_up.sums = None;
+            (Step::LeadersTree { own, .. }, Some(Answer::Leaves { leaves, .. })) => {
+                self.on_leaders_tree(&own, leaves, None, node);
+            }
+            (Step::LeadersTree { own, .. }, Some(Answer::Outline { leaves, extent, .. })) => {
+                self.on_leaders_tree(&own, leaves, Some(extent), node);
+            }
+            (Step::LeadersHistory, Some(Answer::History(page))) => {
+                catch_up.charge(page.transitions.len() * TRANSITION_BYTES, node);
+                catch_up.tracing().on_leaders_page(page);
             }
             (Step::Difference { own, written }, Some(Answer::Difference { difference, .. })) => {
-                catch_up.after = difference.reached.clone();
-                if catch_up.after.is_none() {
-                    catch_up.leaves.clear();
-                }
-                if !catch_up.urgent {
-                    let copied: usize = difference.changes.iter().map(Change::bytes).sum();
-                    node.copies.charge(copied + own.len() * COMPARED_BYTES);
-                }
+                catch_up.advance(&difference, own.len(), node);
                 let changes = changes_of(difference, own, &written);
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
@@ -220,6 +269,35 @@ impl Replica {
             _ => return self.stop_following(),
         }
         self.go_on(node);
+    }
+
+    /// Decides how to find the items of each leaf that differs. `leaders` is `None` if the trees are equal.
+    fn on_leaders_tree(
+        &mut self,
+        own: &[(u32, u64)],
+        leaders: Option<Vec<(u32, u64)>>,
+        extent: Option<Extent>,
+        node: &Node,
+    ) {
+        let mut differing = leaders.as_ref().map(|leaders| differing_leaves(own, leaders)).unwrap_or_default();
+        // A leaf's sum does not show damage.
+        let damaged = self.damaged.clone();
+        differing.retain(|sums| !damaged.contains(&sums.leaf));
+        self.caught_up &= differing.is_empty() && damaged.is_empty();
+
+        let complete = self.durable.0.complete;
+        let is_in_history = complete != Stamp::default() && extent.is_some_and(|its| its.history_since <= complete);
+        // A trace may fetch records that are here already, for which a full disk has no room.
+        let has_room = node.fitness.writable || !self.lacked_room;
+        let catch_up = self.catching_up().expect("it has asked for the tree");
+        catch_up.size = extent.map(|extent| extent.size).unwrap_or_default();
+        catch_up.leaders_leaves = leaders.map_or(own.len(), |leaders| leaders.len());
+        catch_up.compare_also(damaged);
+        if is_in_history && has_room && !differing.is_empty() {
+            catch_up.trace = Some(Trace::new(differing, complete));
+        } else {
+            catch_up.compare_also(differing.iter().map(|sums| sums.leaf));
+        }
     }
 
     /// Whether the follower may have to return to its last complete state. It never has to once a later write is
@@ -256,7 +334,12 @@ impl Replica {
         let (partition, session) = (self.partition, self.session);
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
-        if catch_up.leaves.is_empty() {
+        if let Some(trace) = catch_up.trace.take_if(|trace| matches!(trace.next_step(), TraceStep::End)) {
+            let open = trace.open_leaves();
+            node.observe(partition, Event::Traced(open.len()));
+            catch_up.compare_also(open);
+        }
+        if catch_up.trace.is_none() && catch_up.leaves.is_empty() {
             catch_up.step = Step::Complete;
             let op = TableOp::Complete { received: follower.received, incarnation: node.settings.incarnation };
             node.submit(partition, op, Waiter::CatchUp { session });

@@ -15,6 +15,7 @@ mod invariants;
 mod leader;
 mod progress;
 mod requests;
+mod source;
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,7 @@ use dynamo_item::{Ballot, Leadership, Stamp};
 use dynamo_ring::NodeId;
 use dynamo_storage::{
     StoreError,
-    tables::{Detail, ReplicaState, TableOp, TableOutcome, TableRead},
+    tables::{Detail, ReplicaState, ScrubFrom, TableOp, TableOutcome, TableRead},
 };
 
 use self::{election::Campaign, follower::Follower, leader::Leader};
@@ -30,7 +31,7 @@ use crate::{
     Event, Summary,
     homes::{Homes, same_nodes},
     message::{Answer, Ask, Health, Status},
-    node::{Asked, Node, Waiter},
+    node::{Asked, Node, Sought, Waiter},
 };
 
 /// How long a home relies on a leader that sends nothing about this partition.
@@ -67,6 +68,10 @@ pub(crate) struct Replica {
     handed_over: Option<u64>,
     /// Whether the store has an operation of [`Replica::tidy`].
     tidying: bool,
+    /// Whether this run has looked for the first surrendered item.
+    has_found_surrendered: bool,
+    /// Whether the disk had no room for a copy since the replica last caught up.
+    lacked_room: bool,
 }
 
 /// Whether an operation did what it was asked to.
@@ -91,6 +96,8 @@ impl Replica {
             sealed_for: None,
             handed_over: None,
             tidying: false,
+            has_found_surrendered: false,
+            lacked_room: false,
         }
     }
 
@@ -232,11 +239,18 @@ impl Replica {
                 self.on_append(place, stamp, changes, node);
             }
             Ask::Leaves { ballot, root } => {
-                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, place, root: Some(root) });
+                let sought = Sought::Leaves { unless_root: root };
+                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, place, sought });
             }
-            Ask::Compare { ballot, chunk } => {
-                node.read(self.partition, TableRead::Compare(chunk), Waiter::Source { ballot, place, root: None });
+            Ask::Outline { ballot, root } => {
+                let sought = Sought::Outline { unless_root: root };
+                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, place, sought });
             }
+            Ask::History { ballot, leaves, cursor } => {
+                self.read_for_follower(ballot, place, TableRead::History { leaves, cursor }, node);
+            }
+            Ask::Fetch { ballot, slots } => self.read_for_follower(ballot, place, TableRead::Fetch(slots), node),
+            Ask::Compare { ballot, chunk } => self.read_for_follower(ballot, place, TableRead::Compare(chunk), node),
             Ask::CaughtUp => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.probe_soon(from);
@@ -297,14 +311,17 @@ impl Replica {
             Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
             Waiter::LeaderRead { ballot, origin, round } => self.on_leader_read(ballot, origin, round, result, node),
             Waiter::FollowerRead { session, origin } => self.on_follower_read(session, origin, result, node),
-            Waiter::Source { ballot, place, root } => node.answer(place, catch_up::source_answer(ballot, root, result)),
+            Waiter::Source { ballot, place, sought } => {
+                let answer = self.answer_for_follower(ballot, sought, result, node);
+                node.answer(place, answer);
+            }
             Waiter::Follow { session, place } | Waiter::Append { session, place } => {
                 self.on_stream_stored(session, matches!(waiter, Waiter::Follow { .. }), is_done(&result), node);
                 self.answer_status(place, node);
             }
             Waiter::CatchUp { session } => self.on_catch_up_stored(session, result, node),
             Waiter::Seal { ballot } => self.on_own_seal(ballot, is_done(&result), node),
-            Waiter::Tidy => self.tidying = false,
+            Waiter::BeforeTidy | Waiter::Tidy => self.tidying = false,
             Waiter::Scrub => {}
         }
     }
@@ -345,16 +362,33 @@ impl Replica {
         if !self.is_surrendered(node) {
             return node.submit(self.partition, TableOp::DiscardUndo, Waiter::Tidy);
         }
+        if !std::mem::replace(&mut self.has_found_surrendered, true) {
+            // An earlier run may have deleted millions. A read passes their markers without holding up the writes.
+            let first = TableRead::Scrub { from: ScrubFrom::Start, bytes: 1024 };
+            return node.read(self.partition, first, Waiter::BeforeTidy);
+        }
         let state = ReplicaState { complete: Stamp::default(), incarnation: None, ..self.durable.0 };
         self.durable = (state, node.fresh());
         self.damaged.clear();
         node.submit(self.partition, TableOp::Forget, Waiter::Tidy);
     }
 
+    /// Whether this node sees that a home may have missed writes.
+    pub fn has_home_behind(&self, node: &Node) -> bool {
+        match &self.role {
+            Role::Leader(leader) => leader.others.iter().any(|other| !other.in_sync),
+            _ if !self.homes.is_present(node.me()) => false,
+            _ => !self.is_up_to_date() || self.homes.present().any(|home| node.health(home) != Health::Ready),
+        }
+    }
+
     pub fn summarize(&self, summary: &mut Summary, node: &Node) {
         if let Role::Leader(leader) = &self.role {
             summary.led.push(self.partition);
             summary.transferable += usize::from(leader.successor(true, node).is_some());
+        }
+        if let Role::Follower(follower) = &self.role {
+            summary.bytes_to_compare += follower.catch_up.as_ref().map_or(0, |catch_up| catch_up.bytes_left);
         }
         summary.untidy += usize::from(self.is_untidy(node));
         if self.homes.is_present(node.me()) {

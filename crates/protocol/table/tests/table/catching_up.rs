@@ -14,7 +14,7 @@ use dynamo_test_long::long;
 use crate::cluster::{Cluster, delete, put};
 
 /// Node 2 misses these writes.
-fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
+pub fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
     cluster.nodes[2].paused = true;
     cluster.disconnect(2);
     writes.into_iter().for_each(|write| drop(cluster.request(0, write).unwrap()));
@@ -23,7 +23,12 @@ fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
 
 #[test]
 fn a_comparison_does_not_undo_the_writes_that_overtook_it() {
+    [false, true].into_iter().for_each(overtake_a_comparison);
+}
+
+fn overtake_a_comparison(has_old_leader: bool) {
     let mut cluster = Cluster::new(3);
+    cluster.nodes[0].is_old = has_old_leader;
     miss(&mut cluster, [delete("x"), put("y", "missed"), put("z", "missed")]);
     cluster.hold = |message| matches!(message.answer, Some(Answer::Difference { .. }));
     cluster.run_until(Cluster::is_holding);
@@ -39,6 +44,7 @@ fn a_comparison_does_not_undo_the_writes_that_overtook_it() {
 #[test]
 fn a_large_partition_key_is_compared_in_chunks() {
     let mut cluster = Cluster::new(3);
+    cluster.nodes[0].is_old = true;
     let puts = (0..5_000).map(|number| put(&format!("{number}"), "first"));
     let changes = (0..9_000).map(|number| match number % 3 {
         0 => delete(&format!("{number}")),
@@ -101,13 +107,13 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
 fn an_answer_that_has_overtaken_a_write_waits_for_it() {
     let mut cluster = Cluster::new(3);
     miss(&mut cluster, [put("y", "missed")]);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Compare { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Fetch { .. }));
     cluster.run_until(Cluster::is_holding);
     let before = cluster.nodes[2].items();
     cluster.hold = |message| {
         matches!(
             (message.between, message.ask()),
-            ((2, _), Some(Ask::Compare { .. })) | ((_, 2), Some(Ask::Append { .. }))
+            ((2, _), Some(Ask::Fetch { .. })) | ((_, 2), Some(Ask::Append { .. }))
         )
     };
     cluster.request(0, put("y", "new")).unwrap();

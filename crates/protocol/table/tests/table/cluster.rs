@@ -16,7 +16,7 @@ use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::
 use dynamo_storage::{
     Core, CoreSettings, Identity, Op, OpenFacts, Outcome, Read, Room, StoreError,
     engine::{Engine, MemoryEngine, Scan, Space},
-    tables::TableOutcome,
+    tables::{HistoryInMemory, TableOutcome},
 };
 use dynamo_table::{
     Effect, Event, Fitness, Settings, Tables,
@@ -48,13 +48,17 @@ pub struct Node {
     pub disk_busy: bool,
     /// Reads wait while this is set.
     pub reader_busy: bool,
+    /// Like release 0.4.0, it refuses the questions that it can't read.
+    pub is_old: bool,
     pub room: Room,
+    pub history: Arc<HistoryInMemory>,
     pub events: Vec<Event>,
     pub engine: Arc<dyn Engine>,
     pub core: Core,
     pub tables: Tables,
     pub maintenance: Maintenance,
 
+    incarnation: u64,
     operations: Vec<(u64, Op)>,
     reads: Vec<(u64, Read)>,
 }
@@ -111,7 +115,18 @@ fn table_outcome(result: Result<Outcome, StoreError>) -> TableOutcome {
 
 impl Node {
     fn empty(node: usize, config: &RingConfig, now: u64) -> Node {
-        let (me, incarnation, engine) = (id(node), now + 1, Arc::new(MemoryEngine::new()));
+        Node::start(node, config, now, now + 1, Arc::new(MemoryEngine::new()), Arc::default())
+    }
+
+    fn start(
+        node: usize,
+        config: &RingConfig,
+        now: u64,
+        incarnation: u64,
+        engine: Arc<dyn Engine>,
+        history: Arc<HistoryInMemory>,
+    ) -> Node {
+        let me = id(node);
         let identity = Identity { node: me.0, incarnation };
         let store = CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape: SHAPE, leaf_notes: 64 };
         let settings = Settings {
@@ -124,15 +139,20 @@ impl Node {
             is_deletion: |_| false,
             clock_jump_us: 0,
         };
+        let (mut core, _) = Core::open(engine.clone(), store, OpenFacts::NothingKept).unwrap();
+        core.keep_history_in(history.clone());
         Node {
+            is_old: false,
+            history,
+            incarnation,
             paused: false,
             disk_busy: false,
             reader_busy: false,
             room: Room::Everything,
             events: Vec::new(),
-            tables: Tables::new(settings, Vec::new(), now),
+            tables: Tables::new(settings, core.table_states(), now),
             maintenance: maintenance(node, config),
-            core: Core::open(engine.clone(), store, OpenFacts::NothingKept).unwrap().0,
+            core,
             engine,
             operations: Vec::new(),
             reads: Vec::new(),
@@ -201,6 +221,14 @@ impl Cluster {
     pub fn wipe(&mut self, node: usize) {
         self.disconnect(node);
         self.nodes[node] = Node::empty(node, self.nodes[node].maintenance.ring_config(), self.now);
+    }
+
+    /// Kills the node, and starts it on its disk.
+    pub fn restart(&mut self, node: usize) {
+        self.disconnect(node);
+        let Node { maintenance, incarnation, engine, history, .. } = &self.nodes[node];
+        self.nodes[node] =
+            Node::start(node, maintenance.ring_config(), self.now, *incarnation, engine.clone(), history.clone());
     }
 
     pub fn adopt(&mut self, nodes: impl IntoIterator<Item = usize>, config: &RingConfig) {
@@ -299,6 +327,11 @@ impl Cluster {
         let (from, to) = message.between;
         if let Some(answer) = message.answer {
             return self.nodes[from].tables.on_answer(message.call, Answer::decode(answer.encode()), self.now);
+        }
+        if self.nodes[to].is_old
+            && matches!(message.ask(), Some(Ask::Outline { .. } | Ask::History { .. } | Ask::Fetch { .. }))
+        {
+            return self.network.push_back(Message { answer: Some(Answer::Refused), ..message });
         }
         self.counter += 1;
         let question = Question::decode(message.question.encode()).unwrap();

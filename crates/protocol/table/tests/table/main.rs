@@ -4,6 +4,7 @@ mod catching_up;
 mod cluster;
 mod elections;
 mod full_disks;
+mod histories;
 mod messages;
 mod model;
 mod ring_changes;

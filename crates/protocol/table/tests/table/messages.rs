@@ -3,14 +3,15 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Error, Request, Stamp, TableId, codec::Codec};
+use dynamo_item::{Action, Ballot, Count, Error, Request, Stamp, TableId, codec::Codec};
 use dynamo_ring::NodeId;
-use dynamo_storage::tables::{Change, Chunk, Difference};
+use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Transition};
 use dynamo_table::message::{Answer, Ask, Health, Moment, Question, Served, Status};
 
 const BALLOT: Ballot = Ballot { epoch: 1, number: 2 };
 const STAMP: Stamp = Stamp { ballot: BALLOT, sequence: 3 };
 const CLOCK: Moment = Moment { nonce: 4, us: 5 };
+const CURSOR: HistoryCursor = HistoryCursor { segment: 8, frames: 9 };
 
 /// Reads bytes in hexadecimal. `7:4` is the byte 7 at the end of four bytes, behind zeroes.
 fn bytes_of(text: &str) -> Bytes {
@@ -56,6 +57,9 @@ fn questions_keep_their_bytes() {
     let chunk = Chunk { leaves: vec![6], after: None, last: Some("a".into()), sums: vec![7] };
     check(Ask::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
     check(Ask::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
+    check(Ask::Outline { ballot: BALLOT, root: 6 }, "b ballot 6:8");
+    check(Ask::History { ballot: BALLOT, leaves: vec![6], cursor: CURSOR }, "c ballot 1:4 6:4 8:8 9:4");
+    check(Ask::Fetch { ballot: BALLOT, slots: vec!["a".into()] }, "d ballot 1:4 1:4 61");
 }
 
 #[test]
@@ -74,4 +78,9 @@ fn answers_keep_their_bytes() {
     let difference = Difference { changes, unmatched: vec![6], reached: None };
     check(Answer::Difference { difference, at: STAMP }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
     check(Answer::Refused, "6");
+    let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: STAMP };
+    check(Answer::Outline { leaves: None, at: STAMP, extent }, "8 0 stamp 6:8 7:8 stamp");
+    let transitions = vec![Transition { slot: "a".into(), leaf: 5, before: 6, after: 7 }];
+    let page = HistoryPage { transitions, since: Some(STAMP), older: Some(CURSOR) };
+    check(Answer::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
 }

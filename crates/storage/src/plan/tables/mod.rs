@@ -12,10 +12,11 @@ use self::draft::StoreDraft;
 use super::Planner;
 use crate::{
     Outcome, StoreError,
-    engine::Space,
+    engine::{Effort, Scan, Space},
     key::{ENCODED_BYTES_MAX, tree_hash},
     record::Record,
-    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, aside, layout, state},
+    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, Transition, aside, layout, state},
+    trees::plan::PlannedLeaf,
 };
 
 /// Items that one operation deletes. Other writes wait meanwhile.
@@ -38,6 +39,12 @@ fn advance(state: &mut ReplicaState) {
         state.complete = state.applied.next();
     }
     state.applied = state.applied.next();
+}
+
+/// Whether a change brings the record that is stored. A follower fetches each item that may differ.
+fn is_same(change: &Change, stored: &Bytes) -> bool {
+    let stored = Record::decode(&change.slot, stored.clone()).ok();
+    stored.is_some_and(|stored| change.record == Some((stored.set, stored.digest)))
 }
 
 impl Planner<'_> {
@@ -147,7 +154,23 @@ impl Planner<'_> {
     }
 
     fn stored_for(&self, changes: &[Change]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        changes.iter().map(|change| self.raw(Space::Data, &change.slot)).collect()
+        let scanned = self.scan_for_purge(changes).unwrap_or_default();
+        let stored = |Change { slot, .. }: &Change| match scanned.binary_search_by(|(found, _)| found.cmp(slot)) {
+            Ok(at) if !self.is_touched(Space::Data, slot) => Ok(Some(scanned[at].1.clone())),
+            _ => self.raw(Space::Data, slot),
+        };
+        changes.iter().map(stored).collect()
+    }
+
+    /// The items of a purge lie side by side, so one scan is cheaper than a lookup for each. It may miss any of them.
+    fn scan_for_purge(&self, changes: &[Change]) -> Option<Vec<(Bytes, Bytes)>> {
+        if changes.len() != DELETIONS_MAX || changes.iter().any(|change| change.record.is_some()) {
+            return None;
+        }
+        let [after, until] = [changes.first(), changes.last()].map(|end| end.map(|change| &change.slot[..]));
+        let prefix = &changes[0].slot[..layout::partition_prefix(0).len()];
+        let scan = Scan { space: Space::Data, prefix, after, until, limit: DELETIONS_MAX, bytes_max: 1 << 20 };
+        Effort::Short.attempt(|| self.live.engine.scan(scan))?.ok().map(|page| page.entries)
     }
 
     /// With a ballot, it sets the replaced items of lower ones aside.
@@ -162,6 +185,7 @@ impl Planner<'_> {
             let version = |record: Bytes| aside::item_in(&change.slot, record).map(|item| item.version);
             if let (Some(stored), Some(ballot)) = (&stored, aside_below)
                 && let Some(replaced) = version(stored.clone()).filter(|replaced| replaced.ballot < ballot)
+                && !is_same(change, stored)
                 && let place = aside::place_of(&change.slot)
                 // The newest one stays: a leader's outdated item may be replaced later, too.
                 && self.raw(Space::Meta, &place).ok().flatten().and_then(version) < Some(replaced)
@@ -208,9 +232,13 @@ impl Planner<'_> {
         let (tree, digest) =
             (layout::stored_as(partition), |record: Option<Record>| record.map(|record| record.digest));
         let head_was_damaged = bytes_before.is_some() && old.is_none();
-        let (leaf, added) =
+        let PlannedLeaf { leaf, before, after, .. } =
             self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
-        self.live.history.lock().push(partition, slot, leaf, added);
+        // A disk that is being filled or emptied passes through no state of another home.
+        let complete = self.live.tables.state(partition).complete;
+        if before != after && complete != Stamp::default() {
+            self.live.history.lock().push(partition, complete, &Transition { slot: slot.clone(), leaf, before, after });
+        }
         // A leaf with a wrong sum only causes needless comparisons, so the write does not fail because of it.
         if head_was_damaged && let Err(error) = self.rebuild(tree) {
             tracing::warn!(partition, %error, "the hash tree of the partition's items could not be rebuilt");

@@ -10,7 +10,7 @@ const LINES_SHOWN: usize = 60;
 
 /// Lists the scenarios, and what each is for.
 pub fn scenarios() {
-    for Scenario { name, about, .. } in Scenario::all() {
+    for Scenario { name, about, .. } in Scenario::with_large() {
         dynamo_output::outln!("{name:<14} {about}");
     }
 }

@@ -41,6 +41,8 @@ const BACKGROUND_LOOKS: u32 = 10;
 const TOMBSTONE_AGE_MS: u64 = 3_000;
 /// A tree with few leaves, so that some have several of the few keys of a run.
 const TREE_SHAPE: TreeShape = TreeShape::new(2).unwrap();
+/// The nodes' histories differ: one has many pages, one is often too short, and one has everything.
+const HISTORY_BYTES: [u64; 3] = [64 << 10, 4 << 10, 1 << 20];
 /// So few that each run reuses their places.
 const LEAF_NOTES: u16 = 12;
 
@@ -97,7 +99,9 @@ impl Store {
             leaf_notes: LEAF_NOTES,
         };
         let facts = found.map_or(OpenFacts::Missing, OpenFacts::Found);
-        let (core, opened) = Core::open(disk.clone(), settings, facts)?;
+        let (mut core, opened) = Core::open(disk.clone(), settings, facts)?;
+        core.keep_history_in(disk.history.clone());
+        core.limit_history(HISTORY_BYTES[usize::from(me) % HISTORY_BYTES.len()]);
         if !opened.clean || opened.lost_tail {
             cover!("store.opened_unclean");
         } else if !opened.new {

@@ -18,7 +18,14 @@ mod workload;
 
 use crate::scenario::Scenario;
 
-/// Every scenario. Seeds go to them in this order.
+/// The scenarios that take minutes for one seed.
+pub const LARGE: &[Scenario] = &[Scenario {
+    name: "table-hundred",
+    about: "a cluster with a table grows from 3 to 100 nodes, of which some crash",
+    plan: tables::hundred,
+}];
+
+/// Every other scenario. Seeds go to them in this order.
 pub const ALL: &[Scenario] = &[
     Scenario {
         name: "default",

@@ -265,6 +265,22 @@ pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
+pub fn hundred(seed: u64, shape: &mut Chance) -> Plan {
+    const NODES: u8 = 100;
+    const JOIN_MS: u64 = 4_000;
+    let mut plan = cluster(seed, shape, &[3], 3, 0);
+    plan.cluster.nodes = NODES;
+    plan.cluster.spares = NODES - 3;
+    plan.cluster.partitions = 128;
+    plan.run_ms = u32::from(NODES) * JOIN_MS as u32;
+    add_requests(&mut plan, BEGIN_MS, 50);
+    scatter(&mut plan, &mut faults(seed), 120_000, node_fault);
+    for node in 3..NODES {
+        edit(&mut plan, u64::from(node - 1) * JOIN_MS, node % 3, Edit::Join { node });
+    }
+    plan
+}
+
 /// One node or link fails at a time. Soon afterwards, all requests to the other nodes succeed.
 pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
     let (mut plan, chance) = (cluster(seed, shape, N_FROM_3, 3, 0), &mut faults(seed));

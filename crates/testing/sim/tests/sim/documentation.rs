@@ -10,7 +10,7 @@ fn the_page_names_each_scenario_and_each_checker() {
     let read = |path: &str| fs::read_to_string(sim.join(path)).expect("it is in the repository");
     let page = read("../../../docs/internals/SIMULATOR.md");
     let named = |name: &str| page.contains(&format!("`{name}`"));
-    for scenario in Scenario::all() {
+    for scenario in Scenario::with_large() {
         assert!(named(scenario.name), "{} is not there", scenario.name);
     }
     let checkers = ["src/check", "../history/src/check"].map(|folder| fs::read_dir(sim.join(folder)));

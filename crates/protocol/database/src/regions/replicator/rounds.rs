@@ -39,11 +39,17 @@ impl Replicator<'_> {
             let due = self.due_rounds();
             let entries: u64 = due.iter().map(|due| due.entries).sum();
             let per_ms = (2 * entries).div_ceil(self.settings.round_ms).max(ENTRIES_PER_MS);
-            let paced = stream::iter(due).then(|due| async move {
-                if due.entries >= per_ms {
-                    self.around.sleep(due.entries / per_ms).await;
+            let mut unpaid = 0;
+            let paced = stream::iter(due).then(move |due| {
+                // Among thousands of logs, no single one is worth a millisecond.
+                let pause_ms = (unpaid + due.entries) / per_ms;
+                unpaid = (unpaid + due.entries) % per_ms;
+                async move {
+                    if pause_ms > 0 {
+                        self.around.sleep(pause_ms).await;
+                    }
+                    due
                 }
-                due
             });
             let rounds = paced.map(|due| self.make_round(due));
             rounds.buffer_unordered(ROUNDS_IN_FLIGHT).boxed().count().await;

@@ -2,11 +2,14 @@
 //!
 //! It checks the rules, and the simulator checks the code. Change a rule in both places. The model has no clocks and no
 //! reads at followers (rules 6 and 7), no cancelled ring changes, and at most three homes. Scripted tests cover these.
+//!
+//! A follower in the model copies each item. `traces` checks that the real one leaves out only items that are equal.
 
 #![expect(clippy::disallowed_types, reason = "nothing depends on the order of the set of states")]
 
 mod state;
 mod steps;
+mod traces;
 
 use std::collections::{HashSet, VecDeque};
 

@@ -258,6 +258,9 @@ fn count(event: Event) {
         Event::SteppedDown => cover!("table.stepped_down"),
         Event::Vouched => cover!("table.vouched"),
         Event::Copied(_) => cover!("table.copied"),
+        Event::Read(_) => {}
+        Event::Traced(0) => cover!("table.traced"),
+        Event::Traced(_) => cover!("table.traced_in_part"),
         Event::AnswerHeld => cover!("table.answer_held"),
         Event::Reverted(_) => cover!("table.reverted"),
         Event::HandedOver => cover!("table.handed_over"),

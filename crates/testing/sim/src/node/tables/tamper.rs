@@ -96,8 +96,12 @@ impl Tamper {
     pub fn answer(&mut self, call: u64, answer: &mut Answer) {
         match (self.variant, self.asked.remove(&call), answer) {
             (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
-            (Some(BadTable::TreesMissItems), _, Answer::Leaves { leaves, .. }) => *leaves = None,
-            (Some(BadTable::CopiesFromTheFuture), _, Answer::Leaves { at, .. } | Answer::Difference { at, .. }) => {
+            (Some(BadTable::TreesMissItems), _, Answer::Outline { leaves, .. }) => *leaves = None,
+            (Some(BadTable::HistoryUnchecked), _, Answer::History(page)) => {
+                // The sums are right, and the key is not.
+                page.transitions.iter_mut().take(1).for_each(|its| its.slot = [&its.slot[..], b"?"].concat().into());
+            }
+            (Some(BadTable::CopiesFromTheFuture), _, Answer::Outline { at, .. } | Answer::Difference { at, .. }) => {
                 *at = Stamp::default();
             }
             _ => {}

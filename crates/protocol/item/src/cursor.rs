@@ -1,0 +1,35 @@
+//! The order of a table's items in a partition. Stored keys, scans and backups all have it, so it never changes.
+//!
+//! ```text
+//! cursor   hash (u16) | partition key, escaped | 00 01 | sort key
+//! ```
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::Key;
+
+/// Appends a key with `FF` behind each `00`, so that `00 01` can end it.
+pub fn escape(key: &[u8], out: &mut Vec<u8>) {
+    for part in key.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(part);
+        if part.last() == Some(&0) {
+            out.push(0xFF);
+        }
+    }
+}
+
+/// Appends what the cursors of a partition key's items begin with.
+pub fn put_collection(partition_key: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(&xxh3_64(partition_key).to_be_bytes()[..2]);
+    escape(partition_key, out);
+    out.extend_from_slice(&[0, 1]);
+}
+
+/// An item's place in its table and partition. The byte order of cursors is the order of a scan.
+pub fn cursor_of(key: &Key) -> Bytes {
+    let mut cursor = Vec::with_capacity(key.bytes() + 4);
+    put_collection(&key.partition_key, &mut cursor);
+    cursor.extend_from_slice(&key.sort_key);
+    cursor.into()
+}

@@ -1,0 +1,12 @@
+//! How long background work may take, however much a node stores. Its least rates follow from these times.
+
+/// The time to fill an empty disk, in seconds. It sets the least rate of all background work together.
+pub const REFILL_S: u64 = 12 * 3600;
+/// The time for one pass of a scrubber, in seconds.
+pub const SCRUB_S: u64 = 7 * 24 * 3600;
+
+/// Whether a scrubber's first pass begins at a random place. Otherwise a node that restarts often would never read the
+/// end. A smaller store is read within minutes.
+pub fn begins_anywhere(stored_bytes: u64) -> bool {
+    stored_bytes > 64 << 20
+}

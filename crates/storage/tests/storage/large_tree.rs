@@ -1,0 +1,177 @@
+//! A large store keeps few files, and loses nothing by the merges that see to it. Tiny files stand for large ones.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use bytes::Bytes;
+use dynamo_storage::engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace};
+use dynamo_test_long::long;
+use dynamo_test_support::processes::{order, run_to_end, this_test};
+use rand::prelude::*;
+
+use crate::support::*;
+
+const TABLE_BYTES: u64 = 16 << 10;
+const VALUE_BYTES: usize = 500;
+const KEYS_IN_FILE: u32 = 32;
+
+struct Model {
+    engine: FjallEngine,
+    expected: BTreeMap<u32, Bytes>,
+    writes: u64,
+}
+
+/// These tests make thousands of syncs.
+fn folder() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").unwrap()
+}
+
+fn engine_in(folder: &Path) -> FjallEngine {
+    FjallEngine::open(FjallSettings { table_bytes: TABLE_BYTES, ..FjallSettings::new(folder) }).unwrap()
+}
+
+fn drain(engine: &FjallEngine) {
+    while engine.drain(Allowance::default(), |_| Pace::Rest(0)).unwrap() {}
+}
+
+fn compact(engine: &FjallEngine) {
+    assert_eq!(engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap(), Compacted::Fully);
+}
+
+fn file_count(engine: &FjallEngine) -> usize {
+    engine.files().by_level.iter().sum()
+}
+
+fn random_keys(files: u32, among_files: u32) -> Vec<u32> {
+    let mut keys = Vec::from_iter(0..among_files * KEYS_IN_FILE);
+    keys.shuffle(&mut StdRng::seed_from_u64(files.into()));
+    keys[..(files * KEYS_IN_FILE) as usize].to_vec()
+}
+
+impl Model {
+    fn new(folder: &Path) -> Model {
+        Model { engine: engine_in(folder), expected: BTreeMap::new(), writes: 0 }
+    }
+
+    /// Each flush also has the highest key, as a node's flushes have its book-keeping.
+    fn write(&mut self, keys: impl IntoIterator<Item = u32>, after_flush: impl Fn(&FjallEngine)) {
+        for keys in Vec::from_iter(keys).chunks(KEYS_IN_FILE as usize) {
+            self.writes += 1;
+            let changes = keys.iter().chain([&u32::MAX]).map(|key| (*key, noise(self.writes, VALUE_BYTES)));
+            self.expected.extend(changes.clone());
+            change(&self.engine, changes.map(|(key, value)| (key, Some(value))));
+            self.engine.settle().unwrap();
+            after_flush(&self.engine);
+        }
+    }
+
+    fn delete(&mut self, which: impl Fn(u32) -> bool) {
+        change(&self.engine, self.expected.extract_if(.., |key, _| which(*key)).map(|(key, _)| (key, None)));
+    }
+
+    fn assert_compact(&self) {
+        let live = (self.expected.len() * VALUE_BYTES) as u64;
+        assert!(self.engine.files().table_bytes < live / 5 * 6, "{:?} for {live} bytes", self.engine.files());
+        assert_holds(&self.engine, &self.expected);
+    }
+}
+
+#[long]
+#[test]
+fn files_stay_few_while_a_store_is_filled_overwritten_and_emptied() {
+    let folder = folder();
+    let mut model = Model::new(folder.path());
+    let drain_and_count = |engine: &FjallEngine| {
+        drain(engine);
+        assert!(file_count(engine) < 900, "{:?}", engine.files());
+    };
+    model.write(0..2_000 * KEYS_IN_FILE, drain_and_count);
+    model.write(random_keys(700, 2_000), drain_and_count);
+    model.delete(|key| key / 2_000 % 3 == 0);
+    compact(&model.engine);
+    model.assert_compact();
+    model.delete(|key| key % 16 > 0);
+    compact(&model.engine);
+    model.assert_compact();
+}
+
+#[long]
+#[test]
+fn two_drains_a_compaction_and_writes_run_at_once() {
+    let folder = folder();
+    let mut model = Model::new(folder.path());
+    model.write(0..1_000 * KEYS_IN_FILE, drain);
+    let engine = model.engine.clone();
+    let has_written = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for work in [drain, drain, compact] {
+            let (engine, has_written) = (&engine, &has_written);
+            scope.spawn(move || {
+                while !has_written.load(Ordering::Relaxed) {
+                    work(engine);
+                    std::thread::sleep(std::time::Duration::from_millis(5));
+                }
+            });
+        }
+        for round in 0..5 {
+            model.write(random_keys(150 + round, 1_000), |_| ());
+            model.delete(|key| key % 20 == round);
+        }
+        has_written.store(true, Ordering::Relaxed);
+    });
+    assert_holds(&engine, &model.expected);
+    engine.reopen().unwrap();
+    assert_holds(&engine, &model.expected);
+}
+
+#[long]
+#[test]
+fn no_step_of_a_drain_begins_without_room() {
+    let folder = folder();
+    let mut model = Model::new(folder.path());
+    model.write(random_keys(450, 450), |_| ());
+    let before = model.engine.merged_entries();
+    let full = || Allowance { free: Box::new(|| 0), ..Allowance::default() };
+    while model.engine.drain(full(), |_| Pace::Rest(0)).unwrap() {}
+    assert!(matches!(model.engine.compact(full(), |_| Pace::Rest(0)), Ok(Compacted::Partly { .. })));
+    assert!(model.engine.merged_entries() - before < 30 * u64::from(KEYS_IN_FILE), "only fjall may merge its flushes");
+}
+
+/// Without drains, the files are those of release 0.4.0.
+#[long]
+#[test]
+fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
+    if let Some(order) = order() {
+        return compact(&engine_in(order.as_ref()));
+    }
+    let (original, work) = (folder(), tempfile::tempdir().unwrap());
+    let mut model = Model::new(original.path());
+    model.write(0..900 * KEYS_IN_FILE, |_| ());
+    model.write(random_keys(60, 900), |_| ());
+    assert!(file_count(&model.engine) > 700, "{:?}", model.engine.files());
+    model.engine.reopen().unwrap();
+    model.engine.close();
+
+    let library = dynamo_test_support::file_operations::library(work.path());
+    let log = work.path().join("log");
+    let convert_until = |step: usize| {
+        let folder = folder();
+        let path = folder.path().join("engine");
+        copy(original.path(), &path);
+        let mut child = this_test(&path);
+        child.env("LD_PRELOAD", &library).env("FILES_IN", &path).env("FILES_LOG", &log);
+        let has_ended = run_to_end(child.env("FILES_STOP_AT", step.to_string())).status.success();
+        let engine = engine_in(&path);
+        assert_holds(&engine, &model.expected);
+        has_ended.then(|| file_count(&engine))
+    };
+    let files = convert_until(0).unwrap();
+    assert!(files < 450, "{files}");
+    let steps = fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count();
+    let kills = (1..30).filter(|part| convert_until(steps * part / 30).is_none());
+    assert!(kills.count() > 20);
+}

@@ -329,7 +329,7 @@ spec:
                     type: string
                   timeoutSeconds:
                     default: 86400
-                    description: After how many seconds the Job fails, with all its attempts. The default is a day.
+                    description: After how many seconds without progress the Job fails. The default is a day.
                     maximum: 2592000.0
                     minimum: 10.0
                     type: integer

@@ -243,7 +243,7 @@ spec:
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('512Mi')) >= 0
                   timeoutSeconds:
                     default: 21600
-                    description: After how many seconds a drill fails and its cluster is deleted. The default is six hours.
+                    description: After how many seconds without progress a drill fails and its cluster is deleted. The default is six hours.
                     maximum: 2592000.0
                     minimum: 10.0
                     type: integer
@@ -440,7 +440,7 @@ spec:
                     type: string
                   timeoutSeconds:
                     default: 86400
-                    description: After how many seconds the Job fails, with all its attempts. The default is a day.
+                    description: After how many seconds without progress the Job fails. The default is a day.
                     maximum: 2592000.0
                     minimum: 10.0
                     type: integer

@@ -109,6 +109,7 @@ fn a_server_that_is_full_or_keeps_failing_ends_the_backup_and_spoils_no_other() 
     proxy.only(writes_part, Fate::Answer(507, "XMinioStorageFull"));
     user.refused(&second, "Make room");
     proxy.only(writes_part, Fate::Answer(503, "SlowDown"));
+    user.start(&format!("{second} --patience 1h --stall-timeout 2")).ends(124, "no progress for 2 s");
     user.start(&format!("{second} --patience 2s")).ends(3, "Earlier backups are not affected");
     assert!(user.read_json("report")["error"].is_string());
     assert_eq!(user.backups(URL), ["first good", "second unfinished"]);

@@ -115,7 +115,7 @@ admission plugin OwnerReferencesPermissionEnforcement, as on OpenShift, changing
   verbs: [get, list, watch, create, delete]
 - apiGroups: [batch]
   resources: [jobs]
-  verbs: [get, list, create, delete]
+  verbs: [get, list, create, patch, delete]
 # For the archiver of a schedule, the replicator of a region, and triggers.
 - apiGroups: [apps]
   resources: [deployments]

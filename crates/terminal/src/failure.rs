@@ -16,6 +16,8 @@ pub enum Exit {
     Unavailable = 3,
     /// The condition of a write did not hold. Nothing was changed.
     ConditionFailed = 4,
+    /// The command made no progress for the time that the user allowed. `timeout(1)` has the same code.
+    Stalled = 124,
 }
 
 /// Why a command failed.

@@ -16,7 +16,7 @@ use crate::rules;
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = rules::LABELS_OF_OTHERS)]
 pub struct JobSettings {
-    /// After how many seconds the Job fails, with all its attempts. The default is a day.
+    /// After how many seconds without progress the Job fails. The default is a day.
     #[serde(default = "a_day")]
     #[schemars(range(min = 10, max = 2_592_000))]
     pub timeout_seconds: u32,

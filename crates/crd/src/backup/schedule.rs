@@ -130,7 +130,7 @@ pub struct Drill {
     /// The CPU and memory of each node. Default: those of the backed-up cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// After how many seconds a drill fails and its cluster is deleted. The default is six hours.
+    /// After how many seconds without progress a drill fails and its cluster is deleted. The default is six hours.
     #[serde(default = "six_hours")]
     #[schemars(range(min = 10, max = 2_592_000))]
     pub timeout_seconds: u32,

@@ -10,6 +10,7 @@ use dynamo_crd::{
         Bootstrap, Drill, DrillResult, DynamoBackupScheduleStatus as Status, JobSettings, RestoreFrom,
         condition::{DRILL_PASSED, RESTORED},
     },
+    names,
 };
 use dynamo_operator_planner::{
     backups::{self, DrillStep, DrillView},
@@ -21,7 +22,7 @@ use kube::{Resource, ResourceExt, api::PostParams};
 use super::{
     api,
     calendar::Calendar,
-    cluster_of, created_s, delete, is_owned_by, name_is_taken, restore, schedule, seconds, short_uid,
+    cluster_of, created_s, delete, is_owned_by, jobs, name_is_taken, progress, restore, schedule, seconds, short_uid,
     status::{self, Conditions},
     trouble, unless_stale,
 };
@@ -118,10 +119,14 @@ async fn follow(
     // The archive of a cluster that hibernates stands still.
     let sleeps = source.is_ok_and(|source| source.spec.maintenance.hibernate);
     let latest = state.restore.as_ref().and_then(|restore| restore.time.as_ref()).filter(|_| !sleeps);
+    let active_s = match jobs::find(context, cluster, &names::restore_job(&cluster.name_any())).await? {
+        Some(job) => progress::last_ran_s(&job, &jobs::pods_of(context, &job).await?, now_s),
+        None => created_s(cluster),
+    };
     let view = DrillView {
         behind_s: latest.map(|latest| created_s(cluster).saturating_sub(seconds(latest))),
         scheduled_s,
-        deadline_s: schedule.spec.drill.as_ref().map(|drill| created_s(cluster) + u64::from(drill.timeout_seconds)),
+        deadline_s: schedule.spec.drill.as_ref().map(|drill| active_s + u64::from(drill.timeout_seconds)),
         restored: ended.map(|ended| ended.status == "True"),
     };
     let step = backups::drill(view, status.last_drill.as_ref().map(|last| seconds(&last.scheduled_at)), now_s);
@@ -136,7 +141,7 @@ async fn follow(
             view.behind_s.unwrap_or_default() / 60
         ),
         DrillStep::Fail => ended.map(|ended| ended.message.clone()).unwrap_or_default(),
-        DrillStep::TimeOut => format!("the drill did not finish within drill.timeoutSeconds: {}", state.summary),
+        DrillStep::TimeOut => format!("the drill made no progress within drill.timeoutSeconds: {}", state.summary),
     };
     let (passed, scheduled_at, finished_at) = (step == DrillStep::Pass, time(scheduled_s), time(now_s));
     if passed {
@@ -183,6 +188,8 @@ fn spec(
     let secured = Tls { client_auth: ClientAuth::Certificate, ..Tls::default() };
     DynamoClusterSpec {
         replicas: drill.replicas,
+        // The comparison then reads each part of the backup the fewest times.
+        partitions: like.partitions.max(drill.replicas.next_power_of_two()),
         zones: vec![Zone { node_label_value: Some(String::new()), ..Zone::named("a") }],
         replication: Replication { n: 1, ..Replication::default() },
         storage: storage(drill, &source.spec),

@@ -2,8 +2,15 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use k8s_openapi::api::{batch::v1::Job, core::v1::PersistentVolumeClaim};
-use kube::{ResourceExt, api::PostParams};
+use k8s_openapi::api::{
+    batch::v1::Job,
+    core::v1::{PersistentVolumeClaim, Pod},
+};
+use kube::{
+    ResourceExt,
+    api::{Patch, PatchParams, PostParams},
+};
+use serde_json::json;
 
 use super::{
     api, created_s, delete, is_owned_by, name_is_taken,
@@ -13,7 +20,7 @@ use super::{
 use crate::{
     caches::Kind,
     context::Context,
-    render::job::Task,
+    render::job::{STALL_TIMEOUT, Task},
     status::Trouble,
     workloads::{credentials, is_orphan, pods, release},
 };
@@ -77,13 +84,40 @@ async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Troubl
     Ok(())
 }
 
-/// Reads how far a Job is, and deletes its credentials once it has ended.
-pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Trouble> {
+/// The Job's pods, the newest first.
+pub(super) async fn pods_of(context: &Context, job: &Job) -> Result<Vec<Pod>, Trouble> {
     let mut pods = pods::list(context, job, &job.name_any()).await?;
     pods.retain(|pod| is_owned_by(pod, job));
     pods.sort_by_key(|pod| Reverse(pod.creation_timestamp()));
+    Ok(pods)
+}
+
+/// Gives a Job its deadline once none of its pods has run for its timeout. Kubernetes then ends it.
+async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), Trouble> {
+    let Some(spec) = job.spec.as_ref().filter(|spec| spec.active_deadline_seconds.is_none()) else { return Ok(()) };
+    let containers = spec.template.spec.iter().flat_map(|pod| &pod.containers);
+    let timeout = containers.flat_map(|container| container.env.iter().flatten()).find(|its| its.name == STALL_TIMEOUT);
+    let now_s = context.clock.now_s();
+    let Some(timeout_s) = timeout.and_then(|its| its.value.as_ref()?.parse::<u64>().ok()) else { return Ok(()) };
+    let ran_s = progress::last_ran_s(job, pods, now_s);
+    let patch = if now_s >= ran_s + timeout_s {
+        json!({ "spec": { "activeDeadlineSeconds": timeout_s } })
+    } else if ran_s > progress::last_ran_s(job, &[], now_s) + timeout_s / 8 {
+        json!({ "metadata": { "annotations": { progress::ANNOTATION_RAN: ran_s.to_string() } } })
+    } else {
+        return Ok(());
+    };
+    api::<Job>(context, job).patch(&job.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
+    Ok(())
+}
+
+/// Reads how far a Job is, and deletes its credentials once it has ended.
+pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Trouble> {
+    let pods = pods_of(context, job).await?;
     if progress::has_ended(job) {
         credentials::remove(context, job, &job.name_any()).await?;
+    } else {
+        end_if_idle(context, job, &pods).await?;
     }
     let progress = progress::of(job, &pods);
     let is_late = context.clock.now_s() >= pods.first().map_or(created_s(job), created_s) + pods::START_S;

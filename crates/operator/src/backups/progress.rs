@@ -11,11 +11,15 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use serde::Deserialize;
 
-use super::{seconds, trouble};
+use super::{created_s, seconds, trouble};
 use crate::{
+    render::job::EXIT_STALLED,
     status::{Trouble, time},
     workloads::pods::{error, state},
 };
+
+/// The annotation of a Job with a recent time at which its pod ran. An evicted pod takes its own times with it.
+pub(super) const ANNOTATION_RAN: &str = "dynamo-k8s.io/ran-at";
 
 /// How far a backup or a restore is.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,7 +61,9 @@ pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
     }
     let error = ends().find(|end| end.exit_code != 0).map(error);
     if let Some(failed) = holds(job, "Failed") {
-        return Progress::Failed(if failed.reason.as_deref() == Some("DeadlineExceeded") {
+        return Progress::Failed(if ends().any(|end| end.exit_code == EXIT_STALLED) {
+            trouble("TimedOut", format!("Job {name} made no progress within job.timeoutSeconds"))
+        } else if failed.reason.as_deref() == Some("DeadlineExceeded") {
             trouble("TimedOut", format!("Job {name} did not finish within job.timeoutSeconds"))
         } else {
             trouble("JobFailed", format!("Job {name} failed: {}", error.or(failed.message.clone()).unwrap_or_default()))
@@ -70,6 +76,20 @@ pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
         Some(error) => format!("an attempt of Job {name} failed: {error}"),
         None => format!("Job {name} runs: kubectl logs job/{name} shows its progress"),
     })
+}
+
+/// When a pod of the Job last ran, or else when the Job was created. A pod that runs watches its own progress.
+pub(super) fn last_ran_s(job: &Job, pods: &[Pod], now_s: u64) -> u64 {
+    let ran_until = |pod: &Pod| {
+        let state = state(pod)?;
+        if state.running.is_some() {
+            // The pod of a lost machine seems to run for ever.
+            return Some(pod.metadata.deletion_timestamp.as_ref().map_or(now_s, seconds));
+        }
+        state.terminated.as_ref()?.finished_at.as_ref().map(seconds)
+    };
+    let noted = job.annotations().get(ANNOTATION_RAN).and_then(|text| text.parse().ok());
+    pods.iter().filter_map(ran_until).chain(noted).fold(created_s(job), u64::max)
 }
 
 pub(super) fn starting(job: &str) -> Progress {

@@ -20,11 +20,14 @@ use k8s_openapi::{
             PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule,
         },
         core::v1::{
-            Affinity, Container, EnvFromSource, EnvVar, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec,
-            PodTemplateSpec, SecretEnvSource, Volume, VolumeMount,
+            Affinity, Container, EnvFromSource, EnvVar, EnvVarSource, KeyToPath, PersistentVolumeClaimVolumeSource,
+            PodSpec, PodTemplateSpec, ResourceFieldSelector, SecretEnvSource, Volume, VolumeMount,
         },
     },
-    apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
+    apimachinery::pkg::{
+        api::resource::Quantity,
+        apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
+    },
 };
 use kube::{Resource, ResourceExt};
 
@@ -46,6 +49,10 @@ pub const ANNOTATION_LOCATION: &str = "dynamo-k8s.io/location";
 const ANNOTATION_REQUEST: &str = "dynamo-k8s.io/restore-from";
 /// The annotation with a hash of a Deployment's pod.
 pub const ANNOTATION_POD: &str = "dynamo-k8s.io/pod-hash";
+/// The variable with the seconds after which a backup or a restore without progress ends itself.
+pub const STALL_TIMEOUT: &str = "DYNAMO_STALL_TIMEOUT";
+/// The exit code with which it does.
+pub const EXIT_STALLED: i32 = 124;
 /// The entry of the Job's Secret that `--profile` reads.
 pub const PROFILE: &str = "profile.json";
 /// The key with the certificates that a replicator tells the other regions.
@@ -337,13 +344,28 @@ impl<'a> Task<'a> {
         labels
     }
 
+    /// Whether its program ends itself when it makes no progress. Its Job then needs no deadline.
+    fn watches_itself(&self) -> bool {
+        let is_older = ["0.2.", "0.3.", "0.4."].iter().any(|release| self.has_release(release));
+        self.location.is_some() && self.words[0] != "archive" && !is_older
+    }
+
+    /// Tells a program that writes backups its memory limit, if it has one.
+    fn memory_variable(&self) -> Option<EnvVar> {
+        self.location.and(self.settings.resources.as_ref())?.limits.as_ref()?.get("memory")?;
+        let divisor = Some(Quantity("1Mi".to_owned()));
+        let limit = ResourceFieldSelector { resource: "limits.memory".to_owned(), divisor, container_name: None };
+        let value_from = Some(EnvVarSource { resource_field_ref: Some(limit), ..EnvVarSource::default() });
+        Some(EnvVar { name: "DYNAMO_BACKUP_MEMORY_MIB".to_owned(), value: None, value_from })
+    }
+
     /// The Job.
     pub fn job(&self) -> Job {
         let request = self.request.map(|from| serde_json::to_string(from).expect("plain data can be written"));
         Job {
             metadata: self.metadata(request.map(|text| (ANNOTATION_REQUEST, text))),
             spec: Some(JobSpec {
-                active_deadline_seconds: Some(self.settings.timeout_seconds.into()),
+                active_deadline_seconds: (!self.watches_itself()).then_some(self.settings.timeout_seconds.into()),
                 backoff_limit: Some(RETRIES),
                 pod_failure_policy: Some(failure_policy()),
                 // A repeated backup takes over its own lock, so the pod before it must have ended.
@@ -460,7 +482,10 @@ impl<'a> Task<'a> {
         let Some(DynamoTrigger { spec, .. }) = self.trigger else {
             // Release 0.4 would refuse a flag.
             let announced = self.announces().then(|| variable("DYNAMO_ANNOUNCE", format!("{CLIENT_DIR}/{ANNOUNCED}")));
-            return (announced.into_iter().chain(self.settings.env.clone()).collect(), self.settings.env_from.clone());
+            let timeout =
+                self.watches_itself().then(|| variable(STALL_TIMEOUT, self.settings.timeout_seconds.to_string()));
+            let own = [announced, timeout, self.memory_variable()].into_iter().flatten();
+            return (own.chain(self.settings.env.clone()).collect(), self.settings.env_from.clone());
         };
         let mut env = vec![
             variable("DYNAMO_TRIGGER_URL", plain(&spec.url)),
@@ -523,14 +548,14 @@ impl<'a> Task<'a> {
     }
 }
 
-/// An eviction does not count as an attempt. Damage (exit code 1) and a refusal (2) end the Job at once.
+/// An eviction does not count as an attempt. Damage (exit code 1), a refusal (2) and a timeout end the Job at once.
 fn failure_policy() -> PodFailurePolicy {
     let evicted =
         PodFailurePolicyOnPodConditionsPattern { type_: "DisruptionTarget".to_owned(), status: "True".to_owned() };
     let hopeless = PodFailurePolicyOnExitCodesRequirement {
         container_name: Some(CONTAINER.to_owned()),
         operator: "In".to_owned(),
-        values: vec![1, 2],
+        values: vec![1, 2, EXIT_STALLED],
     };
     let rules = vec![
         PodFailurePolicyRule {

@@ -32,7 +32,8 @@ Exit codes:
   0  done
   1  a backup is damaged or missing, or the cluster differs from it after a restore
   2  refused, and the same command would fail again: flags, keys, rights, a full disk
-  3  failed or interrupted, and the same command may succeed later";
+  3  failed or interrupted, and the same command may succeed later
+  124  no progress for --stall-timeout";
 
 /// Creates, lists, verifies, prunes and restores backups, and archives the changes between them
 #[derive(Debug, Args)]

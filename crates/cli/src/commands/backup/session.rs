@@ -6,14 +6,20 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
+use clap::{Args, value_parser};
 use dynamo_backup::{
-    Phase, Repository,
+    Limits, Phase, Repository,
     location::{self, Location, Options},
 };
 use dynamo_process::signals::Stop;
+use tokio::{sync::Notify, time::timeout};
 
-use crate::{args, failure::Failure, patience::Patience, progress::Progress};
+use crate::{
+    args,
+    failure::{Exit, Failure},
+    patience::Patience,
+    progress::Progress,
+};
 
 const S3: &str = "S3";
 /// Less than the 30 seconds that Kubernetes gives a pod to stop.
@@ -41,6 +47,12 @@ pub struct Access {
     /// changes [default: these variables, a web identity, the AWS profile, or a container's credentials]
     #[arg(long, value_name = "PATH", value_parser = args::path(), help_heading = S3)]
     s3_credentials: Option<PathBuf>,
+    /// The memory for writing a backup. With more, it asks more nodes at once. It takes about 256 MiB in any case
+    #[arg(long, value_name = "MIB", env = "DYNAMO_BACKUP_MEMORY_MIB", default_value_t = 1024)]
+    memory_mib: u32,
+    /// Exit with 124 after so many seconds without progress. `archive` and `list` ignore it [default: never]
+    #[arg(long, value_name = "SECONDS", env = "DYNAMO_STALL_TIMEOUT", value_parser = value_parser!(u32).range(1..))]
+    stall_timeout: Option<u32>,
     #[command(flatten)]
     pub patience: Patience,
 }
@@ -55,6 +67,8 @@ enum Addressing {
 pub struct Session {
     pub repository: Repository,
     pub progress: Progress,
+    advanced: Arc<Notify>,
+    stall_timeout: Option<Duration>,
 }
 
 impl Access {
@@ -82,40 +96,56 @@ impl Access {
             patience: self.patience.patience,
             on_wait: Some(Arc::new(move |why: &location::Error| notes.waiting(why))),
         };
-        let repository = Repository::new(Location::open(url, &options).await?).on_progress(show(progress.clone()));
-        Ok(Session { repository, progress })
+        let limits = Limits { memory_bytes: u64::from(self.memory_mib) << 20, ..Limits::default() };
+        let advanced = Arc::new(Notify::new());
+        let repository = Repository::new(Location::open(url, &options).await?).with_limits(limits);
+        let repository = repository.on_progress(show(progress.clone(), advanced.clone()));
+        let stall_timeout = self.stall_timeout.map(|seconds| Duration::from_secs(seconds.into()));
+        Ok(Session { repository, progress, advanced, stall_timeout })
     }
 }
 
 impl Session {
-    /// Runs `work` until it ends or a signal comes. `state` tells the user what an interruption leaves behind.
+    /// Runs `work` until it ends, stalls or a signal comes. `state` says what an interruption leaves behind.
     pub async fn run<T>(
         &self,
         work: impl Future<Output = Result<T, Failure>>,
         state: impl FnOnce() -> &'static str,
     ) -> Result<T, Failure> {
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
-        let ended = tokio::select! {
-            ended = Box::pin(work) => Some(ended),
+        let stalled_for = tokio::select! {
+            ended = Box::pin(work) => {
+                self.progress.finish();
+                return ended;
+            }
+            Some(limit) = self.stall() => Some(limit),
             _ = stop.told() => None,
         };
         self.progress.finish();
-        if let Some(ended) = ended {
-            return ended;
-        }
         // A lock that stays expires by itself, so a second signal or a dead server may cut this short.
         tokio::select! {
-            _ = tokio::time::timeout(UNLOCK_WITHIN, self.repository.unlock()) => {}
+            _ = timeout(UNLOCK_WITHIN, self.repository.unlock()) => {}
             _ = stop.told() => {}
         }
-        Err(Failure::unavailable(format!("interrupted. {}", state())))
+        Err(match stalled_for {
+            Some(limit) => Failure::Told(Exit::Stalled, format!("no progress for {} s. {}", limit.as_secs(), state())),
+            None => Failure::unavailable(format!("interrupted. {}", state())),
+        })
+    }
+
+    /// Waits until the work has made no progress for the timeout, if there is one.
+    async fn stall(&self) -> Option<Duration> {
+        let limit = self.stall_timeout?;
+        while timeout(limit, self.advanced.notified()).await.is_ok() {}
+        Some(limit)
     }
 }
 
 /// The repository reports totals, and the display takes differences.
-fn show(progress: Progress) -> impl Fn(dynamo_backup::Progress) + Send + Sync + 'static {
+fn show(progress: Progress, advanced: Arc<Notify>) -> impl Fn(dynamo_backup::Progress) + Send + Sync + 'static {
     let shown = Mutex::new(("", 0, 0));
     move |now| {
+        advanced.notify_one();
         let doing = match now.phase {
             Phase::Backup => "backing up",
             Phase::Verify => "verifying",

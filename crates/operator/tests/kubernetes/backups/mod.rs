@@ -41,7 +41,7 @@ fn assert_own_settings(pod: &Pod) {
         assert_eq!(spec[key], wanted[key]);
     }
     for key in ["env", "envFrom"] {
-        assert_eq!(spec["containers"][0][key], wanted[key]);
+        assert_eq!(spec["containers"][0][key].as_array().unwrap().last(), Some(&wanted[key][0]));
     }
 }
 

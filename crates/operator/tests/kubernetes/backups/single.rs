@@ -170,3 +170,32 @@ async fn clusters_are_tended_before_the_definitions_of_backups_are_installed() {
     world.add::<DynamoBackup>("kms", json!({"cluster": "c", "destination": encrypted})).await;
     assert!(world.backup_reports("kms", "NodesTooOld").await.contains("s3.kmsKey"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_timeout_ends_a_job_that_stalls_or_never_starts_and_none_that_runs() {
+    let world = World::secured().await;
+    let _operator = world.operator().await;
+    world.create(3, json!({"tls": {"mode": "OperatorCA"}})).await;
+    world.add_keys().await;
+    let job = json!({"timeoutSeconds": 10, "resources": {"limits": {"memory": "2Gi"}}});
+    let spec = |path| json!({"cluster": "c", "destination": s3(path), "job": job});
+    world.add::<DynamoBackup>("long", spec("long")).await;
+    let pod = world.job_pod("long").await;
+    world.set_state(&pod, "Running", json!({"running": {}})).await;
+    let variables = &json!(pod.spec)["containers"][0]["env"];
+    assert_eq!(variables[0], json!({"name": "DYNAMO_STALL_TIMEOUT", "value": "10"}));
+    assert_eq!(variables[1]["valueFrom"]["resourceFieldRef"]["resource"], "limits.memory");
+
+    patient("the Job has outlived its timeout", async || {
+        let job = world.api::<Job>().get("long-backup").await.unwrap();
+        assert_eq!(job.spec.as_ref().unwrap().active_deadline_seconds, None);
+        let ran_s = job.annotations().get("dynamo-k8s.io/ran-at").map(|text| text.parse::<i64>().unwrap());
+        ran_s > Some(job.creation_timestamp().unwrap().0.as_second() + 10)
+    })
+    .await;
+    world.set_state(&pod, "Failed", json!({"terminated": {"exitCode": 124}})).await;
+    assert!(world.backup_reports("long", "TimedOut").await.contains("no progress"));
+
+    world.add::<DynamoBackup>("stuck", spec("stuck")).await;
+    world.backup_reports("stuck", "TimedOut").await;
+}

@@ -192,3 +192,33 @@ fn writes_measures_each_kind() {
     let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");
 }
+
+#[test]
+fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
+    let rows = rows(&mut bench("absence --items 2000 --keys 100 --writes 500"));
+    assert!(rows.len() == 4 && positive(&rows[0]["items_read"]) && positive(&rows[2]["items_read"]), "{rows:?}");
+}
+
+#[test]
+fn deep_takes_a_table_through_its_life_and_loses_no_write() {
+    let rows = rows(&mut bench("deep --items 500 --memory-mib 0 --seconds 1"));
+    assert!(rows.len() == 12 && rows[11]["lost"] == 0, "{rows:?}");
+}
+
+#[test]
+fn expiry_counts_its_backlog_between_restarts() {
+    let rows = rows(&mut bench("expiry --seconds 1"));
+    assert!(rows.len() == 4 && rows.iter().all(|row| row["items"].is_u64()), "{rows:?}");
+}
+
+#[test]
+fn wide_grows_the_ring_and_loses_no_write() {
+    let rows = rows(&mut bench("wide --nodes 4 --items 200"));
+    assert!(rows[0]["nodes"] == 4 && rows[1]["lost"] == 0, "{rows:?}");
+}
+
+#[test]
+fn many_tables_are_archived_before_their_idle_cost_is_measured() {
+    let rows = rows(&mut bench("many-tables --tables 10 --seconds 1"));
+    assert!(rows[1]["tables"] == 10 && positive(&rows[1]["archiver_mib"]), "{rows:?}");
+}

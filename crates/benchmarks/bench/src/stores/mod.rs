@@ -10,7 +10,7 @@
 //! are stopped. A peer is only paused, because its JVM would have to warm up again after each start.
 
 pub mod check;
-mod memory;
+pub mod memory;
 pub mod ours;
 pub mod peers;
 mod victim;

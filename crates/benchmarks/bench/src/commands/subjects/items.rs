@@ -6,8 +6,8 @@ use anyhow::Result;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::testbed::{at_rate, flat_out, flawless, pause};
-use crate::drivers::dynamodb::api::{Api, put};
+use super::testbed::{Testbed, at_rate, finish, flat_out, flawless, pause};
+use crate::drivers::dynamodb::api::{Api, merged, put, sorted_key};
 use crate::medians::quantile;
 use crate::workload::Answer;
 use crate::workload::draw::{base64_text, fresh, hex_text};
@@ -26,6 +26,23 @@ pub fn numbered_key(number: u64) -> Value {
 /// The writes that fill a table with this much random text.
 pub fn filling(mib: u64) -> impl Iterator<Item = Value> {
     (0..(mib << 20) / ITEM_BYTES).map(|number| put(numbered_key(number), &base64_text(TEXT_BYTES)))
+}
+
+/// An item of about 100 bytes for a sorted table, with a key `g` for an index.
+pub fn small_item(partition_key: &str, number: u64) -> Value {
+    merged(sorted_key(partition_key, number), json!({ "g": { "S": hex_text(12) }, "v": { "S": hex_text(64) } }))
+}
+
+/// Writes the file `items.jsonl` for [`import`].
+pub fn prepare_import(bed: &Testbed, items: impl Iterator<Item = Value>) -> Result<()> {
+    write_lines(&bed.cluster.file("items.jsonl"), items.map(|item| json!({ "Item": item })))
+}
+
+/// Fills a new sorted table from that file, and deletes the file.
+pub async fn import(bed: &Testbed, table: &str) -> Result<()> {
+    bed.api.create(table, true, json!({})).await?;
+    finish(&mut bed.dynamo(&format!("import items.jsonl --table {table}"))).await?;
+    Ok(std::fs::remove_file(bed.cluster.file("items.jsonl"))?)
 }
 
 /// An item with a new key `p`, and a new key `g` for an index.

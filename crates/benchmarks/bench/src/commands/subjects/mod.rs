@@ -1,8 +1,11 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
+mod absence;
 mod backlog;
 mod backup;
 mod changes;
+mod deep;
+mod expiry;
 mod failover;
 mod features;
 mod hot;
@@ -18,6 +21,8 @@ mod space;
 mod testbed;
 mod threads;
 mod typed;
+mod wide;
+mod witness;
 mod writes;
 
 use std::{cell::RefCell, path::PathBuf};
@@ -35,12 +40,18 @@ use crate::{
 /// Each appends its rows to OUT/COMMAND.jsonl.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
+    /// What the nodes read so that one of them catches up with many writes to few keys
+    Absence(Subject<absence::Flags>),
     /// The latency of a quiet table beside another region's backlog
     Backlog(Subject<backlog::Flags>),
     /// Backups to S3 and a restore, and what clients notice of them; needs curl and MinIO
     Backup(Subject<backup::Flags>),
     /// CPU and lag of a stream and of the archive
     Changes(Subject<changes::Flags>),
+    /// CPU for each item of a large table: import, restarts, a lost disk, a join, backup, deletion, restore and index
+    Deep(Subject<deep::Flags>),
+    /// The backlog of expiry at half of the highest rate of puts
+    Expiry(Subject<expiry::Flags>),
     /// How long writes to a table pause when a node is killed, frozen or stopped
     Failover(Subject<failover::Signals>),
     /// CPU of global indexes and transactions, and an index's lag and filling
@@ -55,6 +66,8 @@ pub enum Command {
     Join(Subject<ring::Join>),
     /// How long writes to a partition key with very many items pause when its leader is killed
     LargeKey(Subject<failover::LargeKey>),
+    /// The idle cost of many tables with an archiver
+    ManyTables(Subject<wide::ManyTables>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
     /// Successful calls at three times the peak, and the latency afterwards
@@ -73,6 +86,8 @@ pub enum Command {
     Threads(Subject<threads::Flags>),
     /// Updates of maps beside puts, and HTTP beside the DynamoDB API
     Typed(Subject<typed::Flags>),
+    /// The cost of each join while a ring with tables grows
+    Wide(Subject<wide::Growth>),
     /// CPU of a put with two indexes and a stream, and of a transaction within one partition key
     Writes(Subject<writes::Flags>),
 }
@@ -111,9 +126,12 @@ impl Command {
     /// The store failed, or gave a wrong answer. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         match self {
+            Self::Absence(subject) => subject.run("absence", absence::measure).await,
             Self::Backlog(subject) => subject.run("backlog", backlog::measure).await,
             Self::Backup(subject) => subject.run("backup", backup::measure).await,
             Self::Changes(subject) => subject.run("changes", changes::measure).await,
+            Self::Deep(subject) => subject.run("deep", deep::measure).await,
+            Self::Expiry(subject) => subject.run("expiry", expiry::measure).await,
             Self::Failover(subject) => subject.run("failover", failover::signals).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
             Self::Hot(subject) => subject.run("hot", hot::measure).await,
@@ -121,6 +139,7 @@ impl Command {
             Self::Instructions(subject) => subject.run("instructions", instructions::measure).await,
             Self::Join(subject) => subject.run("join", ring::join).await,
             Self::LargeKey(subject) => subject.run("large-key", failover::large_key).await,
+            Self::ManyTables(subject) => subject.run("many-tables", wide::many_tables).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::Overload(subject) => subject.run("overload", overload::measure).await,
             Self::Moves(subject) => subject.run("moves", moves::measure).await,
@@ -130,6 +149,7 @@ impl Command {
             Self::Text(subject) => subject.run("text", space::text).await,
             Self::Threads(subject) => subject.run("threads", threads::measure).await,
             Self::Typed(subject) => subject.run("typed", typed::measure).await,
+            Self::Wide(subject) => subject.run("wide", wide::grow).await,
             Self::Writes(subject) => subject.run("writes", writes::measure).await,
         }
     }

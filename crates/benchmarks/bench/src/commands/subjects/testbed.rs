@@ -20,7 +20,7 @@ use crate::workload::{Asking, Load, Requests, closed, draw, ledger::Ledger, open
 /// Nodes that together use less than this have no work in the background.
 const IDLE_CORES: f64 = 0.25;
 /// It only turns a hang into a failure.
-const DEADLINE: Duration = Duration::from_secs(3600);
+const DEADLINE: Duration = Duration::from_secs(4 * 3600);
 
 pub struct Testbed {
     pub cluster: Cluster,
@@ -101,6 +101,20 @@ impl Testbed {
     /// Whether a metric is 0 on all nodes.
     pub async fn is_zero(&self, metric: &str) -> Result<bool> {
         Ok(self.cluster.metric(metric).await?.iter().all(|value| *value == 0.0))
+    }
+
+    /// The sum of a metric over all nodes.
+    pub async fn total(&self, metric: &str) -> Result<f64> {
+        Ok(self.cluster.metric(metric).await?.iter().sum())
+    }
+
+    /// Waits until each node has caught up in the tables, and leads some again.
+    pub async fn caught_up(&self) -> Result<()> {
+        let has_caught_up = async || {
+            let all_lead = self.cluster.metric("dynamo_table_partitions_led").await?.iter().all(|led| *led > 0.0);
+            Ok(all_lead && self.is_zero("dynamo_table_partitions_behind").await?)
+        };
+        until("the homes to catch up", 0.25, has_caught_up).await
     }
 
     /// A command of `dynamo`. It runs in the folder of [`Cluster::file`].

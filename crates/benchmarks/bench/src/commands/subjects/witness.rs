@@ -1,0 +1,88 @@
+//! A light load that runs beside a long benchmark, and shows in the end that no acknowledged write was lost.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use anyhow::{Result, ensure};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, MissedTickBehavior, interval},
+};
+
+use super::testbed::pause;
+use crate::drivers::dynamodb::api::{Api, sorted_key};
+
+/// Together they write 100 new items a second.
+const CLIENTS: u64 = 5;
+const PERIOD: Duration = Duration::from_millis(50);
+
+pub struct Witness {
+    table: &'static str,
+    seen: Arc<Mutex<Seen>>,
+    clients: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct Seen {
+    acknowledged: Vec<u64>,
+    /// Of one write, with its retries at other nodes.
+    longest: Duration,
+    /// The node that gets no writes.
+    avoided: Option<usize>,
+}
+
+impl Witness {
+    /// Begins to write to a sorted table, which it creates if need be. Its items have the attribute `w`.
+    pub async fn start(api: &Api, table: &'static str, partition_key: fn(u64) -> String) -> Result<Self> {
+        api.create(table, true, json!({})).await?;
+        let mut witness = Self { table, seen: Arc::default(), clients: JoinSet::new() };
+        for client in 0..CLIENTS {
+            let api = api.clone();
+            let seen = witness.seen.clone();
+            witness.clients.spawn(async move {
+                let mut ticks = interval(PERIOD);
+                ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                let mut nodes = (0..3).cycle().skip(client as usize);
+                let mut next_node = || nodes.find(|node| Some(*node) != seen.lock().avoided).unwrap_or(0);
+                for number in (client..).step_by(CLIENTS as usize) {
+                    ticks.tick().await;
+                    let mut item = sorted_key(&partition_key(number), u64::MAX - number);
+                    item["w"] = json!({ "N": number.to_string() });
+                    let put = json!({ "TableName": table, "Item": item });
+                    let began = Instant::now();
+                    while api.call(next_node(), "PutItem", &put).await.is_err() {
+                        pause(0.01).await;
+                    }
+                    let mut seen = seen.lock();
+                    seen.acknowledged.push(number);
+                    seen.longest = seen.longest.max(began.elapsed());
+                }
+            });
+        }
+        Ok(witness)
+    }
+
+    /// Leaves a node out, as a Service does while that is not ready.
+    pub fn avoid(&self, node: Option<usize>) {
+        self.seen.lock().avoided = node;
+    }
+
+    /// The longest write since the last call.
+    pub fn take_longest_ms(&self) -> u128 {
+        std::mem::take(&mut self.seen.lock().longest).as_millis()
+    }
+
+    /// Stops, and fails if a write is lost. Returns a row.
+    pub async fn check(mut self, api: &Api) -> Result<Value> {
+        self.clients.shutdown().await;
+        let scan =
+            json!({ "TableName": self.table, "ConsistentRead": true, "FilterExpression": "attribute_exists(w)" });
+        let items = api.items(0, "Scan", scan, usize::MAX).await?;
+        let found = BTreeSet::from_iter(items.iter().filter_map(|item| item["w"]["N"].as_str()?.parse::<u64>().ok()));
+        let acknowledged = &self.seen.lock().acknowledged;
+        let lost = acknowledged.iter().filter(|number| !found.contains(number)).count();
+        ensure!(lost == 0 && !acknowledged.is_empty(), "{lost} of {} acknowledged writes are lost", acknowledged.len());
+        Ok(json!({ "what": "check", "acknowledged": acknowledged.len(), "lost": lost }))
+    }
+}

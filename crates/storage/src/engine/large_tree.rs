@@ -34,6 +34,8 @@ const LEVEL_2_FILES: u64 = 80;
 const RATIO: u64 = 4;
 /// A step takes at least a few files of the lower level, so it can shrink them only by this factor.
 const SHRINK_MAX: u64 = 8;
+/// A step's width follows the size of its files. A compaction doubles that so often to reach a wide file of markers.
+const WIDENINGS: u8 = 2;
 
 /// A drain has its two levels to itself. Each lock holds the bytes that the level's last drain has left in it.
 #[derive(Default)]
@@ -96,9 +98,10 @@ fn file_bytes(open: &Open, level: u8) -> u64 {
 }
 
 /// The next step of a drain. Its files are equal, because a small last one would later take a whole step for itself.
-fn next_step(open: &Open, level: u8) -> Option<Step> {
-    let mut wanted = file_bytes(open, level);
-    let step = smallest_step(&open.records, level, wanted)?;
+fn next_step(open: &Open, level: u8, widenings: u8) -> Option<Step> {
+    let usual = file_bytes(open, level);
+    let mut sizes = (0..=widenings).map(|times| usual << times);
+    let (step, mut wanted) = sizes.find_map(|bytes| Some((smallest_step(&open.records, level, bytes)?, bytes)))?;
     if level + 1 == LAST_LEVEL && step.upper_bytes > step.bytes / 3 * 2 {
         // A fill in key order never rewrites these files, so they get the size that a larger store will need.
         let roomy = (APPENDED_FILE * open.table_bytes).min(step.bytes / 12).min(3 * largest_file(open, LAST_LEVEL));
@@ -122,7 +125,7 @@ impl Run {
             let limit = limit_of(level, sizes[usize::from(LAST_LEVEL)], self.open.table_bytes);
             if sizes[usize::from(level)] > limit.max(*locked[0] + limit / 4) {
                 // The other thread may need as much.
-                self.drain(level, &mut locked, |bytes| Ok(2 * bytes <= self.allowance.ample()))?;
+                self.drain(level, &mut locked, 0, |bytes| Ok(2 * bytes <= self.allowance.ample()))?;
                 return Ok(true);
             }
         }
@@ -140,7 +143,7 @@ impl Run {
                 let _top = self.lock(1..=1)?;
                 lacked.extend(self.renew_lid()?);
             }
-            lacked.extend(self.drain(level, &mut locked, |bytes| self.has_room(bytes))?);
+            lacked.extend(self.drain(level, &mut locked, WIDENINGS, |bytes| self.has_room(bytes))?);
         }
         self.release(&self.open.records)?;
         Ok(lacked.into_iter().min())
@@ -165,6 +168,7 @@ impl Run {
         self: &Rc<Run>,
         level: u8,
         locked: &mut Locked<'_>,
+        widenings: u8,
         fits: impl Fn(u64) -> Result<bool, EngineError>,
     ) -> Result<Option<u64>, EngineError> {
         let records = &self.open.records;
@@ -172,7 +176,7 @@ impl Run {
         self.keep_lid()?;
         // fjall may add files meanwhile, so the level need not ever be empty.
         for _ in 0..2 * records.tree.level_table_count(level.into()).unwrap_or(0) {
-            let Some(step) = next_step(&self.open, level) else { break };
+            let Some(step) = next_step(&self.open, level, widenings) else { break };
             if !fits(step.bytes)? {
                 self.release(records)?;
                 if !fits(step.bytes)? {
@@ -180,7 +184,8 @@ impl Run {
                     break;
                 }
             }
-            self.open.gradual_sync.expect_deletion(&step.large_files);
+            let large = step.files.into_iter().filter(|(_, bytes)| *bytes > 2 * self.open.table_bytes);
+            self.open.gradual_sync.expect_deletion(&Vec::from_iter(large.map(|(path, _)| path)));
             self.merge(records, level, Arc::new(step.strategy), &MovedKeys::default())?;
         }
         *locked[0] = level_sizes(&records.tree)[usize::from(level)];

@@ -44,8 +44,8 @@ pub(super) struct Step {
     pub bytes: u64,
     /// The part of that which comes from the upper level.
     pub upper_bytes: u64,
-    /// Those of its files that are much larger than fjall's own.
-    pub large_files: Vec<PathBuf>,
+    /// The files that it replaces, with their sizes.
+    pub files: Vec<(PathBuf, u64)>,
 }
 
 impl Step {
@@ -62,21 +62,15 @@ pub(super) fn smallest_step(keyspace: &Keyspace, level: u8, table_bytes: u64) ->
     #[expect(clippy::default_trait_access, reason = "lsm-tree does not export the type")]
     match strategy.choose(&version, keyspace.tree.tree_config(), &Default::default()) {
         Choice::Move(input) if input.dest_level == level + 1 => {
-            Some(Step { strategy, bytes: 0, upper_bytes: 0, large_files: Vec::new() })
+            Some(Step { strategy, bytes: 0, upper_bytes: 0, files: Vec::new() })
         }
         Choice::Merge(input) if input.dest_level == level + 1 => {
             let tables = || version.iter_tables().filter(|table| input.table_ids.contains(&table.id()));
-            let large = tables().filter(|table| table.metadata.file_size > 2 * TABLE_BYTES);
-            let large_files = large.map(|table| table.path.to_path_buf()).collect();
+            let files = Vec::from_iter(tables().map(|table| (table.path.to_path_buf(), table.metadata.file_size)));
             let upper = version.level(level.into())?.list_ids();
             let upper_bytes =
                 tables().filter(|table| upper.contains(&table.id())).map(|its| its.metadata.file_size).sum();
-            Some(Step {
-                strategy,
-                bytes: tables().map(|table| table.metadata.file_size).sum(),
-                upper_bytes,
-                large_files,
-            })
+            Some(Step { strategy, bytes: files.iter().map(|(_, bytes)| bytes).sum(), upper_bytes, files })
         }
         _ => None,
     }

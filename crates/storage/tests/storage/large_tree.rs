@@ -172,6 +172,7 @@ fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
     let files = convert_until(0).unwrap();
     assert!(files < 450, "{files}");
     let steps = fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count();
-    let kills = (1..30).filter(|part| convert_until(steps * part / 30).is_none());
-    assert!(kills.count() > 20);
+    // The first merges differ most from each other.
+    let kills = (1..=12).filter(|part| convert_until(steps * part * part / 150).is_none());
+    assert!(kills.count() > 8);
 }

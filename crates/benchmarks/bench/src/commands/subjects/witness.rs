@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{
     task::JoinSet,
-    time::{Instant, MissedTickBehavior, interval},
+    time::{Instant, MissedTickBehavior, interval, timeout},
 };
 
 use super::testbed::pause;
@@ -16,6 +16,7 @@ use crate::drivers::dynamodb::api::{Api, sorted_key};
 /// Together they write 100 new items a second.
 const CLIENTS: u64 = 5;
 const PERIOD: Duration = Duration::from_millis(50);
+const LAST_WRITE: Duration = Duration::from_secs(60);
 
 pub struct Witness {
     table: &'static str,
@@ -28,8 +29,11 @@ struct Seen {
     acknowledged: Vec<u64>,
     /// Of one write, with its retries at other nodes.
     longest: Duration,
+    /// When each client's unanswered write began.
+    open: [Option<Instant>; CLIENTS as usize],
     /// The node that gets no writes.
     avoided: Option<usize>,
+    is_stopping: bool,
 }
 
 impl Witness {
@@ -51,12 +55,17 @@ impl Witness {
                     item["w"] = json!({ "N": number.to_string() });
                     let put = json!({ "TableName": table, "Item": item });
                     let began = Instant::now();
+                    seen.lock().open[client as usize] = Some(began);
                     while api.call(next_node(), "PutItem", &put).await.is_err() {
                         pause(0.01).await;
                     }
                     let mut seen = seen.lock();
                     seen.acknowledged.push(number);
                     seen.longest = seen.longest.max(began.elapsed());
+                    seen.open[client as usize] = None;
+                    if seen.is_stopping {
+                        break;
+                    }
                 }
             });
         }
@@ -68,14 +77,17 @@ impl Witness {
         self.seen.lock().avoided = node;
     }
 
-    /// The longest write since the last call.
+    /// The longest write since the last call, also if it has no answer yet.
     pub fn take_longest_ms(&self) -> u128 {
-        std::mem::take(&mut self.seen.lock().longest).as_millis()
+        let mut seen = self.seen.lock();
+        let answered = std::mem::take(&mut seen.longest);
+        seen.open.iter().flatten().map(Instant::elapsed).fold(answered, Duration::max).as_millis()
     }
 
-    /// Stops, and fails if a write is lost. Returns a row.
-    pub async fn check(mut self, api: &Api) -> Result<Value> {
-        self.clients.shutdown().await;
+    /// Stops, and fails if a write is lost or stays unanswered. Returns a row.
+    pub async fn check(self, api: &Api) -> Result<Value> {
+        self.seen.lock().is_stopping = true;
+        timeout(LAST_WRITE, self.clients.join_all()).await.context("the cluster takes no writes")?;
         let scan =
             json!({ "TableName": self.table, "ConsistentRead": true, "FilterExpression": "attribute_exists(w)" });
         let items = api.items(0, "Scan", scan, usize::MAX).await?;

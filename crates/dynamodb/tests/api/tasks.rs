@@ -179,6 +179,21 @@ fn each_new_leader_begins_a_long_pass_elsewhere_and_then_reads_everything() {
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
 }
 
+#[long]
+#[test]
+fn leaders_that_each_read_only_a_few_pages_reach_the_end_of_a_large_partition_key() {
+    let node = Node::with_table("N");
+    set_expiry(&node, true);
+    (0..5000).for_each(|sort| node.put(key("a", sort)));
+    node.put(expiring(5000, START_SECONDS - 9));
+    let finds_it = |_| {
+        node.state().ballot.number += 1;
+        while !node.work().surveyed {}
+        (0..2).any(|_| node.work().expired.is_some())
+    };
+    assert!((0..200).any(finds_it));
+}
+
 #[test]
 fn items_that_expiry_fails_to_delete_count_as_its_backlog() {
     let node = Node::with_table("N");

@@ -218,8 +218,6 @@ impl MaintenanceTask {
         self.maintenance.on_older_peers(older.collect());
         let reachable = protocols.into_keys().collect();
         let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
-        let fullest = self.membership.with(|gossip| gossip.members().map(|(info, _)| info.load.bytes).max());
-        self.maintenance.on_stored_bytes(self.node.store.counters().bytes(), fullest.unwrap_or(0), now);
         let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
             maintenance.on_durable(durable);
@@ -407,6 +405,9 @@ impl MaintenanceTask {
 /// Tells the tables the ring, and gossip what is left to fill. Call this before gossip names a ring, so that a refill
 /// that has not begun does not look like one that is done.
 fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &mut Maintenance) {
+    // The tables' scrubber chooses its first place by the size, so that comes before the first ring.
+    let fullest = membership.with(|gossip| gossip.members().map(|(info, _)| info.load.bytes).max());
+    maintenance.on_stored_bytes(node.store.counters().bytes(), fullest.unwrap_or(0), node.clock.now_us());
     // The operator restarts the next node only when no home is behind.
     let behind = tables::exchange(node, maintenance).behind;
     membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);

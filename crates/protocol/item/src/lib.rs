@@ -9,6 +9,7 @@ pub mod clock;
 pub mod codec;
 pub mod cursor;
 mod error;
+pub mod leap;
 pub mod log;
 mod mutation;
 mod record;

@@ -21,6 +21,8 @@ const PASS_US: u64 = 60_000_000;
 #[derive(Default)]
 pub(crate) struct Scrubber {
     has_begun: bool,
+    /// The random number for the one leap of this run, within the first large partition key.
+    leap: Option<u64>,
     in_pass: bool,
     partition: u16,
     from: ScrubFrom,
@@ -48,9 +50,11 @@ impl Scrubber {
             let first = replicas.keys().nth((random >> 48) as usize % replicas.len().max(1));
             self.partition = first.copied().unwrap_or(0);
             self.from = ScrubFrom::Anywhere(random);
+            self.leap = Some(random);
         }
         let Some((&partition, _)) = replicas.range(self.partition..).next() else {
-            *self = Scrubber { has_begun: true, not_before: node.now + PASS_US, ..Scrubber::default() };
+            *self =
+                Scrubber { has_begun: true, leap: self.leap, not_before: node.now + PASS_US, ..Scrubber::default() };
             return;
         };
         if !std::mem::replace(&mut self.in_pass, true) {
@@ -59,16 +63,22 @@ impl Scrubber {
         self.partition = partition;
         self.not_before = u64::MAX;
         let bytes = (self.stored_bytes / deadlines::SCRUB_S / PAGES_PER_S).max(PAGE_BYTES_MIN) as usize;
-        node.read(partition, TableRead::Scrub { from: std::mem::take(&mut self.from), bytes }, Waiter::Scrub);
+        node.read(partition, TableRead::Scrub { from: self.from.clone(), bytes }, Waiter::Scrub);
     }
 
     /// If the page could not be read, the scrubber goes on with the next partition.
     pub fn on_page(&mut self, page: Option<&Detail>) {
         self.unreported = Some((0, 0));
+        let began = std::mem::take(&mut self.from);
         if let Some(Detail::Scrubbed { damaged, go_on, bytes }) = page {
             self.unreported = Some((*bytes, damaged.len() as u64));
             self.bytes_left = self.bytes_left.saturating_sub(*bytes);
-            self.from = go_on.clone().map_or(ScrubFrom::Start, ScrubFrom::After);
+            if let Some(slot) = go_on.clone() {
+                self.from = match self.leap.take_if(|_| began.shares_key_with(&slot)) {
+                    Some(random) => ScrubFrom::Leap(slot, random),
+                    None => ScrubFrom::After(slot),
+                };
+            }
         }
         self.partition += u16::from(matches!(self.from, ScrubFrom::Start));
     }

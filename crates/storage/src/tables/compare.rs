@@ -10,7 +10,10 @@
 use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 
 use bytes::Bytes;
-use dynamo_item::{Count, Error, TableId};
+use dynamo_item::{
+    Count, Error, TableId,
+    leap::{Leap, Probe},
+};
 use dynamo_merkle::entry_sum;
 
 use super::{Change, Chunk, Detail, Difference, Extent, Failure, ScrubFrom, checked, history, layout};
@@ -121,11 +124,24 @@ impl Reader<'_> {
         None
     }
 
+    fn leap(&self, slot: &Bytes, random: u64) -> Result<Bytes, Failure> {
+        let prefix = layout::collection_of(slot);
+        let mut leap = Leap::new(slot.clone(), random);
+        while let Some(Probe { from, until, backward }) = leap.probe() {
+            let scan =
+                Scan { space: Space::Data, prefix, after: None, until: until.as_deref(), limit: 1, bytes_max: 1 };
+            let Some((found, _)) = self.engine.range(scan, &from, backward)?.entries.pop() else { break };
+            leap.on_found(found);
+        }
+        Ok(leap.place())
+    }
+
     pub fn scrub(&self, from: &ScrubFrom, bytes_max: usize) -> Result<Detail, Failure> {
         let after = match from {
             ScrubFrom::Start => None,
             ScrubFrom::After(slot) => Some(slot.clone()),
             ScrubFrom::Anywhere(random) => self.random_slot(*random),
+            ScrubFrom::Leap(slot, random) => Some(self.leap(slot, *random)?),
         };
         let prefix = &layout::partition_prefix(self.partition);
         let limit = bytes_max / ITEM_BYTES_MIN;

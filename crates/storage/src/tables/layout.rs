@@ -72,6 +72,11 @@ pub(crate) fn sort_key_at(slot: &[u8]) -> Option<usize> {
     slot.get(KEY_AT..)?.windows(2).position(|pair| pair == [0, 1]).map(|length| KEY_AT + length + 2)
 }
 
+/// What a slot has in common with the others of its partition key.
+pub(crate) fn collection_of(slot: &[u8]) -> &[u8] {
+    &slot[..sort_key_at(slot).unwrap_or(slot.len())]
+}
+
 pub(crate) fn key_of(slot: &Bytes) -> Option<Key> {
     let sort_key_at = sort_key_at(slot)?;
     let mut partition_key = slot.slice(KEY_AT..sort_key_at - 2);

@@ -200,6 +200,15 @@ pub enum ScrubFrom {
     After(Bytes),
     /// At a place that this random number chooses.
     Anywhere(u64),
+    /// The same, in the rest of this slot's partition key.
+    Leap(Bytes, u64),
+}
+
+impl ScrubFrom {
+    /// Whether a page from here to that slot has only one partition key.
+    pub fn shares_key_with(&self, slot: &[u8]) -> bool {
+        matches!(self, ScrubFrom::After(first) if slot.starts_with(layout::collection_of(first)))
+    }
 }
 
 struct_codec!(Extent { size, history_since });

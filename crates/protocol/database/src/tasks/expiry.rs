@@ -23,6 +23,7 @@ pub(super) struct Expiry {
     attribute: String,
     /// The pass under way, or else the last one.
     pass: Option<Pass>,
+    has_leapt: bool,
     units_kept: u64,
     undeleted: u64,
     /// The deletions that writes have paid for, and the last write that was counted.
@@ -31,7 +32,7 @@ pub(super) struct Expiry {
 }
 
 struct Pass {
-    /// The last chosen write when it began. `None` if it began in the middle.
+    /// The last chosen write when it began. `None` if it has left items out.
     began_at: Option<Stamp>,
     /// `None` before the first page and after the last.
     after: Option<Key>,
@@ -45,7 +46,7 @@ struct Pass {
 
 impl Expiry {
     pub fn new(attribute: String) -> Expiry {
-        Expiry { attribute, pass: None, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
+        Expiry { attribute, pass: None, has_leapt: false, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
     }
 
     async fn read_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
@@ -61,6 +62,7 @@ impl Expiry {
         let after = self.pass.as_ref().map_or_else(|| turn.first_place(), |pass| pass.after.clone());
         let scan = Action::Scan { after: after.clone(), size: turn.page_size(PAGE) };
         let (items, end) = turn.request(turn.table, scan).await.page()?;
+        let leap = if end || self.has_leapt { None } else { turn.leap(turn.table, &items).await? };
         let writes = self.counted.replace(chosen.sequence).map_or(0, |counted| chosen.sequence - counted);
         self.prepaid = (self.prepaid + writes).min(turn.items);
 
@@ -99,10 +101,15 @@ impl Expiry {
         let going_on = self.pass.take().filter(|_| after.is_some());
         let pass = self.pass.insert(going_on.unwrap_or(new));
         pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
+        if leap.is_some() {
+            self.has_leapt = true;
+            pass.began_at = None;
+            pass.after = leap;
+        }
         pass.next_seconds = pass.next_seconds.min(next_seconds);
         (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);
         pass.units_kept += kept;
-        // A whole pass follows at once on one that began in the middle.
+        // A whole pass follows at once on one that has left items out.
         if !end || pass.began_at.is_none() {
             return Ok(Step { next: Next::Work(pass.progress()), ..step });
         }

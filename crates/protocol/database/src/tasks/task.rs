@@ -1,9 +1,13 @@
 //! The trait of background tasks, and the input and the result of a step.
 
-use dynamo_item::{Action, Ballot, Error, Key, Leadership, PageSize, Request, Response, TableId, codec::Codec};
+use dynamo_item::{
+    Action, Ballot, Error, Item, Key, Leadership, PageSize, Query, Request, Response, TableId,
+    codec::Codec,
+    leap::{Leap, Probe},
+};
 use futures_util::future::BoxFuture;
 
-use crate::{Backend, catalog::Catalog, delivery::Delivery, error::Result};
+use crate::{Backend, backend::ResponseExt, catalog::Catalog, delivery::Delivery, error::Result};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
@@ -133,6 +137,23 @@ impl<S> Turn<'_, S> {
     pub fn first_place(&self) -> Option<Key> {
         let random_key = || Key { partition_key: self.backend.random().encode(), sort_key: Default::default() };
         (self.items > LONG_PASS_ITEMS).then(random_key)
+    }
+
+    /// The same within a large partition key, if this page has no other one. A task leaps only once.
+    pub async fn leap(&self, table: TableId, page: &[(Key, Item)]) -> Result<Option<Key>> {
+        let [(first, _), .., (Key { partition_key, sort_key }, _)] = page else { return Ok(None) };
+        if self.items <= LONG_PASS_ITEMS || first.partition_key != *partition_key {
+            return Ok(None);
+        }
+        let mut leap = Leap::new(sort_key.clone(), self.backend.random());
+        while let Some(Probe { from, until, backward }) = leap.probe() {
+            let size = PageSize { items: 1, bytes: 1 };
+            let query = Query { partition_key: partition_key.clone(), index: None, from, until, backward, size };
+            let (mut found, _) = self.request(table, Action::Query(query)).await.page()?;
+            let Some((key, _)) = found.pop() else { break };
+            leap.on_found(key.sort_key);
+        }
+        Ok(Some(Key { partition_key: partition_key.clone(), sort_key: leap.place() }))
     }
 
     /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's stamp.

@@ -33,7 +33,8 @@ pub(super) struct Tombstones {
     floor_us: u64,
     after: Option<Key>,
     has_begun: bool,
-    /// Whether the pass began in the middle. A whole one follows at once.
+    has_leapt: bool,
+    /// Whether the pass has left some out. A whole one follows at once.
     is_partial: bool,
     kept: u64,
     units_kept: u64,
@@ -48,6 +49,7 @@ impl Tombstones {
             floor_us: 0,
             after: None,
             has_begun: false,
+            has_leapt: false,
             is_partial: false,
             kept: 0,
             units_kept: 0,
@@ -86,6 +88,7 @@ impl Tombstones {
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
         let (records, end) = turn.request(self.table.tombstones(), scan).await.page()?;
+        let leap = if end || self.has_leapt { None } else { turn.leap(self.table.tombstones(), &records).await? };
         let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
         for (key, record) in records {
             old.extend((log::decode::<Origin>(record)?.kept_us <= self.floor_us).then_some(key));
@@ -95,6 +98,11 @@ impl Tombstones {
             return Err(DatabaseError::StrangeResponse);
         }
         (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
+        if leap.is_some() {
+            self.has_leapt = true;
+            self.is_partial = true;
+            self.after = leap;
+        }
         let next = if self.after.is_some() || self.is_partial {
             Next::Work(Progress { left: turn.items.saturating_sub(self.kept), backlog: 0 })
         } else {

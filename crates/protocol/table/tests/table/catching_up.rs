@@ -103,6 +103,25 @@ fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     assert!(maintenance.slices(0).classes.iter().any(|class| class.taken_bytes > 4 << 20));
 }
 
+#[long]
+#[test]
+fn a_node_that_always_restarts_early_in_a_pass_still_scrubs_the_end_of_a_large_partition_key() {
+    let mut cluster = Cluster::new(3);
+    let value = &*"v".repeat(64 << 10).leak();
+    (0..100).for_each(|number| drop(cluster.request(0, put(&format!("{number:03}"), value)).unwrap()));
+    let (slot, record) = cluster.nodes[2].items().remove(99);
+    let mut damage = Batch::new();
+    damage.put(Space::Data, slot, [&record[..record.len() - 1], b"!"].concat().into());
+    cluster.nodes[2].engine.commit(damage).unwrap();
+    let finds_it = |_| {
+        cluster.restart(2);
+        cluster.nodes[2].maintenance.on_stored_bytes(1 << 30, 0, cluster.now);
+        cluster.run(3_000);
+        cluster.nodes[2].maintenance.scrubbing().0 > 0
+    };
+    assert!((0..100).any(finds_it));
+}
+
 #[test]
 fn an_answer_that_has_overtaken_a_write_waits_for_it() {
     let mut cluster = Cluster::new(3);

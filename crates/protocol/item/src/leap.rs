@@ -1,0 +1,88 @@
+//! Finds a random place in the rest of a large partition key.
+//!
+//! A pass that restarts often must not always read the same part. Sort keys are not spread evenly, so random bytes
+//! would mostly fall before or behind all of them. A leap halves the range between two keys that exist instead.
+
+use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
+
+const HALVINGS: u32 = 32;
+
+/// The search. The caller answers its probes until there is none, or one finds nothing.
+pub struct Leap {
+    low: Bytes,
+    high: Option<Bytes>,
+    random: u64,
+    halvings: u32,
+}
+
+/// Asks for the first or the last key of a range, as a [`Query`](crate::Query) does.
+pub struct Probe {
+    /// The lower bound, included.
+    pub from: Bytes,
+    /// The upper bound, excluded.
+    pub until: Option<Bytes>,
+    /// Whether it asks for the last key.
+    pub backward: bool,
+}
+
+impl Leap {
+    /// A leap from this key.
+    pub fn new(from: Bytes, seed: u64) -> Leap {
+        Leap { low: from, high: None, random: xxh3_64(&seed.to_be_bytes()), halvings: 0 }
+    }
+
+    /// What it has to know next.
+    pub fn probe(&self) -> Option<Probe> {
+        let last = |until| Probe { from: self.low.clone(), until, backward: true };
+        let Some(high) = &self.high else { return Some(last(None)) };
+        if self.halvings == HALVINGS || self.low >= *high {
+            return None;
+        }
+        let same = self.low.iter().zip(high).take_while(|(low, high)| low == high).count();
+        let byte = self.low.get(same).map_or(high[same], |low| low.midpoint(high[same]) + 1);
+        let middle = Bytes::from([&high[..same], &[byte]].concat());
+        Some(if self.goes_up() { Probe { from: middle, until: None, backward: false } } else { last(Some(middle)) })
+    }
+
+    /// Takes the key that the probe has found.
+    pub fn on_found(&mut self, key: Bytes) {
+        if self.high.is_some() && self.goes_up() {
+            self.low = key;
+        } else {
+            self.high = Some(key);
+        }
+        self.halvings += 1;
+    }
+
+    /// The key behind which the pass goes on.
+    pub fn place(self) -> Bytes {
+        self.low
+    }
+
+    fn goes_up(&self) -> bool {
+        self.random >> self.halvings & 1 == 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn leaps_reach_each_tenth_of_keys_with_long_common_parts() {
+        let group = |name| (0..500).map(move |number| format!("{name}#2026-01-01T00:00:00.{number:06}").into());
+        let keys: Vec<Bytes> = [Bytes::new()].into_iter().chain(group("invoice")).chain(group("order")).collect();
+        let land = |seed: u64| {
+            let mut leap = Leap::new(Bytes::new(), seed);
+            while let Some(Probe { from, until, backward }) = leap.probe() {
+                let mut range = keys.iter().filter(|key| **key >= from && until.as_ref().is_none_or(|end| *key < end));
+                leap.on_found(if backward { range.next_back() } else { range.next() }.unwrap().clone());
+            }
+            keys.binary_search(&leap.place()).unwrap().saturating_sub(1) / 100
+        };
+        assert_eq!(BTreeSet::from_iter((0..200).map(land)).len(), 10);
+    }
+}

@@ -18,6 +18,7 @@ use super::{
     Allowance, Batch, Compacted, Engine, EngineError, EngineStats, Files, Needs, Pace, Page, Reading, Scan, Space,
     compaction::{self, Run},
     database::{OPENING_BYTES, Open, has_room_to_flush},
+    early_steps::early_step,
     journal, large_tree, room, stored_settings,
     view::View,
 };
@@ -163,18 +164,18 @@ impl FjallEngine {
         self.run(allowance, pace, Run::collect)
     }
 
-    /// Whether the store is so large that it needs [`FjallEngine::drain`].
+    /// Whether [`FjallEngine::drain`] may have work.
     pub fn needs_drains(&self) -> bool {
-        self.with(|open| Ok(large_tree::needs_drains(open))).unwrap_or(false)
+        self.with(|open| Ok(large_tree::needs_drains(open) || early_step(open).is_some())).unwrap_or(false)
     }
 
-    /// Merges one full level of a large store into the next. Returns false if none is due. Two threads should repeat
-    /// this, or else the files multiply.
+    /// Merges one full level of a large store into the next, or else some files for which that is cheap. Returns false
+    /// if nothing is due. Two threads should repeat this, or else the files multiply.
     ///
     /// # Errors
     /// As for [`FjallEngine::compact`].
     pub fn drain(&self, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Result<bool, EngineError> {
-        self.run(allowance, pace, Run::drain_due_level)
+        self.run(allowance, pace, |run| Ok(run.drain_due_level()? || run.take_early_step()?))
     }
 
     /// Flushes the records, and returns when fjall has no more merges to make. A model keeps its pace with this.

@@ -44,7 +44,7 @@ pub(super) struct LevelLocks([Mutex<u64>; LAST_LEVEL as usize + 1]);
 type Locked<'a> = Vec<MutexGuard<'a, u64>>;
 
 impl LevelLocks {
-    fn try_lock(&self, levels: RangeInclusive<u8>) -> Option<Locked<'_>> {
+    pub(super) fn try_lock(&self, levels: RangeInclusive<u8>) -> Option<Locked<'_>> {
         levels.map(|level| self.0[usize::from(level)].try_lock()).collect()
     }
 }

@@ -15,6 +15,7 @@ mod blob_files;
 mod checkpoint;
 mod compaction;
 mod database;
+mod early_steps;
 mod effort;
 mod fjall;
 mod gaps;

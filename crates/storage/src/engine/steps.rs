@@ -57,8 +57,12 @@ impl Step {
 
 /// The smallest step from a level that writes files of this size.
 pub(super) fn smallest_step(keyspace: &Keyspace, level: u8, table_bytes: u64) -> Option<Step> {
+    chosen_step(keyspace, level, over_limit(level, table_bytes))
+}
+
+/// What the strategy would do next, if that is a step from this level.
+pub(super) fn chosen_step(keyspace: &Keyspace, level: u8, strategy: Leveled) -> Option<Step> {
     let version = keyspace.tree.current_version();
-    let strategy = over_limit(level, table_bytes);
     #[expect(clippy::default_trait_access, reason = "lsm-tree does not export the type")]
     match strategy.choose(&version, keyspace.tree.tree_config(), &Default::default()) {
         Choice::Move(input) if input.dest_level == level + 1 => {

@@ -99,6 +99,23 @@ fn files_stay_few_while_a_store_is_filled_overwritten_and_emptied() {
     model.assert_compact();
 }
 
+/// As a restore of 4 GiB beside a light load, on a node with 1 GiB of memory.
+#[long]
+#[test]
+fn early_steps_spare_a_fill_in_key_order_over_a_quarter_of_its_rewrites() {
+    let rewrites = |after_flush: fn(&FjallEngine)| {
+        let folder = folder();
+        let mut model = Model::new(folder.path());
+        for first in (1..64 * KEYS_IN_FILE).step_by(4) {
+            model.write((first..first + 4).chain([0]), after_flush);
+        }
+        assert_holds(&model.engine, &model.expected);
+        model.engine.merged_entries()
+    };
+    let (with, without) = (rewrites(drain), rewrites(|_| ()));
+    assert!(with < without / 4 * 3, "{with} and {without}");
+}
+
 #[long]
 #[test]
 fn two_drains_a_compaction_and_writes_run_at_once() {
@@ -148,20 +165,46 @@ fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
     if let Some(order) = order() {
         return compact(&engine_in(order.as_ref()));
     }
-    let (original, work) = (folder(), tempfile::tempdir().unwrap());
+    let original = folder();
     let mut model = Model::new(original.path());
     model.write(0..900 * KEYS_IN_FILE, |_| ());
     model.write(random_keys(60, 900), |_| ());
     assert!(file_count(&model.engine) > 700, "{:?}", model.engine.files());
+    // The first merges differ most from each other.
+    let some = |steps| (1..=12).map(|part| steps * part * part / 150).collect();
+    let files = convert_with_kills(&model, original.path(), some);
+    assert!(files < 450, "{files}");
+}
+
+#[long]
+#[test]
+fn the_smallest_large_tree_survives_kills_all_through_its_first_compaction() {
+    if let Some(order) = order() {
+        let engine =
+            FjallEngine::open(FjallSettings { table_bytes: 4, ..FjallSettings::new(Path::new(&order)) }).unwrap();
+        assert!(engine.needs_drains());
+        return compact(&engine);
+    }
+    let original = folder();
+    let mut model = Model::new(original.path());
+    model.write(0..6, compact);
+    model.write([1, 4], |_| ());
+    model.delete(|key| key == 2);
+    assert!(convert_with_kills(&model, original.path(), |steps| (1..steps).step_by(13).collect()) > 2);
+}
+
+/// Runs the test's child on copies of the store: to its end, and up to chosen steps. Returns the files in the end.
+fn convert_with_kills(model: &Model, original: &Path, choose: fn(usize) -> Vec<usize>) -> usize {
     model.engine.reopen().unwrap();
     model.engine.close();
 
+    let work = tempfile::tempdir().unwrap();
     let library = dynamo_test_support::file_operations::library(work.path());
     let log = work.path().join("log");
     let convert_until = |step: usize| {
         let folder = folder();
         let path = folder.path().join("engine");
-        copy(original.path(), &path);
+        copy(original, &path);
         let mut child = this_test(&path);
         child.env("LD_PRELOAD", &library).env("FILES_IN", &path).env("FILES_LOG", &log);
         let has_ended = run_to_end(child.env("FILES_STOP_AT", step.to_string())).status.success();
@@ -170,9 +213,8 @@ fn an_old_store_gets_large_files_and_a_kill_on_the_way_loses_nothing() {
         has_ended.then(|| file_count(&engine))
     };
     let files = convert_until(0).unwrap();
-    assert!(files < 450, "{files}");
-    let steps = fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count();
-    // The first merges differ most from each other.
-    let kills = (1..=12).filter(|part| convert_until(steps * part * part / 150).is_none());
-    assert!(kills.count() > 8);
+    let steps = choose(fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count());
+    let kills = steps.iter().filter(|step| convert_until(**step).is_none()).count();
+    assert!(kills > steps.len() * 2 / 3, "{kills} of {}", steps.len());
+    files
 }

@@ -195,14 +195,18 @@ fn writes_measures_each_kind() {
 
 #[test]
 fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
-    let rows = rows(&mut bench("absence --items 2000 --keys 100 --writes 500"));
-    assert!(rows.len() == 4 && positive(&rows[0]["items_read"]) && positive(&rows[2]["items_read"]), "{rows:?}");
+    let rows = rows(&mut bench("absence --items 5000 --keys 100 --writes 500"));
+    assert_eq!(rows.len(), 4);
+    for pair in rows.chunks(2) {
+        let changed = 100 + pair[1]["acknowledged"].as_u64().unwrap();
+        assert!((100.0..3.0 * changed as f64).contains(&pair[0]["items_read"].as_f64().unwrap()), "{pair:?}");
+    }
 }
 
 #[test]
 fn deep_takes_a_table_through_its_life_and_loses_no_write() {
     let rows = rows(&mut bench("deep --items 500 --memory-mib 0 --seconds 1"));
-    assert!(rows.len() == 12 && rows[11]["lost"] == 0, "{rows:?}");
+    assert!(rows.len() == 13 && rows[12]["lost"] == 0, "{rows:?}");
 }
 
 #[test]

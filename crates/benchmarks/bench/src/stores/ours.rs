@@ -110,7 +110,9 @@ pub struct Settings {
 /// The nodes, running or not. Dropping it deletes their files.
 pub struct Cluster {
     settings: Settings,
-    files: TempDir,
+    folder: PathBuf,
+    /// The same folder, unless it is kept.
+    _temporary: Option<TempDir>,
     authority: Option<Authority>,
     nodes: Vec<Child>,
     /// The number of nodes that joined later.
@@ -144,14 +146,40 @@ impl Cluster {
         let cannot = || format!("no folder for the nodes' files can be made in {}", settings.dir.display());
         fs::create_dir_all(&settings.dir).with_context(cannot)?;
         let files = tempfile::Builder::new().prefix("dynamo-bench-").tempdir_in(&settings.dir).with_context(cannot)?;
+        Self::in_folder(settings, files.path().to_owned(), Some(files))
+    }
+
+    /// The cluster in this folder, or a new one there. Its files stay.
+    ///
+    /// # Errors
+    /// As for [`Cluster::make`].
+    pub fn kept_in(settings: Settings, folder: &Path) -> Result<Self> {
+        fs::create_dir_all(folder).with_context(|| format!("{} can't be created", folder.display()))?;
+        Self::in_folder(settings, std::path::absolute(folder)?, None)
+    }
+
+    fn in_folder(settings: Settings, folder: PathBuf, temporary: Option<TempDir>) -> Result<Self> {
         ensure!(
-            rustix::fs::statfs(files.path())?.f_type != TMPFS,
+            rustix::fs::statfs(&folder)?.f_type != TMPFS,
             "{} is in memory, and an fsync there costs nothing: name a folder on a disk with --dir",
             settings.dir.display()
         );
         let authority = settings.tls.then(|| Authority::new(CLUSTER));
         let (nodes, resting, launcher) = Default::default();
-        let cluster = Self { settings, files, authority, nodes, joined: 0, detoured: false, resting, launcher };
+        let mut cluster = Self {
+            settings,
+            folder,
+            _temporary: temporary,
+            authority,
+            nodes,
+            joined: 0,
+            detoured: false,
+            resting,
+            launcher,
+        };
+        while cluster.dir(cluster.count()).exists() {
+            cluster.joined += 1;
+        }
         (0..cluster.count()).try_for_each(|node| cluster.configure(node))?;
         Ok(cluster)
     }
@@ -228,7 +256,7 @@ impl Cluster {
 
     /// A path that is deleted with the cluster.
     pub fn file(&self, name: &str) -> PathBuf {
-        self.files.path().join(name)
+        self.folder.join(name)
     }
 
     /// The running processes.
@@ -316,7 +344,7 @@ impl Cluster {
 
     /// The folder of a node's configuration, its log and its `data`.
     pub fn dir(&self, node: usize) -> PathBuf {
-        self.files.path().join(format!("node-{}", node + 1))
+        self.folder.join(format!("node-{}", node + 1))
     }
 
     /// Writes the configuration as JSON, which is also valid YAML.

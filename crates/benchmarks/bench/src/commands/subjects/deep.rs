@@ -2,9 +2,10 @@
 //!
 //! Each row has the nodes' CPU for one item, without what the light load takes alone. Compare the rows of two sizes.
 
-use std::{fs, sync::Arc};
+use std::{fs, ops::Range, sync::Arc};
 
 use anyhow::{Result, ensure};
+use dynamo_item::{Key, cursor::cursor_of, partition_of};
 use serde_json::json;
 
 use super::items::{import, prepare_import, small_item};
@@ -15,6 +16,7 @@ use crate::{rows::thousandths, usage::Stopwatch, usage::take_peak_mib};
 
 /// The nodes have finished their merges when they take at most this much more than for the light load alone.
 const CALM_CORES: f64 = 0.15;
+const RESTORE: &str = "backup restore --from ./backups --winner backup --yes -o json";
 
 #[derive(Debug, clap::Args)]
 pub struct Flags {
@@ -27,11 +29,32 @@ pub struct Flags {
     /// How long a node stays down, and how long the light load is measured alone
     #[arg(long, default_value_t = 20, value_parser = at_least(1))]
     seconds: u64,
-    /// Steps to leave out
-    #[arg(long, value_delimiter = ',', value_parser = ["restart", "refill", "join", "index", "backup"])]
-    skip: Vec<String>,
+    /// The part of the items that `import` brings, in random order. `fill` brings the others in the stores' order
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=100))]
+    import_percent: u64,
+    /// The steps, in their order
+    #[arg(long, value_delimiter = ',')]
+    #[arg(default_value = "fill,import,restart,refill,join,backup,delete,restore,compare,index")]
+    steps: Vec<Step>,
+    /// Keep each cluster in --dir, and go on with the one that is there. So a run can take its steps on several days
+    #[arg(long)]
+    keep: bool,
     #[command(flatten)]
     builds: Builds,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Step {
+    Fill,
+    Import,
+    Restart,
+    Refill,
+    Join,
+    Backup,
+    Delete,
+    Restore,
+    Compare,
+    Index,
 }
 
 struct Run<'a> {
@@ -40,6 +63,7 @@ struct Run<'a> {
     bed: Testbed,
     witness: Witness,
     items: u64,
+    imported: u64,
     /// What the nodes take for the light load alone.
     light_cores: f64,
     seconds: f64,
@@ -50,54 +74,85 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         for (store, program) in flags.builds.each() {
             let memory = (flags.memory_mib > 0).then(|| MemoryLimit::make(4, flags.memory_mib).map(Arc::new));
             let settings = Settings { program, memory: memory.transpose()?, ..lab.settings() };
-            let bed = lab.start_cluster(Cluster::make(settings)?).await?;
-            prepare_import(&bed, (0..items).map(|number| small_item(&format!("{number:012}"), 0)))?;
+            let folder = settings.dir.join(format!("deep-{store}-{items}"));
+            let cluster = if flags.keep { Cluster::kept_in(settings, &folder) } else { Cluster::make(settings) };
+            let bed = lab.start_cluster(cluster?).await?;
             let witness = Witness::start(&bed.api, "witness", |number| number.to_string()).await?;
-            let run = Run { lab, store, bed, witness, items, light_cores: 0.0, seconds: flags.seconds as f64 };
-            Box::pin(run.all_steps(|step| !flags.skip.iter().any(|skipped| skipped == step))).await?;
+            let imported = (items * flags.import_percent).div_ceil(100);
+            let run =
+                Run { lab, store, bed, witness, items, imported, light_cores: 0.0, seconds: flags.seconds as f64 };
+            Box::pin(run.take_all(&flags.steps)).await?;
         }
     }
     Ok(())
 }
 
+fn partition_key(number: u64) -> String {
+    format!("{number:012}")
+}
+
+/// By partition and hash, so that the stores have little to merge.
+fn in_stored_order(numbers: Range<u64>) -> Vec<u64> {
+    let partitions = 256.try_into().expect("it is the nodes' default");
+    let mut numbers = Vec::from_iter(numbers);
+    numbers.sort_by_cached_key(|number| {
+        let key = Key { partition_key: partition_key(*number).into(), sort_key: Default::default() };
+        (partition_of(partitions, &key.partition_key), cursor_of(&key).first_chunk::<2>().copied())
+    });
+    numbers
+}
+
 impl Run<'_> {
-    async fn all_steps(mut self, wants: impl Fn(&str) -> bool) -> Result<()> {
+    async fn take_all(mut self, steps: &[Step]) -> Result<()> {
         self.bed.caught_up().await?;
         self.light_cores = self.cores(self.seconds).await;
+        self.witness.take_longest_ms();
+        for step in steps {
+            self.take(*step).await?;
+        }
+        self.lab.report(self.witness.check(&self.bed.api).await?)?;
+        self.bed.cluster.stop().await
+    }
+
+    async fn take(&mut self, step: Step) -> Result<()> {
+        match step {
+            Step::Fill => self.import("fill", in_stored_order(self.imported..self.items)).await?,
+            Step::Import => self.import("import", (0..self.imported).collect()).await?,
+            Step::Restart => {
+                for node in 0..3 {
+                    self.bed.cluster.stop_one(node).await?;
+                    pause(self.seconds).await;
+                    self.bring_back("restart", node).await?;
+                }
+            }
+            Step::Refill => {
+                self.bed.cluster.kill_one(VICTIM).await?;
+                fs::remove_dir_all(self.bed.cluster.dir(VICTIM).join("data"))?;
+                self.bring_back("refill", VICTIM).await?;
+            }
+            Step::Join => self.join().await?,
+            Step::Backup => _ = self.command("backup", "backup create --to ./backups --table deep").await?,
+            Step::Delete => self.delete().await?,
+            Step::Restore => {
+                let restored = self.command("restore", RESTORE).await?;
+                ensure!(restored["restored"]["keys"] == self.items, "the restore lacks items: {restored}");
+            }
+            Step::Compare => {
+                let compared = self.command("compare", &format!("{RESTORE} --dry-run")).await?;
+                ensure!(compared["datasets"][0]["counts"]["unchanged"] == self.items, "the items differ: {compared}");
+            }
+            Step::Index => self.add_index().await?,
+        }
+        Ok(())
+    }
+
+    async fn import(&self, what: &str, numbers: Vec<u64>) -> Result<()> {
+        let items = numbers.len() as u64;
+        prepare_import(&self.bed, numbers.into_iter().map(|number| small_item(&partition_key(number), 0)))?;
+        self.witness.take_longest_ms();
         let watch = self.bed.stopwatch();
         import(&self.bed, "deep").await?;
-        self.report("import", &watch).await?;
-        for node in (0..3).filter(|_| wants("restart")) {
-            self.bed.cluster.stop_one(node).await?;
-            pause(self.seconds).await;
-            self.bring_back("restart", node).await?;
-        }
-        if wants("refill") {
-            self.bed.cluster.kill_one(VICTIM).await?;
-            fs::remove_dir_all(self.bed.cluster.dir(VICTIM).join("data"))?;
-            self.bring_back("refill", VICTIM).await?;
-        }
-        if wants("join") {
-            self.join().await?;
-        }
-        if wants("backup") {
-            self.command("backup", "backup create --to ./backups --table deep").await?;
-        }
-        self.delete().await?;
-        if wants("backup") {
-            let restore = "backup restore --from ./backups --winner backup --yes -o json";
-            let restored = self.command("restore", restore).await?;
-            ensure!(restored["restored"]["keys"] == self.items, "the restore lacks items: {restored}");
-            let compared = self.command("compare", &format!("{restore} --dry-run")).await?;
-            ensure!(
-                compared["datasets"][0]["counts"]["unchanged"] == self.items,
-                "the restored items differ: {compared}"
-            );
-        }
-        if wants("backup") && wants("index") {
-            self.add_index().await?;
-        }
-        self.lab.report(self.witness.check(&self.bed.api).await?)
+        self.report_for(items, what, &watch).await
     }
 
     async fn cores(&self, seconds: f64) -> f64 {
@@ -106,8 +161,12 @@ impl Run<'_> {
         watch.cpu_seconds() / watch.seconds()
     }
 
-    /// The CPU includes the merges that follow the step. Its time does not.
     async fn report(&self, what: &str, watch: &Stopwatch) -> Result<()> {
+        self.report_for(self.items, what, watch).await
+    }
+
+    /// The CPU includes the merges that follow the step. Its time does not.
+    async fn report_for(&self, items: u64, what: &str, watch: &Stopwatch) -> Result<()> {
         let seconds = watch.seconds();
         while watch.seconds() < seconds + f64::from(self.lab.settle) {
             if self.cores(2.0).await < self.light_cores + CALM_CORES && !self.has_task(&["compaction"]).await? {
@@ -117,7 +176,7 @@ impl Run<'_> {
         let cpu_s = (watch.cpu_seconds() - self.light_cores * watch.seconds()).max(0.0);
         self.lab.report(json!({
             "what": what, "store": self.store, "items": self.items, "seconds": seconds,
-            "us_per_item": thousandths(1e6 * cpu_s / self.items as f64), "light_cores": thousandths(self.light_cores),
+            "us_per_item": thousandths(1e6 * cpu_s / items as f64), "light_cores": thousandths(self.light_cores),
             "longest_write_ms": self.witness.take_longest_ms(), "peak_mib": take_peak_mib(&self.bed.cluster.pids())?,
         }))
     }

@@ -38,7 +38,7 @@ pub fn prepare_import(bed: &Testbed, items: impl Iterator<Item = Value>) -> Resu
     write_lines(&bed.cluster.file("items.jsonl"), items.map(|item| json!({ "Item": item })))
 }
 
-/// Fills a new sorted table from that file, and deletes the file.
+/// Imports that file into a sorted table, which it creates if need be, and deletes the file.
 pub async fn import(bed: &Testbed, table: &str) -> Result<()> {
     bed.api.create(table, true, json!({})).await?;
     finish(&mut bed.dynamo(&format!("import items.jsonl --table {table}"))).await?;

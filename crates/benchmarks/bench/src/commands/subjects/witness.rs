@@ -12,6 +12,7 @@ use tokio::{
 
 use super::testbed::pause;
 use crate::drivers::dynamodb::api::{Api, sorted_key};
+use crate::workload::draw::hex_text;
 
 /// Together they write 100 new items a second.
 const CLIENTS: u64 = 5;
@@ -20,6 +21,8 @@ const LAST_WRITE: Duration = Duration::from_secs(60);
 
 pub struct Witness {
     table: &'static str,
+    /// Tells its items from those of earlier witnesses.
+    mark: Value,
     seen: Arc<Mutex<Seen>>,
     clients: JoinSet<()>,
 }
@@ -37,12 +40,14 @@ struct Seen {
 }
 
 impl Witness {
-    /// Begins to write to a sorted table, which it creates if need be. Its items have the attribute `w`.
+    /// Begins to write to a sorted table, which it creates if need be.
     pub async fn start(api: &Api, table: &'static str, partition_key: fn(u64) -> String) -> Result<Self> {
         api.create(table, true, json!({})).await?;
-        let mut witness = Self { table, seen: Arc::default(), clients: JoinSet::new() };
+        let mark = json!({ "S": hex_text(8) });
+        let mut witness = Self { table, mark, seen: Arc::default(), clients: JoinSet::new() };
         for client in 0..CLIENTS {
             let api = api.clone();
+            let mark = witness.mark.clone();
             let seen = witness.seen.clone();
             witness.clients.spawn(async move {
                 let mut ticks = interval(PERIOD);
@@ -53,6 +58,7 @@ impl Witness {
                     ticks.tick().await;
                     let mut item = sorted_key(&partition_key(number), u64::MAX - number);
                     item["w"] = json!({ "N": number.to_string() });
+                    item["m"] = mark.clone();
                     let put = json!({ "TableName": table, "Item": item });
                     let began = Instant::now();
                     seen.lock().open[client as usize] = Some(began);
@@ -88,8 +94,10 @@ impl Witness {
     pub async fn check(self, api: &Api) -> Result<Value> {
         self.seen.lock().is_stopping = true;
         timeout(LAST_WRITE, self.clients.join_all()).await.context("the cluster takes no writes")?;
-        let scan =
-            json!({ "TableName": self.table, "ConsistentRead": true, "FilterExpression": "attribute_exists(w)" });
+        let scan = json!({
+            "TableName": self.table, "ConsistentRead": true,
+            "FilterExpression": "m = :m", "ExpressionAttributeValues": { ":m": self.mark },
+        });
         let items = api.items(0, "Scan", scan, usize::MAX).await?;
         let found = BTreeSet::from_iter(items.iter().filter_map(|item| item["w"]["N"].as_str()?.parse::<u64>().ok()));
         let acknowledged = &self.seen.lock().acknowledged;

@@ -13,7 +13,7 @@ use super::{Cluster, VICTIM, tell_to_stop, until_stopped};
 /// The members hear of a new node through gossip, and other events also change the ring's version.
 const AGREED_WITHIN: Duration = Duration::from_secs(60);
 /// A change that takes longer than this is stuck.
-const JOINED_WITHIN: Duration = Duration::from_secs(3600);
+const JOINED_WITHIN: Duration = Duration::from_secs(4 * 3600);
 const EVERY: Duration = Duration::from_millis(100);
 
 impl Cluster {

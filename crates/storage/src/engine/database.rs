@@ -32,7 +32,7 @@ use bytes::Bytes;
 use fjall::{
     AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch, PersistMode, Snapshot,
     compaction::Leveled,
-    config::{BlockSizePolicy, CompressionPolicy},
+    config::{BlockSizePolicy, CompressionPolicy, PartitioningPolicy},
 };
 use parking_lot::Mutex;
 
@@ -109,6 +109,8 @@ pub(super) fn compressed_options(memtable_bytes: u64) -> KeyspaceCreateOptions {
     plain_options(memtable_bytes)
         .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
         .data_block_size_policy(BlockSizePolicy::all(stored_settings::COMPRESSED_BLOCK_BYTES))
+        .filter_block_partitioning_policy(PartitioningPolicy::new(stored_settings::PARTITIONED_LEVELS))
+        .index_block_partitioning_policy(PartitioningPolicy::new(stored_settings::PARTITIONED_LEVELS))
 }
 
 impl Open {

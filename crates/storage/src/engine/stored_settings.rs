@@ -1,4 +1,4 @@
-//! Changes options of an existing database: the size of its memtables, its compression, and who rewrites blob files.
+//! Changes options of an existing database: the size of its memtables, its blocks, and who rewrites blob files.
 //!
 //! fjall stores the options of a keyspace when it creates the keyspace, and ignores those of later openings. It has no
 //! call to change them. So this module changes the options in fjall's own tree, before fjall opens it. The tree goes
@@ -25,6 +25,11 @@ const LZ4_IN_ALL_LEVELS: &[u8] = &[1, 1];
 const BLOCK_SIZE: &[u8] = b"data_block_size_policy";
 /// Text takes 8 % less space than in fjall's blocks of 4 KiB. Larger ones gain little, and a read needs a whole block.
 pub(super) const COMPRESSED_BLOCK_BYTES: u32 = 8 << 10;
+/// The end of two names, for filters and for indexes. The value is the number of levels, and a byte for each.
+const PARTITIONING: &[u8] = b"_block_partitioning_policy";
+/// Whether a file's filter and index come in small blocks, from level 0 on. fjall leaves them whole in its first 8 GB.
+/// If the cache can't hold all of these, each lookup reads hundreds of KiB.
+pub(super) const PARTITIONED_LEVELS: [bool; 3] = [false, false, true];
 /// The value is a little-endian `f32`: the share of the stale blob files that one of fjall's merges rewrites.
 const BLOB_FILES_AT_ONCE: &[u8] = b"blob_age_cutoff";
 /// We [rewrite them](super::blob_files) ourselves.
@@ -36,11 +41,13 @@ const BLOB_FILES_OF_0_3_0: f32 = 0.5;
 pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_tree::Result<()> {
     let (size, share) = (memtable_bytes.to_le_bytes(), NO_BLOB_FILES.to_le_bytes());
     let blocks = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
+    let partitioned = [&[PARTITIONED_LEVELS.len() as u8][..], &PARTITIONED_LEVELS.map(u8::from)].concat();
     let wanted = [
         (MEMTABLE_SIZE, &size[..]),
         (BLOB_FILES_AT_ONCE, &share),
         (COMPRESSION, LZ4_IN_ALL_LEVELS),
         (BLOCK_SIZE, &blocks),
+        (PARTITIONING, &partitioned),
     ];
     while_closed(folder, |list_of_trees| change(list_of_trees, &wanted[..if compressed { wanted.len() } else { 2 }]))
 }

@@ -99,6 +99,18 @@ fn files_stay_few_while_a_store_is_filled_overwritten_and_emptied() {
     model.assert_compact();
 }
 
+#[test]
+fn an_older_store_gets_filters_and_indexes_in_small_blocks_below_its_highest_level() {
+    let folder = folder();
+    engine_in(folder.path()).close();
+    FjallEngine::open(FjallSettings { compressed: true, ..FjallSettings::new(folder.path()) }).unwrap().close();
+    let database = fjall::Database::builder(folder.path()).open().unwrap();
+    let options = &database.keyspace("records", Default::default).unwrap().config;
+    for policy in [&options.filter_block_partitioning_policy, &options.index_block_partitioning_policy] {
+        assert_eq!(policy[..], [false, false, true]);
+    }
+}
+
 /// As a restore of 4 GiB beside a light load, on a node with 1 GiB of memory.
 #[long]
 #[test]

@@ -5,6 +5,7 @@ mod cluster;
 mod elections;
 mod full_disks;
 mod histories;
+mod leaps;
 mod messages;
 mod model;
 mod ring_changes;

@@ -116,6 +116,7 @@ impl Run<'_> {
 
     async fn take(&mut self, step: Step) -> Result<()> {
         match step {
+            Step::Fill if self.imported == self.items => {}
             Step::Fill => self.import("fill", in_stored_order(self.imported..self.items)).await?,
             Step::Import => self.import("import", (0..self.imported).collect()).await?,
             Step::Restart => {

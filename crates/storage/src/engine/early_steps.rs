@@ -3,24 +3,32 @@
 //! fjall lets that level grow to twelve files, and rewrites all of it with each merge of level 0. With small memtables,
 //! that is about nine times for each record. A restore, a refill or a purge writes in key order, so its files cover
 //! little of the next level, and gain nothing by waiting.
+//!
+//! A file that also has the scattered writes of clients covers much, and stays. So we merge level 0 just before fjall
+//! would, into small files. Then little stays with those writes.
 
 use std::{rc::Rc, sync::Arc};
 
+use fjall::AbstractTree;
 use lsm_tree::compaction::Leveled;
 
 use super::{
     EngineError,
     checkpoint::MovedKeys,
     compaction::{LAST_LEVEL, Run},
-    database::Open,
+    database::{LEVEL_0_RUNS_MERGED, Open},
+    large_tree::needs_drains,
     room::level_sizes,
     steps::{Step, chosen_step},
 };
 
 /// A step is cheap if it writes at most this many times what it brings down.
 const COST_MAX: u64 = 3;
+const LEVEL_0_FILES: u8 = LEVEL_0_RUNS_MERGED - 1;
+/// The small files have at least this part of the usual size.
+const SMALL_PART: u64 = 8;
 
-/// The highest level, and its next step if that is cheap.
+/// The highest level, with the merge into it if that is due, or else with its next step if that is cheap.
 pub(super) fn early_step(open: &Open) -> Option<(u8, Step)> {
     let sizes = level_sizes(&open.records.tree);
     let top = (1..LAST_LEVEL).find(|level| sizes[usize::from(*level)] > 0)?;
@@ -28,10 +36,21 @@ pub(super) fn early_step(open: &Open) -> Option<(u8, Step)> {
     if sizes[usize::from(top) + 1] == 0 || open.database.active_compactions() > 0 {
         return None;
     }
-    // This gives the level a limit of one file, and the deeper ones none.
-    let strategy = Leveled::default().with_l0_threshold(1).with_level_ratio_policy(vec![1e6]);
-    let step = chosen_step(&open.records, top, strategy.with_table_target_size(open.table_bytes))?;
+    if open.records.tree.level_table_count(0) >= Some(LEVEL_0_FILES.into()) {
+        // With smaller files the level would be over its limit, and the strategy would not choose level 0.
+        let file_bytes = (sizes[usize::from(top)] / u64::from(LEVEL_0_FILES - 1)).max(open.table_bytes / SMALL_PART);
+        let bytes = sizes[0] + sizes[usize::from(top)];
+        let strategy = with_limit(LEVEL_0_FILES, file_bytes);
+        let step = Step { strategy, bytes, upper_bytes: sizes[0], files: Vec::new() };
+        return (file_bytes < open.table_bytes && !needs_drains(open)).then_some((top, step));
+    }
+    let step = chosen_step(&open.records, top, with_limit(1, open.table_bytes))?;
     (step.bytes <= COST_MAX * step.upper_bytes).then_some((top, step))
+}
+
+/// Gives level 0 and the highest level a limit of so many files, and the deeper levels none.
+fn with_limit(files: u8, file_bytes: u64) -> Leveled {
+    Leveled::default().with_l0_threshold(files).with_table_target_size(file_bytes).with_level_ratio_policy(vec![1e6])
 }
 
 impl Run {

@@ -115,14 +115,25 @@ fn an_older_store_gets_filters_and_indexes_in_small_blocks_below_its_highest_lev
 #[long]
 #[test]
 fn early_steps_spare_a_fill_in_key_order_over_a_quarter_of_its_rewrites() {
+    const KEYS: u32 = 128_000;
     let rewrites = |after_flush: fn(&FjallEngine)| {
         let folder = folder();
-        let mut model = Model::new(folder.path());
-        for first in (1..64 * KEYS_IN_FILE).step_by(4) {
-            model.write((first..first + 4).chain([0]), after_flush);
+        let settings = FjallSettings { table_bytes: 1 << 20, ..FjallSettings::new(folder.path()) };
+        let engine = FjallEngine::open(settings).unwrap();
+        let mut random = StdRng::seed_from_u64(0);
+        let mut expected = BTreeMap::new();
+        for first in (0..KEYS).step_by(160) {
+            let scattered = [0, random.random_range(0..KEYS), random.random_range(0..KEYS), u32::MAX];
+            let value = noise(first.into(), VALUE_BYTES);
+            let changes = (first..first + 160).chain(scattered).map(|key| (key, value.clone()));
+            let changes = BTreeMap::from_iter(changes);
+            change(&engine, changes.iter().map(|(key, value)| (*key, Some(value.clone()))));
+            expected.extend(changes);
+            engine.settle().unwrap();
+            after_flush(&engine);
         }
-        assert_holds(&model.engine, &model.expected);
-        model.engine.merged_entries()
+        assert_holds(&engine, &expected);
+        engine.merged_entries()
     };
     let (with, without) = (rewrites(drain), rewrites(|_| ()));
     assert!(with < without / 4 * 3, "{with} and {without}");

@@ -408,6 +408,7 @@ fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &
     // The tables' scrubber chooses its first place by the size, so that comes before the first ring.
     let fullest = membership.with(|gossip| gossip.members().map(|(info, _)| info.load.bytes).max());
     maintenance.on_stored_bytes(node.store.counters().bytes(), fullest.unwrap_or(0), node.clock.now_us());
+    maintenance.on_merges(node.store.are_merges_late(), node.clock.now_us());
     // The operator restarts the next node only when no home is behind.
     let behind = tables::exchange(node, maintenance).behind;
     membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);

@@ -2,7 +2,7 @@
 //!
 //! A controller (`controller.rs`) finds the rate that the foreground bears. Without any foreground traffic the maximum
 //! applies at once, and the earlier rate applies again when traffic returns. The rate never falls below a minimum, so
-//! that background work ends.
+//! that background work ends. Only late merges hold it lower, for as long as they take.
 //!
 //! The rate is shared by weight among the classes that want something. What one class does not use goes to the others,
 //! and only then into the reserves of the classes that rest. A class that was refused counts as wanting until it gets
@@ -16,6 +16,8 @@ use crate::controller::{Controller, Watch, Work};
 
 /// The number of classes.
 pub const CLASSES: usize = 6;
+/// The highest rate while the merges of the store are late.
+const LATE_BYTES_PER_S: u64 = 1 << 20;
 
 /// The kinds of background work that move bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -127,6 +129,7 @@ pub struct Slices {
     settings: SliceSettings,
     shares: [Share; CLASSES],
     controller: Controller,
+    are_merges_late: bool,
     /// Whether some class was refused since the last sample.
     refused: bool,
     /// How much all classes had taken by the last sample.
@@ -156,6 +159,7 @@ impl Slices {
             shares: settings.weights.map(share),
             controller: Controller::new(settings, now),
             settings,
+            are_merges_late: false,
             refused: false,
             taken_at_sample: 0,
             refilled_at: now,
@@ -185,6 +189,12 @@ impl Slices {
         self.refill(now);
         let SliceSettings { rate_min_bytes_per_s: min, rate_max_bytes_per_s: max, .. } = self.settings;
         self.controller.set_least_rate(bytes_per_s.clamp(min, max));
+    }
+
+    /// Says whether the store's merges are late. The percentile would show that only when all writes stand still.
+    pub fn on_merges(&mut self, are_late: bool, now: u64) {
+        self.refill(now);
+        self.are_merges_late = are_late;
     }
 
     /// What the driver waits for before the next sample.
@@ -269,7 +279,8 @@ impl Slices {
     }
 
     fn rate(&self) -> u64 {
-        self.controller.rate()
+        let rate = self.controller.rate();
+        if self.are_merges_late { rate.min(LATE_BYTES_PER_S) } else { rate }
     }
 
     /// Hands out what was earned since the last time. Classes that want something come first, and what they have no

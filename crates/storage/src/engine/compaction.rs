@@ -109,7 +109,9 @@ pub(super) struct Merging {
     pub has_ended: AtomicBool,
     /// The values that finished merges have written.
     pub entries: AtomicU64,
-    /// Our merges below level 1 that are under way.
+    /// Our merges that are under way.
+    pub running: AtomicUsize,
+    /// Those below level 1.
     deep: AtomicUsize,
     /// Level 0 was merged into level 1 meanwhile.
     has_relieved: AtomicBool,
@@ -349,7 +351,9 @@ impl Run {
         self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
         let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
         let edits = Edits { moved: moved.clone(), drops_lid_key: upper > 0 };
+        self.open.merging.running.fetch_add(1, Ordering::AcqRel);
         let (result, has_begun) = watched(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
+        self.open.merging.running.fetch_sub(1, Ordering::AcqRel);
         self.open.merging.deep.fetch_sub(usize::from(upper > 1), Ordering::AcqRel);
         result.map_err(|error| self.state.borrow_mut().ended_by.take().unwrap_or(error))?;
         Ok(has_begun)

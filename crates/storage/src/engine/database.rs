@@ -65,6 +65,8 @@ const MARK_KEY: [u8; 2] = [0, 2];
 const FLUSHES_WAITING_MAX: usize = 2;
 /// fjall slows commits down from 20 runs on, and stops them at 30.
 const LEVEL_0_RUNS_MAX: usize = 24;
+/// The runs above this are left to the writes of clients.
+const LEVEL_0_RUNS_FOR_BACKGROUND: usize = 17;
 /// This many flushed memtables are merged at once, together with all tables that they overlap. For random keys, these
 /// are all tables. A higher number means that each record is rewritten less often, but a read checks the filters of
 /// more tables. 12 takes 3 % less CPU than 8, and 20 gains nothing more.
@@ -319,6 +321,12 @@ impl Open {
     /// True one flush before commits have to wait, because a memtable may become full at any time.
     pub(super) fn is_behind(&self) -> bool {
         self.keyspaces().any(|keyspace| flushes_left(keyspace).is_none_or(|left| left == 0))
+    }
+
+    /// Without a merge under way, waiting would not help: only the next flush begins one.
+    pub(super) fn are_merges_late(&self) -> bool {
+        self.database.active_compactions() + self.merging.running.load(Ordering::Acquire) > 0
+            && self.keyspaces().any(|keyspace| keyspace.tree.l0_run_count() > LEVEL_0_RUNS_FOR_BACKGROUND)
     }
 
     /// Waits while flushes or compactions are behind. The module's documentation says why this is not left to fjall.

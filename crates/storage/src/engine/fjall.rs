@@ -186,6 +186,11 @@ impl FjallEngine {
         self.with(|open| open.settle())
     }
 
+    /// Whether all commits will soon have to wait for a merge, unless the writes slow down.
+    pub fn are_merges_late(&self) -> bool {
+        self.with(|open| Ok(open.are_merges_late())).unwrap_or(false)
+    }
+
     /// The values that merges have rewritten since the engine was opened.
     pub fn merged_entries(&self) -> u64 {
         self.with(|open| Ok(open.merging.entries.load(Ordering::Relaxed))).unwrap_or(0)

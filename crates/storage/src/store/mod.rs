@@ -109,6 +109,7 @@ struct Shared {
     /// See [`Store::keep_history`].
     keeps_history: AtomicBool,
     history_bytes: AtomicU64,
+    are_merges_late: AtomicBool,
     /// How long a sync took recently, microseconds.
     sync_us: AtomicU64,
     high_water: Option<Mutex<HighWaterFile>>,
@@ -265,6 +266,11 @@ impl<C: Completion> Store<C> {
     /// The size of that history.
     pub fn history_bytes(&self) -> u64 {
         self.shared.history_bytes.load(Ordering::Relaxed)
+    }
+
+    /// See [`FjallEngine::are_merges_late`]. Never waits.
+    pub fn are_merges_late(&self) -> bool {
+        self.shared.are_merges_late.load(Ordering::Relaxed)
     }
 
     /// Figures of the records that are kept in memory. Never waits.

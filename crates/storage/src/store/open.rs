@@ -255,6 +255,7 @@ fn start<C: Completion>(
         closing: AtomicBool::new(false),
         keeps_history: AtomicBool::new(true),
         history_bytes: AtomicU64::new(0),
+        are_merges_late: AtomicBool::new(false),
         sync_us: AtomicU64::new(0),
         high_water,
         compaction: Default::default(),

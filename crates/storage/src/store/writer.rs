@@ -296,6 +296,8 @@ impl<C: Completion> Writer<C> {
             self.check_engine();
             self.probe_space();
             self.limit_history();
+            let are_late = self.shared.on_disk.as_ref().is_some_and(FjallEngine::are_merges_late);
+            self.shared.are_merges_late.store(are_late, Ordering::Relaxed);
         }
         if self.core.is_broken() && now >= self.health.reopen_at {
             if self.may_reopen() {

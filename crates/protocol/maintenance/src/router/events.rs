@@ -363,6 +363,11 @@ impl Maintenance {
         self.slices.require(own.max(fullest) / crate::deadlines::REFILL_S, now);
     }
 
+    /// Says whether the store's merges are late. Background work then nearly rests.
+    pub fn on_merges(&mut self, are_late: bool, now: u64) {
+        self.slices.on_merges(are_late, now);
+    }
+
     /// What this node stores.
     pub fn stored_bytes(&self) -> u64 {
         self.scrub.stored_bytes

@@ -318,3 +318,13 @@ fn a_rate_that_nobody_would_have_used_does_not_grow() {
     }
     assert_eq!(rate(&slices, 0), SETTINGS.rate_min_bytes_per_s);
 }
+
+#[test]
+fn late_merges_hold_the_rate_below_its_minimum_until_they_end() {
+    let mut slices = Slices::new(SliceSettings { rate_max_bytes_per_s: 128 << 20, ..SETTINGS }, 0);
+    slices.require(22 << 20, 0);
+    for (are_late, mib) in [(false, 22), (true, 1), (false, 22)] {
+        slices.on_merges(are_late, 0);
+        assert_eq!(slices.paced(Class::Transfers, 1, 0), mib << 20);
+    }
+}

@@ -61,6 +61,8 @@ pub struct Summary {
     pub transferable: usize,
     /// Its home partitions in which it has not caught up since its start or since it missed writes.
     pub behind: usize,
+    /// Those that it is still copying as their future home.
+    pub arriving: usize,
     /// An estimate of the bytes that it has still to compare or copy to catch up, unless a history spares that.
     pub bytes_to_compare: u64,
     /// An estimate of the bytes that the scrubber's pass has still to read.

@@ -84,7 +84,7 @@ impl TasksService {
         let mut tasks: Vec<Task> = self.api.tasks().into_iter().map(of_leader).collect();
         tasks.extend(self.records.deletion_task());
         let left = [
-            ("catch-up", tables.behind as u64, "partitions"),
+            ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),
             ("clean-up", status.surrendered.max(tables.untidy) as u64, "partitions"),
             ("handoff", self.node.store.counters().hints(), "hints"),

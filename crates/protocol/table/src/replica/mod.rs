@@ -389,6 +389,7 @@ impl Replica {
         }
         if let Role::Follower(follower) = &self.role {
             summary.bytes_to_compare += follower.catch_up.as_ref().map_or(0, |catch_up| catch_up.bytes_left);
+            summary.arriving += usize::from(follower.catch_up.is_some() && !self.homes.is_present(node.me()));
         }
         summary.untidy += usize::from(self.is_untidy(node));
         if self.homes.is_present(node.me()) {

@@ -32,6 +32,19 @@ fn hand_over(cluster: &mut Cluster) {
 }
 
 #[test]
+fn a_future_home_reports_what_it_still_copies_and_is_not_behind() {
+    let mut cluster = Cluster::new(3);
+    cluster.hold = |message| matches!((message.between, message.ask()), ((3, _), Some(_)));
+    let change = replacing(&cluster.first, Vec::new());
+    cluster.adopt(0..=3, &change);
+    cluster.run_until(|cluster| cluster.nodes[3].tables.summary().arriving > 0);
+    assert_eq!(cluster.nodes[3].tables.summary().behind, 0);
+    cluster.hold = |_| false;
+    cluster.run_until(|cluster| cluster.nodes[3].tables.summary().arriving == 0);
+    assert_eq!(cluster.nodes[3].items(), cluster.nodes[0].items());
+}
+
+#[test]
 fn after_a_handover_the_old_homes_take_no_writes() {
     let (mut cluster, change) = changing(3);
     hand_over(&mut cluster);

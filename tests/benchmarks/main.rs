@@ -206,7 +206,7 @@ fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
 #[test]
 fn deep_takes_a_table_through_its_life_and_loses_no_write() {
     let rows = rows(&mut bench("deep --items 500 --memory-mib 0 --seconds 1"));
-    assert!(rows.len() == 13 && rows[12]["lost"] == 0, "{rows:?}");
+    assert!(rows.len() == 14 && rows[13]["lost"] == 0, "{rows:?}");
 }
 
 #[test]

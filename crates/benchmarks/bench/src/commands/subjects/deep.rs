@@ -16,6 +16,8 @@ use crate::{rows::thousandths, usage::Stopwatch, usage::take_peak_mib};
 
 /// The nodes have finished their merges when they take at most this much more than for the light load alone.
 const CALM_CORES: f64 = 0.15;
+/// A compaction begins when the deletions have paused for five seconds.
+const COMPACTION_DELAY_S: f64 = 6.0;
 const RESTORE: &str = "backup restore --from ./backups --winner backup --yes -o json";
 
 #[derive(Debug, clap::Args)]
@@ -199,13 +201,20 @@ impl Run<'_> {
         self.report(what, &watch).await
     }
 
-    /// The new node takes half of one node's items, which that node then deletes.
+    /// The new node takes half of the first node's items. A second row has what that node spends on each of them.
     async fn join(&mut self) -> Result<()> {
         let mut watch = self.bed.stopwatch();
+        let giver = Stopwatch::start(self.bed.cluster.pids()[..1].to_vec());
         self.bed.cluster.join().await?;
         watch.add_new(self.bed.cluster.pids()[3]);
         until("the clean-up", 1.0, async || Ok(!self.has_task(&["clean-up"]).await?)).await?;
+        pause(self.seconds.min(COMPACTION_DELAY_S)).await;
         self.report("join", &watch).await?;
+        let cpu_s = giver.cpu_seconds() - self.light_cores / 3.0 * giver.seconds();
+        self.lab.report(json!({
+            "what": "give-away", "store": self.store, "items": self.items,
+            "us_per_item": thousandths(1e6 * cpu_s / (self.items as f64 / 2.0)),
+        }))?;
         self.light_cores = self.cores(self.seconds).await;
         Ok(())
     }
@@ -221,8 +230,7 @@ impl Run<'_> {
         self.bed.api.call(0, "DeleteTable", &json!({ "TableName": "deep" })).await?;
         let is_purged = async || Ok(self.has_task(&["drop-markers"]).await? && !self.has_task(&["purge"]).await?);
         until("the purge", 1.0, is_purged).await?;
-        // A compaction begins when the deletions have paused for five seconds.
-        pause(self.seconds.min(6.0)).await;
+        pause(self.seconds.min(COMPACTION_DELAY_S)).await;
         self.report("delete", &watch).await
     }
 

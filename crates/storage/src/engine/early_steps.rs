@@ -1,7 +1,7 @@
 //! Brings files down from the highest level as soon as that is cheap.
 //!
 //! fjall lets that level grow to twelve files, and rewrites all of it with each merge of level 0. With small memtables,
-//! that is about nine times for each record. A restore, a refill or a purge writes in key order, so its files cover
+//! that is about nine times for each record. A restore or a refill writes in key order, so its files cover
 //! little of the next level, and gain nothing by waiting.
 //!
 //! A file that also has the scattered writes of clients covers much, and stays. So we merge level 0 just before fjall

@@ -90,6 +90,22 @@ fn a_half_deleted_table_loses_its_entry_then_its_items_and_after_a_day_its_marke
 }
 
 #[test]
+fn a_large_table_is_purged_in_the_order_of_its_partitions_and_passes_one_that_fails() {
+    let node = Node::with_table("N");
+    ["a", "b", "c", "d"].iter().for_each(|name| (0..520).for_each(|sort| node.put(key(name, sort))));
+    let large = |node: &Node| {
+        Vec::from_iter(node.state().items.iter().filter(|(_, items)| items.len() > 500).map(|((at, _), _)| *at))
+    };
+    let before = large(&node);
+    node.ok("DeleteTable", json!({}));
+    (0..50).for_each(|_| _ = node.work());
+    assert_eq!(large(&node), before[1..]);
+    node.state().failing.insert(before[0], Error::NoMajority);
+    (0..30).for_each(|_| _ = node.work());
+    assert_eq!(large(&node), before[2..]);
+}
+
+#[test]
 fn expiry_reads_a_partition_again_only_after_a_write_or_when_an_item_is_due() {
     let node = Node::with_table("N");
     set_expiry(&node, true);

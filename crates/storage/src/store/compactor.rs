@@ -40,7 +40,7 @@ const DEAD_SHARE_WHEN_SHORT: f64 = 0.03;
 /// A store with less data than this can do nothing about a full disk.
 const TINY_BYTES: u64 = 4 << 20;
 /// It waits while deletions free this much within [`Settings::compaction_delay`](super::Settings::compaction_delay),
-/// but only for so many delays.
+/// but only for so many delays if space is short or most of the data is gone.
 const DELETING_BYTES: u64 = 1 << 20;
 const DELAYS_MAX: u32 = 60;
 /// A new store below this size is converted without waiting for its turn. Opening it again takes only a moment.
@@ -183,7 +183,8 @@ impl Compactor {
             status.is_compressed |= files.is_compressed;
         }
         let is_unfinished = self.unfinished.is_some() && headroom.is_short();
-        let is_due = self.is_due(reclaimable >= worth, deleted) || is_pressed || is_unfinished;
+        let is_urgent = headroom.is_short() || deleted > 3 * live;
+        let is_due = self.is_due(reclaimable >= worth, is_urgent, deleted) || is_pressed || is_unfinished;
         let rests = Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire);
         let may_compress = control.may_compress.load(Ordering::Acquire) || self.directory.format() == COMPRESSED_FORMAT;
         let converts = !rests && may_compress && !files.is_compressed && self.has_room_to_convert();
@@ -225,14 +226,15 @@ impl Compactor {
     }
 
     /// A compaction in the middle of a deletion would copy what is about to go.
-    fn is_due(&mut self, is_worth_it: bool, deleted: u64) -> bool {
+    fn is_due(&mut self, is_worth_it: bool, is_urgent: bool, deleted: u64) -> bool {
         let (now, delay) = (Instant::now(), self.shared.settings.compaction_delay);
         if deleted >= self.deleting.1 + DELETING_BYTES {
             self.deleting = (now, deleted);
         }
         self.deleting.1 = self.deleting.1.min(deleted);
         self.worth_since = is_worth_it.then(|| self.worth_since.unwrap_or(now));
-        self.worth_since.is_some_and(|since| now - self.deleting.0 >= delay || now - since >= delay * DELAYS_MAX)
+        let has_paused = now - self.deleting.0 >= delay;
+        self.worth_since.is_some_and(|since| has_paused || is_urgent && now - since >= delay * DELAYS_MAX)
     }
 
     fn has_room_to_convert(&self) -> bool {

@@ -139,6 +139,34 @@ fn early_steps_spare_a_fill_in_key_order_over_a_quarter_of_its_rewrites() {
     assert!(with < without / 4 * 3, "{with} and {without}");
 }
 
+/// As the purge of a table by three leaders of unequal speed, beside a light load.
+#[long]
+#[test]
+fn the_markers_of_a_long_deletion_in_key_order_come_down_before_it_ends() {
+    const KEYS: u32 = 256 * 1_800;
+    let folder = folder();
+    let engine =
+        FjallEngine::open(FjallSettings { table_bytes: 1 << 20, ..FjallSettings::new(folder.path()) }).unwrap();
+    let mut random = StdRng::seed_from_u64(0);
+    let mut expected = BTreeMap::new();
+    let mut flush = |keys: &[u32], is_deletion: bool| {
+        let scattered = [0, random.random_range(0..KEYS), random.random_range(0..KEYS), u32::MAX];
+        let changes = keys.iter().map(|key| (*key, !is_deletion)).chain(scattered.map(|key| (key, true)));
+        let changes = BTreeMap::from_iter(changes.map(|(key, stays)| (key, stays.then(|| noise(key.into(), 140)))));
+        change(&engine, changes.clone());
+        expected.extend(changes);
+        engine.settle().unwrap();
+        drain(&engine);
+    };
+    let mut keys = Vec::from_iter(0..KEYS);
+    keys.chunks(3_000).for_each(|keys| flush(keys, false));
+    let full = engine.files().table_bytes;
+    keys.sort_by_key(|key| key * (9 + key / 1_800 % 3));
+    keys[..KEYS as usize / 4 * 3].chunks(2_000).for_each(|keys| flush(keys, true));
+    assert!(engine.files().table_bytes < full / 2, "{:?} of {full} bytes", engine.files());
+    assert_holds(&engine, &expected.into_iter().filter_map(|(key, value)| Some((key, value?))).collect());
+}
+
 #[long]
 #[test]
 fn two_drains_a_compaction_and_writes_run_at_once() {

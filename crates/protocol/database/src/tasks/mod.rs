@@ -43,6 +43,8 @@ const SURVEY_PER_TABLE_MS: u64 = 10;
 const RETRY_MS: u64 = 2000;
 /// Tasks never go faster for each processor, however high the background rate is. Their writes hold up clients.
 const BYTES_PER_MS_MAX: usize = 4 << 10;
+/// A purge with more items than this is large.
+const LARGE_PURGE_ITEMS: u64 = 512;
 
 /// The background tasks of one node. One caller repeats [`Tasks::step`], and any may ask for [`Tasks::reports`].
 pub struct Tasks<S>(Mutex<Schedule<S>>);
@@ -233,6 +235,22 @@ impl<S: TableSchema> Schedule<S> {
         self.due.insert((at_ms, self.turns, id));
     }
 
+    /// A large purge gives its turn to that of its table's lowest partition. So the stores get their markers in key
+    /// order, and can merge them early.
+    fn pop_due(&mut self, now_ms: u64) -> Option<TaskId> {
+        let mut due = self.due.iter().copied().take_while(|(at_ms, ..)| *at_ms <= now_ms).peekable();
+        let (.., first) = *due.peek()?;
+        let is_large_purge = first.kind == TaskKind::Purge && self.slots.get(&first)?.items > LARGE_PURGE_ITEMS;
+        if is_large_purge {
+            let same = due.filter(|(.., id)| (id.kind, id.table) == (first.kind, first.table));
+            let (at_ms, turn, lowest) = same.min_by_key(|(.., id)| id.partition)?;
+            self.due.remove(&(at_ms, turn, lowest));
+            self.due.insert((at_ms, turn, first));
+            return self.due.pop_first().map(|_| lowest);
+        }
+        self.due.pop_first().map(|_| first)
+    }
+
     /// The task whose turn it is. Tasks whose ballot has ended go.
     fn next_turn<'a>(
         &mut self,
@@ -241,8 +259,7 @@ impl<S: TableSchema> Schedule<S> {
         backend: &'a dyn TaskBackend,
     ) -> Option<Begun<'a, S>> {
         loop {
-            self.due.first().filter(|(at_ms, ..)| *at_ms <= backend.now_ms())?;
-            let (.., id) = self.due.pop_first()?;
+            let id = self.pop_due(backend.now_ms())?;
             let Some(leadership) = backend.leadership(id.partition).filter(|its| its.chosen.ballot == id.ballot) else {
                 self.slots.remove(&id);
                 continue;

@@ -71,7 +71,8 @@ struct CheapFile {
 /// Of the level's files whose step is cheap, the one with the largest step.
 fn cheap_file(open: &Open, level: u8) -> Option<CheapFile> {
     let version = open.records.tree.current_version();
-    let (upper, lower) = (version.level(level.into())?.first_run()?, version.level((level + 1).into())?.first_run()?);
+    let upper = version.level(level.into())?.first_run()?;
+    let lower = version.level((level + 1).into())?.first_run()?;
     let cheap = upper.iter().filter_map(|file| {
         let merged = || lower.get_overlapping(&file.metadata.key_range).iter().chain([file]);
         let step_bytes = merged().map(|its| its.metadata.file_size).sum();

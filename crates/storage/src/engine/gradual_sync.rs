@@ -35,6 +35,8 @@ const BUSY: Duration = Duration::from_millis(3);
 const IDLE: Duration = Duration::from_millis(20);
 /// A file that has not grown for this many checks counts as complete.
 const COMPLETE_AFTER_LOOKS: u32 = 100;
+/// Each deleted file that waits keeps a handle and its space. Further ones go at once.
+const LEAVING_MAX: usize = 128;
 
 /// The thread. It ends when this is dropped.
 pub(super) struct GradualSync {
@@ -111,9 +113,8 @@ impl Followed {
             folder.update(&mut self.leaving);
             grows |= folder.sync_what_grows();
         }
-        if self.leaving.is_empty() {
-            self.leaving.extend(self.expected.lock().extract_if(.., |_, file| is_deleted(file)).map(|(_, file)| file));
-        }
+        self.leaving.extend(self.expected.lock().extract_if(.., |_, file| is_deleted(file)).map(|(_, file)| file));
+        self.leaving.truncate(LEAVING_MAX);
         self.shorten();
         grows || !self.leaving.is_empty()
     }
@@ -259,6 +260,21 @@ mod tests {
         fs::remove_file(&path).unwrap();
         assert!(followed.look());
         assert_eq!(seen.metadata().unwrap().len(), 2 * SLICE_BYTES);
+    }
+
+    #[test]
+    fn files_that_are_deleted_faster_than_they_shrink_do_not_use_up_the_handles() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("old");
+        let mut followed = followed(dir.path());
+        let owner = GradualSync { thread: None, expected: followed.expected.clone() };
+        for _ in 0..2 * LEAVING_MAX {
+            File::create(&path).unwrap().set_len(1000 * SLICE_BYTES).unwrap();
+            owner.expect_deletion(std::slice::from_ref(&path));
+            fs::remove_file(&path).unwrap();
+            followed.look();
+        }
+        assert_eq!((followed.leaving.len(), followed.expected.lock().len()), (LEAVING_MAX, 0));
     }
 
     #[test]

@@ -19,6 +19,7 @@ use tracing::{info, warn};
 
 use super::{
     Shared,
+    deletions::{DELAYS_MAX, Deletions, Need},
     headroom::{Headroom, book_keeping_bytes},
     peak::Peak,
 };
@@ -39,10 +40,6 @@ const WORTH_PART_WHEN_SHORT: u64 = 256;
 const DEAD_SHARE_WHEN_SHORT: f64 = 0.03;
 /// A store with less data than this can do nothing about a full disk.
 const TINY_BYTES: u64 = 4 << 20;
-/// It waits while deletions free this much within [`Settings::compaction_delay`](super::Settings::compaction_delay),
-/// but only for so many delays if space is short or most of the data is gone.
-const DELETING_BYTES: u64 = 1 << 20;
-const DELAYS_MAX: u32 = 60;
 /// A new store below this size is converted without waiting for its turn. Opening it again takes only a moment.
 const SMALL_BYTES: u64 = 64 << 20;
 /// A conversion waits this many ticks of its turn for a moment in which no snapshot is in use.
@@ -119,9 +116,7 @@ pub(super) struct Compactor {
     unfinished: Option<Unfinished>,
     /// [`Control::written_bytes`] when the last compaction of this run began.
     written_before: Option<u64>,
-    /// When deletions last freed much, and what was deleted by then.
-    deleting: (Instant, u64),
-    worth_since: Option<Instant>,
+    deletions: Deletions,
     /// When [`Files::flushes`] last changed, and to what.
     flushed: (Instant, u64),
     /// Nothing is tried before this, after a failure.
@@ -132,6 +127,7 @@ impl Compactor {
     pub(super) fn new(shared: Arc<Shared>, engine: FjallEngine, directory: Arc<DataDir>, is_new: bool) -> Compactor {
         let (peak, now) = (Peak::load(directory.path()), Instant::now());
         shared.compaction.status.lock().is_compressed = engine.files().is_compressed;
+        let deletions = Deletions::new(shared.settings.compaction_delay, now);
         Compactor {
             shared,
             engine,
@@ -143,8 +139,7 @@ impl Compactor {
             blob_residue: 0,
             unfinished: None,
             written_before: None,
-            deleting: (now, 0),
-            worth_since: None,
+            deletions,
             flushed: (now, 0),
             rests_until: now,
         }
@@ -183,8 +178,14 @@ impl Compactor {
             status.is_compressed |= files.is_compressed;
         }
         let is_unfinished = self.unfinished.is_some() && headroom.is_short();
-        let is_urgent = headroom.is_short() || deleted > 3 * live;
-        let is_due = self.is_due(reclaimable >= worth, is_urgent, deleted) || is_pressed || is_unfinished;
+        let need = if reclaimable < worth {
+            Need::None
+        } else if headroom.is_short() || deleted > 3 * live {
+            Need::Urgent
+        } else {
+            Need::Worthwhile
+        };
+        let is_due = self.deletions.allow_compaction(need, deleted, Instant::now()) || is_pressed || is_unfinished;
         let rests = Instant::now() < self.rests_until || shared.live.broken.load(Ordering::Acquire);
         let may_compress = control.may_compress.load(Ordering::Acquire) || self.directory.format() == COMPRESSED_FORMAT;
         let converts = !rests && may_compress && !files.is_compressed && self.has_room_to_convert();
@@ -223,18 +224,6 @@ impl Compactor {
 
     fn quarter_of_reserve(&self) -> u64 {
         (self.shared.settings.reserve_bytes / 4).max(WORTH_BYTES_WHEN_SHORT)
-    }
-
-    /// A compaction in the middle of a deletion would copy what is about to go.
-    fn is_due(&mut self, is_worth_it: bool, is_urgent: bool, deleted: u64) -> bool {
-        let (now, delay) = (Instant::now(), self.shared.settings.compaction_delay);
-        if deleted >= self.deleting.1 + DELETING_BYTES {
-            self.deleting = (now, deleted);
-        }
-        self.deleting.1 = self.deleting.1.min(deleted);
-        self.worth_since = is_worth_it.then(|| self.worth_since.unwrap_or(now));
-        let has_paused = now - self.deleting.0 >= delay;
-        self.worth_since.is_some_and(|since| has_paused || is_urgent && now - since >= delay * DELAYS_MAX)
     }
 
     fn has_room_to_convert(&self) -> bool {
@@ -286,7 +275,9 @@ impl Compactor {
         (status.completed, status.reclaimed_bytes) = (status.completed + 1, status.reclaimed_bytes + freed);
         if is_whole {
             self.peak.lower(deleted);
-            (self.residue, self.worth_since, status.reclaimable_bytes) = (after.avoidable_bytes, None, 0);
+            self.deletions.on_compacted();
+            self.residue = after.avoidable_bytes;
+            status.reclaimable_bytes = 0;
         }
         Ok(())
     }

@@ -18,6 +18,7 @@
 //!   thread waits for the disk, and `ops` fills up behind it.
 
 mod compactor;
+mod deletions;
 mod headroom;
 mod merges;
 mod op;

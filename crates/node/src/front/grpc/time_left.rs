@@ -2,36 +2,55 @@
 
 use std::collections::VecDeque;
 
-/// The estimate goes by this many of the last changes.
-const CHANGES: usize = 60;
+/// The estimate goes by this many of the last advances.
+const ADVANCES: usize = 60;
+/// An advance that is this many times as fast as the median does not count. Partitions have gone to another leader.
+const JUMP: u64 = 10;
 
-/// The work that was left at the last changes, oldest first.
 #[derive(Default)]
-pub(super) struct Trend(VecDeque<Sample>);
-
-#[derive(Clone, Copy)]
-struct Sample {
-    at_ms: u64,
+pub(super) struct Trend {
+    /// Oldest first.
+    advances: VecDeque<Advance>,
     left: u64,
+    changed_ms: u64,
+}
+
+struct Advance {
+    done: u64,
+    took_ms: u64,
+}
+
+impl Advance {
+    fn per_day(&self) -> u64 {
+        self.done.saturating_mul(86_400_000) / self.took_ms.max(1)
+    }
 }
 
 impl Trend {
+    /// The work grows when a new pass begins, or the node leads further partitions. The speed stays known.
     pub fn note(&mut self, left: u64, now_ms: u64) {
-        match self.0.back() {
-            Some(last) if left == last.left => return,
-            // A new pass has begun, or the node leads further partitions.
-            Some(last) if left > last.left => self.0.clear(),
-            _ if self.0.len() == CHANGES => self.0.drain(..1).for_each(drop),
-            _ => {}
+        if left < self.left {
+            if self.advances.len() == ADVANCES {
+                self.advances.pop_front();
+            }
+            let took_ms = now_ms.saturating_sub(self.changed_ms);
+            self.advances.push_back(Advance { done: self.left - left, took_ms });
         }
-        self.0.push_back(Sample { at_ms: now_ms, left });
+        if left != self.left {
+            self.left = left;
+            self.changed_ms = now_ms;
+        }
     }
 
     /// `None` before any progress. It grows while the task stands still.
     pub fn seconds_left(&self, now_ms: u64) -> Option<u64> {
-        let (first, last) = self.0.front().zip(self.0.back())?;
-        let took_ms = u128::from(now_ms.saturating_sub(first.at_ms));
-        let left_ms = (u128::from(last.left) * took_ms).checked_div((first.left - last.left).into())?;
+        let mut speeds = Vec::from_iter(self.advances.iter().map(Advance::per_day));
+        speeds.sort_unstable();
+        let median = speeds[speeds.len().checked_sub(1)? / 2];
+        let usual = || self.advances.iter().filter(|advance| advance.per_day() / JUMP <= median);
+        let done: u64 = usual().map(|advance| advance.done).sum();
+        let took_ms = usual().map(|advance| advance.took_ms).sum::<u64>() + now_ms.saturating_sub(self.changed_ms);
+        let left_ms = u128::from(self.left) * u128::from(took_ms) / u128::from(done);
         u64::try_from(left_ms.div_ceil(1000)).ok()
     }
 }
@@ -41,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_left_follows_the_recent_progress_of_the_present_pass() {
+    fn the_time_left_follows_the_recent_progress_also_when_partitions_come_and_go() {
         let mut trend = Trend::default();
         trend.note(10_000, 0);
         assert_eq!(trend.seconds_left(1_000), None);
@@ -50,6 +69,8 @@ mod tests {
         (1..=100).for_each(|second| trend.note(9_000 - 10 * second, 1_000 + 1_000 * second));
         assert_eq!(trend.seconds_left(101_000), Some(800));
         trend.note(10_000, 102_000);
-        assert_eq!(trend.seconds_left(103_000), None);
+        assert_eq!(trend.seconds_left(102_000), Some(1000));
+        trend.note(5_000, 103_000);
+        assert_eq!(trend.seconds_left(103_000), Some(500));
     }
 }

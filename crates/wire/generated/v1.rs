@@ -5784,6 +5784,9 @@ pub struct GossipNode {
     /// As in NodeStatus.
     #[prost(sint64, tag = "25")]
     pub clock_skew_s: i64,
+    /// Whether its store falls behind its writes. All nodes then slow their tasks down.
+    #[prost(bool, tag = "26")]
+    pub is_strained: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GossipDigest {

@@ -4,11 +4,13 @@ use dynamo_database::tasks::TaskKind;
 use dynamo_item::{
     Action, Error, Item, Request, Stamp, TableId,
     log::{self, LogAction},
+    partition_of,
 };
 use dynamo_test_long::long;
 
 use crate::{
     global_indexes::{attributes, group, index, indexed, item, table},
+    memory::PARTITIONS,
     support::*,
 };
 
@@ -226,4 +228,33 @@ fn a_target_that_is_slow_gets_its_entries() {
     node.state().delivery_ms = 700;
     node.keep_indexes(9000);
     assert_converged(&node);
+}
+
+#[test]
+fn a_fill_pays_for_each_small_item_and_slows_down_for_a_strained_node() {
+    let node = Node::with_table("N");
+    (0..1600).for_each(|sort| node.put(key("a", sort)));
+    add_index(&node);
+    let [first, second, third] = [false, false, true].map(|is_strained| {
+        node.state().is_strained = is_strained;
+        assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
+        node.state().now_ms
+    });
+    assert_eq!((second - first, third - second), (64, 500));
+}
+
+#[test]
+fn a_new_leader_knows_about_how_far_a_fill_has_come() {
+    let node = Node::with_table("N");
+    let partitions = u32::from(PARTITIONS).try_into().unwrap();
+    let names = (0..).map(|number: u32| number.to_string());
+    for name in names.filter(|name| partition_of(partitions, name.as_bytes()) == 0).take(1300) {
+        node.put(key(&name, 0));
+    }
+    add_index(&node);
+    assert!((0..1000).any(|_| node.work().bytes > 0));
+    node.state().ballot.number += 1;
+    assert!((0..1000).any(|_| node.work().bytes > 0));
+    let fill = node.tasks().into_iter().find(|report| report.kind == TaskKind::Fill).unwrap();
+    assert!(fill.progress.unwrap().left.abs_diff(1300 - 2 * 512) < 60, "{fill:?}");
 }

@@ -48,6 +48,7 @@ pub struct State {
     pub is_read_only: bool,
     /// Whether all disks are at their reserve.
     pub is_full: bool,
+    pub is_strained: bool,
     pub now_ms: u64,
     /// How far the clocks are ahead, and whether they fail to agree.
     pub clock_error_ms: u64,
@@ -298,6 +299,10 @@ impl TaskBackend for Memory {
 
     fn bytes_per_s(&self) -> u64 {
         1 << 20
+    }
+
+    fn is_any_node_strained(&self) -> bool {
+        self.0.lock().is_strained
     }
 
     fn is_full(&self, _: u16) -> bool {

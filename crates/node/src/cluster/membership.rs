@@ -153,6 +153,11 @@ impl Membership {
         self.machine.lock().set_self(|info| (info.surrendered, info.refilling) = (surrendered, refilling));
     }
 
+    /// Sets whether this node's store falls behind its writes.
+    pub fn set_strained(&self, is_strained: bool) {
+        self.machine.lock().set_self(|info| info.is_strained = is_strained);
+    }
+
     /// Sets what this node publishes about its certificate and the authorities that it trusts.
     pub fn set_credentials(&self, report: &Report) {
         self.machine.lock().set_self(|info| {

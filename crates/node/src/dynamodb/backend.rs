@@ -169,6 +169,11 @@ impl NodeApi {
             self.node.scans.turn(|| Ok(())).await.ok();
         }
     }
+
+    /// The name of a node for which bulk tasks slow down.
+    pub fn strained_node(&self) -> Option<String> {
+        self.membership.with(|gossip| gossip.strained().map(|info| info.name.clone()))
+    }
 }
 
 impl Backend for NodeApi {
@@ -294,6 +299,10 @@ impl TaskBackend for Background<'_> {
 
     fn bytes_per_s(&self) -> u64 {
         self.0.node.scans.bytes_per_s()
+    }
+
+    fn is_any_node_strained(&self) -> bool {
+        self.0.strained_node().is_some()
     }
 
     fn processors(&self) -> usize {

@@ -409,9 +409,10 @@ fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &
     let fullest = membership.with(|gossip| gossip.members().map(|(info, _)| info.load.bytes).max());
     maintenance.on_stored_bytes(node.store.counters().bytes(), fullest.unwrap_or(0), node.clock.now_us());
     maintenance.on_merges(node.store.are_merges_late(), node.clock.now_us());
+    let tables = tables::exchange(node, maintenance);
+    membership.set_strained(tables.is_store_slow || node.store.are_merges_late());
     // The operator restarts the next node only when no home is behind.
-    let behind = tables::exchange(node, maintenance).behind;
-    membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(behind) as u32);
+    membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(tables.behind) as u32);
 }
 
 /// The view for requests under a ring configuration. It also has links to the nodes that know a newer one, because no

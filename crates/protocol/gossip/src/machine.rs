@@ -312,6 +312,13 @@ impl Gossip {
             .map(|(info, _)| info.id)
     }
 
+    /// A strained node: this one, or a peer that is up. One that is down can't take that back.
+    pub fn strained(&self) -> Option<&NodeInfo> {
+        let mut strained = self.members().filter(|(info, _)| info.is_strained);
+        let up = strained.find(|(info, detector)| info.id == self.nodes.my_id() || detector.state() == PeerState::Up);
+        up.map(|(info, _)| info)
+    }
+
     /// The nodes to which this one needs links while it goes by a version of the ring configuration: its members, those
     /// that join, and those that are ahead. A node may come twice.
     pub fn peers_for(&self, version: u64, config: &RingConfig) -> impl Iterator<Item = NodeId> {

@@ -74,6 +74,8 @@ pub struct NodeInfo {
     pub surrendered: u32,
     /// Partitions that are still being filled. The node is one of their homes.
     pub refilling: u32,
+    /// Whether its store falls behind its writes: they wait long, or its merges are late.
+    pub is_strained: bool,
     /// The newest version of the protocol between nodes that it speaks. 0 means that it has not said.
     pub protocol: u32,
     /// The oldest version that it speaks. 0 means the same as the newest.

@@ -33,3 +33,8 @@ pub fn cursor_of(key: &Key) -> Bytes {
     cursor.extend_from_slice(&key.sort_key);
     cursor.into()
 }
+
+/// Estimates how many of a table's items in a partition come before this key.
+pub fn items_before(key: &Key, items: u64) -> u64 {
+    ((u128::from(items) * u128::from(xxh3_64(&key.partition_key))) >> 64) as u64
+}

@@ -276,8 +276,17 @@ impl Node {
     }
 
     pub fn watch_disk(&mut self) {
+        self.stalled = self.store_wait_us() >= SILENCE_US;
+    }
+
+    /// Whether the store is well on its way to count as stalled.
+    pub fn is_store_slow(&self) -> bool {
+        self.store_wait_us() >= SILENCE_US / 4
+    }
+
+    fn store_wait_us(&self) -> u64 {
         let oldest = self.tickets.values().find_map(|ticket| ticket.submitted);
-        self.stalled = oldest.is_some_and(|submitted| self.now >= submitted + SILENCE_US);
+        oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
     }
 
     pub fn call(&mut self, to: NodeId, partition: u16, question: Question, asked: Asked) {

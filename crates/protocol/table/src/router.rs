@@ -69,6 +69,8 @@ pub struct Summary {
     pub bytes_to_scrub: u64,
     /// Whether the store should keep a long history, because a home may be behind.
     pub needs_history: bool,
+    /// Whether a write has waited for the store for half a second.
+    pub is_store_slow: bool,
     /// Its home partitions in which it knows no leader.
     pub leaderless: usize,
     /// Its home partitions in which it last heard that the disk of a home is full or failing.
@@ -401,6 +403,7 @@ impl Tables {
             clock_skew_ms: self.node.clocks.skew_ms(),
             bytes_to_scrub: self.scrubber.bytes_left,
             needs_history: self.node.now < self.behind_at + HISTORY_US,
+            is_store_slow: self.node.is_store_slow(),
             ..Summary::default()
         };
         self.replicas.values().for_each(|replica| replica.summarize(&mut summary, &self.node));

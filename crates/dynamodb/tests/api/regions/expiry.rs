@@ -6,6 +6,7 @@ use dynamo_database::regions::{
 };
 use dynamo_dynamodb::regions::serve_link;
 use dynamo_item::region::Version;
+use dynamo_test_long::long;
 use futures_util::FutureExt;
 
 use super::{DAY_MS, cut, in_regions, lease, status, switch_ttl};
@@ -102,5 +103,32 @@ fn a_revival_whose_tombstone_is_gone_brings_the_item_back_by_a_copy() {
         assert_eq!(us.get(key("old", 0)), Json::Null, "it lies below the floor");
         pass(15);
         assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
+    });
+}
+
+#[long]
+#[test]
+fn a_new_leader_also_drops_the_old_tombstones_that_its_first_pass_has_left_out() {
+    in_regions(|regions @ [eu, _], _, pass| {
+        let table = eu.run(|database, backend| database.catalog.read(backend, "things").boxed()).unwrap().unwrap();
+        let tombstones = |node: &Node| -> usize {
+            node.state().items.iter().filter(|(id, _)| id.1 == table.id.tombstones()).map(|(_, all)| all.len()).sum()
+        };
+        for sort in 0..5000 {
+            eu.put(key("a", sort));
+            eu.ok("DeleteItem", json!({"Key": key("a", sort)}));
+        }
+        pass(30);
+        assert_eq!(tombstones(eu), 5000);
+        for node in regions {
+            node.state().now_ms += 2 * DAY_MS;
+        }
+        assert!((0..200).any(|_| {
+            eu.state().ballot.number += 1;
+            pass(5);
+            tombstones(eu) < 5000
+        }));
+        pass(20);
+        assert_eq!(tombstones(eu), 0);
     });
 }

@@ -81,7 +81,8 @@ impl TasksService {
 
     fn tasks(&self, tables: &Summary) -> Vec<Task> {
         let status = self.maintenance.load_full();
-        let mut tasks: Vec<Task> = self.api.tasks().into_iter().map(of_leader).collect();
+        let strained = self.api.strained_node();
+        let mut tasks = Vec::from_iter(self.api.tasks().into_iter().map(|its| of_leader(its, strained.as_deref())));
         tasks.extend(self.records.deletion_task());
         let left = [
             ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),
@@ -122,7 +123,7 @@ fn compaction(status: &CompactionStatus) -> Option<Task> {
     }
 }
 
-fn of_leader(report: TaskReport) -> Task {
+fn of_leader(report: TaskReport, strained: Option<&str>) -> Task {
     let (kind, unit) = match report.kind {
         TaskKind::Deletion => ("delete-table", "items"),
         TaskKind::Purge => ("purge", "items"),
@@ -151,6 +152,9 @@ fn of_leader(report: TaskReport) -> Task {
         None if report.kind == TaskKind::Archive && report.lag_ms > 0 => {
             Task { state: "working".into(), note: format!("{} s behind", report.lag_ms / 1000), ..task }
         }
-        None => task,
+        None => match strained.filter(|_| report.kind.is_bulk() && progress.is_some()) {
+            Some(node) => Task { note: format!("slowed down for the disk of {node}"), ..task },
+            None => task,
+        },
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use dynamo_item::{
     Action, Condition, Item, Key, Mutation, PageSize, TableId,
     codec::Codec,
+    cursor::items_before,
     log::{Copying, Cursor, LogAction},
 };
 use futures_util::{StreamExt, future::BoxFuture, stream};
@@ -20,6 +21,8 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
+/// The least that an item counts for in the rate of background work. However small it is, it takes three writes.
+const ITEM_BYTES_MIN: usize = 1024;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;
 /// How soon a task looks again whether others have got on.
@@ -29,7 +32,7 @@ const DONE_MS: u64 = 60_000;
 
 pub(super) struct Fill<S> {
     table: Arc<Table<S>>,
-    /// The items that it has copied for the present index.
+    /// The items that are copied for the present index. Those of earlier leaders are estimated.
     copied: u64,
     /// Behind which record of the log it has still to look for orphans. `None` when that is done.
     unswept: Option<Option<Key>>,
@@ -73,13 +76,17 @@ impl<S: TableSchema> Fill<S> {
         let (Some((consumer, after)), others) = (unfinished.next(), unfinished.count() as u64) else {
             return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
         };
+        if let Some(after) = after.as_ref().filter(|_| self.copied == 0) {
+            self.copied = items_before(after, turn.items);
+        }
         let left = |copied| Progress { left: turn.items.saturating_sub(copied) + others * turn.items, backlog: 0 };
         if turn.delivery.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
-        let size = turn.page_size(PAGE);
+        // The store's writer reads all items of a page in one go, so only the bytes grow with the rate.
+        let size = PageSize { items: PAGE.items, ..turn.page_size(PAGE) };
         let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size }).await.page()?;
-        let bytes = items.iter().map(|(key, item)| key.bytes() + item.value.len()).sum();
+        let bytes = items.iter().map(|(key, item)| (key.bytes() + item.value.len()).max(ITEM_BYTES_MIN)).sum();
         let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();
         let copied = self.copied + keys.len() as u64;
         log.change(LogAction::Copy { consumer, after, keys, end }).await?;

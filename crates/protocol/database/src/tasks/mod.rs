@@ -43,6 +43,8 @@ const SURVEY_PER_TABLE_MS: u64 = 10;
 const RETRY_MS: u64 = 2000;
 /// Tasks never go faster for each processor, however high the background rate is. Their writes hold up clients.
 const BYTES_PER_MS_MAX: usize = 4 << 10;
+/// While a node is strained, the bulk tasks together make one step in this time.
+const STRAINED_STEP_MS: u64 = 500;
 /// A purge with more items than this is large.
 const LARGE_PURGE_ITEMS: u64 = 512;
 
@@ -60,6 +62,8 @@ struct Schedule<S> {
     /// When which task has its next turn. The number keeps those of one millisecond in their order.
     due: BTreeSet<(u64, u64, TaskId)>,
     turns: u64,
+    /// When a bulk task has last done any work.
+    bulk_ms: u64,
 }
 
 struct Slot<S> {
@@ -133,7 +137,17 @@ impl TaskReport {
 impl<S> Default for Tasks<S> {
     fn default() -> Self {
         let (survey_at_ms, tables, knows_catalog, census, units, slots, due, turns) = Default::default();
-        Tasks(Mutex::new(Schedule { survey_at_ms, tables, knows_catalog, census, units, slots, due, turns }))
+        Tasks(Mutex::new(Schedule {
+            survey_at_ms,
+            tables,
+            knows_catalog,
+            census,
+            units,
+            slots,
+            due,
+            turns,
+            bulk_ms: 0,
+        }))
     }
 }
 
@@ -264,6 +278,11 @@ impl<S: TableSchema> Schedule<S> {
                 self.slots.remove(&id);
                 continue;
             };
+            let allowed_ms = self.bulk_ms + STRAINED_STEP_MS;
+            if id.kind.is_bulk() && backend.now_ms() < allowed_ms && backend.is_any_node_strained() {
+                self.queue(id, allowed_ms);
+                continue;
+            }
             let slot = self.slots.get_mut(&id)?;
             let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
@@ -283,6 +302,9 @@ impl<S: TableSchema> Schedule<S> {
             self.queue(id, now_ms + RETRY_MS);
             return Worked::default();
         };
+        if id.kind.is_bulk() && (bytes > 0 || expired > 0) {
+            self.bulk_ms = now_ms;
+        }
         let [expired, dropped] = [expired, dropped].map(|count| (count > 0).then(|| (slot.name.clone(), count)));
         slot.progress = if let Next::Work(progress) | Next::Wait(progress, _) = next { Some(progress) } else { None };
         match next {

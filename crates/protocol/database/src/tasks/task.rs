@@ -36,6 +36,11 @@ pub trait TaskBackend: Backend {
     /// The rate that background work may have at present.
     fn bytes_per_s(&self) -> u64;
 
+    /// Whether the store of any node falls behind its writes. A majority may hide that from a task's own requests.
+    fn is_any_node_strained(&self) -> bool {
+        false
+    }
+
     /// The processors that the node may use.
     fn processors(&self) -> usize {
         2
@@ -80,6 +85,13 @@ pub enum TaskKind {
     LogLimit,
     /// Drops the tombstones whose deletions all regions have.
     Tombstones,
+}
+
+impl TaskKind {
+    /// Whether it may write all items of a table. Such tasks slow down for a strained node.
+    pub fn is_bulk(self) -> bool {
+        matches!(self, TaskKind::Purge | TaskKind::Expiry | TaskKind::Fill)
+    }
 }
 
 /// One job of a leader for one table in one partition. It ends with the ballot. It stores nothing of its own, so the
@@ -128,6 +140,9 @@ impl<S> Turn<'_, S> {
     /// A multiple of a page that the background rate allows in half a second. Tasks make one step at a time, so only
     /// large steps reach a high rate. The rate falls if they slow clients down.
     pub fn page_size(&self, usual: PageSize) -> PageSize {
+        if self.backend.is_any_node_strained() {
+            return usual;
+        }
         let pages = (self.backend.bytes_per_s() / 2 / u64::from(usual.bytes)).clamp(1, PAGES_MAX) as u32;
         PageSize { items: pages * usual.items, bytes: pages * usual.bytes }
     }

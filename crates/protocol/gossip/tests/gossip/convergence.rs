@@ -182,3 +182,16 @@ fn a_seed_that_restarts_learns_again_of_the_nodes_that_joined_later() {
         world.rounds_until(30, "all know all", World::all_know_all);
     }
 }
+
+#[test]
+fn all_learn_of_a_strained_node_and_forget_it_when_it_is_down() {
+    let mut world = World::of_members(3, 1);
+    world.at(2, |gossip, _, _| gossip.set_self(|info| info.is_strained = true));
+    world.run(10);
+    for node in 0..3 {
+        world.at(node, |gossip, _, _| assert_eq!(gossip.strained().unwrap().id, info(2).id));
+    }
+    world.stop(2, Health::Crashed);
+    world.run(10);
+    world.at(0, |gossip, _, _| assert_eq!(gossip.strained(), None));
+}

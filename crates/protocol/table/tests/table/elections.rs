@@ -135,3 +135,15 @@ fn the_request_of_a_task_is_served_only_under_its_ballot() {
     assert_eq!(cluster.request_as_leader(0, first.ballot, put("x", "late")), Err(Error::NotReady));
     assert_eq!(cluster.get(0).unwrap(), "first");
 }
+
+#[test]
+fn a_home_reports_its_slow_store_although_the_others_have_chosen_the_write() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[2].disk_busy = true;
+    cluster.request(0, put("x", "new")).unwrap();
+    for (is_busy, ms, is_slow) in [(true, 200, false), (true, 500, true), (false, 100, false)] {
+        cluster.nodes[2].disk_busy = is_busy;
+        cluster.run(ms);
+        assert_eq!(cluster.nodes[2].tables.summary().is_store_slow, is_slow);
+    }
+}

@@ -18,6 +18,7 @@ use crate::controller::{Controller, Watch, Work};
 pub const CLASSES: usize = 6;
 /// The highest rate while the merges of the store are late.
 const LATE_BYTES_PER_S: u64 = 1 << 20;
+const LATE_ITEM_BYTES_PER_S: u64 = 64 << 10;
 
 /// The kinds of background work that move bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -233,6 +234,12 @@ impl Slices {
     pub fn paced(&mut self, class: Class, bytes: u64, now: u64) -> u64 {
         self.owe(class, bytes, now);
         self.state(now).classes[class as usize].rate_bytes_per_s.max(1)
+    }
+
+    /// The same for writes of items. These may be so tiny that even the rate for late merges would stall the store.
+    pub fn paced_items(&mut self, class: Class, bytes: u64, now: u64) -> u64 {
+        let rate = self.paced(class, bytes, now);
+        if self.are_merges_late { rate.min(LATE_ITEM_BYTES_PER_S) } else { rate }
     }
 
     /// Gives back bytes that were taken and not moved.

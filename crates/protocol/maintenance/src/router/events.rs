@@ -349,12 +349,12 @@ impl Maintenance {
     /// This many bytes of items were copied since the last call, and there are more to copy. Returns how many bytes may
     /// be copied in a second.
     pub fn items_moved(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced(Class::Transfers, bytes, now)
+        self.slices.paced_items(Class::Transfers, bytes, now)
     }
 
     /// The same for surrendered items that were deleted.
     pub fn items_deleted(&mut self, bytes: u64, now: u64) -> u64 {
-        self.slices.paced(Class::Forget, bytes, now)
+        self.slices.paced_items(Class::Forget, bytes, now)
     }
 
     /// Says how much this node stores, and how much the fullest member does. An empty disk is about to get as much.

@@ -326,5 +326,6 @@ fn late_merges_hold_the_rate_below_its_minimum_until_they_end() {
     for (are_late, mib) in [(false, 22), (true, 1), (false, 22)] {
         slices.on_merges(are_late, 0);
         assert_eq!(slices.paced(Class::Transfers, 1, 0), mib << 20);
+        assert_eq!(slices.paced_items(Class::Transfers, 1, 0), if are_late { 64 << 10 } else { mib << 20 });
     }
 }

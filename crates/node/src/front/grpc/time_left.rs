@@ -42,11 +42,14 @@ impl Trend {
         }
     }
 
-    /// `None` before any progress. It grows while the task stands still.
+    /// `None` before the second advance, because the first may be a jump. It grows while the task stands still.
     pub fn seconds_left(&self, now_ms: u64) -> Option<u64> {
+        if self.advances.len() < 2 {
+            return None;
+        }
         let mut speeds = Vec::from_iter(self.advances.iter().map(Advance::per_day));
         speeds.sort_unstable();
-        let median = speeds[speeds.len().checked_sub(1)? / 2];
+        let median = speeds[(speeds.len() - 1) / 2];
         let usual = || self.advances.iter().filter(|advance| advance.per_day() / JUMP <= median);
         let done: u64 = usual().map(|advance| advance.done).sum();
         let took_ms = usual().map(|advance| advance.took_ms).sum::<u64>() + now_ms.saturating_sub(self.changed_ms);
@@ -63,6 +66,7 @@ mod tests {
     fn the_time_left_follows_the_recent_progress_also_when_partitions_come_and_go() {
         let mut trend = Trend::default();
         trend.note(10_000, 0);
+        trend.note(9_500, 500);
         assert_eq!(trend.seconds_left(1_000), None);
         trend.note(9_000, 1_000);
         assert_eq!((trend.seconds_left(1_000), trend.seconds_left(2_000)), (Some(9), Some(18)));

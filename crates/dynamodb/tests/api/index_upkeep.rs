@@ -2,7 +2,8 @@
 
 use dynamo_database::tasks::TaskKind;
 use dynamo_item::{
-    Action, Error, Item, Request, Stamp, TableId,
+    Action, Error, Item, Key, Request, Stamp, TableId,
+    cursor::cursor_of,
     log::{self, LogAction},
     partition_of,
 };
@@ -231,30 +232,22 @@ fn a_target_that_is_slow_gets_its_entries() {
 }
 
 #[test]
-fn a_fill_pays_for_each_small_item_and_slows_down_for_a_strained_node() {
-    let node = Node::with_table("N");
-    (0..1600).for_each(|sort| node.put(key("a", sort)));
-    add_index(&node);
-    let [first, second, third] = [false, false, true].map(|is_strained| {
-        node.state().is_strained = is_strained;
-        assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
-        node.state().now_ms
-    });
-    assert_eq!((second - first, third - second), (64, 500));
-}
-
-#[test]
-fn a_new_leader_knows_about_how_far_a_fill_has_come() {
+fn a_fill_pays_for_each_small_item_and_a_new_leader_knows_about_how_far_it_has_come() {
     let node = Node::with_table("N");
     let partitions = u32::from(PARTITIONS).try_into().unwrap();
-    let names = (0..).map(|number: u32| number.to_string());
-    for name in names.filter(|name| partition_of(partitions, name.as_bytes()) == 0).take(1300) {
-        node.put(key(&name, 0));
+    // The order of these names is that of their hashes, in which a real store has them.
+    for place in 0..32 {
+        let fits = |name: &String| {
+            let key = Key { partition_key: name.clone().into(), sort_key: Default::default() };
+            cursor_of(&key)[0] / 8 == place && partition_of(partitions, name.as_bytes()) == 0
+        };
+        let name = (0..100_000).map(|salt| format!("{place:02}-{salt}")).find(fits).unwrap();
+        (0..40).for_each(|sort| node.put(key(&name, sort)));
     }
     add_index(&node);
-    assert!((0..1000).any(|_| node.work().bytes > 0));
+    assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
     node.state().ballot.number += 1;
-    assert!((0..1000).any(|_| node.work().bytes > 0));
+    assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
     let fill = node.tasks().into_iter().find(|report| report.kind == TaskKind::Fill).unwrap();
-    assert!(fill.progress.unwrap().left.abs_diff(1300 - 2 * 512) < 60, "{fill:?}");
+    assert!(fill.progress.unwrap().left.abs_diff(32 * 40 - 2 * 512) < 40, "{fill:?}");
 }

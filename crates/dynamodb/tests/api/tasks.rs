@@ -1,6 +1,9 @@
 //! Expiry, and what happens after the deletion of a table.
 
-use dynamo_database::tasks::{Progress, TaskKind};
+use dynamo_database::{
+    Backend,
+    tasks::{Progress, TaskKind},
+};
 use dynamo_item::{Action, Error};
 use dynamo_test_long::long;
 
@@ -103,6 +106,19 @@ fn a_large_table_is_purged_in_the_order_of_its_partitions_and_passes_one_that_fa
     node.state().failing.insert(before[0], Error::NoMajority);
     (0..30).for_each(|_| _ = node.work());
     assert_eq!(large(&node), before[2..]);
+}
+
+#[test]
+fn a_purge_makes_two_steps_a_second_while_a_node_is_strained() {
+    let node = Node::with_table("N");
+    (0..800).for_each(|sort| node.put(key("a", sort)));
+    node.ok("DeleteTable", json!({}));
+    let [first, second, third] = [true, true, false].map(|is_strained| {
+        node.state().is_strained = is_strained;
+        let step = (0..1000).map(|_| (node.memory().now_ms(), node.work())).find(|(_, worked)| worked.bytes > 0);
+        step.unwrap().0
+    });
+    assert_eq!((second - first, third - second), (500, 4));
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
-/// The least that an item counts for in the rate of background work. However small it is, it takes three writes.
+/// The least that an item counts for in the rate of background work. A smaller one costs hardly less.
 const ITEM_BYTES_MIN: usize = 1024;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;
@@ -83,8 +83,8 @@ impl<S: TableSchema> Fill<S> {
         if turn.delivery.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
-        // The store's writer reads all items of a page in one go, so only the bytes grow with the rate.
-        let size = PageSize { items: PAGE.items, ..turn.page_size(PAGE) };
+        // A page takes a write to each partition of the index, so an item of a large one costs much less.
+        let size = turn.page_size(PAGE);
         let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size }).await.page()?;
         let bytes = items.iter().map(|(key, item)| (key.bytes() + item.value.len()).max(ITEM_BYTES_MIN)).sum();
         let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();

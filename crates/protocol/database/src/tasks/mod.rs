@@ -43,8 +43,9 @@ const SURVEY_PER_TABLE_MS: u64 = 10;
 const RETRY_MS: u64 = 2000;
 /// Tasks never go faster for each processor, however high the background rate is. Their writes hold up clients.
 const BYTES_PER_MS_MAX: usize = 4 << 10;
-/// While a node is strained, the bulk tasks together make one step in this time.
+/// While a node is strained, the bulk tasks together make at most one step in this time, and keep to this rate.
 const STRAINED_STEP_MS: u64 = 500;
+const STRAINED_BYTES_PER_MS: u64 = 256;
 /// A purge with more items than this is large.
 const LARGE_PURGE_ITEMS: u64 = 512;
 
@@ -62,7 +63,7 @@ struct Schedule<S> {
     /// When which task has its next turn. The number keeps those of one millisecond in their order.
     due: BTreeSet<(u64, u64, TaskId)>,
     turns: u64,
-    /// When a bulk task has last done any work.
+    /// When the next bulk task may work if a node is strained.
     bulk_ms: u64,
 }
 
@@ -278,9 +279,8 @@ impl<S: TableSchema> Schedule<S> {
                 self.slots.remove(&id);
                 continue;
             };
-            let allowed_ms = self.bulk_ms + STRAINED_STEP_MS;
-            if id.kind.is_bulk() && backend.now_ms() < allowed_ms && backend.is_any_node_strained() {
-                self.queue(id, allowed_ms);
+            if id.kind.is_bulk() && backend.now_ms() < self.bulk_ms && backend.is_any_node_strained() {
+                self.queue(id, self.bulk_ms.min(backend.now_ms() + STRAINED_STEP_MS));
                 continue;
             }
             let slot = self.slots.get_mut(&id)?;
@@ -303,7 +303,7 @@ impl<S: TableSchema> Schedule<S> {
             return Worked::default();
         };
         if id.kind.is_bulk() && (bytes > 0 || expired > 0) {
-            self.bulk_ms = now_ms;
+            self.bulk_ms = now_ms + STRAINED_STEP_MS.max(bytes as u64 / STRAINED_BYTES_PER_MS);
         }
         let [expired, dropped] = [expired, dropped].map(|count| (count > 0).then(|| (slot.name.clone(), count)));
         slot.progress = if let Next::Work(progress) | Next::Wait(progress, _) = next { Some(progress) } else { None };

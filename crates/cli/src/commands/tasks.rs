@@ -102,6 +102,8 @@ fn row(node: &str, task: &Task) -> Vec<String> {
         (0, left) => format!("{left} {unit} left"),
         (done, left) => format!("{done} of {} {unit}", done + left),
     };
+    let is_held_up = state == "working" && *left > 0 && !note.is_empty();
+    let progress = if is_held_up { format!("{progress}, {note}") } else { progress };
     let table = if table.is_empty() { "-" } else { table };
     let time_left = if *seconds_left == 0 { String::new() } else { span(seconds_left.saturating_mul(1000)) };
     vec![node.to_owned(), kind.clone(), table.to_owned(), state.clone(), progress, time_left]
@@ -122,4 +124,16 @@ fn document(list: &ListTasksResponse) -> Value {
         })
     };
     json!({ "id": list.node, "tasks": list.tasks.iter().map(task).collect::<Value>() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_has_the_note_beside_the_progress() {
+        let task = Task { state: "working".into(), left: 7, unit: "items".into(), ..Task::default() };
+        assert_eq!(row("node-1", &task)[4], "7 items left");
+        assert_eq!(row("node-1", &Task { note: "slowed down".into(), ..task })[4], "7 items left, slowed down");
+    }
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use dynamo_ring::Partition;
 use dynamo_storage::{
     CompactionPhase, DataDir, Op, RecordKey, Settings, Store,
-    engine::{Allowance, Engine, EngineError, FjallEngine, Pace, Reading, Space},
+    engine::{Allowance, Engine, EngineError, FjallEngine, FjallSettings, Pace, Reading, Space},
 };
 use dynamo_test_long::long;
 use rand::prelude::*;
@@ -77,6 +77,33 @@ fn writes_go_on_while_any_merge_is_paused() {
         compaction.join().unwrap().unwrap();
     });
     assert_holds(&engine, &model);
+}
+
+#[long]
+#[test]
+fn merges_count_as_late_before_a_commit_has_to_wait_for_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
+    let flush = |engine: &FjallEngine, keys: u32| {
+        change(engine, (0..keys).map(|number| (number, Some(noise(number.into(), 20)))));
+        engine.settle().unwrap();
+    };
+    flush(&engine, 2);
+    flush(&engine, 300_000);
+    let held = engine.clone();
+    let was_late = Arc::new(AtomicBool::new(false));
+    let is_late = was_late.clone();
+    let hold_first_merge = move |percent| {
+        while percent > 0 && !is_late.load(Ordering::SeqCst) {
+            std::thread::scope(|scope| _ = scope.spawn(|| flush(&held, 2)));
+            is_late.store(held.are_merges_late(), Ordering::SeqCst);
+            assert_eq!(held.are_merges_late(), held.files().by_level[0] > 17);
+        }
+        Pace::Rest(0)
+    };
+    engine.compact(Allowance::default(), hold_first_merge).unwrap();
+    engine.settle().unwrap();
+    assert!(was_late.load(Ordering::SeqCst) && !engine.are_merges_late());
 }
 
 #[long]

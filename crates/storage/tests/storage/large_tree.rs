@@ -244,6 +244,27 @@ fn the_smallest_large_tree_survives_kills_all_through_its_first_compaction() {
     assert!(convert_with_kills(&model, original.path(), |steps| (1..steps).step_by(13).collect()) > 2);
 }
 
+#[long]
+#[test]
+fn a_kill_in_an_early_step_loses_nothing_and_brings_nothing_back() {
+    if let Some(order) = order() {
+        let engine = engine_in(order.as_ref());
+        let before = engine.files().by_level;
+        drain(&engine);
+        return assert_ne!(engine.files().by_level, before);
+    }
+    let original = folder();
+    let mut model = Model::new(original.path());
+    model.write(0..60 * KEYS_IN_FILE, drain);
+    let has_early_step = |file: u32| {
+        model.delete(|key| key < 20 * file);
+        model.write((60 + file) * KEYS_IN_FILE..(61 + file) * KEYS_IN_FILE, |_| ());
+        file > 12 && model.engine.files().by_level[0] < 3 && model.engine.needs_drains()
+    };
+    assert!((0..200).any(has_early_step), "{:?}", model.engine.files());
+    convert_with_kills(&model, original.path(), |steps| (1..steps).step_by(steps / 20).collect());
+}
+
 /// Runs the test's child on copies of the store: to its end, and up to chosen steps. Returns the files in the end.
 fn convert_with_kills(model: &Model, original: &Path, choose: fn(usize) -> Vec<usize>) -> usize {
     model.engine.reopen().unwrap();

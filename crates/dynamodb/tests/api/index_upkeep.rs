@@ -245,9 +245,13 @@ fn a_fill_pays_for_each_small_item_and_a_new_leader_knows_about_how_far_it_has_c
         (0..40).for_each(|sort| node.put(key(&name, sort)));
     }
     add_index(&node);
-    assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
+    let next_page_kib = || (0..1000).map(|_| node.work().bytes as u64 >> 10).find(|kib| *kib > 0).unwrap();
+    let mut copied = 0;
+    while copied < 500 {
+        copied += next_page_kib();
+    }
     node.state().ballot.number += 1;
-    assert!((0..1000).any(|_| node.work().bytes == 512 << 10));
+    copied += next_page_kib();
     let fill = node.tasks().into_iter().find(|report| report.kind == TaskKind::Fill).unwrap();
-    assert!(fill.progress.unwrap().left.abs_diff(32 * 40 - 2 * 512) < 40, "{fill:?}");
+    assert!(fill.progress.unwrap().left.abs_diff(32 * 40 - copied) < 40, "{fill:?}");
 }

@@ -225,9 +225,16 @@ impl Shared {
         });
     }
 
+    /// [`Shared::everyone`], each with the time to wait for its ring. The only way to a cluster may be slow.
+    pub(crate) fn everyone_with_patience(&self) -> impl Iterator<Item = (Arc<str>, Duration)> {
+        let everyone = self.everyone();
+        let within = if everyone.len() == 1 { self.config.connection_timeout() } else { self.config.connect_timeout };
+        everyone.into_iter().map(move |address| (address, within))
+    }
+
     async fn refresh(&self) {
-        for address in self.everyone() {
-            let described = describe(&self.nodes.connector, &address, self.config.connect_timeout).await;
+        for (address, within) in self.everyone_with_patience() {
+            let described = describe(&self.nodes.connector, &address, within).await;
             let learnt = described.and_then(|description| Map::of(&description));
             match learnt.and_then(|newer| self.map().followed_by(newer)) {
                 Ok(map) => {

@@ -50,13 +50,15 @@ impl Client {
                 Err(error) => errors.push(error),
             }
             if began.elapsed() >= config.connect_timeout {
-                silent.push(endpoint);
+                silent.push((errors.len() - 1, endpoint));
             }
         }
-        for (asked, endpoint) in silent.iter().enumerate() {
+        for (asked, (place, endpoint)) in silent.iter().enumerate() {
             let left = until.saturating_duration_since(Instant::now()) / (silent.len() - asked) as u32;
-            if let Ok(map) = learn(&nodes, endpoint, left).await {
-                return Ok(Self::new(config, nodes, map));
+            match learn(&nodes, endpoint, left).await {
+                Ok(map) => return Ok(Self::new(config, nodes, map)),
+                Err(error) if error.code == Code::Unreachable => {}
+                Err(refusal) => errors[*place] = refusal,
             }
         }
         Err(not_connected(&config.endpoints, errors))

@@ -72,8 +72,8 @@ impl Client {
     pub async fn describe_ring(&self) -> Result<v1::DescribeRingResponse, Error> {
         let until = self.shared.deadline();
         let mut last = nobody();
-        for address in self.shared.everyone() {
-            let described = describe(&self.shared.nodes.connector, &address, self.shared.config.connect_timeout);
+        for (address, within) in self.shared.everyone_with_patience() {
+            let described = describe(&self.shared.nodes.connector, &address, within);
             match timeout_at(until, described).await {
                 Ok(Ok(description)) => return Ok(description),
                 Ok(Err(error)) => last = last.followed_by(error),

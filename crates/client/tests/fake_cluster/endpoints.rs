@@ -84,16 +84,30 @@ async fn the_only_way_may_be_slower_than_a_connection_is_waited_for() {
     let address = listen(move |mut stream| {
         let node = node.clone();
         async move {
-            tokio::time::sleep(Duration::from_millis(300)).await;
+            tokio::time::sleep(Duration::from_millis(600)).await;
             let mut node = TcpStream::connect(node).await.unwrap();
             let _ = tokio::io::copy_bidirectional(&mut stream, &mut node).await;
         }
     })
     .await;
     let mut config = Config::parse(&address).unwrap();
-    (config.connect_timeout, config.timeout, config.routing) = (Duration::from_millis(100), LONG, Routing::Server);
+    (config.connect_timeout, config.timeout, config.routing) = (Duration::from_millis(500), LONG, Routing::Server);
     let client = Client::connect(config).await.unwrap();
     put(&client, "k").await.unwrap();
+    assert_eq!(client.describe_ring().await.unwrap().members.len(), 1);
+}
+
+#[tokio::test]
+async fn a_late_refusal_is_not_reported_as_silence() {
+    let address = listen(|stream| async move {
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        speaks_http_1(stream).await;
+    })
+    .await;
+    let mut config = Config::parse(&address).unwrap();
+    (config.connect_timeout, config.timeout) = (Duration::from_millis(500), LONG);
+    let error = Client::connect(config).await.map(|_| ()).unwrap_err();
+    assert_eq!(error.code, Code::BadEndpoint, "{error}");
 }
 
 #[tokio::test]

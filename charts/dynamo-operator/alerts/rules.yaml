@@ -340,6 +340,15 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has too little free space to compact its files"
           description: >-
             Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
+      - alert: DynamoNodeStrained
+        expr: avg_over_time(dynamo_store_strained[30m]) > 0.9
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodestrained
+          summary: "The store of {{ $labels.namespace }}/{{ $labels.pod }} stays behind its writes"
+          description: >-
+            Nothing is lost, but expiry, index fills and deletions of tables are slow on all nodes. Check its disk.
       - alert: DynamoConnectionsShed
         expr: sum by (namespace, pod) (increase(dynamo_connections_shed_total[10m])) > 0
         labels: {severity: warning}

@@ -524,6 +524,23 @@ tests:
                 prod/shop-a-0 has too little free space to compact its files
               description: >-
                 Nothing is lost, but deleted data keeps its disk space. Raise spec.storage.size.
+  - name: DynamoNodeStrained
+    interval: 1m
+    input_series:
+      - {series: 'dynamo_store_strained{namespace="prod", pod="shop-a-0"}', values: '0x29 1x39 0 1x30'}
+      - {series: 'dynamo_store_strained{namespace="prod", pod="shop-b-0"}', values: '0x29 1x19 0x9 1x19 0x9 1x19'}
+    alert_rule_test:
+      - {eval_time: 80m, alertname: DynamoNodeStrained, exp_alerts: []}
+      - eval_time: 90m
+        alertname: DynamoNodeStrained
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamonodestrained
+              summary: >-
+                The store of prod/shop-a-0 stays behind its writes
+              description: >-
+                Nothing is lost, but expiry, index fills and deletions of tables are slow on all nodes. Check its disk.
   - name: DynamoConnectionsShed
     interval: 1m
     input_series:

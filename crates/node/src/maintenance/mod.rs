@@ -410,7 +410,9 @@ fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &
     maintenance.on_stored_bytes(node.store.counters().bytes(), fullest.unwrap_or(0), node.clock.now_us());
     maintenance.on_merges(node.store.are_merges_late(), node.clock.now_us());
     let tables = tables::exchange(node, maintenance);
-    membership.set_strained(tables.is_store_slow || node.store.are_merges_late());
+    let is_strained = tables.is_store_slow || node.store.are_merges_late();
+    membership.set_strained(is_strained);
+    metrics::gauge!("dynamo_store_strained").set(u8::from(is_strained));
     // The operator restarts the next node only when no home is behind.
     membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(tables.behind) as u32);
 }

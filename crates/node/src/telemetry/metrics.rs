@@ -213,6 +213,7 @@ const GAUGES: &[(&str, &str)] = &[
         "dynamo_refilling_partitions",
         "Partitions that are being filled from the other replicas after this node's disk was emptied",
     ),
+    ("dynamo_store_strained", "1 while the store is behind its writes. Purges, expiry and index fills then slow down"),
     ("dynamo_background_rate_bytes_per_second", "Bytes a second that background work may move"),
     (
         "dynamo_background_foreground_p99_seconds",

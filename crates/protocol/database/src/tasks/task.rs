@@ -37,9 +37,7 @@ pub trait TaskBackend: Backend {
     fn bytes_per_s(&self) -> u64;
 
     /// Whether the store of any node falls behind its writes. A majority may hide that from a task's own requests.
-    fn is_any_node_strained(&self) -> bool {
-        false
-    }
+    fn is_any_node_strained(&self) -> bool;
 
     /// The processors that the node may use.
     fn processors(&self) -> usize {

@@ -27,6 +27,7 @@ pub(super) struct Mailbox {
     pub losses: u64,
     pub awaits_acceptance: bool,
     pub full: Vec<u16>,
+    pub is_strained: bool,
     /// The requests of the last poll, each with its number.
     pub sent: Vec<(u64, Request, Option<Ballot>)>,
     /// The timers of the last poll, each with its number and its milliseconds.
@@ -57,6 +58,7 @@ impl SimBackend {
             losses,
             awaits_acceptance,
             full,
+            is_strained: false,
             sent,
             timers,
             chance,
@@ -174,6 +176,10 @@ impl TaskBackend for SimBackend {
 
     fn bytes_per_s(&self) -> u64 {
         1 << 20
+    }
+
+    fn is_any_node_strained(&self) -> bool {
+        self.0.lock().is_strained
     }
 
     fn is_full(&self, partition: u16) -> bool {

@@ -206,6 +206,7 @@ impl Node {
         };
         mailbox.awaits_acceptance = awaits_acceptance;
         mailbox.full = self.tables.machine.full_partitions();
+        mailbox.is_strained = self.slow_disk > 1;
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));

@@ -15,9 +15,13 @@ const NODES: &str = "--set cluster.partitions=8 --set timeouts.request_ms=25000 
 static CORES: RwLock<()> = RwLock::new(());
 
 fn bench(words: &str) -> Command {
+    bench_at(ten_ports(), words)
+}
+
+fn bench_at(port: u16, words: &str) -> Command {
     let folder = Path::new(env!("CARGO_BIN_EXE_dynamo")).with_file_name("");
     let mut command = Command::new(tools::find("dynamo-bench", &[folder], "benchmarks"));
-    command.args(format!("{words} {NODES} --settle 2 -o json --port {}", ten_ports()).split(' '));
+    command.args(format!("{words} {NODES} --settle 2 -o json --port {port}").split(' '));
     command.args(["--dir", env!("CARGO_TARGET_TMPDIR")]).current_dir(repository(""));
     command
 }
@@ -195,7 +199,7 @@ fn writes_measures_each_kind() {
 
 #[test]
 fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
-    let rows = rows(&mut bench("absence --items 5000 --keys 100 --writes 500"));
+    let rows = like_published("absence", &mut bench("absence --items 5000 --keys 100 --writes 500"));
     assert_eq!(rows.len(), 4);
     for pair in rows.chunks(2) {
         let changed = 100 + pair[1]["acknowledged"].as_u64().unwrap();
@@ -205,24 +209,37 @@ fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
 
 #[test]
 fn deep_takes_a_table_through_its_life_and_loses_no_write() {
-    let rows = rows(&mut bench("deep --items 500 --memory-mib 0 --seconds 1"));
+    let rows = like_published("deep", &mut bench("deep --items 500 --memory-mib 0 --seconds 1"));
     assert!(rows.len() == 14 && rows[13]["lost"] == 0, "{rows:?}");
 }
 
 #[test]
+fn deep_goes_on_with_the_cluster_that_it_has_kept() {
+    let kept = Path::new(env!("CARGO_TARGET_TMPDIR")).join("deep-dynamo-200");
+    _ = fs::remove_dir_all(&kept);
+    let port = ten_ports();
+    let take = |steps| {
+        rows(&mut bench_at(port, &format!("deep --items 200 --memory-mib 0 --seconds 1 --keep --steps {steps}")))
+    };
+    take("fill,import,join,backup");
+    assert_eq!(take("compare")[0]["what"], "compare");
+    fs::remove_dir_all(kept).unwrap();
+}
+
+#[test]
 fn expiry_counts_its_backlog_between_restarts() {
-    let rows = rows(&mut bench("expiry --seconds 1"));
+    let rows = like_published("expiry", &mut bench("expiry --seconds 1"));
     assert!(rows.len() == 4 && rows.iter().all(|row| row["items"].is_u64()), "{rows:?}");
 }
 
 #[test]
 fn wide_grows_the_ring_and_loses_no_write() {
-    let rows = rows(&mut bench("wide --nodes 4 --items 200"));
+    let rows = like_published("wide", &mut bench("wide --nodes 4 --items 200"));
     assert!(rows[0]["nodes"] == 4 && rows[1]["lost"] == 0, "{rows:?}");
 }
 
 #[test]
 fn many_tables_are_archived_before_their_idle_cost_is_measured() {
-    let rows = rows(&mut bench("many-tables --tables 10 --seconds 1"));
+    let rows = like_published("many-tables", &mut bench("many-tables --tables 10 --seconds 1"));
     assert!(rows[1]["tables"] == 10 && positive(&rows[1]["archiver_mib"]), "{rows:?}");
 }

@@ -9,6 +9,7 @@
 mod commands;
 mod conversion;
 mod copy;
+mod large_trees;
 mod load;
 mod locks;
 mod orders;

@@ -114,10 +114,13 @@ fn a_compaction_that_is_stopped_loses_nothing_and_a_reload_deletes_its_files() {
     let model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 50))).collect();
     change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
     engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    // One of fjall's workers may still hold replaced files.
+    engine.reload().unwrap();
     let before = bytes_in(dir.path());
     let stopped = engine.compact(Allowance::default(), |percent| if percent < 20 { Pace::Rest(0) } else { Pace::Stop });
     assert!(matches!(stopped, Err(EngineError::GaveUp)), "{stopped:?}");
-    assert!(bytes_in(dir.path()) > before + MIB);
+    let after = bytes_in(dir.path());
+    assert!(after > before + MIB, "{before} bytes have become {after}");
     engine.reload().unwrap();
     assert!(bytes_in(dir.path()) < before + MIB);
     assert_holds(&engine, &model);

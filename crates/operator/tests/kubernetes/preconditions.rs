@@ -120,7 +120,9 @@ impl<'a> Led<'a> {
                 return;
             }
             assert!(began.elapsed() < PATIENCE, "{kinds:?}, met: {:?}, waits: {:?}", self.met, plan.waits);
-            let new = |action: &Action| of(action).filter(|(kind, _)| !self.met.contains(kind));
+            // In a rollout, the StatefulSet's controller may delete the same pod first.
+            let is_ours = |kind| kind != "DeletePod" || kinds.contains(&kind);
+            let new = |action: &Action| of(action).filter(|(kind, _)| !self.met.contains(kind) && is_ours(*kind));
             let first = plan.actions.iter().enumerate().find_map(|(at, action)| Some((at, new(action)?)));
             let Some((at, (kind, object))) = first else {
                 self.act(&cluster, &mut seen, &plan.actions).await;

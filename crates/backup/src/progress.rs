@@ -51,6 +51,11 @@ impl Meter {
         Self { listener: listener.clone(), progress: Mutex::new(progress) }
     }
 
+    /// A part of a long step is done, so the command has not stalled.
+    pub fn note_life(&self) {
+        self.add(0, 0, 0);
+    }
+
     pub fn add(&self, steps: u64, keys: u64, bytes: u64) {
         let mut progress = self.progress.lock();
         progress.done += steps;

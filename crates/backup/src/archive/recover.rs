@@ -28,6 +28,8 @@ use crate::{
 /// The replay keeps only the last change of each item among so many, and then writes these at once.
 const BATCH_CHANGES: usize = 32 << 10;
 const BATCH_BYTES: usize = 32 << 20;
+/// The records between two signs of life.
+const RECORDS_AT_ONCE: usize = 8 << 10;
 pub(super) const UNTOUCHED: &str = "nothing was restored";
 
 /// What to restore.
@@ -386,19 +388,23 @@ impl Recovery {
                 cluster.filter(|_| changes >= BATCH_CHANGES || bytes >= BATCH_BYTES || pass.is_complete())
             {
                 for (source, batch) in std::mem::take(&mut batches) {
-                    self.write(cluster, source, batch).await?;
+                    self.write(cluster, source, batch, &meter).await?;
                 }
             }
         }
         Ok(counts)
     }
 
-    async fn write(&self, cluster: &dyn Cluster, source: usize, batch: Batch) -> Result<()> {
+    async fn write(&self, cluster: &dyn Cluster, source: usize, batch: Batch, meter: &Meter) -> Result<()> {
         let mut records = batch.into_records();
         // Records of one partition share a write if they are in the same call.
         records.sort_by_cached_key(|record| Position::of(&record.key));
-        let results = cluster.store(&self.target(source), records, false).await?;
-        results.into_iter().find_map(Result::err).map_or(Ok(()), |error| Err(error.into()))
+        for some in records.chunks(RECORDS_AT_ONCE) {
+            let results = cluster.store(&self.target(source), some.to_vec(), false).await?;
+            results.into_iter().try_for_each(|result| result.map(drop))?;
+            meter.note_life();
+        }
+        Ok(())
     }
 
     /// Lets `prune` remove the backups again.

@@ -325,6 +325,7 @@ impl<'a> Pass<'a> {
             if results.len() != batch.len() {
                 return Err(bad_answer("a wrong number of results"));
             }
+            self.meter.note_life();
             let mut tally = self.tally.lock();
             batch.iter().zip(results).for_each(|((_, record), result)| tally.count_write(target, record, result));
         }

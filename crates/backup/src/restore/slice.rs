@@ -199,7 +199,7 @@ impl Reader<'_> {
                 self.cluster.scan(ScanRequest { partition, after: after.clone(), ..self.request.clone() }).await?;
             check_page(&page, &after, self.targets.len())?;
             self.add(page.records, slice, &mut gathered.lock());
-            self.meter.add(0, 0, 0);
+            self.meter.note_life();
             if page.next.is_empty() {
                 return Ok(None);
             }

@@ -1,6 +1,11 @@
 //! The work of a backup and of a restore grows only with its data, and a backup uses all nodes.
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 use dynamo_backup::{Counts, CreateOptions, Limits, Winner};
 use dynamo_test_long::long;
@@ -40,6 +45,20 @@ async fn a_comparison_scans_each_item_of_a_table_once_however_little_memory_it_h
         assert_eq!(target.content(), source.content());
         assert_eq!(target.0.lock().writes, 800);
     }
+}
+
+#[tokio::test]
+async fn a_restore_shows_life_after_each_batch_of_a_part() {
+    let repository = Place::new().repository().with_limits(Limits::default());
+    let options = CreateOptions { id: Some("a".into()), ..CreateOptions::default() };
+    repository.create(&orders(1, 0..5_000), &options).await.unwrap();
+    let target = Arc::new(orders(1, 0..0));
+    let watched = target.clone();
+    let (sender, written) = mpsc::channel();
+    let repository = repository.on_progress(move |_| sender.send(watched.0.lock().writes).unwrap());
+    let restore = repository.plan_restore(&*target, &from("a")).await.unwrap();
+    restore.apply(&*target, Some(Winner::Backup), false).await.unwrap();
+    assert_eq!(BTreeSet::from_iter(written.try_iter()), [0, 2_048, 4_096, 5_000].into());
 }
 
 #[long]

@@ -160,7 +160,7 @@ fn show(progress: Progress, advanced: Arc<Notify>) -> impl Fn(dynamo_backup::Pro
             *shown = (doing, 0, 0);
         }
         let (_, keys, bytes) = std::mem::replace(&mut *shown, (doing, now.keys, now.bytes));
-        progress.add(now.keys.saturating_sub(keys), now.bytes.saturating_sub(bytes));
         progress.position(now.done, now.total);
+        progress.add(now.keys.saturating_sub(keys), now.bytes.saturating_sub(bytes));
     }
 }

@@ -9,7 +9,7 @@
 //! wait, and it can't be slowed down or stopped. Here [a compaction filter](super::checkpoint) serves as a checkpoint.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     rc::Rc,
     sync::{
         Arc,
@@ -203,7 +203,7 @@ pub(super) struct Run {
     pub allowance: Allowance,
     /// It gets the progress in percent.
     pace: Box<dyn Fn(u8) -> Pace>,
-    planned: u64,
+    planned: Cell<u64>,
     state: RefCell<RunState>,
 }
 
@@ -217,7 +217,7 @@ struct RunState {
 /// The calls that return an `Option<u64>` return the room that they have lacked, if they have left something undone.
 impl Run {
     pub(super) fn new(open: Arc<Open>, allowance: Allowance, pace: impl Fn(u8) -> Pace + 'static) -> Rc<Run> {
-        let planned = open.keyspaces().map(planned_entries).sum::<u64>().max(1);
+        let planned = Cell::new(open.keyspaces().map(planned_entries).sum());
         Rc::new(Run { open, allowance, pace: Box::new(pace), planned, state: RefCell::default() })
     }
 
@@ -248,7 +248,10 @@ impl Run {
     }
 
     fn merge_all_levels(self: &Rc<Run>, keyspace: &Keyspace) -> Result<Option<u64>, EngineError> {
+        // The plan can't see the markers in the memtable.
+        let of_others = self.planned.get().saturating_sub(planned_entries(keyspace));
         self.release(keyspace)?;
+        self.planned.set(of_others + planned_entries(keyspace));
         let mut lacked = self.pass(keyspace, LAST_LEVEL)?;
         if lacked.is_some() {
             // The deeper merges may have made room, or have emptied a level.
@@ -395,7 +398,7 @@ impl Run {
     }
 
     pub(super) fn pace(&self) -> Result<Pace, EngineError> {
-        let percent = (self.state.borrow().entries * 100 / self.planned).min(99) as u8;
+        let percent = (self.state.borrow().entries * 100 / self.planned.get().max(1)).min(99) as u8;
         let pace = if self.open.merging.is_closing.load(Ordering::Acquire) { Pace::Stop } else { (self.pace)(percent) };
         if pace == Pace::Stop { Err(EngineError::GaveUp) } else { Ok(pace) }
     }

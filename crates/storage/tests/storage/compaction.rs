@@ -51,6 +51,20 @@ fn a_compaction_gives_back_the_space_of_small_and_of_large_values() {
     }
 }
 
+#[long]
+#[test]
+fn the_progress_of_a_compaction_counts_the_deletions_that_were_not_flushed() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    mostly_deleted(&engine, 2_000);
+    let (sender, shown) = std::sync::mpsc::channel();
+    engine
+        .compact(Allowance::default(), move |percent| sender.send(percent).map_or(Pace::Stop, |()| Pace::Rest(0)))
+        .unwrap();
+    let highest = shown.try_iter().max();
+    assert!(highest > Some(50), "{highest:?}");
+}
+
 /// 40 memtables are more than level 0 takes.
 #[long]
 #[test]

@@ -179,7 +179,10 @@ impl History {
     fn append(&mut self, file: u64, bytes: &[u8]) {
         let failure = self.files.append(file, bytes).err();
         if let Some(error) = failure.as_ref().filter(|_| !self.is_failing) {
-            tracing::warn!(%error, "the history can't be written. Nothing is lost, but catching up is slower");
+            tracing::warn!(
+                %error,
+                "store/history can't be written: nothing is lost, but catching up is slower; check its space and rights"
+            );
         }
         self.is_failing = failure.is_some();
     }

@@ -2,11 +2,12 @@
 
 use std::{
     collections::BTreeMap,
+    path::Path,
     sync::atomic::{AtomicU32, Ordering},
 };
 
 use bytes::Bytes;
-use dynamo_storage::engine::{Effort, Engine, Page, Reading, Scan};
+use dynamo_storage::engine::{Effort, Engine, FjallEngine, FjallSettings, Page, Reading, Scan};
 use dynamo_test_long::long;
 use rand::prelude::*;
 
@@ -14,6 +15,11 @@ use crate::support::*;
 
 fn value() -> Option<Bytes> {
     Some(Bytes::from_static(b"value"))
+}
+
+/// A merge would remove some of the markers that a test counts.
+fn engine_without_merges(path: &Path) -> FjallEngine {
+    FjallEngine::open(FjallSettings { memtable_bytes: 64 << 20, compressed: true, ..FjallSettings::new(path) }).unwrap()
 }
 
 fn numbers(page: &Page) -> Vec<u32> {
@@ -35,7 +41,7 @@ fn read(engine: &dyn Reading, scan: Scan<'_>, from: &[u8], backward: bool) -> Pa
 fn the_head_of_a_queue_takes_several_bounded_attempts_once_and_is_a_short_read_from_then_on() {
     for backward in [false, true] {
         let dir = tempfile::tempdir().unwrap();
-        let engine = busy_engine(dir.path());
+        let engine = engine_without_merges(dir.path());
         let at = |place: u32| if backward { 200_000 - place } else { place };
         change(&engine, (0..100_000).map(|place| (at(place), value())));
         let head = || patiently(|| read(&engine, first(1), &[], backward));
@@ -66,7 +72,7 @@ fn the_head_of_a_queue_takes_several_bounded_attempts_once_and_is_a_short_read_f
 #[test]
 fn a_page_with_many_deleted_keys_between_its_entries_is_a_long_read_and_one_with_few_is_short() {
     let dir = tempfile::tempdir().unwrap();
-    let engine = busy_engine(dir.path());
+    let engine = engine_without_merges(dir.path());
     change(&engine, (0..20_000).map(|number| (number, value())));
     for (kept, is_long) in [(2, false), (50, true)] {
         change(&engine, (0..20_000).filter(|number| number % kept > 0).map(|number| (number, None)));

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::{
     Backend, LimitKind, Meter, Operation,
+    attempt::CallAttempt,
     definition::{Catalog, Database, Table},
     error::{ApiError, ErrorKind, Result},
     items,
@@ -24,7 +25,7 @@ use crate::{
 const DELIVERY_MS: u64 = 60_000;
 
 /// The tag that puts the calls about a table's items into the audit log: `writes`, or `all`.
-const AUDIT_TAG: &str = "dynamo:audit";
+pub(crate) const AUDIT_TAG: &str = "dynamo:audit";
 
 /// One node's DynamoDB API.
 #[derive(Default)]
@@ -61,12 +62,21 @@ pub struct Setting<'a> {
     pub volumes_encrypted: bool,
     /// Whether `CreateTable` drops the definitions of attributes that are no key, instead of refusing them.
     pub allow_unused_attributes: bool,
+    /// Set if the client may repeat the call.
+    pub attempt: Option<CallAttempt>,
 }
 
 impl<'a> Setting<'a> {
     /// For a call that does not come over HTTP.
     pub fn of_region(region: &'a str) -> Self {
-        Self { region, may_relay: false, host: "", volumes_encrypted: false, allow_unused_attributes: false }
+        Self {
+            region,
+            may_relay: false,
+            host: "",
+            volumes_encrypted: false,
+            allow_unused_attributes: false,
+            attempt: None,
+        }
     }
 }
 
@@ -94,6 +104,10 @@ pub struct Report {
     pub managed: Vec<String>,
     /// Whether it is about the items of a table whose tag asks for an audit.
     pub is_audited: bool,
+    /// The error of a part that has failed, in a batch that has succeeded. A denial goes before other errors.
+    pub failed_part: Option<&'static str>,
+    /// Whether it has created a table without the `ResourcePolicy` that it was given.
+    pub has_ignored_policy: bool,
     /// The least units of the writes that it has tried.
     attempted: Vec<Usage>,
 }
@@ -128,7 +142,7 @@ impl Api {
                 }
             }
             let mut report = context.report.into_inner();
-            if result.as_ref().is_err_and(ApiError::has_used_units) {
+            if result.as_ref().is_err_and(ApiError::has_used_units) && report.usage.is_empty() {
                 report.usage = std::mem::take(&mut report.attempted);
             }
             Outcome { result, tables: context.used, report }
@@ -240,6 +254,12 @@ impl Context<'_> {
     pub fn charge(&self, table: &Table, global: Option<usize>, direction: Direction, halves: u32) {
         let index = global.map(|number| table.definition.global_indexes[number].name.as_str().into());
         self.report.lock().usage.push(Usage { table: table.name.clone(), index, direction, halves });
+    }
+
+    /// Charges a write that has reached its item and has failed: what it brought, or what it found if that is larger.
+    pub fn charge_failed(&self, table: &Table, size: usize, error: Option<&ApiError>) {
+        let units = (size.div_ceil(1024).max(1) as u32).max(error.map_or(0, |error| error.item_units));
+        self.charge(table, None, Direction::Write, 2 * units);
     }
 
     /// Remembers what a write to a partition has changed in the table's global indexes.

@@ -44,6 +44,8 @@ pub struct ApiError {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
     pub(crate) extra: Option<Box<Extra>>,
+    /// The write units of the item for which a condition has failed, if its leader has told them.
+    pub(crate) item_units: u32,
 }
 
 /// What some errors show besides their message.
@@ -97,7 +99,7 @@ impl ApiError {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let mut message = message.into();
         message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
-        Self { kind, message, extra: None }
+        Self { kind, message, extra: None, item_units: 0 }
     }
 
     /// The request is wrong, and repeating it will not help.
@@ -156,7 +158,10 @@ impl ApiError {
 
     /// What a failed condition means for an `INSERT`.
     pub(crate) fn of_insert(self) -> Self {
-        let duplicate = || Self::new(ErrorKind::DuplicateItem, "Duplicate primary key exists in table");
+        let duplicate = || Self {
+            item_units: self.item_units,
+            ..Self::new(ErrorKind::DuplicateItem, "Duplicate primary key exists in table")
+        };
         if self.kind == ErrorKind::ConditionFailed { duplicate() } else { self }
     }
 
@@ -164,7 +169,7 @@ impl ApiError {
         let codes = Vec::from_iter(reasons.iter().map(|reason| reason.as_ref().map_or("None", Self::code))).join(", ");
         let message =
             format!("Transaction cancelled, please refer cancellation reasons for specific reasons [{codes}]");
-        Self { kind: ErrorKind::Cancelled, message, extra: Some(Box::new(Extra::Reasons(reasons))) }
+        Self { kind: ErrorKind::Cancelled, message, extra: Some(Box::new(Extra::Reasons(reasons))), item_units: 0 }
     }
 
     /// The item for which a condition failed, if the client has asked for it.

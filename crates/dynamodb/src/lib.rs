@@ -12,6 +12,7 @@
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
 //! | `preview` | what a door can tell about a call without parsing it |
+//! | [`attempt`] | which calls are retries of each other |
 //! | `limits` | the limits of keys and tables that a call has to keep |
 //! | `program` | a write as the leader runs it |
 //! | `items`, `tables`, [`streams`], [`recovery`] | the operations |
@@ -21,6 +22,7 @@
 #![deny(missing_docs)]
 
 mod api;
+pub mod attempt;
 mod definition;
 mod error;
 mod expression;

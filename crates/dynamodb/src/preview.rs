@@ -7,12 +7,35 @@ use std::collections::BTreeMap;
 
 use dynamo_admission::{Intent, Kind};
 use memchr::memmem;
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use crate::Operation;
+use crate::{Operation, api::AUDIT_TAG, parameters::List};
 
 /// The longest ARN.
 const NAME_BYTES_MAX: usize = 1024;
+/// The parameters whose values are in the audit log. None has an item or a secret.
+const AUDITED: &[&str] = &[
+    "Tags",
+    "TagKeys",
+    "DeletionProtectionEnabled",
+    "TimeToLiveSpecification",
+    "PointInTimeRecoverySpecification",
+    "StreamSpecification",
+    "GlobalSecondaryIndexUpdates",
+    "ReplicaUpdates",
+    "BillingMode",
+    "ProvisionedThroughput",
+    "OnDemandThroughput",
+    "WarmThroughput",
+    "TableClass",
+    "BackupName",
+    "BackupArn",
+    "SourceTableName",
+    "SourceTableArn",
+    "RestoreDateTime",
+    "UseLatestRestorableTime",
+];
 
 impl Operation {
     /// What a door knows about a call. A flood of questions takes turns, too. The changes of definitions are few, and
@@ -53,19 +76,37 @@ impl Operation {
         (kind, in_arn.unwrap_or(name))
     }
 
-    /// What the audit log says about a change: the names of its parameters, and the backups and sources that it names.
+    /// What the audit log says about a change: the settings with their new values, and the names of other parameters.
     pub fn summary(body: &[u8]) -> String {
-        const SHOWN: [&str; 5] = ["BackupName", "BackupArn", "SourceTableName", "SourceTableArn", "TagKeys"];
         let members: BTreeMap<String, &RawValue> = serde_json::from_slice(body).unwrap_or_default();
-        let others = members.into_iter().filter(|(name, _)| !["TableName", "ResourceArn"].contains(&name.as_str()));
-        let shown = others.take(32).map(|(name, value)| {
-            match SHOWN.contains(&name.as_str()) || value.get().parse::<bool>().is_ok() {
-                true => format!("{name}={:.300}", value.get().replace('"', "")),
-                false => name,
-            }
-        });
-        Vec::from_iter(shown).join(" ")
+        let settings =
+            AUDITED.iter().filter_map(|name| Some(format!("{name}={:.300}", audited(name, members.get(*name)?))));
+        let others = members
+            .keys()
+            .map(String::as_str)
+            .filter(|name| !AUDITED.contains(name) && !["TableName", "ResourceArn"].contains(name));
+        Vec::from_iter(settings.chain(others.take(32).map(str::to_owned))).join(" ")
     }
+}
+
+/// Our own tags come first, so that no cut hides them. Other tags may hold anything, and show only their keys.
+fn audited(name: &str, value: &RawValue) -> String {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Tag {
+        key: String,
+        value: String,
+    }
+    let is_ours = |key: &str| key.starts_with("dynamo:");
+    let show = |tag: &Tag| if is_ours(&tag.key) { format!("{}={}", tag.key, tag.value) } else { tag.key.clone() };
+    let tags = match name {
+        "Tags" => serde_json::from_str::<List<Tag, 256>>(value.get()).map(|tags| tags.iter().map(show).collect()),
+        "TagKeys" => serde_json::from_str::<List<String, 256>>(value.get()).map(|keys| keys.to_vec()),
+        _ => return value.get().replace(['"', ' ', '\n', '\r', '\t'], ""),
+    };
+    let mut tags: Vec<String> = tags.unwrap_or_default();
+    tags.sort_by_key(|tag| (!tag.starts_with(AUDIT_TAG), !is_ours(tag)));
+    format!("[{}]", tags.join(","))
 }
 
 /// What follows each member of this name, behind `opening` and a quote. An attribute of that name has an object as its

@@ -10,6 +10,7 @@ use dynamo_item::{
 };
 
 use crate::{
+    Backend,
     error::{ApiError, ErrorKind, Result, ensure},
     expression::{Condition, Update},
     global_index::GlobalIndex,
@@ -20,6 +21,8 @@ use crate::{
 const VERSION: u8 = 1;
 /// The table's global indexes follow the program.
 const WITH_GLOBALS: u8 = 2;
+/// The same, and the sender can read [`Answer::Unmet`].
+const WITH_FAILED_UNITS: u8 = 3;
 /// An item, and the values of expressions. Only the older parameters can ask for more.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 
@@ -85,6 +88,11 @@ enum Answer {
         written: Written,
         touches: Vec<Touch>,
     },
+    /// Like `ConditionFailed`, with the write units of the item.
+    Unmet {
+        item: Option<Bytes>,
+        units: u32,
+    },
 }
 
 /// The number of a global index, and the hash of a partition key under which the item stood or stands in it.
@@ -101,11 +109,13 @@ enum_codec!(Answer {
     3 => Invalid(message),
     4 => Unreadable,
     5 => Indexed { written, touches },
+    6 => Unmet { item, units },
 });
 
 /// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the answer says so.
 pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
-    match decode(program).map(|(program, globals)| program.run(&globals, item)) {
+    let tells_units = program.first() == Some(&WITH_FAILED_UNITS);
+    match decode(program).map(|(program, globals)| program.run(&globals, item, tells_units)) {
         Some(Ok(evaluated)) => evaluated,
         Some(Err(error)) if error.kind == ErrorKind::Validation => refusal(&Answer::Invalid(error.message.into())),
         Some(Err(_)) | None => refusal(&Answer::Unreadable),
@@ -120,7 +130,7 @@ pub fn is_deletion(program: &Bytes) -> bool {
 fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
     match *program.first()? {
         VERSION => Some((Program::decode(program.slice(1..))?, Vec::new())),
-        WITH_GLOBALS => Codec::decode(program.slice(1..)),
+        WITH_GLOBALS | WITH_FAILED_UNITS => Codec::decode(program.slice(1..)),
         _ => None,
     }
 }
@@ -131,10 +141,22 @@ fn refusal(answer: &Answer) -> Evaluated {
 
 impl Program {
     pub fn to_mutation(&self, globals: &[GlobalIndex]) -> Result<Mutation> {
+        self.encode_as(if globals.is_empty() { VERSION } else { WITH_GLOBALS }, globals)
+    }
+
+    /// The same for a write that is charged. If all nodes can, a failed condition tells the size of its item.
+    pub fn to_charged_mutation(&self, globals: &[GlobalIndex], backend: &dyn Backend) -> Result<Mutation> {
+        if self.condition.0.is_empty() || !backend.has_receipts() {
+            return self.to_mutation(globals);
+        }
+        self.encode_as(WITH_FAILED_UNITS, globals)
+    }
+
+    fn encode_as(&self, version: u8, globals: &[GlobalIndex]) -> Result<Mutation> {
         let mut out = Vec::with_capacity(128);
-        out.push(if globals.is_empty() { VERSION } else { WITH_GLOBALS });
+        out.push(version);
         self.put(&mut out);
-        if !globals.is_empty() {
+        if version != VERSION {
             // Only units depend on what an index projects, and that list may be long.
             let needed = |index: &GlobalIndex| {
                 let (name, partition, sort) = (index.name.clone(), index.partition.clone(), index.sort.clone());
@@ -151,7 +173,7 @@ impl Program {
         Ok(Mutation::Program(out.into()))
     }
 
-    fn run(&self, globals: &[GlobalIndex], item: Option<&Item>) -> Result<Evaluated> {
+    fn run(&self, globals: &[GlobalIndex], item: Option<&Item>, tells_units: bool) -> Result<Evaluated> {
         let is_silent = self.wanted == Wanted::default() && globals.is_empty();
         let is_blind = Wanted { units: false, ..self.wanted } == Wanted::default()
             && globals.is_empty()
@@ -161,8 +183,13 @@ impl Program {
         // A blind write also replaces an item that can't be read.
         let old = old.filter(|old| old.is_ok() || !is_blind).transpose()?;
         if !self.condition.holds(old.as_ref().unwrap_or(&Document::EMPTY)) {
-            let shown = old.filter(|_| self.wanted.item_on_failure);
-            return Ok(refusal(&Answer::ConditionFailed(shown.map(|old| old.bytes().clone()))));
+            let units = write_units(old.as_ref());
+            let item = old.filter(|_| self.wanted.item_on_failure).map(|old| old.bytes().clone());
+            return Ok(refusal(&if tells_units {
+                Answer::Unmet { item, units }
+            } else {
+                Answer::ConditionFailed(item)
+            }));
         }
         let decision = self.decide(globals, old.as_ref())?;
         let answer = if is_silent { Bytes::new() } else { self.report(globals, old, &decision)?.encode() };
@@ -249,6 +276,9 @@ impl Written {
             Answer::Written(written) => Ok((written, Vec::new())),
             Answer::Indexed { written, touches } => Ok((written, touches)),
             Answer::ConditionFailed(item) => Err(ApiError::condition_failed(item.map(Document::open).transpose()?)),
+            Answer::Unmet { item, units } => {
+                Err(ApiError { item_units: units, ..ApiError::condition_failed(item.map(Document::open).transpose()?) })
+            }
             Answer::Invalid(message) => Err(ApiError::validation(text(&message))),
             Answer::Unreadable => Err(ApiError::unavailable(
                 "the item's leader can't read the request or the item: nothing was written; upgrade all nodes",

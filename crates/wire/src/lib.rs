@@ -15,7 +15,9 @@ pub use types::{DataType, Fetched, Typed};
 
 /// The newest version of the protocol between nodes that this release knows. Two nodes use the newest version that
 /// both know.
-pub const PEER_PROTOCOL: u32 = 10;
+pub const PEER_PROTOCOL: u32 = 11;
+/// The first version with receipts for retries, and with the size of an item whose condition has failed.
+pub const PEER_PROTOCOL_RECEIPTS: u32 = 11;
 /// The first version whose tables may have several regions.
 pub const PEER_PROTOCOL_REGIONS: u32 = 10;
 /// The first version whose leaders commit a transaction within one partition in one write.

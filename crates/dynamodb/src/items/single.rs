@@ -144,12 +144,23 @@ impl<'a> Write<'a> {
 
     pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {
         self.check_rights(context, table)?;
-        let need = Need::to_write(table, self.subject.size());
-        let (key, mutation) = self.compile(&table.schema)?;
-        context.take(&[need])?;
-        let request = write_request(context.backend, table.id, key, mutation);
+        let size = self.subject.size();
+        let (key, program) = self.into_program(&table.schema)?;
+        let mutation = program.to_charged_mutation(&table.schema.globals, context.backend)?;
+        drop(program);
+        context.take(&[Need::to_write(table, size)])?;
+        let attempt = context.call.setting.attempt.filter(|_| context.backend.has_receipts());
+        let invocation = attempt.map(|attempt| attempt.write_to(table.id, &key));
+        let mut request = write_request(context.backend, table.id, key, mutation);
+        if let Some(invocation) = invocation {
+            request = request.once(invocation);
+        }
         let partition = request.partition;
-        let (written, touches) = Written::from_response(request_past_locks(context.backend, request).await)?;
+        let result = Written::from_response(request_past_locks(context.backend, request).await);
+        if let Some(error) = result.as_ref().err().filter(|error| error.has_used_units()) {
+            context.charge_failed(table, size, Some(error));
+        }
+        let (written, touches) = result?;
         context.note_touches(table, partition, touches);
         Ok(written)
     }

@@ -208,7 +208,7 @@ impl Transaction {
         key.put(&mut self.meaning);
         program.condition.put(&mut self.meaning);
         program.change.put(&mut self.meaning);
-        let mutation = Some(program.to_mutation(&table.schema.globals)?);
+        let mutation = Some(program.to_charged_mutation(&table.schema.globals, context.backend)?);
         self.intents.push(Intent { table: table.id, key: key.clone(), mutation });
         self.add(table, key)
     }
@@ -229,14 +229,21 @@ impl Transaction {
     ) -> Result<(ConsumedByTable, &'static str)> {
         self.check_fits()?;
         let Transaction { subjects, intents, sizes, meaning, .. } = self;
-        context
-            .take(&Vec::from_iter(subjects.iter().zip(sizes).map(|((table, _), size)| Need::to_write(table, size))))?;
+        context.take(&Vec::from_iter(
+            subjects.iter().zip(&sizes).map(|((table, _), size)| Need::to_write(table, *size)),
+        ))?;
         let request_hash = hash_of(&meaning);
         drop(meaning);
         let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms };
         let answers = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
             Ending::Committed(answers) => answers,
-            Ending::Cancelled(reasons) => return Err(cancelled(reasons)),
+            Ending::Cancelled(reasons) => {
+                let errors = errors_of(reasons);
+                for (at, ((table, _), size)) in subjects.iter().zip(sizes).enumerate() {
+                    context.charge_failed(table, size, errors.get(at).and_then(Option::as_ref));
+                }
+                return Err(ApiError::cancelled(errors));
+            }
             Ending::OtherRequest => {
                 let message =
                     "the ClientRequestToken was used for another request: nothing was written; use a new token";
@@ -269,7 +276,7 @@ impl Transaction {
         let keys: Vec<(TableId, Key)> = self.subjects.iter().map(|(table, key)| (table.id, key.clone())).collect();
         let items = match transactions::read(context.backend, keys).await.map_err(failure)? {
             Snapshot::Taken(items) => items,
-            Snapshot::Cancelled(reasons) => return Err(cancelled(reasons)),
+            Snapshot::Cancelled(reasons) => return Err(ApiError::cancelled(errors_of(reasons))),
         };
         let (mut json, mut sums, mut size) = (JsonWriter::object(), ConsumedByTable::default(), 0);
         json.key("Responses").open(b'[');
@@ -292,12 +299,12 @@ pub(super) fn hash_of(bytes: &[u8]) -> u128 {
     u128::from_be_bytes(*digest(&SHA256, bytes).as_ref().first_chunk().expect("it has 32 bytes"))
 }
 
-fn cancelled(reasons: Vec<Reason>) -> ApiError {
+fn errors_of(reasons: Vec<Reason>) -> Vec<Option<ApiError>> {
     let explain = |reason| match reason {
         Reason::None => None,
         Reason::Conflict => Some(ApiError::new(ErrorKind::Cancelled, "Transaction is ongoing for the item")),
         // A decision keeps no long answer, and only an item makes one long.
         Reason::Refused(answer) => Some(Written::from_answer(answer).err().unwrap_or(ApiError::condition_failed(None))),
     };
-    ApiError::cancelled(reasons.into_iter().map(explain).collect())
+    reasons.into_iter().map(explain).collect()
 }

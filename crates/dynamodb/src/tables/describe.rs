@@ -71,6 +71,9 @@ pub(crate) fn table(table: &Table, counts: &Counts, call: &Call<'_>) -> Json {
         // DynamoDB has no such member, and SDKs ignore it.
         description["CountsAreIncomplete"] = true.into();
     }
+    if definition.billing.has_ignored_policy {
+        description["ResourcePolicyIsIgnored"] = true.into();
+    }
     if !definition.indexes.is_empty() {
         description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use crate::{
     Operation,
     error::{INVALID, Result, ensure, refuse},
-    parameters::{List, check_text, name_in_arn, one_of, required, table_name},
+    parameters::{List, check_text, duplicate, name_in_arn, one_of, required, table_name},
     streams::names::{VIEWS, parse_arn},
 };
 
@@ -36,6 +36,7 @@ pub(super) struct Input {
     pub sse_specification: Option<SseSpecification>,
     pub time_to_live_specification: Option<Switch>,
     pub tags: Few<Tag>,
+    pub resource_policy: Option<String>,
     pub tag_keys: Few<String>,
 
     pub exclusive_start_table_name: Option<String>,
@@ -108,6 +109,8 @@ pub(super) struct SseSpecification {
     pub enabled: Option<bool>,
     #[serde(rename = "KMSMasterKeyId")]
     pub kms_key: Option<String>,
+    #[serde(rename = "SSEType")]
+    pub kind: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -171,6 +174,25 @@ impl Input {
         self.stream_specification.as_ref().is_some_and(|its| its.enabled == Some(false))
     }
 
+    /// The checks that only calls have to pass. Backups of earlier releases may hold definitions that fail them.
+    pub fn check_call(&self) -> Result<()> {
+        let kind = self.sse_specification.as_ref().and_then(|its| its.kind.as_deref());
+        one_of(kind, "sSESpecification.sSEType", &["AES256", "KMS"])?;
+        check_limits(self.on_demand_throughput.as_ref(), self.warm_throughput.as_ref())?;
+        let defined = [&self.local_secondary_indexes, &self.global_secondary_indexes]
+            .into_iter()
+            .flat_map(|its| its.as_deref().unwrap_or_default());
+        let updates = self.global_secondary_index_updates.as_deref().unwrap_or_default();
+        for index in defined.chain(updates.iter().flat_map(|update| update.create.iter().chain(&update.update))) {
+            check_limits(index.on_demand_throughput.as_ref(), index.warm_throughput.as_ref())?;
+            let projected = index.projection.as_ref().and_then(|its| its.non_key_attributes.as_deref());
+            if let Some(name) = duplicate(&Vec::from_iter(projected.into_iter().flatten().map(String::as_str))) {
+                refuse!("{INVALID} Duplicate element in NonKeyAttributes: {name}");
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses features on which an application would rely, and which the store does not have.
     pub fn check_supported(&self) -> Result<()> {
         let has = |list: &Few<IgnoredAny>| list.as_ref().is_some_and(|list| !list.is_empty());
@@ -184,4 +206,14 @@ impl Input {
              docs/using/DIFFERENCES.md"
         );
     }
+}
+
+/// -1 removes a limit. 0 does too, because some tools send it for a number that they lack.
+fn check_limits(on_demand: Option<&Throughput>, warm: Option<&Throughput>) -> Result<()> {
+    for (name, throughput, least) in [("OnDemandThroughput", on_demand, -1), ("WarmThroughput", warm, 0)] {
+        for units in throughput.iter().flat_map(|its| [its.read, its.write]).flatten() {
+            ensure!(units >= least, "{INVALID} Requested units for {name} are outside of valid range: {units}");
+        }
+    }
+    Ok(())
 }

@@ -108,18 +108,22 @@ async fn change(
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
     context.check(Access::Manage, name)?;
-    let (definition, view) = (define(input, context.call.setting.allow_unused_attributes)?, input.view()?);
+    let mut definition = define(input, context.call.setting.allow_unused_attributes)?;
+    let view = input.view()?;
+    input.check_call()?;
+    definition.billing.has_ignored_policy = input.resource_policy.as_ref().is_some_and(|policy| !policy.is_empty());
     let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
     };
     context.used.push(table.name.clone());
+    context.report.lock().has_ignored_policy = table.definition.billing.has_ignored_policy;
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }))
 }
 
 /// Applies the checks of `CreateTable` to its parameters, and those of `UpdateTimeToLive` if they have its own.
 pub(crate) fn check_new(parameters: &[u8]) -> Result<Definition> {
     let input: Input = parse(parameters)?;
-    table_name(input.table_name.as_deref()).and(input.view())?;
+    table_name(input.table_name.as_deref()).and(input.view()).and(input.check_call())?;
     input.time_to_live_specification.iter().try_for_each(|_| input.time_to_live().map(drop))?;
     define(&input, false)
 }
@@ -138,6 +142,7 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
         let table = change(context, input, &|_, definition| wishes.apply(definition, backend)).await?;
         return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), &context.call) }));
     }
+    input.check_call()?;
     let (backend, updates, view) = (context.backend, global::updates(input), input.view()?);
     let is_plain = updates.is_empty() && view.is_none();
     let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };

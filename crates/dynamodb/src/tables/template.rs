@@ -120,6 +120,7 @@ fn add_throughput(billing: &Billing, template: &mut Json) {
         class: _,
         on_demand_since_ms: _,
         encryption: _,
+        has_ignored_policy: _,
         setting_times: _,
         replica: _,
     } = billing;

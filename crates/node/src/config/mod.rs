@@ -384,6 +384,13 @@ impl Default for StorageConfig {
     }
 }
 
+impl LimitsConfig {
+    /// `memory_mib`, or its default if that was not derived.
+    pub(crate) fn request_mib(&self) -> u64 {
+        if self.memory_mib == 0 { MEMORY_MIB } else { self.memory_mib }
+    }
+}
+
 impl Default for LimitsConfig {
     fn default() -> Self {
         Self {

@@ -20,8 +20,7 @@ use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
 use dynamo_request::Refused;
 use dynamo_ring::PartitionCount;
 use dynamo_table::Tables;
-use dynamo_wire::PEER_PROTOCOL_AT_ONCE;
-use dynamo_wire::v1::ErrorCode;
+use dynamo_wire::{PEER_PROTOCOL_AT_ONCE, PEER_PROTOCOL_RECEIPTS, v1::ErrorCode};
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};
 
@@ -100,6 +99,13 @@ impl NodeApi {
         let call = Call { operation, body, rights: &ticket.visitor().caller.rights, meter: ticket.meter(), setting };
         let (outcome, (requests, slowest)) = Trip::count(self.api.call(self, call)).await;
         ticket.note_outcome(&outcome, requests);
+        if outcome.report.has_ignored_policy {
+            let table = outcome.tables.concat();
+            tracing::warn!(
+                table,
+                "the table was created, but its ResourcePolicy is ignored: give rights to access keys"
+            );
+        }
         slowest.iter().for_each(|trip| trip.note_if_slow(ticket));
         outcome
     }
@@ -130,6 +136,9 @@ impl NodeApi {
     async fn sample(&self) {
         loop {
             self.metrics.sample(&self.tasks(), self.database().take_repairs());
+            let is_table = |name: &str| self.database().catalog.cached(name, self.now_ms()).is_some();
+            self.metrics.free_labels(is_table);
+            self.node.front.free_labels(|name| is_table(name) || self.node.buckets.get(name).is_ok());
             sleep(SAMPLE).await;
         }
     }
@@ -170,6 +179,10 @@ impl NodeApi {
         }
     }
 
+    fn common_protocol(&self) -> u32 {
+        self.membership.with(|gossip| known_by_all(gossip.members().map(|(info, _)| info)))
+    }
+
     /// The name of a node for which bulk tasks slow down.
     pub fn strained_node(&self) -> Option<String> {
         self.membership.with(|gossip| gossip.strained().map(|info| info.name.clone()))
@@ -195,7 +208,11 @@ impl Backend for NodeApi {
     }
 
     fn commits_at_once(&self) -> bool {
-        self.membership.with(|gossip| known_by_all(gossip.members().map(|(info, _)| info))) >= PEER_PROTOCOL_AT_ONCE
+        self.common_protocol() >= PEER_PROTOCOL_AT_ONCE
+    }
+
+    fn has_receipts(&self) -> bool {
+        self.common_protocol() >= PEER_PROTOCOL_RECEIPTS
     }
 
     fn partitions(&self) -> PartitionCount {

@@ -15,6 +15,8 @@ use metrics::{
 };
 use parking_lot::{Mutex, RwLock};
 
+use crate::telemetry::exposition::SeriesGroup;
+
 const TABLES_MAX: usize = 100;
 /// The label of calls without an existing table, or without a known operation. No table can have such a name.
 const NONE: &str = "(none)";
@@ -50,7 +52,8 @@ impl ApiMetrics {
         describe_gauge!("dynamo_dynamodb_archive_age_seconds", "How far the archive is behind. One node reports it");
         describe_gauge!("dynamo_tasks_failing", "Lines of `dynamo tasks` in the state failing");
         describe_gauge!("dynamo_dynamodb_reserved_bytes", "Memory that calls have reserved, of dynamodb.memory_mib");
-        let (none, other) = (Series::new(NONE.into()), Arc::new(Series::new(OTHER.into())));
+        let none = Series::new(NONE.into(), SeriesGroup::default());
+        let other = Arc::new(Series::new(OTHER.into(), SeriesGroup::default()));
         // Dashboards find each metric before the first call.
         let _ = none.operation(NONE);
         none.errors("InternalServerError").increment(0);
@@ -69,7 +72,10 @@ impl ApiMetrics {
         if tables.len() >= TABLES_MAX {
             return self.other.clone();
         }
-        tables.entry(table.clone()).or_insert_with(|| Arc::new(Series::new(table.clone()))).clone()
+        tables
+            .entry(table.clone())
+            .or_insert_with(|| Arc::new(Series::new(table.clone(), SeriesGroup::removable())))
+            .clone()
     }
 
     /// A batch counts once for each of its tables.
@@ -110,6 +116,13 @@ impl ApiMetrics {
         }
     }
 
+    /// Drops the series of deleted tables.
+    pub fn free_labels(&self, exists: impl Fn(&str) -> bool) {
+        let mut tables = self.tables.write();
+        let is_crowded = 2 * tables.len() > TABLES_MAX;
+        tables.retain(|name, series| series.group.stays(exists(name), is_crowded));
+    }
+
     /// The table that a refused call names, if it has a label.
     pub fn known(&self, table: &str) -> Vec<Arc<str>> {
         self.tables.read().get(table).map(|series| series.table.clone()).into_iter().collect()
@@ -128,13 +141,15 @@ struct Series {
     index_lag: Gauge,
     repairs: Counter,
     dropped: Counter,
+    group: SeriesGroup,
 }
 
 impl Series {
-    fn new(table: Arc<str>) -> Self {
+    fn new(table: Arc<str>, group: SeriesGroup) -> Self {
         let labels = [("table", table.clone())];
-        Self {
+        let series = group.register(|| Self {
             table,
+            group: SeriesGroup::default(),
             operations: Mutex::default(),
             throttled: counter!("dynamo_dynamodb_throttled_total", &labels),
             conditions_failed: counter!("dynamo_dynamodb_conditions_failed_total", &labels),
@@ -144,7 +159,8 @@ impl Series {
             index_lag: gauge!("dynamo_dynamodb_index_lag_seconds", &labels),
             repairs: counter!("dynamo_dynamodb_index_repairs_total", &labels),
             dropped: counter!("dynamo_dynamodb_stream_dropped_records_total", &labels),
-        }
+        });
+        Self { group, ..series }
     }
 
     fn operation(&self, name: &'static str) -> (Counter, Histogram) {
@@ -153,11 +169,11 @@ impl Series {
             let requests = counter!("dynamo_dynamodb_requests_total", &labels);
             (requests, histogram!("dynamo_dynamodb_request_seconds", &labels))
         };
-        self.operations.lock().entry(name).or_insert_with(register).clone()
+        self.operations.lock().entry(name).or_insert_with(|| self.group.register(register)).clone()
     }
 
     fn errors(&self, name: &'static str) -> Counter {
-        counter!("dynamo_dynamodb_errors_total", "table" => self.table.clone(), "error" => name)
+        self.group.register(|| counter!("dynamo_dynamodb_errors_total", "table" => self.table.clone(), "error" => name))
     }
 
     fn answered(&self, operation: &'static str, error: Option<&'static str>, took: Duration) {
@@ -181,20 +197,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tables_beyond_the_limit_share_one_label() {
+    fn tables_beyond_the_limit_share_one_label_until_others_are_deleted() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let (kind, progress) = (TaskKind::Expiry, Some(Progress { backlog: 1, ..Progress::default() }));
         let task = |number| TaskReport { progress, ..TaskReport::new(kind, format!("table-{number}").into()) };
         let tasks: Vec<_> = (0..TABLES_MAX + 7).map(task).collect();
-        metrics::with_local_recorder(&recorder, || {
-            let metrics = ApiMetrics::new();
-            tasks.iter().for_each(|task| metrics.expired(&task.table, 1));
-            metrics.sample(&tasks, BTreeMap::new());
-        });
-        let text = recorder.handle().render();
+        let metrics = metrics::with_local_recorder(&recorder, ApiMetrics::new);
+        tasks.iter().for_each(|task| metrics.expired(&task.table, 1));
+        metrics.sample(&tasks, BTreeMap::new());
+        let render = || crate::telemetry::exposition::with_groups(&recorder.handle().render());
+        let text = render();
         assert_eq!(text.matches("expired_items_total{table=\"table-").count(), TABLES_MAX);
         for name in ["expired_items_total", "expiry_backlog_items"] {
             assert!(text.contains(&format!("{name}{{table=\"(other)\"}} 7\n")), "{text}");
         }
+        metrics.free_labels(|name| name == "table-0");
+        metrics.expired(&"table-new".into(), 1);
+        let text = render();
+        let family =
+            text.split("\n\n").find(|family| family.contains("# TYPE dynamo_dynamodb_expired_items_total")).unwrap();
+        assert_eq!(family.matches("{table=\"table-").count(), 2, "{text}");
+        assert!(family.contains("table-new") && !text.contains("table-1"), "{text}");
     }
 }

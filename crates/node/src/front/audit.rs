@@ -18,7 +18,7 @@ use crate::config::Config;
 const TARGET: &str = "dynamo_node::audit";
 /// Longer texts are cut.
 const NAME_CHARS: usize = 300;
-const DETAIL_CHARS: usize = 1000;
+const DETAIL_CHARS: usize = 4000;
 /// These results leave open whether a change has happened, so each gets its line.
 const OPEN: [&str; 7] =
     ["ok", "unknown", "InternalServerError", "Internal", "Unavailable", "Aborted", "ServiceUnavailable"];

@@ -101,6 +101,11 @@ impl Front {
         }
     }
 
+    /// Drops the metrics of tables and buckets that are gone.
+    pub fn free_labels(&self, exists: impl Fn(&str) -> bool) {
+        self.usage.free_labels(exists);
+    }
+
     /// The number of calls that wait for their turn.
     pub fn waiting(&self) -> usize {
         self.queue.turns.lock().waiting()

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dynamo_process::metrics::Metrics;
 use dynamo_wire::v1::{
     admin_server::AdminServer, buckets_server::BucketsServer, dynamo_db_admin_server::DynamoDbAdminServer,
     insight_server::InsightServer, kv_server::KvServer, losses_server::LossesServer, regions_server::RegionsServer,
@@ -33,6 +32,7 @@ use crate::{
     records::{self, NodeRecords},
     service::NodeService,
     system::files_open::FilesOpen,
+    telemetry::exposition::Metrics,
 };
 
 /// The parts of the node that serve clients.

@@ -137,7 +137,11 @@ impl Ticket {
             usage.map(|usage| usage.halves as usize * bytes_of_half).sum()
         };
         notes.cost = Cost::of(requests, bytes(Direction::Read, 4 << 10), bytes(Direction::Write, 512));
-        notes.result = Some(result.as_ref().map_or_else(|error| error.name(), |_| "ok").into());
+        notes.result =
+            Some(result.as_ref().map_or_else(|error| error.name(), |_| report.failed_part.unwrap_or("ok")).into());
+        if report.failed_part.is_some() {
+            notes.detail = "a statement has failed; the others may have run".to_owned();
+        }
         match (report.denied.is_some(), report.is_audited) {
             (true, false) => notes.event = Some(Event::Denied),
             (_, true) => notes.event = Some(Event::Data),

@@ -12,6 +12,8 @@ use dynamo_admission::{Caller, Direction, Usage};
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::RwLock;
 
+use crate::telemetry::exposition::SeriesGroup;
+
 const UNITS: &str = "dynamo_consumed_units_total";
 const THROTTLED: &str = "dynamo_throttled_calls_total";
 const REASONS: [&str; 3] = ["overload", "key", "table"];
@@ -37,16 +39,19 @@ struct Series {
     /// The halves so far, and the whole units: read, and written.
     units: [(AtomicU64, Counter); 2],
     throttled: [Counter; 3],
+    group: SeriesGroup,
 }
 
 impl Series {
-    fn new(caller: &str, dataset: &str) -> Self {
+    fn new(caller: &str, dataset: &str, group: SeriesGroup) -> Self {
         let labels = |name, value| {
             [("caller", caller), ("dataset", dataset), (name, value)].map(|(name, value)| (name, value.to_owned()))
         };
-        let units =
-            ["read", "write"].map(|direction| (AtomicU64::new(0), counter!(UNITS, &labels("direction", direction))));
-        Self { units, throttled: REASONS.map(|reason| counter!(THROTTLED, &labels("reason", reason))) }
+
+        let counter = |metric: &'static str, label, value| group.register(|| counter!(metric, &labels(label, value)));
+        let units = ["read", "write"].map(|direction| (AtomicU64::new(0), counter(UNITS, "direction", direction)));
+        let throttled = REASONS.map(|reason| counter(THROTTLED, "reason", reason));
+        Self { units, throttled, group }
     }
 }
 
@@ -60,7 +65,7 @@ impl UsageMetrics {
         describe_gauge!("dynamo_door_waiting_calls", "Calls that wait for their turn");
         describe_gauge!("dynamo_door_delay_seconds", "The delay in the node's queues. It is measured only under load");
         let (waiting, delay) = (gauge!("dynamo_door_waiting_calls"), gauge!("dynamo_door_delay_seconds"));
-        Self { pairs: RwLock::default(), other: Series::new(OTHER, OTHER), waiting, delay }
+        Self { pairs: RwLock::default(), other: Series::new(OTHER, OTHER, SeriesGroup::default()), waiting, delay }
     }
 
     fn with(&self, caller: &Caller, dataset: &str, count: impl FnOnce(&Series)) {
@@ -73,7 +78,7 @@ impl UsageMetrics {
         let Pairs { callers, number } = &mut *self.pairs.write();
         count(callers.entry(caller.name().clone()).or_default().entry(dataset.into()).or_insert_with(|| {
             *number += 1;
-            Series::new(caller.name(), dataset)
+            Series::new(caller.name(), dataset, SeriesGroup::removable())
         }));
     }
 
@@ -90,6 +95,16 @@ impl UsageMetrics {
     pub fn throttled(&self, caller: &Caller, dataset: &str, reason: &str) {
         let at = REASONS.iter().position(|known| *known == reason).expect("the reasons are listed");
         self.with(caller, dataset, |series| series.throttled[at].increment(1));
+    }
+
+    pub fn free_labels(&self, exists: impl Fn(&str) -> bool) {
+        let Pairs { callers, number } = &mut *self.pairs.write();
+        let is_crowded = 2 * *number > PAIRS_MAX;
+        for datasets in callers.values_mut() {
+            datasets.retain(|name, series| series.group.stays(&**name == "(none)" || exists(name), is_crowded));
+        }
+        callers.retain(|_, datasets| !datasets.is_empty());
+        *number = callers.values().map(HashMap::len).sum();
     }
 
     pub fn sample(&self, waiting: usize, delay_us: u64) {

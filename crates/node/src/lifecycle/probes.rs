@@ -18,7 +18,7 @@ use axum::{
     routing::{get, post},
     serve::IncomingStream,
 };
-use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
+use dynamo_process::metrics::CONTENT_TYPE;
 use dynamo_wire::v1::{
     admin_server::AdminServer, kv_server::KvServer, ring_admin_server::RingAdminServer, tables_server,
 };
@@ -37,6 +37,7 @@ use crate::{
     front::grpc::ring::RingService,
     lifecycle::drain::{Drain, Ends, PATIENCE_MAX_S},
     service::NodeService,
+    telemetry::exposition::Metrics,
 };
 
 /// The services on the clients' port with a gRPC health status. The name "" stands for the whole node, and load

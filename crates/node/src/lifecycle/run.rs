@@ -8,12 +8,10 @@ use dynamo_maintenance::{
     compaction::CompactionTurn,
     driver::{Departure, Start, Verdict},
 };
-use dynamo_process::metrics::Metrics;
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_table::Tables;
 use dynamo_version::ContextCodec;
 use futures_util::future::OptionFuture;
-use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use super::{
@@ -61,6 +59,7 @@ use crate::{
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
     tables::{self, NodeTables},
+    telemetry::exposition::Metrics,
     telemetry::metrics::NodeMetrics,
     tls::{self, NodeTls, Signer},
 };
@@ -111,7 +110,7 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
     let store = Arc::new(store);
     let born = left.is_some() || is_born(&config, &mut home, &store, &found)?;
     let start = started(&config, &home.identity, &found);
-    let metrics = recorder();
+    let metrics = Metrics::install();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
     let (founded_ms, wall_ms) = (config.cluster.founded_ms, Clock::wall_ms());
     let replaces = founded_ms != 0 && start.incarnation > founded_ms;
@@ -199,22 +198,6 @@ impl Sockets {
             },
         })
     }
-}
-
-/// The metrics recorder of the process. It is installed once, even if the process runs several nodes.
-fn recorder() -> Metrics {
-    static HANDLE: std::sync::OnceLock<Metrics> = std::sync::OnceLock::new();
-    let seconds = [0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
-    let install = || {
-        let of = |builder: PrometheusBuilder, name: &str, buckets: &[f64]| {
-            builder.set_buckets_for_metric(Matcher::Full(name.to_owned()), buckets).expect("there are buckets")
-        };
-        let builder = PrometheusBuilder::new().set_buckets(&seconds).expect("there are buckets");
-        let builder = of(builder, "dynamo_siblings", &[1.0, 2.0, 3.0, 5.0, 10.0, 30.0, 100.0]);
-        let builder = of(builder, "dynamo_context_bytes", &[64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0, 65_536.0]);
-        Metrics::new(builder.install_recorder().expect("the only recorder of the process"))
-    };
-    HANDLE.get_or_init(install).clone()
 }
 
 struct Assembly {

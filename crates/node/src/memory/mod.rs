@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 
 pub use self::{inflow::Inflow, known_sizes::KnownSizes};
 use crate::{
-    config::{LimitsConfig, MEMORY_MIB},
+    config::LimitsConfig,
     net::budget::{Pool, Reservation},
 };
 
@@ -48,7 +48,7 @@ pub struct NodeMemory {
 
 impl NodeMemory {
     pub fn new(limits: &LimitsConfig) -> Self {
-        let mib = if limits.memory_mib == 0 { MEMORY_MIB } else { limits.memory_mib };
+        let mib = limits.request_mib();
         let sixteenth = (mib as usize) << 16;
         let [sessions, calls, records, replies, from_peers, small] =
             [2, 3, 6, 3, 1, 1].map(|sixteenths| Pool::new(sixteenths * sixteenth));

@@ -13,6 +13,8 @@ pub(super) struct TableMetrics {
     read: Counter,
     history: Gauge,
     follower_reads: Counter,
+    deduplicated: Counter,
+    retry_window: Gauge,
 }
 
 impl TableMetrics {
@@ -26,7 +28,11 @@ impl TableMetrics {
         describe_counter!("dynamo_table_follower_reads_total", "Reads that this home has answered without leading");
         describe_counter!("dynamo_table_catch_up_reads_total", "Items that this node has read to let a home catch up");
         describe_gauge!("dynamo_table_history_bytes", "The size of the history of changes, by which homes catch up");
+        describe_counter!("dynamo_table_retries_deduplicated_total", "Retries that got an earlier attempt's answer");
+        describe_gauge!("dynamo_table_retry_window_seconds", "For how long this home has room to remember a write");
         Self {
+            deduplicated: counter!("dynamo_table_retries_deduplicated_total"),
+            retry_window: gauge!("dynamo_table_retry_window_seconds"),
             read: counter!("dynamo_table_catch_up_reads_total"),
             history: gauge!("dynamo_table_history_bytes"),
             led: gauge!("dynamo_table_partitions_led"),
@@ -41,6 +47,7 @@ impl TableMetrics {
 
     pub fn sample(&self, summary: &Summary, history_bytes: u64) {
         self.history.set(history_bytes as f64);
+        self.retry_window.set(summary.retry_window_us as f64 / 1e6);
         self.led.set(summary.led.len() as f64);
         self.behind.set(summary.behind as f64);
         self.leaderless.set(summary.leaderless as f64);
@@ -54,6 +61,7 @@ impl TableMetrics {
             Event::Copied(items) => self.copied.increment(items as u64),
             Event::Read(items) => self.read.increment(items),
             Event::ReadAsFollower => self.follower_reads.increment(1),
+            Event::Deduplicated => self.deduplicated.increment(1),
             Event::Damaged => tracing::warn!(
                 target: "dynamo_node::tables",
                 partition,

@@ -42,6 +42,11 @@ pub trait Backend: Send + Sync {
     fn commits_at_once(&self) -> bool {
         true
     }
+    /// Whether all nodes know [`Action::WriteOnce`], and can tell the size of an item whose condition has failed.
+    fn has_receipts(&self) -> bool {
+        false
+    }
+
     /// The ring's number of partitions.
     fn partitions(&self) -> PartitionCount;
     /// A number that grows whenever the cluster may have lost acknowledged writes. All nodes come to the same one.

@@ -194,6 +194,9 @@ pub struct Billing {
     /// `SSESpecification`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
+    /// Whether `CreateTable` was given a `ResourcePolicy`, which has no effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_ignored_policy: bool,
     /// Of a global table, for all its shared settings. They are here because release 0.4 refuses a new field anywhere
     /// else, and has to drop them when it changes a setting. [`Global::settings_us`] then dates all settings.
     #[serde(skip_serializing_if = "Option::is_none")]

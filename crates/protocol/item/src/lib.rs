@@ -9,6 +9,7 @@ pub mod clock;
 pub mod codec;
 pub mod cursor;
 mod error;
+mod invocation;
 pub mod leap;
 pub mod log;
 mod mutation;
@@ -23,6 +24,7 @@ mod write;
 
 pub use clock::WallClock;
 pub use error::Error;
+pub use invocation::Invocation;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
 pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Read, Request, Response, partition_of};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
 use crate::{
-    Condition, IsDeletion, Item, Mutation, Reader, Stamp, TableId,
+    Condition, Invocation, IsDeletion, Item, Mutation, Reader, Stamp, TableId,
     codec::Codec,
     enum_codec,
     log::{
@@ -114,6 +114,16 @@ pub enum Action {
     Resolve(Box<Resolve>),
     /// A write for a table with several regions.
     Region(Box<RegionStep>),
+    /// Like [`Action::Write`], but a retry gets the response of the attempt that has written. It needs peer
+    /// protocol 11 on all nodes.
+    WriteOnce {
+        /// The item.
+        key: Key,
+        /// The change.
+        mutation: Mutation,
+        /// The attempt.
+        invocation: Invocation,
+    },
 }
 
 /// An action that reads, and that locks can block.
@@ -273,6 +283,7 @@ enum_codec!(Action {
     13 => Shard { id, change },
     14 => Resolve(resolve),
     15 => Region(step),
+    16 => WriteOnce { key, mutation, invocation },
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -298,7 +309,9 @@ impl Action {
     /// The items that it names for a change.
     pub fn mutations(&self) -> impl Iterator<Item = (&Key, &Mutation)> {
         let (one, many) = match self {
-            Action::Write { key, mutation } => (Some((key, mutation)), &[][..]),
+            Action::Write { key, mutation } | Action::WriteOnce { key, mutation, .. } => {
+                (Some((key, mutation)), &[][..])
+            }
             Action::WriteMany(writes) => (None, &writes[..]),
             _ => (None, &[][..]),
         };
@@ -367,6 +380,13 @@ impl Action {
 }
 
 impl Request {
+    /// Turns an [`Action::Write`] into an [`Action::WriteOnce`].
+    #[must_use]
+    pub fn once(self, invocation: Invocation) -> Request {
+        let Action::Write { key, mutation } = self.action else { return self };
+        Request { action: Action::WriteOnce { key, mutation, invocation }, ..self }
+    }
+
     /// Whether the request may change items.
     pub fn is_write(&self) -> bool {
         self.action.is_write()
@@ -436,7 +456,10 @@ impl Request {
             Action::Resolve(resolve) => {
                 resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is(Reader::Span))
             }
-            Action::Get(key) | Action::Write { key, .. } | Action::Scan { after: Some(key), .. } => is_key(key),
+            Action::Get(key)
+            | Action::Write { key, .. }
+            | Action::WriteOnce { key, .. }
+            | Action::Scan { after: Some(key), .. } => is_key(key),
             Action::WriteMany(writes) => writes.iter().all(|(key, _)| is_key(key)),
             Action::Deliver { shipments, .. } => shipments.iter().flat_map(Shipment::keys).all(is_key),
             Action::Log(action) => match &**action {

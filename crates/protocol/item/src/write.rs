@@ -49,7 +49,7 @@ pub fn write<D: Draft>(
     evaluate: Evaluate,
 ) -> Result<Response, D::Failure> {
     match action {
-        Action::Write { key, mutation } => {
+        Action::Write { key, mutation } | Action::WriteOnce { key, mutation, .. } => {
             let mut log = Appender::open(draft, table)?;
             mutate(draft, table, log.as_mut(), key, mutation, evaluate).map(|(response, _)| response)
         }

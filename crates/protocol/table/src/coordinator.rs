@@ -98,7 +98,11 @@ impl Coordinator {
         node: &mut Node,
     ) -> Result<(), Error> {
         let Some(pending) = self.pending.get_mut(&id) else { return Ok(()) };
-        let (request, age) = (pending.request.clone(), node.now - pending.began);
+        let age = node.now - pending.began;
+        let mut request = pending.request.clone();
+        if let Action::WriteOnce { invocation, .. } = &mut request.action {
+            invocation.waited_us = age;
+        }
         let partition = request.partition;
         let mut homes = ring.preference_list(Partition(partition));
         homes.retain(|home| !node.peers.is_down(*home));

@@ -105,6 +105,10 @@ pub enum Event {
     RefusedLate,
     /// It has answered an eventually consistent read without being the leader.
     ReadAsFollower,
+    /// It has answered an attempt of a write from the receipt of another one.
+    Deduplicated,
+    /// It has run a retry, because the write of its receipt is not known to have survived.
+    ReceiptIgnored,
     /// It has found a damaged record.
     Damaged,
 }

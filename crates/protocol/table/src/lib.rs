@@ -11,6 +11,7 @@
 //! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
 //! | `replica` | this node's part in one partition: election, leader, follower, handover |
+//! | [`receipts`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
 //! | `homes` | a partition's homes, and which of them are a quorum |
 //! | `peers`, `clocks` | which peers answer; the cluster's time |
 //! | `background` | paces catching up, and scrubs |
@@ -26,9 +27,11 @@ mod clocks;
 mod coordinator;
 mod effect;
 mod homes;
+pub mod lineage;
 pub mod message;
 mod node;
 mod peers;
+pub mod receipts;
 mod replica;
 mod router;
 mod scrubber;

@@ -7,6 +7,8 @@ use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
 
+use crate::{lineage::Lineage, receipts::Receipt};
+
 /// A question to a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
@@ -78,6 +80,20 @@ pub enum Ask {
         chosen: Option<u64>,
         /// What it changed.
         changes: Vec<Change>,
+    },
+    /// The same, for a write whose client may retry it.
+    AppendOnce {
+        /// It has the write's stamp.
+        receipt: Receipt,
+        /// As in `Probe`.
+        chosen: Option<u64>,
+        /// What it changed.
+        changes: Vec<Change>,
+    },
+    /// For a receipt: [`Answer::Recalled`].
+    Recall {
+        /// Its id.
+        id: u128,
     },
     /// For the leader's hash tree: [`Answer::Leaves`].
     Leaves {
@@ -175,6 +191,13 @@ pub enum Answer {
         /// The leader's last write by then.
         at: Stamp,
     },
+    /// What the replica knows about a client's write.
+    Recalled {
+        /// Its receipt.
+        receipt: Option<Receipt>,
+        /// Which writes have survived.
+        lineage: Lineage,
+    },
     /// The peer can't answer this question at present.
     Refused,
 }
@@ -259,6 +282,8 @@ enum_codec!(Ask {
     11 => Outline { ballot, root },
     12 => History { ballot, leaves, cursor },
     13 => Fetch { ballot, slots },
+    14 => AppendOnce { receipt, chosen, changes },
+    15 => Recall { id },
 });
 enum_codec!(Answer {
     1 => Pong { clock, health },
@@ -270,6 +295,7 @@ enum_codec!(Answer {
     7 => WallPong { clock, health, wall_ms },
     8 => Outline { leaves, at, extent },
     9 => History(page),
+    10 => Recalled { receipt, lineage },
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
 enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });

@@ -18,6 +18,7 @@ use crate::{
     homes::Homes,
     message::{Answer, Ask, Health, Moment, Question, Served},
     peers::{Peers, SILENCE_US},
+    receipts::Receipts,
 };
 
 /// What a write counts for in a peer's backlog, besides its bytes. So the backlog also bounds the number of writes.
@@ -38,6 +39,8 @@ pub struct Settings {
     pub clock_jump_us: u64,
     /// The most unfinished requests of clients.
     pub in_flight: usize,
+    /// The memory for [receipts](crate::receipts).
+    pub receipt_bytes: usize,
     /// Runs the programs in writes.
     pub evaluate: Evaluate,
     /// Tells the programs that may use a disk's reserve.
@@ -89,6 +92,10 @@ pub(crate) enum Asked {
     },
     CatchUp {
         session: u64,
+    },
+    Recall {
+        ballot: Ballot,
+        id: u128,
     },
     Nothing,
 }
@@ -193,6 +200,7 @@ pub(crate) struct Node {
     stalled: bool,
     pub peers: Peers,
     pub copies: CopyQueue,
+    pub receipts: Receipts,
     pub calls: BTreeMap<u64, Call>,
     pub tickets: BTreeMap<u64, Ticket>,
     /// The results for this node's coordinator.
@@ -222,6 +230,7 @@ impl Node {
             stalled,
             peers,
             copies,
+            receipts: Receipts::new(settings.receipt_bytes),
             calls,
             tickets,
             served,
@@ -291,7 +300,7 @@ impl Node {
 
     pub fn call(&mut self, to: NodeId, partition: u16, question: Question, asked: Asked) {
         let bytes = match &question {
-            Question::Replica { ask: Ask::Append { changes, .. }, .. } => {
+            Question::Replica { ask: Ask::Append { changes, .. } | Ask::AppendOnce { changes, .. }, .. } => {
                 WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>()
             }
             _ => 0,

@@ -79,6 +79,8 @@ pub struct Summary {
     pub untidy: usize,
     /// How far this machine's wall clock is ahead of the cluster's time.
     pub clock_skew_ms: i64,
+    /// For how long after a write the node has room for its receipt.
+    pub retry_window_us: u64,
 }
 
 impl Tables {
@@ -132,7 +134,11 @@ impl Tables {
         (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
         node.has_logs = config.has_logs();
         node.had_loss = maintenance.accepted_losses() > 0;
-        node.extent_of_losses = maintenance.extent_of_losses();
+        if node.extent_of_losses != maintenance.extent_of_losses() {
+            // Even chosen writes may be gone.
+            node.receipts.clear();
+            node.extent_of_losses = maintenance.extent_of_losses();
+        }
         node.copies.budget.pace(node.now, |bytes| maintenance.items_moved(bytes, node.now));
         self.tidying.pace(node.now, |bytes| maintenance.items_deleted(bytes, node.now));
         self.scrubber.pace(maintenance, node.now);
@@ -371,6 +377,7 @@ impl Tables {
             self.node.call(peer, 0, ping, Asked::Ping);
         }
         self.node.watch_disk();
+        self.node.receipts.expire(now);
         self.visit_replicas();
         self.scrubber.on_time(&self.replicas, &mut self.node);
         if self.replicas.values().any(|replica| replica.has_home_behind(&self.node)) {
@@ -402,6 +409,7 @@ impl Tables {
         let mut summary = Summary {
             clock_skew_ms: self.node.clocks.skew_ms(),
             bytes_to_scrub: self.scrubber.bytes_left,
+            retry_window_us: self.node.receipts.window_us(self.node.now),
             needs_history: self.node.now < self.behind_at + HISTORY_US,
             is_store_slow: self.node.is_store_slow(),
             ..Summary::default()

@@ -21,10 +21,6 @@ use crate::{
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
 #[derive(Clone, Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "moved twice through a queue; a box would cost an allocation for each write"
-)]
 pub enum Op {
     /// This node coordinates a write (§4.4). It mints a dot, and the new value replaces what `context` covers.
     Write {

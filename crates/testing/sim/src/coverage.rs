@@ -171,6 +171,8 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("table.handed_over", "a leader hands a partition over to the homes of the next ring"),
     ("table.forgot", "a former home deletes its items"),
     ("table.refused_late", "a forwarded write comes too late"),
+    ("table.deduplicated", "a retry gets the response of an earlier attempt"),
+    ("table.receipt_ignored", "a retry runs, because the write of its receipt was taken back"),
     ("table.read_as_follower", "a follower answers an eventually consistent read"),
     ("table.damaged", "a home finds a damaged item"),
     ("table.condition_failed", "a write's condition does not hold"),

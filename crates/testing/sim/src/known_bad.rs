@@ -194,6 +194,10 @@ pub enum BadTable {
     CopiesFromTheFuture,
     /// The history has no checksums, so a follower takes a damaged key for the one that has changed.
     HistoryUnchecked,
+    /// A leader trusts the receipt of a write that was taken back.
+    AnyReceiptCounts,
+    /// Only the leader keeps the receipt of a write.
+    ReceiptsNotSent,
     /// Expiry deletes an item that a client has written since it was read.
     ExpiryUnconditional,
     /// A leader expires items by its own clock.
@@ -261,7 +265,7 @@ pub enum BadTable {
 impl KnownBad {
     /// All variants with their names.
     #[cfg_attr(not(feature = "known-bad"), expect(dead_code, reason = "nobody asks without the feature"))]
-    pub const ALL: [(Self, &'static str); 125] = [
+    pub const ALL: [(Self, &'static str); 127] = [
         (Self::NoKeyEpochs, "no-key-epochs"),
         (Self::AckBeforeDisk, "ack-before-disk"),
         (Self::HintDroppedUnconfirmed, "hint-dropped-unconfirmed"),
@@ -298,6 +302,8 @@ impl KnownBad {
         (Self::Table(BadTable::NoUndo), "table-no-undo"),
         (Self::Table(BadTable::CopiesFromTheFuture), "table-copies-from-the-future"),
         (Self::Table(BadTable::HistoryUnchecked), "table-history-unchecked"),
+        (Self::Table(BadTable::AnyReceiptCounts), "table-any-receipt-counts"),
+        (Self::Table(BadTable::ReceiptsNotSent), "table-receipts-not-sent"),
         (Self::Table(BadTable::ExpiryUnconditional), "api-expiry-unconditional"),
         (Self::Table(BadTable::ExpiryByOwnClock), "clock-own-expires"),
         (Self::Table(BadTable::JumpBelievedAtOnce), "clock-jump-believed"),

@@ -253,7 +253,7 @@ impl Plan {
         if operations.any(|op| op.key >= self.keys || op.via.is_some_and(|node| !known(node))) {
             return Err("an operation on a key or at a node that there is not".into());
         }
-        if let Some(TablePlan { items, requests }) = &self.table
+        if let Some(TablePlan { items, requests, .. }) = &self.table
             && (items % 2 == 1 || requests.iter().any(|request| request.item >= *items || !known(request.via)))
         {
             return Err("a table needs an even number of items, and requests to items and nodes that exist".into());

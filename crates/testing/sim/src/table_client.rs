@@ -2,18 +2,20 @@
 //!
 //! A client sits on its coordinator's host. So the history has the shortest times that any client could see.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_history::tables::{Command, Operation, Outcome, Value};
-use dynamo_item::{Action, Condition, Error, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId};
+use dynamo_item::{
+    Action, Condition, Error, Invocation, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId,
+};
 
 use crate::{
     chance::{Chance, For},
     check::atomic,
     coverage::cover,
-    table_plan::{RequestKind, TableRequest},
-    world::{Kernel, Shape, say},
+    table_plan::{RequestKind, Retries, TableRequest},
+    world::{Event, Kernel, Shape, say},
 };
 
 /// The name of the table.
@@ -28,6 +30,12 @@ const TRANSFER_CALLER: u64 = 1 << 60;
 /// search.
 const OPEN_WRITES_MAX: (usize, usize) = (2, 7);
 
+/// What each retry adds to the caller of a write.
+const RETRY_CALLER: u64 = 1 << 32;
+const RETRIES_MAX: u64 = 2;
+/// The share of answers that a retrying client does not get.
+const LOST_ANSWERS_PERMILLE: u32 = 30;
+
 /// What the clients have done and seen.
 pub struct TableClients {
     pub history: Vec<Operation>,
@@ -35,13 +43,24 @@ pub struct TableClients {
     open: BTreeMap<usize, TableRequest>,
     /// The version and value that each item had in its last answer.
     seen: BTreeMap<u16, (Stamp, i64)>,
+    /// The writes that may be repeated, by the caller of their last attempt.
+    repeatable: BTreeMap<u64, Request>,
+    /// The places of all such writes in the history.
+    retried: BTreeSet<usize>,
     chance: Chance,
 }
 
 impl TableClients {
     pub fn new(seed: u64) -> Self {
         let (history, open, seen) = Default::default();
-        Self { history, open, seen, chance: Chance::new(seed, For::Tables, 1) }
+        Self {
+            history,
+            open,
+            seen,
+            repeatable: BTreeMap::new(),
+            retried: BTreeSet::new(),
+            chance: Chance::new(seed, For::Tables, 1),
+        }
     }
 
     /// The numbers of successful writes and reads.
@@ -144,7 +163,61 @@ impl Kernel {
         clients.open.insert(caller, planned);
         say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
         let (table, consistent) = (TableId::of_bucket(TABLE), command != Command::EventualGet);
-        Some((caller as u64, Request { partition, table, consistent, action }))
+        let request = Request { partition, table, consistent, action };
+        if !command.is_write() || self.retries().is_none() {
+            return Some((caller as u64, request));
+        }
+        self.table_clients.retried.insert(caller);
+        Some(self.table_attempt(caller as u64, request))
+    }
+
+    /// No client repeats a write after the plan's end.
+    fn retries(&self) -> Option<Retries> {
+        let plan = &self.shape.plan;
+        plan.table.as_ref()?.retries.filter(|_| self.now < u64::from(plan.run_ms) * 1000)
+    }
+
+    fn table_attempt(&mut self, caller: u64, request: Request) -> (u64, Request) {
+        self.table_clients.repeatable.insert(caller, request.clone());
+        // In case its coordinator is lost.
+        self.after(DEADLINE_US, Event::TableRetry(caller));
+        let invocation =
+            Invocation { id: (caller % RETRY_CALLER).into(), is_retry: caller >= RETRY_CALLER, waited_us: 0 };
+        (caller, request.once(invocation))
+    }
+
+    /// The next attempt of a write, unless this one has had its answer or was repeated already.
+    pub fn table_retry(&mut self, attempt: u64) -> Option<(u64, Request)> {
+        let retries = self.retries().filter(|_| attempt / RETRY_CALLER < RETRIES_MAX)?;
+        let clients = &mut self.table_clients;
+        let request = clients.repeatable.remove(&attempt)?;
+        let at = (attempt % RETRY_CALLER) as usize;
+        if retries == Retries::AtLeastOnce {
+            clients.history.push(clients.history[at]);
+        }
+        clients.history[at].ended_us = self.now + DEADLINE_US;
+        say!(self, "a client repeats request {at}");
+        Some(self.table_attempt(attempt + RETRY_CALLER, request))
+    }
+
+    /// Whether a retrying client takes this result for the end of its write.
+    fn ends_attempts(&mut self, caller: u64, result: &Result<Response, Error>) -> bool {
+        let is_running = self.retries().is_some();
+        let clients = &mut self.table_clients;
+        if !clients.repeatable.contains_key(&caller) {
+            return false;
+        }
+        let is_open = match result {
+            Ok(_) => is_running && clients.chance.permille(LOST_ANSWERS_PERMILLE),
+            Err(error) => *error == Error::MayBeWritten || caller >= RETRY_CALLER,
+        };
+        if is_open {
+            let pause_us = clients.chance.below(1_500_000);
+            self.after(pause_us, Event::TableRetry(caller));
+        } else {
+            clients.repeatable.remove(&caller);
+        }
+        !is_open
     }
 
     /// Records a request's result.
@@ -152,7 +225,12 @@ impl Kernel {
         if caller == TRANSFER_CALLER {
             return result.into_iter().for_each(|_| cover!("table.transferred_amount"));
         }
-        let (clients, at, error) = (&mut self.table_clients, caller as usize, result.as_ref().err().copied());
+        let at = (caller % RETRY_CALLER) as usize;
+        if self.table_clients.retried.contains(&at) && !self.ends_attempts(caller, &result) {
+            return say!(self, "request {at} stays open after {result:?}");
+        }
+        let clients = &mut self.table_clients;
+        let error = result.as_ref().err().copied();
         let planned = clients.open.remove(&at).expect("each request gets one reply");
         let mut operation = Operation { ended_us: self.now, ..clients.history[at] };
         operation.outcome = match result {

@@ -10,6 +10,19 @@ pub struct TablePlan {
     pub items: u16,
     /// The requests, by time. None waits for another.
     pub requests: Vec<TableRequest>,
+    /// Set if clients repeat their writes, as SDKs do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retries: Option<Retries>,
+}
+
+/// What the cluster promises to a client that repeats a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Retries {
+    /// All attempts together are one operation.
+    Once,
+    /// The homes may have forgotten an attempt, which then counts too. An answer still shows a write that has happened.
+    AtLeastOnce,
 }
 
 /// A planned request.

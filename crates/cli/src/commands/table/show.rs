@@ -114,9 +114,12 @@ fn print(table: &Description) -> Result<(), Failure> {
     let replica = |its: &Value| format!("{} ({})", text(&its["RegionName"]), plain(&its["ReplicaStatus"]));
     let regions = own.get("Replicas").map(|all| ("Regions", Vec::from_iter(list(all).map(replica)).join(", ")));
     let regions = regions.or_else(|| own.get("SplitDescription").map(|why| ("Regions", text(why).to_owned())));
+    let policy =
+        own.get("ResourcePolicyIsIgnored").map(|_| ("Policy", "ignored: only access keys give rights".to_owned()));
     facts
         .iter()
         .chain(&regions)
+        .chain(&policy)
         .try_for_each(|(name, fact)| output::line(format!("{name:12}{}", inert(fact.trim_end()))))?;
     let row = |index: &Value| {
         let (is_global, projection) = (index.get("IndexStatus").is_some(), &index["Projection"]);

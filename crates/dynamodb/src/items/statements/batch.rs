@@ -82,6 +82,8 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
             }
         }
     }
+    let worst = results.iter().filter_map(|result| result.as_ref().err()).min_by_key(|error| !error.is_denial());
+    context.report.lock().failed_part = worst.map(ApiError::name);
     Ok(answer(context, &results, &names, detail))
 }
 

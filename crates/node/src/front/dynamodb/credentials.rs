@@ -6,7 +6,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{anyhow, ensure};
 use arc_swap::ArcSwap;
-use dynamo_admission::{Caller, Rights};
+use dynamo_admission::{Caller, Kind, Rights};
 use dynamo_dynamodb::{ApiError, signature::Secret};
 use dynamo_tls::{Files, Material, ServerConfig, server};
 use metrics::{describe_gauge, gauge};
@@ -17,6 +17,8 @@ use super::{
 };
 use crate::{
     config::DynamoDbConfig,
+    front::Ticket,
+    local_node::LocalNode,
     tls::{Acceptor, now_s, wrong_at},
 };
 
@@ -109,14 +111,16 @@ impl Credentials {
     }
 
     /// Loads changed files, for ever. A lasting problem is logged once.
-    pub async fn watch(self: Arc<Self>, every: Duration) {
+    pub async fn watch(self: Arc<Self>, every: Duration, node: Arc<LocalNode>) {
         describe_gauge!("dynamo_dynamodb_unusable_files", "Files of access keys or certificates that can't be used");
         let mut logged = Vec::new();
         loop {
             gauge!("dynamo_dynamodb_unusable_files").set(logged.len() as f64);
             tokio::time::sleep(every).await;
+            let before = self.keys();
             let credentials = self.clone();
             let Ok(problems) = tokio::task::spawn_blocking(move || credentials.reload()).await else { continue };
+            audit_changes(&before, &self.keys(), &node);
             for why in problems.iter().filter(|why| !logged.contains(*why)) {
                 tracing::error!(target: "dynamo_node::dynamodb", "{why}; what was loaded from there before stays");
             }
@@ -139,6 +143,17 @@ impl Credentials {
             keys.store(Arc::new(keys.load().reread(dir, &mut problems)));
         }
         problems
+    }
+}
+
+/// A key with another secret, other rights or other limits counts as removed and added.
+fn audit_changes(before: &[AccessKey], after: &[AccessKey], node: &Arc<LocalNode>) {
+    for (operation, keys, others) in [("RemoveAccessKey", before, after), ("AddAccessKey", after, before)] {
+        for key in keys.iter().filter(|key| !others.iter().any(|other| other.is_same_as(key))) {
+            let ticket = Ticket::of_node(node, operation, Kind::Change, "");
+            ticket.note_change(key.summary());
+            ticket.note_result("ok");
+        }
     }
 }
 

@@ -5,7 +5,8 @@ use std::{net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use dynamo_admission::Caller;
 use dynamo_dynamodb::{
-    ApiError, Operation, Outcome, Setting, is_whole_json, regions::NO_RELAY_HEADER, signature::Signed,
+    ApiError, Operation, Outcome, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
+    signature::Signed,
 };
 use http::{
     HeaderName, HeaderValue, Method, Request, Response, StatusCode,
@@ -39,6 +40,7 @@ struct Received {
     operation: Operation,
     region: String,
     may_relay: bool,
+    attempt: Option<CallAttempt>,
     caller: Caller,
     body: Bytes,
     reservation: Reservation,
@@ -160,7 +162,8 @@ impl Port {
             None => (body, reservation),
         };
         let may_relay = !head.headers.contains_key(NO_RELAY_HEADER);
-        Ok(Received { operation, region: signed.region().to_owned(), may_relay, caller, body, reservation })
+        let attempt = CallAttempt::of(operation, &head.headers, caller.name(), &body);
+        Ok(Received { operation, attempt, region: signed.region().to_owned(), may_relay, caller, body, reservation })
     }
 
     async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
@@ -170,7 +173,7 @@ impl Port {
     }
 
     async fn run(&self, ticket: &Ticket, received: Received, host: &str) -> (Outcome, Reservation) {
-        let Received { operation, region, may_relay, body, reservation: for_body, .. } = received;
+        let Received { operation, region, attempt, may_relay, body, reservation: for_body, .. } = received;
         let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
         let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
         if reserved.is_err() {
@@ -187,7 +190,8 @@ impl Port {
                 drop(for_body);
                 let (volumes_encrypted, allow_unused_attributes) =
                     (self.volumes_encrypted, self.allow_unused_attributes);
-                let setting = Setting { region: &region, may_relay, host, volumes_encrypted, allow_unused_attributes };
+                let setting =
+                    Setting { region: &region, may_relay, host, volumes_encrypted, allow_unused_attributes, attempt };
                 return (self.api.call(ticket, operation, body, &setting).await, reservation);
             }
             Err(overrun) => overrun.into(),

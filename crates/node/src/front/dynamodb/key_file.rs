@@ -34,6 +34,25 @@ pub(super) struct AccessKey {
     pub caller: Caller,
 }
 
+impl AccessKey {
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        self.id == other.id && self.secret.expose() == other.secret.expose() && self.summary() == other.summary()
+    }
+
+    /// All but its secret, for the audit log.
+    pub fn summary(&self) -> String {
+        let Rights { cluster: _, read, write, manage } = &*self.caller.rights;
+        let lists = [("read", read), ("write", write), ("manage", manage)];
+        let rights =
+            lists.iter().filter(|(_, list)| !list.is_empty()).map(|(name, list)| format!(" {name}={}", list.join(",")));
+        let limits = ["read_units", "write_units"]
+            .iter()
+            .zip(self.caller.units)
+            .filter_map(|(name, units)| Some(format!(" {name}={}", units?)));
+        format!("{} id={}{}", self.caller.name(), self.id, String::from_iter(rights.chain(limits)))
+    }
+}
+
 /// Without access keys, the id is the caller's own text.
 pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
     Caller::new(["key:", &id[..id.floor_char_boundary(ID_BYTES_MAX)]].concat(), rights)

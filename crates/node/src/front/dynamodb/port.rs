@@ -102,7 +102,7 @@ impl Listener {
             tokio::select! {
                 () = served.accept(accepted(socket, NAME, connections)) => {}
                 () = served.sample_memory() => {}
-                () = credentials.watch(reload) => {}
+                () = credentials.watch(reload, served.api.node.clone()) => {}
                 _ = end.wait_for(|end| *end) => {}
             }
         });

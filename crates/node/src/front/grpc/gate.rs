@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use dynamo_process::metrics::{CONTENT_TYPE, Metrics};
+use dynamo_process::metrics::CONTENT_TYPE;
 use tonic::{Code, Status, service::Routes};
 
 use super::calls::{METRICS, intent_of};
@@ -17,6 +17,7 @@ use crate::{
     front::{self, Door, Refusal, cluster_check},
     local_node::LocalNode,
     requests::reply::{named, status},
+    telemetry::exposition::Metrics,
     tls::Speaker,
 };
 

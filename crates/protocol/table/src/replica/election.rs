@@ -251,6 +251,9 @@ impl Replica {
             _ => {
                 // After the loss of most disks, what this home has copied may be all that is left of later writes.
                 let has_all_chosen = self.homes.is_sound_quorum(vote);
+                if has_all_chosen {
+                    self.lineage.note_parent(self.promised, own);
+                }
                 self.take_office(has_all_chosen && self.durable.0.has_undo && self.durable.0.keeps_undo(), node);
             }
         }

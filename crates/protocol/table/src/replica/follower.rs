@@ -36,6 +36,7 @@ impl Replica {
             self.trusted = Some((leader, node.now + TRUST_US));
         }
         if let Some(chosen) = chosen {
+            self.lineage.note_chosen(ballot.at(chosen));
             self.learn_chosen(ballot.at(chosen));
         }
     }

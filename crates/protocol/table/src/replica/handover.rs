@@ -93,6 +93,7 @@ impl Replica {
     pub(super) fn review_leadership(&mut self, node: &mut Node) {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.requests.expire(node);
+        leader.expire_recalls(node);
         leader.overdue = leader.round;
         if let Some(Ending::Sealing { .. }) = leader.ending {
             return leader.ask_for_seals(node);

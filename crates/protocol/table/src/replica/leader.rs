@@ -6,6 +6,8 @@
 //! A *round* asks the homes whether they have promised a higher ballot. One probe covers all rounds that began before
 //! it was sent, so the reads that wait share it.
 
+use std::collections::BTreeMap;
+
 use dynamo_item::{Ballot, Stamp};
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::Change;
@@ -16,12 +18,14 @@ use super::{
     handover::Ending,
     progress::{PROBE_US, Progress, Seal, Stream},
     requests::Requests,
+    retries::Recall,
 };
 use crate::{
     Event,
     homes::Homes,
     message::{Ask, Status},
     node::{Asked, Node},
+    receipts::Receipt,
 };
 
 /// A peer with more unanswered writes than this gets no more. It catches up later.
@@ -42,6 +46,8 @@ pub(super) struct Leader {
     /// A round asks only a majority at first. If it is still open at the next tick, up to this one, it asks all homes.
     pub overdue: u64,
     pub requests: Requests,
+    pub recalls: BTreeMap<u128, Recall>,
+    pub elected_at: u64,
     pub ending: Option<Ending>,
     /// When a quorum last accepted the ballot.
     pub supported_at: u64,
@@ -62,6 +68,8 @@ impl Leader {
             round: 0,
             overdue: 0,
             requests: Requests::default(),
+            recalls: BTreeMap::new(),
+            elected_at: node.now,
             ending: None,
             supported_at: node.now,
             settled_at: node.now,
@@ -117,7 +125,7 @@ impl Leader {
     }
 
     /// Sends the next write, which this node's operating system has.
-    pub fn replicate(&mut self, changes: &[Change], node: &mut Node) {
+    pub fn replicate(&mut self, changes: &[Change], receipt: Option<&Receipt>, node: &mut Node) {
         self.last += 1;
         let (ballot, stamp, chosen) = (self.ballot, self.ballot.at(self.last), self.chosen);
         for other in &mut self.others {
@@ -125,7 +133,11 @@ impl Leader {
             if node.peers.backlog(other.node) > BACKLOG_MAX {
                 other.close(node);
             } else {
-                let append = Ask::Append { stamp, chosen, changes: changes.to_vec() };
+                let changes = changes.to_vec();
+                let append = match receipt {
+                    Some(receipt) => Ask::AppendOnce { receipt: receipt.clone(), chosen, changes },
+                    None => Ask::Append { stamp, chosen, changes },
+                };
                 node.ask(other.node, self.partition, append, Asked::Stream { ballot, stream });
             }
         }
@@ -209,6 +221,7 @@ impl Replica {
         leader.chosen = leader.chosen.max(leader.reached(leader.durable, |other| other.acked));
         leader.contact_replicas(node);
         if let Some(chosen) = leader.chosen_stamp() {
+            self.lineage.note_chosen(chosen);
             let confirmed = leader.reached(leader.round, |other| other.confirmed.1.then_some(other.confirmed.0));
             leader.requests.answer(leader.partition, chosen, confirmed.unwrap_or(0), node);
             self.readable = Some(chosen.min(leader.ballot.at(leader.durable)));

@@ -15,6 +15,7 @@ mod invariants;
 mod leader;
 mod progress;
 mod requests;
+mod retries;
 mod source;
 
 use std::collections::BTreeSet;
@@ -30,6 +31,7 @@ use self::{election::Campaign, follower::Follower, leader::Leader};
 use crate::{
     Event, Summary,
     homes::{Homes, same_nodes},
+    lineage::Lineage,
     message::{Answer, Ask, Health, Status},
     node::{Asked, Node, Sought, Waiter},
 };
@@ -48,6 +50,7 @@ pub(crate) struct Replica {
     homes: Homes,
     role: Role,
     campaign: Campaign,
+    lineage: Lineage,
     /// It rises when a promise is given to the store, so it may be ahead of the disk.
     promised: Ballot,
     /// What is durable, and the ticket of the operation that said so.
@@ -86,6 +89,7 @@ impl Replica {
             homes: Homes::default(),
             role: Role::Idle,
             campaign: Campaign::default(),
+            lineage: Lineage::default(),
             promised: state.promised,
             durable: (state, 0),
             trusted: None,
@@ -238,6 +242,12 @@ impl Replica {
                 self.hear_leader(from, stamp.ballot, chosen, node);
                 self.on_append(place, stamp, changes, node);
             }
+            Ask::AppendOnce { receipt, chosen, changes } => {
+                node.receipts.keep(&receipt, node.now);
+                self.hear_leader(from, receipt.stamp.ballot, chosen, node);
+                self.on_append(place, receipt.stamp, changes, node);
+            }
+            Ask::Recall { id } => self.on_recall(place, id, node),
             Ask::Leaves { ballot, root } => {
                 let sought = Sought::Leaves { unless_root: root };
                 node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, place, sought });
@@ -276,6 +286,7 @@ impl Replica {
                 }
                 self.lead(node);
             }
+            Asked::Recall { ballot, id } => self.on_recalled(ballot, id, answer),
             Asked::Ping | Asked::Forward { .. } | Asked::Nothing => {}
         }
     }

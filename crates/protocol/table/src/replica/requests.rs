@@ -13,11 +13,13 @@ use dynamo_storage::{
     tables::{Change, Detail, ReplicaState, TableOp, TableOutcome, TableRead},
 };
 
-use super::{Replica, Role, leader::Leader};
+use super::{Replica, Role, leader::Leader, retries::OtherAttempt};
 use crate::{
     Effect, Event,
+    lineage::Lineage,
     message::{Health, Served},
     node::{Node, Origin, Waiter},
+    receipts::Receipt,
 };
 
 /// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
@@ -137,7 +139,28 @@ impl Leader {
         }
     }
 
-    fn begin(&mut self, request: Request, witness: Witness, origin: Origin, node: &mut Node) {
+    /// Answers with the result of another attempt, as soon as that is chosen.
+    fn repeat(&mut self, receipt: &Receipt, origin: Origin, node: &mut Node) {
+        node.observe(self.partition, Event::Deduplicated);
+        self.requests.held.push(Held {
+            origin,
+            result: receipt.result(),
+            shows: self.ballot.at(self.last),
+            round: 0,
+            wrote: true,
+            logged: Vec::new(),
+            since: node.now,
+        });
+    }
+
+    fn begin(&mut self, request: Request, witness: Witness, origin: Origin, lineage: &Lineage, node: &mut Node) {
+        let invocation =
+            if let Action::WriteOnce { invocation, .. } = request.action { Some(invocation) } else { None };
+        match invocation.map(|invocation| self.other_attempt(invocation, lineage, node)) {
+            None | Some(OtherAttempt::None) => {}
+            Some(OtherAttempt::Undecided) => return node.finish(origin, Served::retry(Some(node.me()))),
+            Some(OtherAttempt::Wrote(receipt)) => return self.repeat(&receipt, origin, node),
+        }
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
@@ -163,6 +186,7 @@ impl Leader {
         };
         let number = node.fresh();
         self.requests.unapplied.insert(number);
+        node.receipts.unapplied.extend(invocation.map(|invocation| (number, invocation)));
         node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, origin)) });
     }
 
@@ -192,7 +216,7 @@ impl Replica {
         let refused = match &mut self.role {
             Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
                 Ok(()) => {
-                    leader.begin(request, witness, origin, node);
+                    leader.begin(request, witness, origin, &self.lineage, node);
                     return self.lead(node);
                 }
                 Err(refused) => refused,
@@ -219,6 +243,16 @@ impl Replica {
         node: &mut Node,
     ) {
         let wrote = matches!(&outcome.detail, Detail::Served { changes, .. } if !changes.is_empty());
+        let receipt = match (node.receipts.unapplied.remove(&number), &outcome.detail) {
+            (Some(invocation), Detail::Served { result: Ok(response), .. }) if wrote => {
+                Receipt::new(invocation, outcome.state.applied, response)
+            }
+            _ => None,
+        };
+        // Also after it has stepped down: it may be elected again with this write.
+        if let Some(receipt) = &receipt {
+            node.receipts.keep(receipt, node.now);
+        }
         let Some(leader) = self.leading(ballot) else {
             return node.finish(origin, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
         };
@@ -226,7 +260,7 @@ impl Replica {
         leader.start_reads(node);
         if let Detail::Served { result, changes } = &outcome.detail {
             if wrote {
-                leader.replicate(changes, node);
+                leader.replicate(changes, receipt.as_ref(), node);
                 assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write under its own stamp");
             } else {
                 leader.round += 1;
@@ -248,7 +282,8 @@ impl Replica {
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        if let Some((_, origin)) = unapplied {
+        if let Some((number, origin)) = unapplied {
+            node.receipts.unapplied.remove(&number);
             node.finish(origin, refusal(result.as_ref()));
         }
         let Some(leader) = self.leading(ballot) else { return };

@@ -8,7 +8,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Condition, Error, Key, Mutation, Request, Response, TableId, codec::Codec};
+use dynamo_item::{
+    Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, Request, Response, TableId, codec::Codec,
+};
 use dynamo_maintenance::{Kept, Limits, Maintenance, Situation, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_request::{Class, Lost};
@@ -135,7 +137,8 @@ impl Node {
             nonce: now + node as u64,
             deadline_us: 5_000_000,
             in_flight: 10_000,
-            evaluate: |_, _| unreachable!("no test sends a program"),
+            receipt_bytes: 32 << 10,
+            evaluate: |program, _| Evaluated { decision: Decision::Delete, answer: program.clone() },
             is_deletion: |_| false,
             clock_jump_us: 0,
         };

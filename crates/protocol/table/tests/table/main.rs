@@ -8,5 +8,6 @@ mod histories;
 mod leaps;
 mod messages;
 mod model;
+mod retries;
 mod ring_changes;
 mod spread_reads;

@@ -3,10 +3,14 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Count, Error, Request, Stamp, TableId, codec::Codec};
+use dynamo_item::{Action, Ballot, Count, Error, Invocation, Key, Mutation, Request, Stamp, TableId, codec::Codec};
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Transition};
-use dynamo_table::message::{Answer, Ask, Health, Moment, Question, Served, Status};
+use dynamo_table::{
+    lineage::Lineage,
+    message::{Answer, Ask, Health, Moment, Question, Served, Status},
+    receipts::Receipt,
+};
 
 const BALLOT: Ballot = Ballot { epoch: 1, number: 2 };
 const STAMP: Stamp = Stamp { ballot: BALLOT, sequence: 3 };
@@ -83,4 +87,16 @@ fn answers_keep_their_bytes() {
     let transitions = vec![Transition { slot: "a".into(), leaf: 5, before: 6, after: 7 }];
     let page = HistoryPage { transitions, since: Some(STAMP), older: Some(CURSOR) };
     check(Answer::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
+}
+
+#[test]
+fn the_messages_about_retries_keep_their_bytes() {
+    let key = Key { partition_key: "a".into(), sort_key: Bytes::new() };
+    let invocation = Invocation { id: 6, is_retry: true, waited_us: 7 };
+    check(Action::WriteOnce { key, mutation: Mutation::Add(5), invocation }, "10 1:4 61 0:4 3 5:8 6:16 1 7:8");
+    let receipt = Receipt { id: 6, stamp: STAMP, is_of_retry: false, has_item: true, answer: Some("a".into()) };
+    check(Ask::AppendOnce { receipt, chosen: None, changes: Vec::new() }, "e 6:16 stamp 0 1 1 1:4 61 0 0:4");
+    check(Ask::Recall { id: 6 }, "f 6:16");
+    let lineage = Lineage { parents: vec![(BALLOT, STAMP)], chosen: vec![(BALLOT, 6)] };
+    check(Answer::Recalled { receipt: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
 }

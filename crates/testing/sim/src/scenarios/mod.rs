@@ -229,6 +229,16 @@ pub const ALL: &[Scenario] = &[
         plan: tables::takeovers,
     },
     Scenario {
+        name: "table-retries",
+        about: "a table: single nodes fail, and each repeated write counts once",
+        plan: tables::retries,
+    },
+    Scenario {
+        name: "table-retry-faults",
+        about: "a table: clients repeat their writes under any faults",
+        plan: tables::retries_in_faults,
+    },
+    Scenario {
         name: "table-transfers",
         about: "a table: writes of two items, among interrupted catch-ups and the other faults of tables",
         plan: tables::transfers,

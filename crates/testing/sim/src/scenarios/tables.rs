@@ -11,7 +11,7 @@ use crate::{
     fault::Fault,
     kubernetes::Deed,
     plan::{BucketPlan, DurabilityPlan, Plan},
-    table_plan::{RequestKind, TablePlan, TableRequest},
+    table_plan::{RequestKind, Retries, TablePlan, TableRequest},
 };
 
 /// When requests begin, milliseconds. Tables are switched on by then.
@@ -45,7 +45,7 @@ pub(super) fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
         requests.push(TableRequest { at_ms: at_ms as u32, item, what: *chance.pick(kinds), via, must_succeed: false });
         at_ms += chance.below(2 * every_ms);
     }
-    plan.table = Some(TablePlan { items, requests });
+    plan.table = Some(TablePlan { items, requests, retries: None });
 }
 
 fn must_succeed(plan: &mut Plan, which: impl Fn(&TableRequest) -> bool) {
@@ -134,6 +134,38 @@ pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
         add(&mut plan, blackout, chance.between(20, 2_000), Fault::Crash { node, power: true });
     }
     plan
+}
+
+/// One node at a time is killed or cut off, until the others have elected a leader.
+pub fn retries(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = cluster(seed, shape, N_FROM_3, 3, 0);
+    let chance = &mut faults(seed);
+    plan.run_ms = 45_000;
+    add_requests(&mut plan, BEGIN_MS, 20);
+    slow_down(&mut plan, chance);
+    for at_ms in [8_000, 32_000] {
+        let node = any_node(&plan, chance);
+        let fault = if chance.permille(600) {
+            Fault::Crash { node, power: chance.permille(400) }
+        } else {
+            cut(vec![node], others(&plan, &[node]), true)
+        };
+        add(&mut plan, at_ms, chance.between(5_000, 7_000), fault);
+    }
+    with_retries(plan, Retries::Once)
+}
+
+/// Any faults, so that receipts are forgotten, and their writes are taken back.
+pub fn retries_in_faults(seed: u64, shape: &mut Chance) -> Plan {
+    let mut plan = cluster(seed, shape, ANY_N, 2, 0);
+    let chance = &mut faults(seed);
+    slow_down(&mut plan, chance);
+    scatter(&mut plan, chance, 4_000, any_fault);
+    with_retries(plan, Retries::AtLeastOnce)
+}
+
+fn with_retries(plan: Plan, retries: Retries) -> Plan {
+    Plan { table: plan.table.map(|table| TablePlan { retries: Some(retries), ..table }), ..plan }
 }
 
 /// Disks are so slow that each step of a takeover can be interrupted.

@@ -23,6 +23,8 @@ pub enum Event {
     SwitchTablesOn,
     /// A client of the table begins a request.
     TableRequest(TableRequest),
+    /// A client of the table repeats a write, unless this attempt has had its answer.
+    TableRetry(u64),
     /// A client of the DynamoDB API begins a call.
     ApiCall(ApiCall),
     /// A backup of the plan begins.

@@ -135,6 +135,7 @@ impl World {
             Event::Backup { call, at, what } => self.backup_event(call, at, what),
             Event::SwitchTablesOn => self.switch_tables_on(),
             Event::TableRequest(request) => self.table_request(request),
+            Event::TableRetry(caller) => self.table_retry(caller),
             Event::ApiCall(call) => self.api_call(call),
             Event::FaultBegins { fault } => self.fault_begins(fault),
             Event::FaultEnds { fault } => self.fault_ends(fault),

@@ -57,6 +57,15 @@ impl World {
         }
     }
 
+    pub(super) fn table_retry(&mut self, attempt: u64) {
+        let Some(via) = self.serving_from((attempt % 251) as u8 % self.kernel.shape.nodes()) else { return };
+        if let Some(((node, attempt), kernel)) = self.awake(via, Event::TableRetry, attempt)
+            && let Some((caller, request)) = kernel.table_retry(attempt)
+        {
+            node.drive_tables(kernel, |tables, now| tables.begin(caller, request, now));
+        }
+    }
+
     /// Reads each item for the checkers, and writes to each partition. In a settled cluster all of that must succeed.
     pub fn last_table_requests(&mut self, must_succeed: bool) -> Option<Violation> {
         let shape = self.kernel.shape.clone();

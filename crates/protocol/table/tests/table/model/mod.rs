@@ -81,6 +81,10 @@ fn each_rule_is_needed() {
         (Flaw::DiscardsUndoOfEarlierCatchUp, PAIRS),
         (Flaw::CopiesFromTheFuture, PAIRS),
         (Flaw::DropsUndoForUnchosenWrite, PAIRS),
+        (Flaw::TrustsEachReceipt, ELECTIONS),
+        (Flaw::TrustsAllReceiptsOfParentBallot, ELECTIONS),
+        (Flaw::ForgetsParent, ELECTIONS),
+        (Flaw::RepeatsUnchosenWrite, ELECTIONS),
     ] {
         assert!(check(Bounds { flaw: Some(flaw), ..bounds }).is_err(), "{flaw:?} does no harm");
     }

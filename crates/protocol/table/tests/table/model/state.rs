@@ -48,6 +48,10 @@ pub enum Flaw {
     DiscardsUndoOfEarlierCatchUp,
     CopiesFromTheFuture,
     DropsUndoForUnchosenWrite,
+    TrustsEachReceipt,
+    TrustsAllReceiptsOfParentBallot,
+    ForgetsParent,
+    RepeatsUnchosenWrite,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -81,6 +85,8 @@ pub struct Term {
     pub last: Option<u8>,
     /// The leader's values after each write.
     pub values: [u8; WRITES + 1],
+    /// The writes of earlier leaders whose receipts this one accepts, if no home has forgotten anything.
+    pub inherited: u8,
     /// The blank disks that may follow, and the earliest write at which their stream begins.
     pub vouched: u8,
     pub vouched_from: u8,

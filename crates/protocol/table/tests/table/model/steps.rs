@@ -1,6 +1,6 @@
 //! What can happen next in the model. A step returns `None` if the rules do not allow it.
 
-use super::state::{Bounds, Disk, Flaw, Owner, Read, SEAL, State, Term, Votes};
+use super::state::{Bounds, Disk, Flaw, Owner, Read, SEAL, Stamp, State, Term, Votes};
 
 /// Something that a node does under a ballot.
 #[derive(Debug, Clone, Copy)]
@@ -81,6 +81,8 @@ impl State {
         }?;
         if let Some(chosen) = at.chosen() {
             let values = at.values(chosen);
+            // A retry must find exactly the writes that count. One more is a lost write, and one less runs twice.
+            at.state.clients.wrong |= at.answered_from_receipts(chosen) != values;
             next.clients.show(values, ballot);
             next.clients.wrong |= !bounds.is_whole(values);
         }
@@ -195,6 +197,7 @@ impl Place<'_> {
         self.take_quorum()?;
         let undo = self.disk().undo.filter(|_| !self.bounds.has(Flaw::LeadsWithoutUndoing));
         (self.term().last, self.term().values[0]) = (Some(0), undo.unwrap_or(self.disk().values));
+        self.term().inherited = self.inheritance();
         self.hold(0);
         self.acknowledge();
         Some(())
@@ -367,6 +370,33 @@ impl Place<'_> {
         self.state.switched = true;
         self.resign();
         Some(())
+    }
+
+    // Rule 13.
+
+    /// The writes that the lineage shows in a stamp.
+    fn lineage(&self, (ballot, write): Stamp) -> u8 {
+        let term = &self.state.terms[usize::from(ballot)];
+        term.inherited | term.values[usize::from(write)] & !term.values[0]
+    }
+
+    fn inheritance(&mut self) -> u8 {
+        let (parent, write) = self.disk().complete;
+        match self.bounds.flaw {
+            Some(Flaw::TrustsEachReceipt) => self.bounds.bits_of(self.state.clients.writes),
+            Some(Flaw::TrustsAllReceiptsOfParentBallot) => {
+                self.lineage((parent, self.state.terms[usize::from(parent)].last.unwrap_or(0)))
+            }
+            Some(Flaw::ForgetsParent) => 0,
+            None => self.lineage((parent, write)),
+            // The other flaws have to do their harm without retries.
+            Some(_) => self.values(0),
+        }
+    }
+
+    fn answered_from_receipts(&mut self, chosen: u8) -> u8 {
+        let last = self.term().last.filter(|_| self.bounds.has(Flaw::RepeatsUnchosenWrite));
+        self.lineage((self.ballot, last.unwrap_or(chosen)))
     }
 
     fn act_as_owner(&mut self, act: OwnersAct) -> Option<()> {

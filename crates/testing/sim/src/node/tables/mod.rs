@@ -61,6 +61,7 @@ impl TableTask {
             deadline_us: DEADLINE_US,
             clock_jump_us: tamper.clock_jump_us(CLOCK_JUMP_US),
             in_flight: 1024,
+            receipt_bytes: 16 << 20,
             evaluate: dynamo_dynamodb::evaluate,
             is_deletion: dynamo_dynamodb::is_deletion,
         };
@@ -267,6 +268,8 @@ fn count(event: Event) {
         Event::Forgot => cover!("table.forgot"),
         Event::RefusedLate => cover!("table.refused_late"),
         Event::ReadAsFollower => cover!("table.read_as_follower"),
+        Event::Deduplicated => cover!("table.deduplicated"),
+        Event::ReceiptIgnored => cover!("table.receipt_ignored"),
         Event::Damaged => cover!("table.damaged"),
     }
 }

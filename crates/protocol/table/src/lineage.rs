@@ -1,0 +1,55 @@
+//! Tells which writes of earlier leaders have survived in a partition.
+//!
+//! A lineage has only facts that stay true. So homes can pool theirs, and a home may forget any of them.
+
+use dynamo_item::{Ballot, Stamp, struct_codec};
+
+/// Each list keeps this many of the highest ballots.
+const BALLOTS_MAX: usize = 16;
+
+/// What a home knows about the last leaders of a partition. Both lists are sorted by ballot.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The leader of each ballot began with the items of this stamp.
+    pub parents: Vec<(Ballot, Stamp)>,
+    /// The writes of each ballot are chosen up to this number.
+    pub chosen: Vec<(Ballot, u64)>,
+}
+
+struct_codec!(Lineage { parents, chosen });
+
+impl Lineage {
+    pub(crate) fn note_parent(&mut self, ballot: Ballot, parent: Stamp) {
+        raise(&mut self.parents, ballot, parent);
+    }
+
+    pub(crate) fn note_chosen(&mut self, chosen: Stamp) {
+        raise(&mut self.chosen, chosen.ballot, chosen.sequence);
+    }
+
+    pub(crate) fn merge(&mut self, other: &Lineage) {
+        other.parents.iter().for_each(|(ballot, parent)| self.note_parent(*ballot, *parent));
+        other.chosen.iter().for_each(|(ballot, sequence)| self.note_chosen(ballot.at(*sequence)));
+    }
+
+    /// Whether the write is known to be chosen by the time that `last` is.
+    pub(crate) fn includes(&self, write: Stamp, last: Stamp) -> bool {
+        let parent = |child: &Stamp| {
+            let (_, parent) = self.parents.iter().find(|(ballot, _)| *ballot == child.ballot)?;
+            (parent.ballot < child.ballot).then_some(*parent)
+        };
+        let tips = self.chosen.iter().map(|(ballot, sequence)| ballot.at(*sequence)).chain([last]);
+        let mut ancestors = tips.flat_map(|tip| std::iter::successors(Some(tip), parent));
+        ancestors.any(|ancestor| ancestor.ballot == write.ballot && write <= ancestor)
+    }
+}
+
+fn raise<T: Ord + Copy>(list: &mut Vec<(Ballot, T)>, ballot: Ballot, value: T) {
+    match list.binary_search_by_key(&ballot, |(ballot, _)| *ballot) {
+        Ok(at) => list[at].1 = list[at].1.max(value),
+        Err(at) => list.insert(at, (ballot, value)),
+    }
+    if list.len() > BALLOTS_MAX {
+        list.remove(0);
+    }
+}

@@ -1,0 +1,137 @@
+//! A *receipt* says that a client's write got a stamp, and has the response to it. Each home keeps the receipts of the
+//! last minute in memory.
+//!
+//! A receipt does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
+
+use std::collections::{BTreeMap, VecDeque, btree_map::Entry};
+
+use bytes::Bytes;
+use dynamo_item::{Error, Invocation, Response, Stamp, struct_codec};
+
+/// How long a receipt stays, if there is room.
+pub(crate) const KEEP_US: u64 = 60_000_000;
+/// A receipt has no longer answer than this.
+const ANSWER_BYTES_MAX: usize = 16 << 10;
+/// The memory of a receipt without its answer, in a tree whose nodes are two thirds full.
+const ENTRY_BYTES: usize = 256;
+
+/// What a leader has done with a client's write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Receipt {
+    /// See [`Invocation::id`].
+    pub id: u128,
+    /// The write's stamp.
+    pub stamp: Stamp,
+    /// Whether the attempt that wrote was a retry.
+    pub is_of_retry: bool,
+    /// Whether the item existed afterwards.
+    pub has_item: bool,
+    /// `None` if it was too long.
+    pub answer: Option<Bytes>,
+}
+
+struct_codec!(Receipt { id, stamp, is_of_retry, has_item, answer });
+
+impl Receipt {
+    /// `None` unless the write was applied.
+    pub(crate) fn new(invocation: Invocation, stamp: Stamp, response: &Response) -> Option<Receipt> {
+        let Response::Written { applied: true, version, answer } = response else { return None };
+        assert!(version.is_none_or(|version| version == stamp), "an item's version is the stamp of its write");
+        Some(Receipt {
+            id: invocation.id,
+            stamp,
+            is_of_retry: invocation.is_retry,
+            has_item: version.is_some(),
+            answer: (answer.len() <= ANSWER_BYTES_MAX).then(|| answer.clone()),
+        })
+    }
+
+    /// What a retry gets.
+    pub(crate) fn result(&self) -> Result<Response, Error> {
+        let answer = self.answer.clone().ok_or(Error::MayBeWritten)?;
+        Ok(Response::Written { applied: true, version: self.has_item.then_some(self.stamp), answer })
+    }
+
+    fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.answer.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// A receipt, and when this node got it.
+pub(crate) struct KeptReceipt {
+    pub receipt: Receipt,
+    pub since: u64,
+}
+
+/// The place of a receipt in the order of arrival. It counts until its turn to go, also if the receipt was replaced.
+struct Arrival {
+    id: u128,
+    at: u64,
+    bytes: usize,
+}
+
+/// The receipts of all partitions of a node.
+#[derive(Default)]
+pub(crate) struct Receipts {
+    kept: BTreeMap<u128, KeptReceipt>,
+    arrivals: VecDeque<Arrival>,
+    bytes: usize,
+    bytes_max: usize,
+    /// When the newest receipt that had to make room had come.
+    evicted: Option<u64>,
+    /// The attempts that the store has yet to evaluate, by the number of their write.
+    pub unapplied: BTreeMap<u64, Invocation>,
+}
+
+impl Receipts {
+    pub fn new(bytes_max: usize) -> Receipts {
+        Receipts { bytes_max, ..Receipts::default() }
+    }
+
+    pub fn get(&self, id: u128) -> Option<&KeptReceipt> {
+        self.kept.get(&id)
+    }
+
+    /// Of two receipts with one id, the one with the higher stamp stays.
+    pub fn keep(&mut self, receipt: &Receipt, now: u64) {
+        // A slice of a message would keep the whole message in memory.
+        let answer = receipt.answer.as_deref().map(Bytes::copy_from_slice);
+        let new = KeptReceipt { receipt: Receipt { answer, ..*receipt }, since: now };
+        match self.kept.entry(receipt.id) {
+            Entry::Occupied(old) if old.get().receipt.stamp >= receipt.stamp => return,
+            entry => _ = entry.insert_entry(new),
+        }
+        self.arrivals.push_back(Arrival { id: receipt.id, at: now, bytes: receipt.bytes() });
+        self.bytes += receipt.bytes();
+        while self.bytes > self.bytes_max {
+            self.evicted = Some(self.drop_oldest());
+        }
+    }
+
+    pub fn expire(&mut self, now: u64) {
+        while self.arrivals.front().is_some_and(|oldest| now >= oldest.at + KEEP_US) {
+            self.drop_oldest();
+        }
+    }
+
+    pub fn clear(&mut self) {
+        self.expire(u64::MAX);
+    }
+
+    /// How far back the memory has had room for all receipts.
+    pub fn window_us(&self, now: u64) -> u64 {
+        self.evicted.map_or(KEEP_US, |at| KEEP_US.min(now - at))
+    }
+
+    /// Returns when it had come.
+    fn drop_oldest(&mut self) -> u64 {
+        let oldest = self.arrivals.pop_front().expect("only arrivals count as bytes");
+        self.bytes -= oldest.bytes;
+        if let Entry::Occupied(kept) = self.kept.entry(oldest.id)
+            && kept.get().since == oldest.at
+        {
+            kept.remove();
+        }
+        oldest.at
+    }
+}

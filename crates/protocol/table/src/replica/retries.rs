@@ -1,0 +1,102 @@
+//! Gives a retry the response of the attempt that has written (docs/internals/TABLES.md, rule 13).
+//!
+//! A new leader may lack the receipt, or may not know whether its write has survived. It then *recalls*: it asks the
+//! other homes for their receipts and lineages. The retry waits at its coordinator meanwhile, like any other request.
+
+use dynamo_item::{Ballot, Invocation};
+
+use super::{Replica, leader::Leader};
+use crate::{
+    Event,
+    lineage::Lineage,
+    message::{Answer, Ask},
+    node::{Asked, Node},
+    receipts::{KEEP_US, KeptReceipt, Receipt},
+};
+
+/// A leader's search for the receipts with one id.
+pub(super) struct Recall {
+    unanswered: usize,
+    /// Whether an answer was lost. The next attempt then searches again.
+    has_failed: bool,
+    found: Vec<Receipt>,
+    since: u64,
+}
+
+/// What a leader knows about the other attempts of a write.
+pub(super) enum OtherAttempt {
+    /// It knows of none whose write has survived.
+    None,
+    /// It waits for its store, or for the other homes.
+    Undecided,
+    Wrote(Receipt),
+}
+
+impl Leader {
+    pub fn other_attempt(&mut self, invocation: Invocation, lineage: &Lineage, node: &mut Node) -> OtherAttempt {
+        let Invocation { id, is_retry, waited_us } = invocation;
+        if !is_retry && waited_us == 0 {
+            return OtherAttempt::None;
+        }
+        if node.receipts.unapplied.values().any(|other| other.id == id && (is_retry || other.is_retry)) {
+            return OtherAttempt::Undecided;
+        }
+        // A first attempt is a new write, unless a retry has overtaken it while it waited.
+        let counts = |kept: &&KeptReceipt| is_retry || (kept.receipt.is_of_retry && node.now - kept.since < waited_us);
+        let own = node.receipts.get(id).filter(counts).map(|kept| &kept.receipt);
+        let recall = self.recalls.get(&id).filter(|_| is_retry);
+        let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
+        if let Some(receipt) = known.find(|receipt| lineage.includes(receipt.stamp, self.ballot.at(self.last))) {
+            return OtherAttempt::Wrote(receipt.clone());
+        }
+        if !is_retry || node.now >= self.elected_at + KEEP_US {
+            return OtherAttempt::None;
+        }
+        match recall {
+            Some(Recall { unanswered: 1.., .. }) => OtherAttempt::Undecided,
+            Some(Recall { has_failed: false, found, .. }) => {
+                if own.is_some() || !found.is_empty() {
+                    node.observe(self.partition, Event::ReceiptIgnored);
+                }
+                OtherAttempt::None
+            }
+            _ => {
+                self.begin_recall(id, node);
+                OtherAttempt::Undecided
+            }
+        }
+    }
+
+    fn begin_recall(&mut self, id: u128, node: &mut Node) {
+        let mut recall = Recall { unanswered: 0, has_failed: false, found: Vec::new(), since: node.now };
+        for other in &self.others {
+            if !node.peers.is_down(other.node) {
+                recall.unanswered += 1;
+                node.ask(other.node, self.partition, Ask::Recall { id }, Asked::Recall { ballot: self.ballot, id });
+            }
+        }
+        self.recalls.insert(id, recall);
+    }
+
+    pub fn expire_recalls(&mut self, node: &Node) {
+        self.recalls.retain(|_, recall| recall.unanswered > 0 || node.now < recall.since + node.settings.deadline_us);
+    }
+}
+
+impl Replica {
+    pub(super) fn on_recall(&self, place: u64, id: u128, node: &mut Node) {
+        let receipt = node.receipts.get(id).map(|kept| kept.receipt.clone());
+        node.answer(place, Answer::Recalled { receipt, lineage: self.lineage.clone() });
+    }
+
+    pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<Answer>) {
+        let Some(leader) = self.leading(ballot) else { return };
+        let recall = leader.recalls.get_mut(&id).expect("a recall stays until each of its calls has ended");
+        recall.unanswered -= 1;
+        recall.has_failed |= answer.is_none();
+        if let Some(Answer::Recalled { receipt, lineage }) = answer {
+            recall.found.extend(receipt);
+            self.lineage.merge(&lineage);
+        }
+    }
+}

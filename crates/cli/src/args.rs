@@ -313,7 +313,7 @@ impl Endpoint {
             return Err(match self.is_given() {
                 true => Failure::usage(format!(
                     "{api} is a DynamoDB API, and this command needs the clients' port, usually {LOCAL_PORT}: {fate}. \
-                     `table`, `sql`, and `get`, `put` and `delete` with --table work here"
+                     `table`, `sql`, `console`, and the commands with --table work here"
                 )),
                 false => failure.and(&format!("For the DynamoDB API at {api}, add --endpoint {api}")),
             });
@@ -321,6 +321,7 @@ impl Endpoint {
         if !self.is_given() {
             dynamo_output::errln!("note: using the sandbox at {}", port.url.authority());
         }
+        find::note_unused_key("A key is only for DynamoDB tables");
         let config = Config { endpoints: vec![endpoint], ..config };
         Ok((config.clone(), Client::connect(config).await?))
     }

@@ -110,7 +110,7 @@ impl Description {
     }
 
     /// All that an application sees of an index, in words that are equal for equal indexes.
-    pub(crate) fn shape_of(&self, index: &Value) -> String {
+    pub fn shape_of(&self, index: &Value) -> String {
         let kind = if self.is_global_index(text(&index["IndexName"])) { "global" } else { "local" };
         let part = |key: &Value| {
             let name = text(&key["AttributeName"]);

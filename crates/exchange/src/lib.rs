@@ -2,21 +2,27 @@
 //!
 //! - `header`, `line`: the JSON lines
 //! - `manifest`: the folder of DynamoDB's export format
+//! - `written`: the manifests of a new export in that format
 //! - `input`: the records of a file or a stream, also for `dynamo load`
 //! - `checkpoint`: the file from which an interrupted command resumes
 //! - `export`, `import`: the two directions
+//! - `store`: their two ways to a cluster
 //! - `plain`: items as plain JSON
 //! - `definitions`: the tables in templates, data models and manifests, for `dynamo table create` and `--seed`
 
 pub mod checkpoint;
 pub mod definitions;
 pub mod export;
-mod header;
+#[cfg(test)]
+mod fuzz;
+pub mod header;
 pub mod import;
 pub mod input;
 mod line;
 mod manifest;
 pub mod plain;
+pub mod store;
+pub mod written;
 
 use std::{fmt, path::Path};
 
@@ -90,7 +96,7 @@ fn data_type(dataset: &Dataset) -> Option<DataType> {
 }
 
 /// The format of the items, if the dataset is a DynamoDB table.
-fn item_format(dataset: &Dataset) -> Result<Option<ItemFormat>, Failure> {
+pub fn item_format(dataset: &Dataset) -> Result<Option<ItemFormat>, Failure> {
     let format = dataset.dynamodb_table().map(|table| ItemFormat::of_definition(&table.definition));
     format.transpose().map_err(|error| {
         let (name, why) = (Name::of(dataset), error.message());

@@ -16,12 +16,11 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use dynamo_files::{Readers, sync_name, write_atomically};
 use dynamo_wire::v1::Dataset;
 use jiff::Timestamp;
 use md5::{Digest, Md5};
 use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::header;
 use crate::input;
@@ -30,8 +29,8 @@ pub const ROOT: &str = "AWSDynamoDB";
 pub const DATA: &str = "data";
 pub const SUMMARY: &str = "manifest-summary.json";
 pub const FILES: &str = "manifest-files.json";
-const SETTINGS: &str = "dynamo-settings.json";
-const JSON_FORMAT: &str = "DYNAMODB_JSON";
+pub const SETTINGS: &str = "dynamo-settings.json";
+pub const JSON_FORMAT: &str = "DYNAMODB_JSON";
 
 pub const ION: &str = "Amazon Ion is not supported: export the table again with --export-format DYNAMODB_JSON";
 pub const INCREMENTAL: &str = "incremental exports are not supported: export the table with --export-type FULL_EXPORT";
@@ -49,18 +48,8 @@ pub fn md5_of(mut from: impl Read) -> io::Result<Md5> {
     }
 }
 
-fn hex(checksum: &[u8]) -> String {
+pub fn hex(checksum: &[u8]) -> String {
     checksum.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// A new export, as its manifests describe it.
-pub struct Written<'a> {
-    pub dataset: &'a Dataset,
-    pub header: &'a str,
-    pub started: Timestamp,
-    pub bytes: u64,
-    /// The number of items and the checksum of each data file.
-    pub files: Vec<(u64, Checksum)>,
 }
 
 /// The name of an export's folder.
@@ -71,52 +60,6 @@ pub fn export_id(started: Timestamp) -> String {
 /// The path of a data file in an export's folder.
 pub fn data_file(number: usize) -> String {
     format!("{DATA}/{number:06}.json.gz")
-}
-
-impl Written<'_> {
-    /// Completes the export in `folder`.
-    pub fn save(&self, folder: &Path) -> io::Result<()> {
-        let id = export_id(self.started);
-        let mut files = String::new();
-        for (number, (items, md5)) in self.files.iter().enumerate() {
-            let (key, base64) = (format!("{ROOT}/{id}/{}", data_file(number)), STANDARD.encode(md5));
-            let line = json!({ "itemCount": items, "md5Checksum": base64, "etag": hex(md5), "dataFileS3Key": key });
-            files += &format!("{line}\n");
-        }
-        write_atomically(&folder.join(SETTINGS), self.header.as_bytes(), Readers::All)?;
-        for (name, text) in [(FILES, files), (SUMMARY, self.summary(&id).to_string())] {
-            let path = folder.join(name);
-            write_atomically(
-                &path.with_extension("md5"),
-                STANDARD.encode(Md5::digest(&text)).as_bytes(),
-                Readers::All,
-            )?;
-            write_atomically(&path, text.as_bytes(), Readers::All)?;
-        }
-        folder.join(SUMMARY).ancestors().take(3).try_for_each(sync_name)
-    }
-
-    fn summary(&self, id: &str) -> Value {
-        let arn = format!("arn:aws:dynamodb:us-east-1:000000000000:table/{}", self.dataset.name());
-        let table_id = self.dataset.dynamodb_table().map_or(0, |table| table.id);
-        json!({
-            "version": "2020-06-30",
-            "exportArn": format!("{arn}/export/{id}"),
-            "startTime": format!("{:.3}", self.started),
-            "endTime": format!("{:.3}", Timestamp::now()),
-            "tableArn": arn,
-            "tableId": format!("{:08x}-0000-4000-8000-{:012x}", table_id >> 32, table_id as u32),
-            "exportTime": format!("{:.3}", self.started),
-            "s3Bucket": "",
-            "s3Prefix": null,
-            "s3SseAlgorithm": null,
-            "s3SseKmsKeyId": null,
-            "manifestFilesS3Key": format!("{ROOT}/{id}/{FILES}"),
-            "billedSizeBytes": self.bytes,
-            "itemCount": self.files.iter().map(|(items, _)| items).sum::<u64>(),
-            "outputFormat": JSON_FORMAT,
-        })
-    }
 }
 
 #[derive(Deserialize)]

@@ -1,7 +1,10 @@
 //! Converts items between plain JSON and DynamoDB JSON. A number keeps all its digits, because it stays a text.
+//!
+//! In input, `{"$set": [...]}` is a set, and `{"$binary": "BASE64"}` or a `Buffer` of Node.js a binary value.
 
 use std::fmt::{self, Write};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{
     Deserialize, Deserializer,
     de::{Error, MapAccess, Visitor},
@@ -12,6 +15,10 @@ use crate::{import::TYPES, line::without_line};
 
 /// DynamoDB's limit.
 const DEPTH_MAX: usize = 32;
+/// No item of 400 KB has more values, or a longer text.
+const VALUES_MAX: usize = 400 << 10;
+pub(crate) const TEXT_BYTES_MAX: usize = 32 << 20;
+const TOO_LARGE: &str = "it is larger than the limit of 400 KB for an item";
 
 /// The members of an object, each name once.
 struct Members<'a>(Vec<(String, &'a RawValue)>);
@@ -43,37 +50,114 @@ impl<'de> Visitor<'de> for Members<'de> {
 
 /// Reads an item in plain JSON. The attributes for which `is_binary` holds are in base64.
 pub fn item(json: &[u8], is_binary: impl Fn(&str) -> bool) -> Result<Value, String> {
-    let mut item = members(json, 0)?;
+    let mut item = members(json, 0, &mut 0)?;
     for (_, value) in item.iter_mut().filter(|(name, value)| is_binary(name) && value["S"].is_string()) {
         *value = json!({ "B": value["S"] });
     }
     Ok(item.into())
 }
 
+/// Whether an item has this attribute as DynamoDB JSON would.
+pub fn has_typed(json: &str, attribute: &str) -> bool {
+    let inner = |json| serde_json::from_str(json).map(|Members(members)| members).unwrap_or_default();
+    inner(json).iter().any(|(name, value)| {
+        name == attribute && matches!(&inner(value.get())[..], [(kind, _)] if TYPES.contains(&kind.as_str()))
+    })
+}
+
+/// Reads an item in DynamoDB JSON. Its table checks the values.
+pub fn typed_item(json: &str) -> Result<Value, String> {
+    if json.len() > TEXT_BYTES_MAX || json.matches(',').count() > VALUES_MAX {
+        return Err(TOO_LARGE.to_owned());
+    }
+    serde_json::from_str(json).and_then(|Members(_)| json.parse()).map_err(|error| without_line(&error.to_string()))
+}
+
 /// Reads any value in plain JSON.
 pub fn value(json: &str) -> Result<Value, String> {
-    typed(serde_json::from_str(json).map_err(|error| error.to_string())?, 0)
+    typed(serde_json::from_str(json).map_err(|error| error.to_string())?, 0, &mut 0)
 }
 
-fn members(json: &[u8], depth: usize) -> Result<Map<String, Value>, String> {
+fn members(json: &[u8], depth: usize, values: &mut usize) -> Result<Map<String, Value>, String> {
+    if json.len() > TEXT_BYTES_MAX {
+        return Err(TOO_LARGE.to_owned());
+    }
     let Members(members) = serde_json::from_slice(json).map_err(|error| without_line(&error.to_string()))?;
-    members.into_iter().map(|(name, value)| Ok((name, typed(value, depth + 1)?))).collect()
+    members.into_iter().map(|(name, value)| Ok((name, typed(value, depth + 1, values)?))).collect()
 }
 
-fn typed(value: &RawValue, depth: usize) -> Result<Value, String> {
+fn typed(value: &RawValue, depth: usize, values: &mut usize) -> Result<Value, String> {
+    *values += 1;
     let (text, invalid) = (value.get(), |error: serde_json::Error| without_line(&error.to_string()));
     Ok(match text.as_bytes()[0] {
         _ if depth > DEPTH_MAX => return Err(format!("it has more than {DEPTH_MAX} levels")),
-        b'{' => json!({ "M": members(text.as_bytes(), depth)? }),
+        _ if *values > VALUES_MAX => return Err(TOO_LARGE.to_owned()),
+        b'{' => {
+            let members = members(text.as_bytes(), depth, values)?;
+            unwrapped(&members).unwrap_or_else(|| Value::from_iter([("M", members)]))
+        }
         b'[' => {
             let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-            json!({ "L": elements.into_iter().map(|its| typed(its, depth + 1)).collect::<Result<Value, _>>()? })
+            let list: Result<Value, _> = elements.into_iter().map(|its| typed(its, depth + 1, values)).collect();
+            Value::from_iter([("L", list?)])
         }
         b'"' => json!({ "S": serde_json::from_str::<String>(text).map_err(invalid)? }),
         b't' | b'f' => json!({ "BOOL": text == "true" }),
         b'n' => json!({ "NULL": true }),
         _ => json!({ "N": text }),
     })
+}
+
+/// The set or the binary value for which a map stands.
+fn unwrapped(map: &Map<String, Value>) -> Option<Value> {
+    if map.len() == 2 && map.get("type")?["S"] == "Buffer" {
+        let bytes: Option<Vec<u8>> =
+            map.get("data")?["L"].as_array()?.iter().map(|byte| byte["N"].as_str()?.parse().ok()).collect();
+        return Some(json!({ "B": STANDARD.encode(bytes?) }));
+    }
+    let (name, inner) = map.iter().next().filter(|_| map.len() == 1)?;
+    if name == "$binary" {
+        return Some(json!({ "B": inner["S"].as_str()? }));
+    }
+    let members = inner["L"].as_array().filter(|members| name == "$set" && !members.is_empty())?;
+    ["S", "N", "B"].into_iter().find_map(|kind| {
+        let members: Option<Value> = members.iter().map(|its| its.get(kind).cloned()).collect();
+        Some(json!({ format!("{kind}S"): members? }))
+    })
+}
+
+/// The first attribute, besides the keys, in which any value is like this.
+fn attribute_with<'a>(item: &'a Value, is_key: &dyn Fn(&str) -> bool, holds: fn(&Value) -> bool) -> Option<&'a String> {
+    fn has(value: &Value, holds: fn(&Value) -> bool) -> bool {
+        let mut inner =
+            value["L"].as_array().into_iter().flatten().chain(value["M"].as_object().into_iter().flat_map(Map::values));
+        holds(value) || inner.any(|its| has(its, holds))
+    }
+    item.as_object()?.iter().find(|(name, value)| !is_key(name) && has(value, holds)).map(|(name, _)| name)
+}
+
+fn is_set_or_binary(value: &Value) -> bool {
+    ["B", "SS", "NS", "BS"].iter().any(|kind| value.get(kind).is_some())
+}
+
+/// What to tell the user if the plain JSON from which this item was read may have meant something else.
+pub fn doubt(item: &Value, is_key: &dyn Fn(&str) -> bool) -> Option<String> {
+    if let Some(name) = attribute_with(item, is_key, |value| is_typed(&value["M"])) {
+        return Some(format!(
+            "{name:?} looks like DynamoDB JSON, but is taken as a plain map, because the key has no type"
+        ));
+    }
+    let name = attribute_with(item, is_key, is_set_or_binary)?;
+    Some(format!(
+        "$set, $binary or a Buffer in {name:?} is taken as a set or a binary value. For a map, use DynamoDB JSON"
+    ))
+}
+
+/// What to tell the user if [`print()`] loses a type of this item.
+pub fn loss(item: &Value, keys: &[String]) -> Option<String> {
+    let is_lost = |value: &Value| is_set_or_binary(value) || value["M"].as_object().and_then(unwrapped).is_some();
+    let name = attribute_with(item, &|name| keys.iter().any(|key| key == name), is_lost)?;
+    Some(format!("plain JSON does not keep the type of {name:?}. To write the item back as it is, add --typed"))
 }
 
 /// Whether a value looks like DynamoDB JSON, such as `{"N": "1"}`.
@@ -86,8 +170,8 @@ pub(crate) fn collection(kind: &str, cell: &str) -> Option<Value> {
     let is_set = kind.len() == 2;
     let in_braces = cell.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).filter(|_| is_set);
     let cell = in_braces.map_or(cell.to_owned(), |members| format!("[{members}]"));
-    let (as_given, shape) = (cell.parse::<Value>().ok()?, if kind == "M" { "M" } else { "L" });
-    let converted = value(&cell).ok()?.get_mut(shape)?.take();
+    let converted = value(&cell).ok()?.get_mut(if kind == "M" { "M" } else { "L" })?.take();
+    let as_given: Value = cell.parse().ok()?;
     let is_given_typed = match &as_given {
         Value::Object(members) => members.values().all(is_typed),
         other => other.as_array()?.iter().all(is_typed),

@@ -10,7 +10,7 @@ use std::{
 pub use dynamo_text::counted;
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 
-use crate::shown::bytes_for_people;
+use crate::shown::{bytes_for_people, inert_lines};
 
 /// The time between two lines without a terminal, and between two notes that the command waits.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
@@ -45,7 +45,8 @@ impl Progress {
     /// Begins a stage, such as "exporting carts". Its counts begin at zero. Only notes are shown outside of a stage.
     pub fn stage(&self, doing: impl Into<String>) {
         self.finish();
-        let (doing, now) = (doing.into(), Instant::now());
+        let doing = inert_lines(&doing.into());
+        let now = Instant::now();
         let bar = io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new_spinner().with_style(style(WITHOUT_TOTAL)).with_message(doing.clone());
             bar.enable_steady_tick(DRAW_INTERVAL);
@@ -81,7 +82,7 @@ impl Progress {
 
     /// Prints a line above the bar.
     pub fn note(&self, line: impl Display) {
-        let print = || dynamo_output::errln!("{line}");
+        let print = || dynamo_output::errln!("{}", inert_lines(&line.to_string()));
         match self.state().stage.as_ref().and_then(|stage| stage.bar.as_ref()) {
             Some(bar) => bar.suspend(print),
             None => print(),

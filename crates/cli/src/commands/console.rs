@@ -11,7 +11,10 @@ use crate::{
     console::{self, Source},
     failure::Failure,
     local::{control, layout::Layout},
-    tables::find::{self, ApiEndpoint},
+    tables::{
+        description,
+        find::{self, ApiEndpoint},
+    },
 };
 
 const EXAMPLES: &str = "\
@@ -19,6 +22,7 @@ Examples:
   dynamo console                                   # the local cluster in this folder
   dynamo console --profile shop.json --dynamodb-endpoint https://shop.example:8000
   dynamo console --profile shop.json --write
+  dynamo console --endpoint https://shop.example:8000   # only tables, with an access key
 
 Open the printed URL in a browser on this machine. Its token gives your rights, so do not share it. The console only \
 reads, unless the cluster is local or you give --write.
@@ -46,11 +50,15 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let source = self.source().await?;
-        Client::connect(source.config()?).await?;
+        match &source {
+            Source::Tables { api, .. } => _ = description::names(api).await?,
+            _ => _ = Client::connect(source.config()?).await?,
+        }
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let may = if source.may_write() { "It can change data" } else { "It only reads, unless you add --write" };
+        let page = if matches!(source, Source::Tables { .. }) { "&page=tables" } else { "" };
         let (url, serving) = console::listen(source, self.port).await?;
-        dynamo_output::outln!("The console is at {url}\n{may}. Ctrl-C ends it.");
+        dynamo_output::outln!("The console is at {url}{page}\n{may}. Ctrl-C ends it.");
         tokio::select! {
             never = serving => match never {},
             _ = stopping.told() => Ok(()),
@@ -67,7 +75,20 @@ impl Command {
         {
             return Ok(here);
         }
-        let (config, client) = self.endpoint.cluster.reach(Routing::Coordinator).await?;
+        let reached = if self.endpoint.is_only_api() {
+            None
+        } else {
+            Some(self.endpoint.cluster.reach(Routing::Coordinator).await)
+        };
+        let (config, client) = match reached {
+            Some(Ok(reached)) => reached,
+            failed => {
+                return match self.endpoint.named_api().await? {
+                    Some(api) => Ok(Source::Tables { api, may_write: self.write }),
+                    None => Err(failed.and_then(Result::err).expect("without the API's URL it has tried the cluster")),
+                };
+            }
+        };
         // The other pages work without the API.
         let dynamodb = self.endpoint.urls_with(&client, find::NODES).await.unwrap_or_default();
         Ok(Source::Remote { config: Box::new(config), dynamodb, may_write: self.write })

@@ -11,7 +11,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::{
-    args,
+    args, called,
     exchange::{
         Name,
         export::{Export, Exported, Format},
@@ -20,6 +20,7 @@ use crate::{
     output,
     patience::Patience,
     progress::{Progress, counted},
+    tables::{find::ApiEndpoint, store::Doors},
 };
 
 const EXAMPLES: &str = "\
@@ -67,13 +68,30 @@ pub struct Command {
     #[command(flatten)]
     patience: Patience,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
 
 impl Command {
+    /// What the user may have meant by the path.
+    fn hint(&self) -> Option<String> {
+        let path = self.path.as_ref().filter(|path| *path != "-" && self.format == Format::Jsonl)?;
+        let word = called::word(path);
+        match path.extension() {
+            Some(ending) if ending.eq_ignore_ascii_case("csv") => {
+                Some(format!("{word} gets JSON lines. For CSV, use `dynamo sql 'SELECT * FROM TABLE' -o csv`"))
+            }
+            None if self.table.is_none() && self.bucket.is_none() && path.components().count() == 1 => {
+                Some(format!("{word} is taken as the file for the bucket default. For a table, use --table {word}"))
+            }
+            _ => None,
+        }
+    }
+
     pub async fn run(self) -> Result<(), Failure> {
+        let progress = Progress::default();
+        self.hint().iter().for_each(|hint| progress.note(format_args!("note: {hint}")));
         let path = self.path.filter(|path| path != "-" && path != "/dev/stdout");
         let export = Export {
             name: Name::given(self.bucket, self.table).unwrap_or_default(),
@@ -85,8 +103,10 @@ impl Command {
             force: self.force,
             concurrency: self.concurrency.into(),
         };
-        let (client, progress, started) = (self.endpoint.connect().await?, Progress::default(), Instant::now());
-        let exported = export.run(self.patience.records(&client, &progress), &progress).await;
+        let started = Instant::now();
+        let exported = export
+            .run(&Doors { endpoint: &self.endpoint, patience: self.patience, progress: &progress }, &progress)
+            .await;
         progress.finish();
         let summary = summary(&export.name, &exported?, started.elapsed().as_secs_f64(), self.output.json());
         if export.path.is_some() {

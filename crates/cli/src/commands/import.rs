@@ -16,6 +16,7 @@ use crate::{
     output,
     patience::Patience,
     progress::{Progress, counted},
+    tables::{find::ApiEndpoint, store::Doors},
 };
 
 const EXAMPLES: &str = "\
@@ -58,6 +59,9 @@ pub struct Command {
     /// The type of a column of CSV, such as amount:N or paid:BOOL; may be given often
     #[arg(long = "type", value_name = "NAME:TYPE", value_parser = column_type, conflicts_with = "bucket")]
     types: Vec<(String, String)>,
+    /// Remove the apostrophe that `dynamo sql -o csv` puts before a text such as +47 or =1
+    #[arg(long, conflicts_with = "bucket")]
+    strip_apostrophes: bool,
     /// What happens to a key that already has another value
     #[arg(long, value_enum)]
     winner: Option<Winner>,
@@ -82,7 +86,7 @@ pub struct Command {
     #[command(flatten)]
     patience: Patience,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
     #[command(flatten)]
     output: args::Output,
 }
@@ -100,6 +104,8 @@ impl Command {
             name: Name::given(self.bucket, self.table),
             keys: self.partition_key.into_iter().chain(self.sort_key).collect(),
             types: self.types,
+            strips_apostrophes: self.strip_apostrophes,
+            refuses_misfits: false,
             is_one_of_several: false,
             prefix: args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?,
             winner: self.winner,
@@ -108,12 +114,13 @@ impl Command {
             resume: self.resume,
             concurrency: self.concurrency.into(),
         };
-        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
-        let (records, paths) = (self.patience.records(&client, &progress), import.paths.clone());
+        let progress = Progress::default();
+        let doors = Doors { endpoint: &self.endpoint, patience: self.patience, progress: &progress };
+        let paths = import.paths.clone();
         let mut ended = Ok(());
-        for import in import.for_each_table(&records, &progress).await.inspect_err(|_| progress.finish())? {
+        for import in import.for_each_table(&doors, &progress).await.inspect_err(|_| progress.finish())? {
             let started = Instant::now();
-            let imported = import.run(records.clone(), &progress).await;
+            let imported = import.run(&doors, &progress).await;
             progress.finish();
             let imported = imported.map_err(|failure| or_definition(failure, &paths, &self.endpoint))?;
             let seconds = started.elapsed().as_secs_f64();
@@ -129,7 +136,7 @@ impl Command {
 }
 
 /// Names the right command if the input was refused because it defines tables.
-fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &args::Endpoint) -> Failure {
+fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) -> Failure {
     let defines = |path: &PathBuf| match Definitions::read(std::slice::from_ref(path), &[]) {
         Ok(found) => !found.tables.is_empty(),
         Err(failure) => failure.message().contains("--param"),

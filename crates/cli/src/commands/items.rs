@@ -45,7 +45,13 @@ impl Item {
         let key = description::whole_key(&self.table, &self.values)?;
         let get = json!({ "TableName": name, "Key": key, "ConsistentRead": is_consistent });
         match self.api.call(Operation::GetItem, &get).await?.get("Item") {
-            Some(item) => output::line(cells::json(item, &self.table.key_names(), is_typed)),
+            Some(item) => {
+                let keys = self.table.key_names();
+                if let Some(loss) = plain::loss(item, &keys).filter(|_| !is_typed) {
+                    dynamo_output::errln!("note: {loss}");
+                }
+                output::line(cells::json(item, &keys, is_typed))
+            }
             None => Err(Failure::not_found(format!("the table {name} has no item {}", self.shown(&key)))),
         }
     }
@@ -59,12 +65,16 @@ impl Item {
         }
         let example =
             format!("give the item as one JSON object, as in '{{\"{}\": \"a\", \"city\": \"Oslo\"}}'", names[0]);
-        let as_plain = plain::item(json.as_bytes(), |name| self.table.type_of(name) == "B");
-        let mut item = as_plain.map_err(|why| bad(format!("{why}: {example}")))?;
-        let as_given: Value = json.parse().unwrap_or_default();
-        if is_typed || plain::is_typed(&as_given[&names[0]]) {
-            item = as_given;
-        }
+        let unreadable = |why| bad(format!("{why}: {example}"));
+        let mut item = if is_typed || plain::has_typed(&json, &names[0]) {
+            plain::typed_item(&json).map_err(unreadable)?
+        } else {
+            let item = plain::item(json.as_bytes(), |name| self.table.type_of(name) == "B").map_err(unreadable)?;
+            if let Some(doubt) = plain::doubt(&item, &|name| !self.table.type_of(name).is_empty()) {
+                dynamo_output::errln!("note: {doubt}. --typed reads DynamoDB JSON");
+            }
+            item
+        };
         for (name, value) in self.table.key_with(&self.values) {
             if item.get(&name).is_some_and(|own| *own != value) {
                 return Err(bad(format!("the item has another {name} than the key before it")));

@@ -86,6 +86,7 @@ impl Command {
         let dir = dir.map_err(|error| Failure::file("nothing was started: set TMPDIR to a writable folder", &error))?;
         let layout = Layout::new(dir.path())?;
         let (public_socket, public) = listen("--port", SocketAddr::new(self.host, self.port)).await?;
+        let twin = balancer::twin(public).await;
         let any = async || listen("sandbox", (Ipv4Addr::LOCALHOST, 0).into()).await;
         let ((client_socket, client), (peer_socket, peer), (http_socket, http)) =
             (any().await?, any().await?, any().await?);
@@ -115,10 +116,10 @@ impl Command {
                 }
                 self.announce(public, client, console_url.map(|url| url + "&page=tables"));
                 let target = || vec![Target { api: api.to_string(), http: http.to_string() }];
-                let front = front.map(|front| balancer::serve(front, target));
                 tokio::select! {
                     Some(never) = OptionFuture::from(console) => match never {},
-                    Some(never) = OptionFuture::from(front) => match never {},
+                    never = balancer::serve(front, target) => match never {},
+                    never = balancer::serve(twin, target) => match never {},
                     () = self.until_orphaned(parent) => Ok(()),
                 }
             };

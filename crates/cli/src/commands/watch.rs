@@ -4,10 +4,15 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use dynamo_client::Records;
-use dynamo_dynamodb::streams::{Bookmark, Follower, NextStep, Start, StreamProblem};
+use dynamo_consumers::Error;
+use dynamo_dynamodb::{
+    Operation,
+    streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
+};
 use dynamo_output::errln;
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
+use serde_json::Value;
 
 use crate::{
     args,
@@ -16,6 +21,12 @@ use crate::{
     output,
     patience::Patience,
     progress::Progress,
+    tables::{
+        api::CallError,
+        description,
+        find::{self, ApiEndpoint},
+        store::ApiStore,
+    },
 };
 
 const EXAMPLES: &str = "\
@@ -52,7 +63,7 @@ pub struct Command {
     #[command(flatten)]
     patience: Patience,
     #[command(flatten)]
-    endpoint: args::Endpoint,
+    endpoint: ApiEndpoint,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -61,6 +72,37 @@ enum Beginning {
     Now,
     /// At the oldest record that the stream has
     Oldest,
+}
+
+/// The port at which it reads the stream.
+enum Door {
+    Clients(Records),
+    Api(ApiStore),
+}
+
+impl Door {
+    async fn read(&self, operation: Operation, parameters: &Value) -> Result<ReadStreamResponse, Failure> {
+        let api = match self {
+            Self::Api(api) => api,
+            Self::Clients(records) => {
+                let request = ReadStreamRequest {
+                    operation: operation.name().to_owned(),
+                    parameters: parameters.to_string().into(),
+                };
+                return Ok(records.read_stream(request).await?);
+            }
+        };
+        match api.call(operation, parameters).await {
+            Ok(answer) => Ok(ReadStreamResponse { answer: answer.to_string().into(), ..Default::default() }),
+            Err(error) if error.0.is_transient() || error.0.is_wrong_key() || error.is("AccessDeniedException") => {
+                Err(error.into())
+            }
+            Err(CallError(Error::Api { name, message })) => {
+                Ok(ReadStreamResponse { error: name, message, ..Default::default() })
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
 }
 
 /// The file of `--resume`.
@@ -91,7 +133,7 @@ impl Position {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let mut position = Position::load(self.resume.clone().map(Checkpoint), &self.table)?;
-        let records = self.patience.records(&self.endpoint.connect().await?, &Progress::default());
+        let door = self.connect().await?;
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let start = match self.from {
             Beginning::Now => Start::Now,
@@ -101,15 +143,26 @@ impl Command {
         // The bookmark behind the last record that was printed.
         let mut printed = position.saved.clone();
         let ended = tokio::select! {
-            ended = self.follow(&records, &mut follower, &mut printed, &mut position) => ended,
+            ended = self.follow(&door, &mut follower, &mut printed, &mut position) => ended,
             _ = stop.told() => Ok(()),
         };
         position.save(&printed).and(ended)
     }
 
+    async fn connect(&self) -> Result<Door, Failure> {
+        if let Some(api) = self.endpoint.named_api().await? {
+            // A wrong URL or key shows at once.
+            description::find(&api, &self.table).await?;
+            return Ok(Door::Api(ApiStore::new(api, self.patience.patience, &Progress::default())));
+        }
+        let client = self.endpoint.cluster.connect().await?;
+        find::note_unused_key(find::TO_USE_THE_KEY);
+        Ok(Door::Clients(self.patience.records(&client, &Progress::default())))
+    }
+
     async fn follow(
         &self,
-        records: &Records,
+        door: &Door,
         follower: &mut Follower,
         printed: &mut Bookmark,
         position: &mut Position,
@@ -118,8 +171,7 @@ impl Command {
         loop {
             match follower.next_step() {
                 NextStep::Call(operation, parameters) => {
-                    let (operation, parameters) = (operation.name().to_owned(), parameters.to_string().into());
-                    let response = records.read_stream(ReadStreamRequest { operation, parameters }).await?;
+                    let response = door.read(operation, &parameters).await?;
                     output::raw(self.lines(follower, &response)?.as_bytes())?;
                     printed.clone_from(follower.bookmark());
                 }

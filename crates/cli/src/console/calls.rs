@@ -66,6 +66,9 @@ pub enum Call {
         top: u32,
     },
     Dynamodb(TableCall),
+    Truncate {
+        table: String,
+    },
     Put {
         bucket: String,
         key: Data,
@@ -130,6 +133,7 @@ impl Console {
         Ok(match call {
             Call::About => json!({
                 "may_write": self.source.may_write(),
+                "only_tables": matches!(self.source, Source::Tables { .. }),
                 "local_nodes": Value::from_iter(self.source.local_nodes()?.into_iter().map(|row| row.id)),
             }),
             Call::Cluster { epoch } => cluster(&self.client().await?, epoch).await?,
@@ -153,6 +157,7 @@ impl Console {
                 documents::hot(&self.client().await?.hot_keys(Duration::from_secs(seconds), top).await?)
             }
             Call::Dynamodb(call) => self.tables.pass_on(call, &self.source).await?,
+            Call::Truncate { table } => self.tables.truncate(&table, &self.source).await?.into(),
             Call::Put { bucket, key, value, context } => {
                 let put = Put { context: context_of(&context)?, ..Put::new(bucket, key.0, value.0) };
                 json!({ "siblings": self.client().await?.put(put).await?.siblings })
@@ -186,7 +191,7 @@ impl Console {
     fn layout(&self) -> Result<&Layout, Failure> {
         match &self.source {
             Source::Local(layout) => Ok(layout),
-            Source::Remote { .. } => {
+            Source::Remote { .. } | Source::Tables { .. } => {
                 Err(Failure::usage("only a cluster of `dynamo local` can do this: nothing was done"))
             }
         }

@@ -21,6 +21,7 @@ use crate::{
         control::{self, Row},
         layout::Layout,
     },
+    tables::api::Api,
 };
 
 /// The cluster that a console shows.
@@ -36,12 +37,19 @@ pub enum Source {
         /// Whether the console may change data.
         may_write: bool,
     },
+    /// Only the tables of a cluster whose clients' port is out of reach.
+    Tables {
+        /// Reaches them.
+        api: Api,
+        /// Whether the console may change them.
+        may_write: bool,
+    },
 }
 
 impl Source {
     /// Whether the console may change data.
     pub fn may_write(&self) -> bool {
-        !matches!(self, Self::Remote { may_write: false, .. })
+        !matches!(self, Self::Remote { may_write: false, .. } | Self::Tables { may_write: false, .. })
     }
 
     /// The client's settings. Those of a local cluster change with its nodes.
@@ -52,6 +60,11 @@ impl Source {
                 Config { tls: layout.caller(), ..Config::new(endpoints) }
             }
             Self::Remote { config, .. } => Config::clone(config),
+            Self::Tables { .. } => {
+                return Err(Failure::usage(
+                    "this page needs the clients' port: start the console with that --endpoint",
+                ));
+            }
         })
     }
 
@@ -59,6 +72,7 @@ impl Source {
         Ok(match self {
             Self::Local(_) => self.local_nodes()?.into_iter().filter_map(|row| row.dynamodb?.parse().ok()).collect(),
             Self::Remote { dynamodb, .. } => dynamodb.clone(),
+            Self::Tables { api, .. } => api.urls().cloned().collect(),
         })
     }
 

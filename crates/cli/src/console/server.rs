@@ -65,6 +65,7 @@ const FILES: &[(&str, &str)] = embedded!(
     "chart.js",
     "search.js",
     "items.js",
+    "download.js",
     "editor.js",
     "partiql.js",
     "hot.js"

@@ -1,8 +1,6 @@
 //! Signs the pages' calls of the DynamoDB API with the user's access key, and passes them on. So a page never has the
 //! secret, and the port need not allow its origin.
 
-use std::sync::Arc;
-
 use dynamo_dynamodb::Operation;
 use serde::Deserialize;
 use serde_json::Value;
@@ -10,8 +8,14 @@ use tokio::sync::Mutex;
 
 use super::Source;
 use crate::{
+    consumers,
     failure::Failure,
-    tables::api::{self, Api},
+    progress::Progress,
+    tables::{
+        api::{self, Api},
+        description,
+        truncate::truncate,
+    },
 };
 
 /// What the pages need.
@@ -53,19 +57,32 @@ impl TableCall {
 
 /// Its client changes with the nodes of a local cluster.
 #[derive(Default)]
-pub struct Tables(Mutex<Option<Arc<Api>>>);
+pub struct Tables(Mutex<Option<Api>>);
 
 impl Tables {
     /// Returns the API's answer, which may be one of its errors.
     pub async fn pass_on(&self, call: TableCall, source: &Source) -> Result<Value, Failure> {
         let operation =
             call.operation().ok_or_else(|| Failure::usage("the console lacks this operation: nothing was done"))?;
-        let (urls, mut known) = (source.dynamodb()?, self.0.lock().await);
-        let api = match known.as_ref().filter(|api| api.urls().eq(&urls)) {
+        Ok(self.api(source).await?.send(None, operation, &call.parameters).await?)
+    }
+
+    /// Returns the number of deleted items.
+    pub async fn truncate(&self, table: &str, source: &Source) -> Result<u64, Failure> {
+        let api = self.api(source).await?;
+        let silent = Progress::default();
+        truncate(&consumers::client(&api, &silent), &description::of(&api, table).await?, &silent).await
+    }
+
+    async fn api(&self, source: &Source) -> Result<Api, Failure> {
+        if let Source::Tables { api, .. } = source {
+            return Ok(api.clone());
+        }
+        let urls = source.dynamodb()?;
+        let mut known = self.0.lock().await;
+        Ok(match known.as_ref().filter(|api| api.urls().eq(&urls)) {
             Some(api) => api.clone(),
-            None => known.insert(Arc::new(Api::new(&urls, source.config()?.tls.as_ref())?)).clone(),
-        };
-        drop(known);
-        Ok(api.send(None, operation, &call.parameters).await?)
+            None => known.insert(Api::new(&urls, source.config()?.tls.as_ref())?).clone(),
+        })
     }
 }

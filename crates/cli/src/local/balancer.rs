@@ -1,7 +1,11 @@
 //! One address for applications, which outlives any node. It gives each connection to the next node that is ready, as
 //! a Service in Kubernetes does. It passes bytes on unread, so TLS and signatures work as they do without it.
 
-use std::{convert::Infallible, net::Ipv4Addr, time::Duration};
+use std::{
+    convert::Infallible,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
 
 use tokio::{
     io::copy_bidirectional,
@@ -37,8 +41,15 @@ pub async fn listen(given: Option<u16>, client_port: u16) -> Result<TcpListener,
     })
 }
 
+/// The same port at `[::1]`, to which `localhost` may lead. A machine need not have IPv6.
+pub async fn twin(address: SocketAddr) -> Option<TcpListener> {
+    let is_local = address.ip() == Ipv4Addr::LOCALHOST || address.ip() == Ipv4Addr::UNSPECIFIED;
+    if is_local { TcpListener::bind((Ipv6Addr::LOCALHOST, address.port())).await.ok() } else { None }
+}
+
 /// `targets` gives the present nodes.
-pub async fn serve(listener: TcpListener, targets: impl Fn() -> Vec<Target>) -> Infallible {
+pub async fn serve(listener: Option<TcpListener>, targets: impl Fn() -> Vec<Target>) -> Infallible {
+    let Some(listener) = listener else { return std::future::pending().await };
     for turn in (0..usize::MAX).cycle() {
         match listener.accept().await {
             Ok((client, _)) => drop(tokio::spawn(pass_on(client, targets(), turn))),

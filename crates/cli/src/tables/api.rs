@@ -103,7 +103,7 @@ impl Api {
         let name = variable("DYNAMO_DYNAMODB_SERVER_NAME").or_else(|| tls?.server_name.clone()).filter(|_| !is_plain);
         let (mut urls, mut addresses) = (Vec::from_iter(urls.iter().map(|url| (url.clone(), url.clone()))), Vec::new());
         for (_, url) in urls.iter_mut().filter(|_| name.is_some()) {
-            let address = url.host_str().and_then(|host| host.parse::<IpAddr>().ok());
+            let address = url.host_str().and_then(|host| host.trim_matches(['[', ']']).parse::<IpAddr>().ok());
             addresses
                 .extend(address.filter(|_| url.set_host(name.as_deref()).is_ok()).map(|ip| SocketAddr::new(ip, 0)));
         }
@@ -133,6 +133,12 @@ impl Api {
     /// Its URLs, as they were given.
     pub fn urls(&self) -> impl Iterator<Item = &Url> {
         self.urls.iter().map(|(given, _)| given)
+    }
+
+    /// Whether a DynamoDB API answers at the first URL. The request has no credentials.
+    pub async fn is_there(&self) -> bool {
+        let answer = self.client.get(self.urls[0].1.clone()).send().await;
+        answer.is_ok_and(|answer| answer.headers().contains_key("x-amzn-requestid"))
     }
 
     /// Whether expired credentials may be replaced while the process runs.

@@ -4,7 +4,7 @@ pub use dynamo_text::inert;
 use dynamo_text::is_active;
 use serde_json::Value;
 
-use crate::exchange::plain;
+use crate::exchange::{import::is_formula, plain};
 
 /// An item on one line: as plain JSON with its key in front, or as DynamoDB JSON.
 pub fn json(item: &Value, keys: &[String], is_typed: bool) -> String {
@@ -41,11 +41,27 @@ pub fn for_spreadsheet(value: &Value) -> String {
     }
 }
 
+/// What to tell the user if an import of the item's row of CSV would give another item.
+pub fn loss_in_csv(item: &Value, keys: &[String]) -> Option<String> {
+    let what =
+        item.as_object()?.iter().find_map(|(name, value)| match value["S"].as_str().or(value["B"].as_str()) {
+            text if is_formula(name) || text.is_some_and(is_formula) => {
+                Some(format!("{name:?} gets an apostrophe in front, which `dynamo import --strip-apostrophes` removes"))
+            }
+            Some(text) if text.trim().is_empty() => {
+                Some(format!("CSV may not tell the blank {name:?} from a missing one"))
+            }
+            _ if value.get("S").is_none() && !keys.contains(name) => {
+                Some(format!("CSV does not keep the type of {name:?}"))
+            }
+            _ => None,
+        })?;
+    Some(format!("{what}. For an exact copy, use --typed"))
+}
+
 /// Puts an apostrophe in front of a text that a spreadsheet would compute.
 pub fn no_formula(text: &str) -> String {
-    let is_formula =
-        text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-    if is_formula { format!("'{text}") } else { text.to_owned() }
+    if is_formula(text) { format!("'{text}") } else { text.to_owned() }
 }
 
 #[cfg(test)]

@@ -1,23 +1,20 @@
 //! Creates tables from their definitions, and writes the items that belong to these.
 
 use clap::Args;
-use dynamo_consumers::calls::{BATCH_ITEMS, put_request};
 use dynamo_dynamodb::Operation;
-use futures_util::{StreamExt, TryStreamExt, stream};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
-    api::Api,
-    description::{self, Description, text},
+    api::{Api, PATIENCE},
+    changes,
+    description::{self, Description},
+    store::ApiStore,
 };
 use crate::{
-    consumers,
-    exchange::{definitions::TableDefinition, import::Items},
+    exchange::{Name, definitions::TableDefinition, import::Import, store::Stores},
     failure::Failure,
-    progress::Progress,
+    progress::{Progress, counted},
 };
-
-const BATCHES_AT_ONCE: usize = 8;
 
 /// The values for the references of templates.
 #[derive(Debug, Clone, Args)]
@@ -52,12 +49,9 @@ pub async fn missing<'a>(
                  delete it first"
             )));
         }
-        let indexes = wanted.indexes().map(|index| text(&index["IndexName"]));
-        let lacking = indexes.filter(|name| found.indexes().all(|own| own["IndexName"] != *name));
-        let stream = wanted.0.get("StreamSpecification").filter(|its| **its != found.0["StreamSpecification"]);
-        for what in lacking.map(|name| format!("the index {name}")).chain(stream.map(|_| "this stream".to_owned())) {
-            progress
-                .note(format_args!("warning: the table {name} exists without {what}. `dynamo table update` adds it"));
+        for change in changes::between(api, found, table).await? {
+            let cure = if change.calls.is_empty() { "Only a new table can" } else { "`dynamo table apply` would" };
+            progress.note(format_args!("warning: the table {name} exists, and differs. {cure} {}", change.sentence));
         }
     }
     Ok(missing)
@@ -87,37 +81,27 @@ pub async fn check_items(table: &TableDefinition, progress: &Progress) -> Result
     let checked = match &table.bad_item {
         Some(why) => Err(Failure::usage(why)),
         None if table.items.is_empty() => Ok(0),
-        None => for_items(table, progress, async |_| Ok(())).await,
+        None => Import::check_seed(table, progress).await,
     };
     checked.map_err(|failure| failure.and("Nothing was created. Correct that, or leave the items out with --no-items"))
 }
 
 /// Writes the items of a definition.
 pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Result<(), Failure> {
-    progress.stage(format!("filling {}", table.name));
-    let client = consumers::client(api, progress);
-    let write_batch = async |items: &[Value]| {
-        let mut puts = items.iter().cloned().map(put_request).collect();
-        client.write(&table.name, &mut puts, json!({}), &|_| {}).await.map_err(consumers::failure)
-    };
-    let write = async |items: &[Value]| {
-        let batches = stream::iter(items.chunks(BATCH_ITEMS)).map(Ok);
-        batches.try_for_each_concurrent(BATCHES_AT_ONCE, &write_batch).await
-    };
+    let import = Import::of_seed(table.items.clone(), Some(Name::Table(table.name.clone())));
     let unfinished = format!("The table {} lacks some of its items: delete it, and create it again", table.name);
-    for_items(table, progress, write).await.map(drop).map_err(|failure| failure.and(&unfinished))
+    seed(&import, &ApiStore::new(api.clone(), PATIENCE, progress), progress)
+        .await
+        .map(drop)
+        .map_err(|failure| failure.and(&unfinished))
 }
 
-async fn for_items(
-    table: &TableDefinition,
-    progress: &Progress,
-    each: impl AsyncFn(&[Value]) -> Result<(), Failure>,
-) -> Result<u64, Failure> {
-    let (mut items, mut count) = (Items::open(&table.items, &table.settings.to_string()).map_err(Failure::usage)?, 0);
-    while let Some(some) = items.next(progress).await.map_err(Failure::usage)? {
-        each(&some).await?;
-        count += some.len() as u64;
-        progress.add(some.len() as u64, 0);
+/// Runs the import of a seed, which has to take each item. Returns where they went, and their number.
+pub async fn seed(import: &Import, stores: &dyn Stores, progress: &Progress) -> Result<(Name, u64), Failure> {
+    let imported = import.run(stores, progress).await?;
+    imported.ended?;
+    match imported.counts.failures {
+        0 => Ok((imported.name, imported.counts.keys)),
+        failures => Err(Failure::usage(format!("the {} has refused {}", imported.name, counted(failures, "item")))),
     }
-    Ok(count)
 }

@@ -25,6 +25,29 @@ pub async fn of(api: &Api, name: &str) -> Result<Description, CallError> {
     Ok(Description(api.call(Operation::DescribeTable, &json!({ "TableName": name })).await?["Table"].take()))
 }
 
+/// Adds the settings that need calls of their own: the TTL and the tags.
+pub async fn complete(api: &Api, table: &mut Description) -> Result<(), CallError> {
+    let expiry =
+        api.call(Operation::DescribeTimeToLive, &json!({ "TableName": table.name() })).await?["TimeToLiveDescription"]
+            .take();
+    table.0["TimeToLiveSpecification"] =
+        json!({ "Enabled": expiry["TimeToLiveStatus"] == "ENABLED", "AttributeName": expiry["AttributeName"] });
+    table.0["Tags"] =
+        api.call(Operation::ListTagsOfResource, &json!({ "ResourceArn": table.0["TableArn"] })).await?["Tags"].take();
+    Ok(())
+}
+
+/// The same for recovery. After a failure it shows as off.
+pub async fn add_recovery(api: &Api, table: &mut Description) -> Result<(), CallError> {
+    let backups = api.call(Operation::DescribeContinuousBackups, &json!({ "TableName": table.name() })).await;
+    let mut recovery =
+        backups.as_ref().unwrap_or(&Value::Null)["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]
+            .clone();
+    recovery["PointInTimeRecoveryEnabled"] = (recovery["PointInTimeRecoveryStatus"] == "ENABLED").into();
+    table.0["PointInTimeRecoverySpecification"] = recovery;
+    backups.map(drop)
+}
+
 /// `None` if there is no such table.
 pub async fn find(api: &Api, name: &str) -> Result<Option<Description>, CallError> {
     match of(api, name).await {

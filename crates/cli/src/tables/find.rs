@@ -1,6 +1,6 @@
 //! Finds a cluster's DynamoDB API by its clients' port, and the other way round. So `--endpoint` takes either.
 
-use std::time::Duration;
+use std::{sync::Once, time::Duration};
 
 use clap::Args;
 use dynamo_client::{Client, Config};
@@ -14,6 +14,8 @@ use crate::{args, failure::Failure};
 /// What to tell a user whose cluster shows no API.
 pub const UNKNOWN: &str = "no DynamoDB API of this cluster is known: nothing was read or written. Give its URL with \
     --dynamodb-endpoint. In Kubernetes, the cluster needs spec.dynamodb";
+/// For [`note_unused_key`], if the command can use one.
+pub const TO_USE_THE_KEY: &str = "To use the key, give the URL of the DynamoDB API as --endpoint";
 /// A command knows this many nodes, so that it gets past a lost one.
 pub const NODES: usize = 3;
 /// How long to wait for an answer without which the command can go on.
@@ -49,6 +51,23 @@ impl ApiEndpoint {
         Api::new(&urls, config.tls.as_ref())
     }
 
+    /// The API, if the user has named it instead of the clients' port. A script may have set the variable for its
+    /// other commands, so that gives way to an endpoint.
+    pub async fn named_api(&self) -> Result<Option<Api>, Failure> {
+        let config = self.cluster.config()?;
+        let url = match &self.dynamodb_endpoint {
+            Some(url) if is_flag() || !self.cluster.is_given() => Some(url.clone()),
+            _ if self.cluster.is_given() => api_port(&config).await.map(|port| port.url),
+            _ => None,
+        };
+        url.map(|url| Api::new(&[url], config.tls.as_ref())).transpose()
+    }
+
+    /// Whether the user has named only the API's URL. A local cluster would be another one.
+    pub fn is_only_api(&self) -> bool {
+        self.dynamodb_endpoint.is_some() && is_flag() && !self.cluster.is_given()
+    }
+
     /// The given URL, or else those of up to so many nodes of the client's cluster.
     pub async fn urls_with(&self, client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
         match &self.dynamodb_endpoint {
@@ -60,9 +79,22 @@ impl ApiEndpoint {
 
     /// As [`args::Endpoint::command`].
     pub fn command(&self, command: &str) -> String {
-        let is_flag = std::env::var_os("DYNAMO_DYNAMODB_ENDPOINT").is_none_or(|value| value.is_empty());
-        let flag = self.dynamodb_endpoint.as_ref().filter(|_| is_flag).map(|url| format!(" --dynamodb-endpoint {url}"));
+        let flag =
+            self.dynamodb_endpoint.as_ref().filter(|_| is_flag()).map(|url| format!(" --dynamodb-endpoint {url}"));
         self.cluster.command(command) + &flag.unwrap_or_default()
+    }
+}
+
+fn is_flag() -> bool {
+    std::env::var_os("DYNAMO_DYNAMODB_ENDPOINT").is_none_or(|value| value.is_empty())
+}
+
+/// Tells a user who has set an access key that its rights and limits do not apply.
+pub fn note_unused_key(advice: &str) {
+    static NOTED: Once = Once::new();
+    if std::env::var_os("AWS_ACCESS_KEY_ID").is_some_and(|id| !id.is_empty()) {
+        NOTED
+            .call_once(|| dynamo_output::errln!("note: this uses the clients' port, and not the access key. {advice}"));
     }
 }
 
@@ -85,7 +117,15 @@ pub struct ApiPort {
 /// What answers at the only endpoint, if that is a DynamoDB API. An `https://` endpoint is taken for one, because the
 /// clients' port needs `--tls-ca`.
 pub async fn api_port(config: &Config) -> Option<ApiPort> {
-    let ([address], None) = (&config.endpoints[..], &config.tls) else { return None };
+    let [address] = &config.endpoints[..] else { return None };
+    if let Some(tls) = &config.tls {
+        // Only the clients' port takes certificates and tokens.
+        let url = url(&format!("https://{address}"))
+            .ok()
+            .filter(|_| config.wants_tls && tls.certificate.is_none() && tls.token.is_none())?;
+        let is_api = Api::new(std::slice::from_ref(&url), Some(tls)).ok()?.is_there().await;
+        return is_api.then_some(ApiPort { url, endpoint: None });
+    }
     if config.wants_tls {
         return Some(ApiPort { url: url(&format!("https://{address}")).ok()?, endpoint: None });
     }

@@ -8,14 +8,20 @@
 //! - [`description`]: asks for tables' descriptions
 //! - [`create`]: creates the tables of files, with their items
 //! - [`seed`]: the same for `--seed`
+//! - [`changes`]: what makes a table equal to a definition
+//! - [`store`]: exports and imports with an access key
+//! - [`truncate`]: empties a table
 //! - [`cells`]: prints items so that they stay text
 
 pub mod api;
 mod aws_hosts;
 pub mod cells;
+pub mod changes;
 pub mod create;
 pub mod description;
 pub mod find;
 pub mod seed;
 pub mod server;
 pub mod signer;
+pub mod store;
+pub mod truncate;

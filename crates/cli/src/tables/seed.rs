@@ -53,7 +53,7 @@ impl SeedFlags {
         if let Some(why) = definitions.tables.iter().find_map(|table| table.bad_item.as_ref()) {
             return Err(Failure::usage(format!("nothing was started: {why}")));
         }
-        definitions.notes.iter().for_each(|note| dynamo_output::errln!("note: {note}"));
+        definitions.notes.iter().for_each(|note| dynamo_output::errln!("note: {}", dynamo_text::inert(note)));
         let named = Vec::from_iter(self.seeds.iter().filter_map(|path| with_table(path)));
         if !self.seeds.is_empty() && definitions.tables.is_empty() && definitions.others.is_empty() && named.is_empty()
         {
@@ -92,12 +92,8 @@ impl Seeds {
                 if was_seeded && !is_new(&import) || import.names_its_target().await?.is_none() {
                     continue;
                 }
-                let imported = import.run(records.clone(), progress).await?;
-                let (name, counts) = imported.ended.map(|()| (imported.name, imported.counts))?;
-                if counts.failures > 0 {
-                    return Err(Failure::usage(format!("the {name} has refused {}", counted(counts.failures, "item"))));
-                }
-                progress.note(format_args!("seeded the {name} with {}", counted(counts.keys, "item")));
+                let (name, items) = create::seed(&import, &records, progress).await?;
+                progress.note(format_args!("seeded the {name} with {}", counted(items, "item")));
             }
         }
         Ok(())

@@ -1,12 +1,13 @@
 //! Converts the items of one table between the stored format and DynamoDB JSON, and makes writes of them.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_database::{TableSchema, definition::Definition};
 use dynamo_item::{Error, IndexKey, Key, Mutation, Response};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use crate::{
     error::{ApiError, Result, ensure},
@@ -15,7 +16,7 @@ use crate::{
     program::{Change, Program, Wanted, Written},
     schema::{KeyAttribute, Origin, Schema, index_keys},
     tables::{self, template},
-    value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, Type, Value, number::Number, text},
+    value::{Document, ITEM_SIZE_MAX, JsonWriter, Literal, TOO_LARGE, Type, Value, number::Number, text},
 };
 
 /// The keys and local indexes of a table. Clones are cheap.
@@ -48,7 +49,7 @@ impl ItemFormat {
 
     /// Reads `{"Item": {...}}`, with the checks of `PutItem`. Returns the item's key, and the item as it is stored.
     pub fn from_json(&self, json: &[u8]) -> Result<(Key, Bytes)> {
-        let Line { item } = parse(json)?;
+        let Line { item } = parse(json).map_err(|error| naming_attribute(error, json))?;
         Ok((self.check(&item)?.0, item.bytes().clone()))
     }
 
@@ -89,7 +90,7 @@ impl ItemFormat {
     /// A table may have items that one of its global indexes leaves out. A copy must take them too.
     fn check(&self, item: &Document) -> Result<(Key, Vec<IndexKey>)> {
         let key = self.schema.key_of_item(item)?;
-        ensure!(item.size() <= ITEM_SIZE_MAX, "{TOO_LARGE}");
+        ensure!(item.size() <= ITEM_SIZE_MAX, "{TOO_LARGE} of 400 KB");
         let index_keys = index_keys(&self.schema.indexes, item, &key.sort_key, Origin::Put)?;
         Ok((key, index_keys))
     }
@@ -129,6 +130,26 @@ pub fn item_to_json(value: &Bytes, out: &mut Vec<u8>) -> Result<usize> {
     json.key("Item").document(&item);
     out.extend_from_slice(&json.finish());
     Ok(item.size())
+}
+
+/// A column says little about a line that a reader has made from another form.
+fn naming_attribute(error: ApiError, json: &[u8]) -> ApiError {
+    if error.message() == TOO_LARGE {
+        return ApiError::validation(format!("{TOO_LARGE} of 400 KB"));
+    }
+    let line: BTreeMap<String, BTreeMap<String, &RawValue>> = serde_json::from_slice(json).unwrap_or_default();
+    match line
+        .get("Item")
+        .into_iter()
+        .flatten()
+        .find(|(_, value)| serde_json::from_str::<Literal>(value.get()).is_err())
+    {
+        Some((name, _)) => {
+            let why = error.message().rsplit_once(" at line ").map_or(error.message(), |(why, _)| why);
+            ApiError::validation(format!("{why}, in the attribute \"{name:.255}\""))
+        }
+        None => error,
+    }
 }
 
 /// Whether the API could have made these bytes. Expressions rely on the order, and answers on valid UTF-8.

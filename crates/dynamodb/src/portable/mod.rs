@@ -10,7 +10,7 @@ pub mod settings;
 use dynamo_admission::Access;
 use dynamo_database::{catalog, definition::Definition, regions::check_region_name, streams::about_now_ms};
 use dynamo_item::{Item, Key};
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub use self::item::{ItemFormat, item_to_json};
 use crate::{
@@ -130,6 +130,12 @@ pub async fn open(
         Some(table) => crate::regions::check_open(&table).and_then(|()| ItemFormat::new(&table.definition)),
         None => Err(ApiError::new(ErrorKind::NotFound, format!("the table {name} was deleted"))),
     }
+}
+
+/// The definition in the result of [`settings::read`].
+pub fn definition_in(settings: &Value) -> Result<String> {
+    let kept = settings::members(settings).filter(|(name, _)| template::SETTINGS.contains(&name.as_str()));
+    Ok(template::write(&template::read(&Value::from_iter(kept.map(|(name, its)| (name, its.clone()))).to_string())?))
 }
 
 /// The same definition with expiry switched off.

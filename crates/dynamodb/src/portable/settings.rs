@@ -24,14 +24,35 @@ pub const SETTINGS: [&str; 14] = [
 const SILENT: &str = "TableArn TableId TableStatus TableSizeBytes TableClassSummary ItemCount CountsAreIncomplete \
     CreationDateTime LatestStreamArn LatestStreamLabel BillingModeSummary RestoreSummary SSESpecification \
     SSEDescription WarmThroughput ContributorInsightsSpecification";
+/// The members of an index, also in a description.
+const OF_INDEX: &str = "IndexName KeySchema Projection ProvisionedThroughput OnDemandThroughput WarmThroughput \
+    IndexArn IndexStatus IndexSizeBytes ItemCount Backfilling ContributorInsightsSpecification";
+/// The members of the other sections.
+const OF_SECTIONS: [(&str, &str); 6] = [
+    ("Projection", "ProjectionType NonKeyAttributes"),
+    ("StreamSpecification", "StreamEnabled StreamViewType"),
+    ("TimeToLiveSpecification", "Enabled AttributeName"),
+    ("OnDemandThroughput", "MaxReadRequestUnits MaxWriteRequestUnits"),
+    (
+        "ProvisionedThroughput",
+        "ReadCapacityUnits WriteCapacityUnits NumberOfDecreasesToday LastIncreaseDateTime LastDecreaseDateTime",
+    ),
+    (
+        "PointInTimeRecoverySpecification",
+        "PointInTimeRecoveryEnabled RecoveryPeriodInDays PointInTimeRecoveryStatus EarliestRestorableDateTime \
+         LatestRestorableDateTime",
+    ),
+];
 
 /// The parameters of `CreateTable`, perhaps with `TimeToLiveSpecification` and `PointInTimeRecoverySpecification`.
 /// `notes` gets what is left out.
 pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value, String> {
     let is_known = |key: &str| SETTINGS.contains(&key) || SILENT.split(' ').any(|own| own == key);
     for (key, _) in members(given).filter(|(key, _)| !is_known(key)) {
-        notes.push(format!("the table {name} gets no {key}, because this store has no such setting"));
+        let why = if key == "Replicas" { "`dynamo region add` makes them" } else { "this store has no such setting" };
+        notes.push(format!("the table {name} gets no {key}, because {why}"));
     }
+    notes.extend(misplaced(given).iter().map(|what| format!("the table {name}: {what}")));
     let mut counts = members(&given["ProvisionedThroughput"]).chain(members(&given["OnDemandThroughput"]));
     let is_wrong = |(key, its): &(&String, &Value)| {
         key.ends_with("Units") && text(its).is_some_and(|its| its.trim().parse::<f64>().is_err())
@@ -49,6 +70,33 @@ pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value,
     }
     settings["AttributeDefinitions"] = used.into();
     Ok(settings)
+}
+
+/// What is left out within the settings that a table keeps.
+fn misplaced(given: &Value) -> Vec<String> {
+    let mut found = Vec::new();
+    for key in ["LocalSecondaryIndexes", "GlobalSecondaryIndexes"] {
+        if !given[key].is_null() && !given[key].is_array() {
+            found.push(format!("{key} is left out, because it is no list"));
+        }
+    }
+    let mut check = |section: &Value, place: &str, known: &str| {
+        if !section.is_null() && !section.is_object() {
+            found.push(format!("{place} is left out, because it is no object"));
+        }
+        for (key, _) in members(section).filter(|(key, _)| !known.split(' ').any(|own| own == *key)) {
+            found.push(format!("{key} is left out, because {place} has no such setting"));
+        }
+    };
+    let indexes = || list(&given["LocalSecondaryIndexes"]).chain(list(&given["GlobalSecondaryIndexes"]));
+    indexes().for_each(|index| check(index, &format!("the index {}", index["IndexName"]), OF_INDEX));
+    for owner in indexes().chain([given]) {
+        OF_SECTIONS.iter().for_each(|(section, known)| check(&owner[section], section, known));
+    }
+    for index in indexes().filter(|index| index["Projection"].is_null()) {
+        found.push(format!("the index {} gets KEYS_ONLY, because it has no Projection", index["IndexName"]));
+    }
+    found
 }
 
 fn settings(name: &str, given: &Value) -> Value {

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Any other setting is refused, so that an earlier release does not create half of a later one's table.
-const SETTINGS: [&str; 12] = [
+pub(crate) const SETTINGS: [&str; 12] = [
     "AttributeDefinitions",
     "KeySchema",
     "LocalSecondaryIndexes",

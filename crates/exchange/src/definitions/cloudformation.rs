@@ -42,6 +42,8 @@ pub fn add(found: &mut Definitions, document: &Value, references: &References, p
         let kind = resource["Type"].as_str().unwrap_or_default();
         if TABLE_TYPES.contains(&kind) {
             first_error = first_error.and(template.add_table(found, name, resource));
+        } else if kind.to_lowercase().contains("::dynamo") && !kind.starts_with("Custom::") {
+            found.notes.push(format!("{name} is left out, because its type is {kind}, and not {}", TABLE_TYPES[0]));
         } else if resource.get(MISSING).is_some() {
             template.evaluate(resource)?;
         } else if name.starts_with("Fn::")
@@ -82,6 +84,9 @@ impl Template<'_> {
             let is_kept = SETTINGS.contains(&key.as_str()) || key == "PrimaryKey";
             settings[key] = if is_kept { self.evaluate(value).map_err(in_resource)? } else { Value::Null };
         }
+        if resource["Type"] == TABLE_TYPES[1] && settings.is_object() {
+            self.add_global_limits(&resource["Properties"], &mut settings).map_err(in_resource)?;
+        }
         if let Some(simple) = settings.as_object_mut().filter(|_| resource["Type"] == SIMPLE) {
             let key = simple.remove("PrimaryKey").unwrap_or_default();
             let name = text(&key["Name"]).unwrap_or("id".to_owned());
@@ -92,11 +97,27 @@ impl Template<'_> {
         found.add_table(&settings, Some(name)).map(drop)
     }
 
+    /// A global table has its limit for writes once, and that for reads in each replica.
+    fn add_global_limits(&self, properties: &Value, settings: &mut Value) -> Result<(), String> {
+        const WRITES: &str = "WriteOnDemandThroughputSettings";
+        let read =
+            self.evaluate(&properties["Replicas"][0]["ReadOnDemandThroughputSettings"]["MaxReadRequestUnits"])?;
+        let write = self.evaluate(&properties[WRITES]["MaxWriteRequestUnits"])?;
+        if !read.is_null() || !write.is_null() {
+            settings["OnDemandThroughput"] = json!({ "MaxReadRequestUnits": read, "MaxWriteRequestUnits": write });
+        }
+        if let Some(settings) = settings.as_object_mut().filter(|_| !write.is_null()) {
+            settings.remove(WRITES);
+        }
+        Ok(())
+    }
+
     /// `AWS::NoValue` gives null.
     fn evaluate(&self, value: &Value) -> Evaluated {
         if self.depth.get() >= DEPTH_MAX {
-            return Err("its references go round in a circle".to_owned());
+            return Err(format!("its references go round in a circle, or have over {DEPTH_MAX} levels"));
         }
+        self.references.spend(0)?;
         self.depth.update(|depth| depth + 1);
         let misses = self.references.misses();
         let result = match value {
@@ -117,6 +138,7 @@ impl Template<'_> {
             scalar => Ok(scalar.clone()),
         };
         self.depth.update(|depth| depth - 1);
+        self.references.spend(result.as_ref().ok().and_then(Value::as_str).map_or(0, str::len))?;
         // What fails for lack of a value is no error of the template.
         result.or_else(|why| if self.references.misses() > misses { Ok(Value::Null) } else { Err(why) })
     }
@@ -135,8 +157,13 @@ impl Template<'_> {
                 argument.as_str().map_or_else(|| self.text(argument), |its| Ok(its.to_owned()))?.as_str(),
                 &Value::Null,
             )?,
-            "Join" => texts(&argument[1])?.join(&self.text(&argument[0])?).into(),
-            "Split" => self.text(&argument[1])?.split(&self.text(&argument[0])?).collect(),
+            "Join" => {
+                let parts = texts(&argument[1])?;
+                let separator = self.text(&argument[0])?;
+                self.references.spend(parts.len() * separator.len())?;
+                parts.join(&separator).into()
+            }
+            "Split" => self.list_of(self.text(&argument[1])?.split(&self.text(&argument[0])?))?,
             "Select" => {
                 let (at, all) = (self.text(&argument[0])?, self.evaluate(&argument[1])?);
                 at.parse()
@@ -171,6 +198,10 @@ impl Template<'_> {
         })
     }
 
+    fn list_of<'a>(&self, parts: impl Iterator<Item = &'a str>) -> Evaluated {
+        parts.map(|part| self.references.spend(0).map(|()| part)).collect()
+    }
+
     fn holds(&self, condition: &str) -> Result<bool, String> {
         let defined = self.document["Conditions"].get(condition).ok_or(format!("there is no condition {condition}"))?;
         Ok(text(&self.evaluate(defined)?).as_deref() == Some("true"))
@@ -193,12 +224,13 @@ impl Template<'_> {
             _ => self.supplied(if resource.is_null() { "the parameter" } else { "the resource" }, name),
         };
         Ok(match value.as_str().filter(|_| kind.contains("List")) {
-            Some(joined) => joined.split(',').map(str::trim).collect(),
+            Some(joined) => self.list_of(joined.split(',').map(str::trim))?,
             None => value,
         })
     }
 
     fn substitute(&self, pattern: &str, own: &Value) -> Evaluated {
+        self.references.spend(pattern.len())?;
         let mut parts = pattern.split("${");
         let mut result = parts.next().unwrap_or_default().to_owned();
         for part in parts {

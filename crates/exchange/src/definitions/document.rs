@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use serde_yaml::Value as Yaml;
 
-use super::text;
+use super::{bounds, text};
 use crate::{
     import::ending,
     input::{self, Input},
@@ -25,18 +25,43 @@ pub fn read_if_definition(path: &Path) -> Result<Vec<Value>, String> {
         return path.metadata().map(|_| Vec::new()).map_err(|error| unreadable(path, &error));
     }
     let bytes = bytes(path)?;
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(64 << 10)]);
+    let is_yaml = ["yaml", "yml", "template"].contains(&ending.as_str());
+    if is_yaml
+        || ["\"DataModel\"", "\"ModelName\"", "\"KeySchema\"", "AWS::DynamoDB"].iter().any(|sign| head.contains(sign))
+            && !head.starts_with("{\"export\"")
+    {
+        check_size(&bytes, path)?;
+    }
     if bytes.len() as u64 > BYTES_MAX || bytes.starts_with(&[0x1f, 0x8b]) {
         return Ok(Vec::new());
     }
     let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", input::name(path)))?;
     let is_possible = SIGNS.iter().any(|sign| text.contains(sign)) && !text.starts_with("{\"export\"");
-    if is_possible { parse(&text, path) } else { Ok(Vec::new()) }
+    if is_possible {
+        return parse(&text, path);
+    }
+    let checked = if is_yaml { bounds::check_yaml(&text) } else { bounds::check_brackets(&text) };
+    checked.map(|()| Vec::new()).map_err(|why| format!("{}: {why}", input::name(path)))
 }
 
 /// The first document of a file that a template includes.
 pub fn read(path: &Path) -> Result<Value, String> {
-    let text = dynamo_text::decode(bytes(path)?).map_err(|why| format!("{}: {why}", path.display()))?;
+    let bytes = bytes(path)?;
+    check_size(&bytes, path)?;
+    let text = dynamo_text::decode(bytes).map_err(|why| format!("{}: {why}", path.display()))?;
     Ok(parse(&text, path)?.into_iter().next().unwrap_or_default())
+}
+
+fn check_size(bytes: &[u8], path: &Path) -> Result<(), String> {
+    if bytes.len() as u64 <= BYTES_MAX {
+        return Ok(());
+    }
+    Err(format!(
+        "{} is larger than the limit of {} MiB for definitions: give its items to `dynamo import`",
+        input::name(path),
+        BYTES_MAX >> 20
+    ))
 }
 
 fn bytes(path: &Path) -> Result<Vec<u8>, String> {
@@ -49,12 +74,23 @@ fn bytes(path: &Path) -> Result<Vec<u8>, String> {
 fn parse(text: &str, path: &Path) -> Result<Vec<Value>, String> {
     let uncommented =
         Vec::from_iter(text.lines().map(|line| if line.trim_start().starts_with("//") { "" } else { line })).join("\n");
+    let in_file = |why| format!("{}: {why}", input::name(path));
+    bounds::check_json(&uncommented).map_err(in_file)?;
     let as_json = serde_json::Deserializer::from_str(&uncommented).into_iter().collect::<Result<Vec<Value>, _>>();
     let yaml = |document| {
         let mut value = Yaml::deserialize(document)?;
         value.apply_merge().map(|()| from_yaml(value))
     };
     as_json.or_else(|json_error| {
+        bounds::check_yaml(text)
+            .map_err(|why| {
+                if text.trim_start().starts_with(['{', '[']) {
+                    format!("it is no valid JSON ({json_error}), and {why}")
+                } else {
+                    why
+                }
+            })
+            .map_err(in_file)?;
         let as_yaml = serde_yaml::Deserializer::from_str(text).map(yaml).collect::<Result<_, serde_yaml::Error>>();
         as_yaml.map_err(|yaml_error| match text.trim_start().starts_with(['{', '[']) {
             true => format!("{} is no valid JSON: {json_error}", input::name(path)),

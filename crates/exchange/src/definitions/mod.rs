@@ -3,6 +3,7 @@
 //! | module | reads |
 //! | --- | --- |
 //! | `document` | JSON and YAML |
+//! | `bounds` | the same, only to measure them first |
 //! | `table` | the input of `CreateTable`, and a table's description. Each other format is first turned into that |
 //! | `cloudformation` | templates of CloudFormation and SAM |
 //! | `serverless` | the variables of the Serverless Framework, whose resources are such a template |
@@ -10,6 +11,7 @@
 //! | `manifest` | the resource `DynamoTable`, which it also writes |
 //! | `references` | the values that the user gives, and those that are missing |
 
+mod bounds;
 mod cloudformation;
 mod document;
 mod manifest;
@@ -59,7 +61,8 @@ impl Definitions {
         let (mut found, references) = (Self::default(), References::new(parameters));
         let read = paths.iter().try_for_each(|path| found.add_path(path, &references));
         // A missing value makes other things wrong, so it is named first.
-        let checked = references.check_missing().and(read).and_then(|()| references.check_unused());
+        let checked =
+            references.spend(0).and(references.check_missing()).and(read).and_then(|()| references.check_unused());
         checked.map(|()| found).map_err(|why| Failure::usage(format!("nothing was created: {why}")))
     }
 
@@ -80,7 +83,11 @@ impl Definitions {
             return Ok(());
         }
         let is_dump = |folder: &Path| folder.join("schema.json").is_file() || folder.ends_with("dump");
-        let wanted = |entry: &PathBuf| if entry.is_dir() { is_dump(entry) } else { is_data(entry) };
+        // The CDK writes its book-keeping beside the templates.
+        let is_of_cdk = path.ends_with("cdk.out") || path.join("cdk.out").is_file();
+        let is_input =
+            |file: &Path| if is_of_cdk { file.to_string_lossy().ends_with(".template.json") } else { is_data(file) };
+        let wanted = |entry: &PathBuf| if entry.is_dir() { is_dump(entry) } else { is_input(entry) };
         let entries = entries(path)?.into_iter().filter(|entry| wanted(entry) && !entry.ends_with("schema.json"));
         Vec::from_iter(entries).iter().try_for_each(|entry| self.add_path(entry, references))
     }

@@ -1,10 +1,17 @@
 //! The values that the user gives for the references of templates, and the references that still lack one.
 
-use std::{cell::RefCell, collections::BTreeSet};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+};
 
 use dynamo_terminal::called;
 
+/// References can multiply each other's work. Each reference, and each value or 64 bytes that it yields, is a step.
+const STEPS_MAX: usize = 1_000_000;
+
 pub struct References<'a> {
+    steps: Cell<usize>,
     given: &'a [(String, String)],
     /// The names that a template has declared or asked for.
     known: RefCell<BTreeSet<String>>,
@@ -14,12 +21,23 @@ pub struct References<'a> {
 
 impl<'a> References<'a> {
     pub fn new(given: &'a [(String, String)]) -> Self {
-        Self { given, known: RefCell::default(), missing: RefCell::default() }
+        Self { given, steps: Cell::new(0), known: RefCell::default(), missing: RefCell::default() }
     }
 
     pub fn get(&self, name: &str) -> Option<&'a str> {
         self.known.borrow_mut().insert(name.to_owned());
         self.given.iter().rfind(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Counts a step that handles so many bytes. Once it has failed, it always does.
+    pub fn spend(&self, bytes: usize) -> Result<(), String> {
+        self.steps.update(|steps| steps.saturating_add(1 + bytes / 64));
+        if self.steps.get() > STEPS_MAX {
+            return Err(format!(
+                "the references take more than the limit of {STEPS_MAX} steps: write their results into the file"
+            ));
+        }
+        Ok(())
     }
 
     pub fn note_missing(&self, reference: &str, name: &str) {

@@ -3,9 +3,11 @@
 //! A variable without a value becomes a marker, which counts only if a table needs it.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
     env, fs,
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use serde_json::{Map, Value, json};
@@ -18,9 +20,13 @@ use super::{
     text,
 };
 
+/// The most levels of variables and values within each other.
+const DEPTH_MAX: u32 = 200;
+
 pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &References) -> Result<(), String> {
     let folder = path.parent().unwrap_or(Path::new(""));
-    let service = Service { root, folder, references, open: RefCell::default() };
+    let service =
+        Service { root, folder, references, open: RefCell::default(), depth: Cell::new(0), files: RefCell::default() };
     let (before, text) = (found.tables.len(), |variable: &str| service.interpolate(variable));
     let stack = text("${self:provider.stackName, '${self:service}-${sls:stage}'}")?;
     let pseudo = json!({ "AWS::StackName": stack, "AWS::Region": text("${aws:region}")? });
@@ -97,13 +103,36 @@ struct Service<'a> {
     references: &'a References<'a>,
     /// The variables that are being resolved.
     open: RefCell<Vec<String>>,
+    depth: Cell<u32>,
+    /// The included files.
+    files: RefCell<BTreeMap<PathBuf, Rc<Value>>>,
 }
 
 type Found = Result<Option<Value>, String>;
 
 impl Service<'_> {
+    fn deeper<T>(&self, bytes: usize, work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+        self.references.spend(bytes)?;
+        if self.depth.get() >= DEPTH_MAX {
+            return Err(format!("its variables have more than the limit of {DEPTH_MAX} levels"));
+        }
+        self.depth.update(|depth| depth + 1);
+        let result = work();
+        self.depth.update(|depth| depth - 1);
+        result
+    }
+
+    fn included(&self, path: &Path) -> Result<Rc<Value>, String> {
+        let path = path.canonicalize().unwrap_or(path.to_owned());
+        let mut files = self.files.borrow_mut();
+        if !files.contains_key(&path) {
+            files.insert(path.clone(), Rc::new(document::read(&path)?));
+        }
+        Ok(files[&path].clone())
+    }
+
     fn resolve(&self, value: &Value) -> Result<Value, String> {
-        match value {
+        self.deeper(members(value).map(|(name, _)| name.len()).sum(), || match value {
             Value::String(text) => self.interpolate(text),
             Value::Array(elements) => elements.iter().map(|its| self.resolve(its)).collect(),
             Value::Object(members) => {
@@ -111,11 +140,12 @@ impl Service<'_> {
                 resolved.collect::<Result<Map<_, _>, _>>().map(Value::from)
             }
             scalar => Ok(scalar.clone()),
-        }
+        })
     }
 
     /// A text that is one variable gets that variable's value, of any type.
     fn interpolate(&self, whole: &str) -> Result<Value, String> {
+        self.references.spend(whole.len())?;
         let (mut result, mut rest) = (String::new(), whole);
         while let Some((before, after)) = rest.split_once("${") {
             let Some(end) = outside_brackets(after, '}') else { break };
@@ -123,7 +153,7 @@ impl Service<'_> {
             // The others belong to Fn::Sub.
             let is_own = ["file(", "strToBool("].iter().any(|call| inner.trim_start().starts_with(call))
                 || inner.contains(':') && !inner.starts_with("AWS::");
-            let value = if is_own { self.variable(inner)? } else { format!("${{{inner}}}").into() };
+            let value = if is_own { self.deeper(0, || self.variable(inner))? } else { format!("${{{inner}}}").into() };
             match text(&value).filter(|_| inner.len() + 3 < whole.len()) {
                 Some(text) => result += &format!("{before}{text}"),
                 None => return Ok(value),
@@ -176,7 +206,7 @@ impl Service<'_> {
         let first_of = |sources: &str| self.variable(sources).map(known);
         if let Some((path, address)) = self.file(source) {
             let is_data = path.is_file() && !self.is_script(source);
-            return if is_data { self.at(&document::read(&path)?, address) } else { Ok(None) };
+            return if is_data { self.at(&*self.included(&path)?, address) } else { Ok(None) };
         } else if let Some(word) = source.strip_prefix("strToBool(") {
             return Ok(Some(
                 ["true", "1"].contains(&word.trim_matches([')', ' ', '"', '\'']).to_lowercase().as_str()).into(),
@@ -242,7 +272,7 @@ impl Service<'_> {
         let (value, (name, rest)) =
             (resolved.as_ref().unwrap_or(value), address.split_once('.').unwrap_or((address, "")));
         let inner = value.get(name).or_else(|| value.get(name.parse::<usize>().ok()?));
-        inner.map_or(Ok(None), |inner| self.at(inner, rest))
+        inner.map_or(Ok(None), |inner| self.deeper(0, || self.at(inner, rest)))
     }
 }
 

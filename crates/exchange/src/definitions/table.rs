@@ -41,6 +41,16 @@ impl TableDefinition {
         format.map_err(|error| format!("the table {}: {}", self.name, error.message()))
     }
 
+    /// The settings for which [`Self::manifest`] has no place.
+    pub fn lacking_in_manifest(&self) -> Vec<&'static str> {
+        let has_index_limits = settings::list(&self.settings["GlobalSecondaryIndexes"])
+            .any(|index| index.get("OnDemandThroughput").is_some());
+        let own = ["ProvisionedThroughput", "TableClass"].into_iter().filter(|name| self.settings.get(name).is_some());
+        own.chain(has_index_limits.then_some("limits of indexes"))
+            .chain((!self.items.is_empty()).then_some("items"))
+            .collect()
+    }
+
     /// The resource `DynamoTable` for a cluster, in YAML.
     pub fn manifest(&self, cluster: &str) -> String {
         manifest::write(self, cluster)

@@ -7,7 +7,6 @@ mod sink;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use dynamo_client::Records;
 use dynamo_terminal::{
     failure::Failure,
     progress::{Progress, counted},
@@ -22,7 +21,7 @@ use self::{
     part::Part,
     sink::Sink,
 };
-use super::{Name, check_prefix, data_type, header, item_format, keeps_siblings, line::Encoding};
+use super::{Name, check_prefix, data_type, header, item_format, keeps_siblings, line::Encoding, store::Stores};
 
 /// The form of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -92,12 +91,13 @@ struct State {
 
 impl Export {
     /// Writes the export.
-    pub async fn run(&self, records: Records, progress: &Progress) -> Result<Exported, Failure> {
+    pub async fn run(&self, stores: &dyn Stores, progress: &Progress) -> Result<Exported, Failure> {
         let started = Timestamp::now();
-        let mut cluster = records.describe(Coverage::BestEffort).await?;
+        let store = stores.open(&self.name).await?;
+        let mut cluster = store.describe(&self.name, Coverage::BestEffort).await?;
         // A partial answer may lack a new bucket, or have outdated settings of a table.
         if cluster.partial && self.name.find(&cluster.datasets).and_then(Dataset::bucket).is_none() {
-            cluster = records.describe(Coverage::Unspecified).await?;
+            cluster = store.describe(&self.name, Coverage::Unspecified).await?;
         }
         if let Some(closed) = self.name.find(&cluster.closed) {
             progress.note(format!(
@@ -129,7 +129,7 @@ impl Export {
         }
         let (datasets, prefix) = (vec![dataset.clone()], self.prefix.clone());
         let request = ScanRequest { scan: rand::random(), datasets, prefix, ..ScanRequest::default() };
-        let pages = Pages::new(records, request, encoding, self.concurrency);
+        let pages = Pages::new(store, request, encoding, self.concurrency);
         let advice = sink.advice();
         if self.shows_progress {
             progress.stage(format!("exporting {}", dataset.name()));

@@ -1,15 +1,14 @@
 //! Reads several partitions at once, page by page, and turns the pages into lines.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
-use dynamo_client::Records;
 use dynamo_terminal::{failure::Failure, shown::shown};
 use dynamo_wire::v1::ScanRequest;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
 use super::Counts;
-use crate::line::Encoding;
+use crate::{line::Encoding, store::Store};
 
 /// The pages that are still to be read.
 #[derive(Serialize, Deserialize)]
@@ -38,7 +37,7 @@ pub struct Page {
 }
 
 pub struct Pages {
-    records: Records,
+    store: Arc<dyn Store>,
     request: ScanRequest,
     encoding: Encoding,
     concurrency: usize,
@@ -47,8 +46,8 @@ pub struct Pages {
 }
 
 impl Pages {
-    pub fn new(records: Records, request: ScanRequest, encoding: Encoding, concurrency: usize) -> Self {
-        Self { records, request, encoding, concurrency, fetching: VecDeque::new() }
+    pub fn new(store: Arc<dyn Store>, request: ScanRequest, encoding: Encoding, concurrency: usize) -> Self {
+        Self { store, request, encoding, concurrency, fetching: VecDeque::new() }
     }
 
     /// Returns the next page, and moves the position behind it.
@@ -59,10 +58,10 @@ impl Pages {
         }
         for (partition, after) in position.open.iter().take(self.concurrency).skip(self.fetching.len()) {
             let request = ScanRequest { partition: *partition, after: after.clone().into(), ..self.request.clone() };
-            self.fetching.push_back(tokio::spawn(fetch(self.records.clone(), request, self.encoding.clone())));
+            self.fetching.push_back(tokio::spawn(fetch(self.store.clone(), request, self.encoding.clone())));
         }
         let Some((task, (partition, _))) = self.fetching.pop_front().zip(position.open.pop_front()) else {
-            return Ok(None);
+            return self.store.confirm(&self.request.datasets[0]).await.map(|()| None);
         };
         let page = task.await.expect("fetching does not panic")?;
         if !page.next.is_empty() {
@@ -72,8 +71,8 @@ impl Pages {
     }
 }
 
-async fn fetch(records: Records, request: ScanRequest, encoding: Encoding) -> Result<Page, Failure> {
-    let response = records.scan(request).await?;
+async fn fetch(store: Arc<dyn Store>, request: ScanRequest, encoding: Encoding) -> Result<Page, Failure> {
+    let response = store.scan(request).await?;
     let (mut lines, mut counts) = (Vec::new(), Counts::default());
     for record in &response.records {
         let refusal = |why| Failure::usage(format!("the key {} can't be exported: {why}", shown(&record.key)));

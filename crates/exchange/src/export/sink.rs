@@ -17,6 +17,7 @@ use crate::{
     check_local,
     checkpoint::{Checkpoint, Pace},
     line, manifest,
+    written::{Written, WrittenFile},
 };
 
 const RESUME: &str = "The export is incomplete. Fix the cause, and run the command again with --resume";
@@ -275,9 +276,13 @@ impl Sink for Folder {
         if self.data.is_some() {
             self.close_data(state)?;
         }
-        let files = state.parts.iter().map(|part| (part.keys, part.md5)).collect();
+        let files: Vec<_> = state.parts.iter().map(|part| (part.keys, part.md5)).collect();
         let (header, started, bytes) = (&state.header, state.started, state.counts.billed_bytes);
-        manifest::Written { dataset: &self.dataset, header, started, bytes, files }.save(&self.path)?;
+        let key =
+            |number| format!("{}/{}/{}", manifest::ROOT, manifest::export_id(started), manifest::data_file(number));
+        let files =
+            Vec::from_iter((0..).zip(files).map(|(number, (items, md5))| WrittenFile { key: key(number), items, md5 }));
+        Written { dataset: &self.dataset, header, started, bytes, files: &files }.save(&self.path)?;
         self.checkpoint.remove();
         Ok(Some(self.path.clone()))
     }

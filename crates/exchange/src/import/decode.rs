@@ -197,7 +197,10 @@ impl<'a> Decoder<'a> {
 
     fn check(&self, record: &Record, bucket: Option<String>) -> Result<(), String> {
         let Target { name, dataset, format: None, key_bytes_max, value_bytes_max, .. } = self.target else {
-            return Ok(());
+            let format = self.target.format.as_ref().filter(|_| self.import.refuses_misfits);
+            return format
+                .and_then(|format| format.misfit(record.values.first()?))
+                .map_or(Ok(()), |fault| Err(fault.message().to_owned()));
         };
         let (key, value) = (record.key.len() as u64, record.values.iter().map(|value| value.len() as u64).max());
         if !(1..=*key_bytes_max).contains(&key) {

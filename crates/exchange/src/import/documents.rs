@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::{Value, value::RawValue};
+use serde_json::value::RawValue;
 
 use super::sheet::{Declared, TYPES};
 use crate::{input::Text, line::without_line, plain};
@@ -15,6 +15,8 @@ use crate::{input::Text, line::without_line, plain};
 pub enum Document {
     /// One line of an export, or something that is no record.
     Line(Text),
+    /// An item in plain JSON that may have been meant otherwise, and a note about that.
+    Doubtful(Bytes, String),
     /// An answer to a Scan or Query.
     Page { items: Vec<Text>, is_last: bool },
     /// A request to BatchWriteItem: the items of each table.
@@ -23,12 +25,18 @@ pub enum Document {
 
 /// An item as a line. It takes much less memory than a `Value`, and an answer may hold a whole table.
 #[derive(Deserialize)]
-#[serde(from = "Value")]
+#[serde(from = "Box<RawValue>")]
 struct ItemLine(Bytes);
 
-impl From<Value> for ItemLine {
-    fn from(item: Value) -> Self {
-        Self(line_of(item.to_string().as_bytes()))
+impl ItemLine {
+    fn is_put_request(&self) -> bool {
+        matches!(serde_json::from_slice(&self.0), Ok(Wrapped::Item(WriteRequest::PutRequest { .. })))
+    }
+}
+
+impl From<Box<RawValue>> for ItemLine {
+    fn from(item: Box<RawValue>) -> Self {
+        Self(line_of(item.get().as_bytes()))
     }
 }
 
@@ -48,6 +56,11 @@ enum WriteRequest {
         item: ItemLine,
     },
     DeleteRequest(IgnoredAny),
+}
+
+#[derive(Deserialize)]
+enum Wrapped {
+    Item(WriteRequest),
 }
 
 type RequestItems = BTreeMap<String, Vec<WriteRequest>>;
@@ -77,12 +90,11 @@ impl Document {
             }
         }
         if let Some(declared) = declared.filter(|declared| has_plain_key(json, declared)) {
-            let item = plain::item(json, |name| declared.type_of(name) == Some("B"));
-            return Self::Line(item.map(|item| ItemLine::from(item).0));
+            return Self::of_plain(json, declared);
         }
         if let Ok(ScanPage { items, last_evaluated_key, next_token }) = serde_json::from_slice(json)
             // A table may have the name `Items`, too.
-            && !items.first().is_some_and(|item| item.0.starts_with(br#"{"Item":{"PutRequest":{"Item":"#))
+            && !items.first().is_some_and(ItemLine::is_put_request)
         {
             let items = items.into_iter().map(|item| Ok(item.0)).collect();
             return Self::Page { items, is_last: last_evaluated_key.or(next_token).is_none() };
@@ -96,6 +108,18 @@ impl Document {
                 Self::Line(serde_json::from_slice::<IgnoredAny>(json).map_err(invalid).and(text))
             }
             Err(_) => Self::Line(text),
+        }
+    }
+
+    fn of_plain(json: &[u8], declared: &Declared) -> Self {
+        let item = match plain::item(json, |name| declared.type_of(name) == Some("B")) {
+            Ok(item) => item,
+            Err(why) => return Self::Line(Err(why)),
+        };
+        let line = line_of(item.to_string().as_bytes());
+        match plain::doubt(&item, &|name| declared.type_of(name).is_some()) {
+            Some(doubt) => Self::Doubtful(line, doubt),
+            None => Self::Line(Ok(line)),
         }
     }
 

@@ -4,7 +4,8 @@
 mod decode;
 mod documents;
 mod files;
-mod items;
+mod looks;
+pub mod object;
 mod resume;
 mod sheet;
 mod source;
@@ -14,12 +15,12 @@ mod writer;
 use std::{collections::BTreeSet, path::PathBuf};
 
 use bytes::Bytes;
-use dynamo_client::Records;
+use dynamo_dynamodb::portable;
 use dynamo_terminal::{
     failure::{Exit, Failure},
     progress::{Progress, counted},
 };
-use dynamo_wire::v1::Coverage;
+use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse, DynamoDbTable};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::files::ending;
@@ -30,8 +31,8 @@ use self::{
     target::Target,
     writer::Writer,
 };
-pub use self::{items::Items, sheet::TYPES};
-use super::Name;
+pub use self::{looks::is_formula, sheet::TYPES};
+use super::{Name, definitions::TableDefinition, store::Stores};
 
 /// The check of a file lists this many bad lines.
 const LISTED_MAX: usize = 20;
@@ -58,6 +59,10 @@ pub struct Import {
     pub keys: Vec<(String, String)>,
     /// The names and types of columns of CSV.
     pub types: Vec<(String, String)>,
+    /// Removes the apostrophes that keep a spreadsheet from computing cells of CSV.
+    pub strips_apostrophes: bool,
+    /// An item is a bad line if a global index would leave it out.
+    pub refuses_misfits: bool,
     /// The input has requests to several tables, and this import takes those to its own.
     pub is_one_of_several: bool,
     /// Only the keys that begin like this.
@@ -114,6 +119,8 @@ impl Import {
             name,
             keys: Vec::new(),
             types: Vec::new(),
+            strips_apostrophes: false,
+            refuses_misfits: false,
             is_one_of_several: false,
             prefix: Bytes::new(),
             winner: Some(Winner::Cluster),
@@ -122,6 +129,29 @@ impl Import {
             resume: false,
             concurrency: 4,
         }
+    }
+
+    /// Checks the items of a table that need not exist yet, and returns their number. It asks no cluster.
+    pub async fn check_seed(table: &TableDefinition, progress: &Progress) -> Result<u64, Failure> {
+        let import =
+            Self { refuses_misfits: true, ..Self::of_seed(table.items.clone(), Some(Name::Table(table.name.clone()))) };
+        let definition = portable::definition_in(&table.settings).map_err(|error| Failure::usage(error.message()))?;
+        let dataset = DynamoDbTable { name: table.name.clone(), definition, ..DynamoDbTable::default() };
+        let cluster = DescribeDatasetsResponse { datasets: vec![dataset.into()], ..Default::default() };
+        let source = Source::open(&import.paths, progress)?;
+        let mut batches = source.read(target::declared(&import, &cluster), None);
+        let Some(first) = batches.first().await.map_err(Failure::usage)? else { return Ok(0) };
+        let target = Target::choose(&import, &source, Some(first), &cluster, progress)?;
+        let mut decoder = Decoder::new(&import, &source, &target);
+        let mut counts = Counts::default();
+        while let Some(batch) = batches.next(progress).await.map_err(Failure::usage)? {
+            for (place, text) in batch {
+                let decoded = decoder.decode(&place, text).map_err(Failure::usage)?;
+                let entry = decoded.map_err(|why| Failure::usage(format!("{}: {place}: {why}", source.name)))?;
+                entry.iter().for_each(|entry| counts.add(entry));
+            }
+        }
+        Ok(counts.keys)
     }
 
     /// Whether the files say where their records belong. `None` if they have no records, and name nothing.
@@ -134,7 +164,7 @@ impl Import {
 
     /// One import for each table that the files have requests to, or else only this one. If there are several, the
     /// input of each has passed its check.
-    pub async fn for_each_table(self, records: &Records, progress: &Progress) -> Result<Vec<Self>, Failure> {
+    pub async fn for_each_table(self, stores: &dyn Stores, progress: &Progress) -> Result<Vec<Self>, Failure> {
         let tables = if self.name.is_none() { self.tables_in_requests().await? } else { BTreeSet::new() };
         if tables.len() < 2 {
             return Ok(vec![self]);
@@ -142,7 +172,7 @@ impl Import {
         let of_table = |name| Self { name: Some(Name::Table(name)), is_one_of_several: true, ..self.clone() };
         let imports = Vec::from_iter(tables.into_iter().map(of_table));
         for import in &imports {
-            Self { dry_run: true, ..import.clone() }.run(records.clone(), progress).await?;
+            Self { dry_run: true, ..import.clone() }.run(stores, progress).await?;
         }
         Ok(imports)
     }
@@ -163,14 +193,25 @@ impl Import {
     }
 
     /// Checks the input, and writes its records.
-    pub async fn run(&self, records: Records, progress: &Progress) -> Result<Imported, Failure> {
+    pub async fn run(&self, stores: &dyn Stores, progress: &Progress) -> Result<Imported, Failure> {
         let source = Source::open(&self.paths, progress)?;
         if self.resume && source.is_stream() {
             return Err(refusal("only the import of a file can resume: repeat a stream without --resume".to_owned()));
         }
-        let cluster = records.describe(Coverage::Unspecified).await?;
-        let declared = target::declared(self, &cluster);
+        let open = async |name: &Name| {
+            let store = stores.open(name).await?;
+            store.describe(name, Coverage::Unspecified).await.map(|cluster| (store, cluster))
+        };
+        let named = match &self.name {
+            Some(name) => Some(open(name).await?),
+            None => None,
+        };
+        let declared = named.as_ref().and_then(|(_, cluster)| target::declared(self, cluster));
         let mut batches = source.read(declared.clone(), Some(progress.clone()));
+        let (store, cluster) = match named {
+            Some(opened) => opened,
+            None => open(&target::name_and_settings(self, &source, batches.first().await.map_err(refusal)?)?.0).await?,
+        };
         let mut target = Target::choose(self, &source, batches.first().await.map_err(refusal)?, &cluster, progress)?;
         let mut resume = None;
         if self.dry_run || !source.is_stream() {
@@ -181,8 +222,8 @@ impl Import {
             resume = Some(Resume::open(self, &source, &target, &cluster.cluster, digest, progress)?);
             batches = source.read(declared, None);
         }
-        let created = target.create(&records).await?;
-        let mut writer = Writer::new(self, records, &target, resume, progress);
+        let created = target.create(&*store).await?;
+        let mut writer = Writer::new(self, store, &target, resume, progress);
         let resumed_keys = writer.counts.keys;
         progress.stage(format!("importing {}", target.dataset.name()));
         let ended = self.write(&source, batches, &target, &mut writer, progress).await;

@@ -12,10 +12,12 @@ use std::{
 };
 
 use csv::{ByteRecord, ReaderBuilder};
-use dynamo_terminal::called;
 use serde_json::{Map, Value, json};
 
-use super::files::ending;
+use super::{
+    files::ending,
+    looks::{Looks, unguarded},
+};
 use crate::{input::Text, plain};
 
 /// DynamoDB's types.
@@ -24,8 +26,10 @@ const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header has to be within so many bytes and rows.
 const HEAD_BYTES: u64 = 256 << 10;
 const HEAD_ROWS: usize = 20;
+const COLUMNS_MAX: usize = 16_384;
 /// Far more than an item can have. It bounds the memory if a quote is never closed.
 const ROW_BYTES_MAX: usize = 16 << 20;
+pub const ABOVE_HEADER: &str = "is above the header, and is left out";
 const BAD_QUOTES: &str = "its quotes do not match: enclose the whole cell in quotes, and double each quote in it";
 
 /// The attributes whose types a table declares.
@@ -37,11 +41,18 @@ pub struct Declared {
     pub keys: usize,
     /// The types that the user has given to columns.
     pub given: Vec<(String, String)>,
+    /// See [`Import::strips_apostrophes`](super::Import::strips_apostrophes).
+    pub strips_apostrophes: bool,
 }
 
 impl Declared {
     pub fn of_keys(keys: &[(String, String)]) -> Option<Self> {
-        (!keys.is_empty()).then(|| Self { attributes: keys.to_vec(), keys: keys.len(), given: Vec::new() })
+        (!keys.is_empty()).then(|| Self {
+            attributes: keys.to_vec(),
+            keys: keys.len(),
+            given: Vec::new(),
+            strips_apostrophes: false,
+        })
     }
 
     /// From the parameters of `CreateTable`.
@@ -52,11 +63,15 @@ impl Declared {
             |its: &Value| Some((its["AttributeName"].as_str()?.to_owned(), its["AttributeType"].as_str()?.to_owned()));
         let mut attributes = Vec::from_iter(definition["AttributeDefinitions"].as_array()?.iter().filter_map(pair));
         attributes.sort_by_key(|(name, _)| keys.iter().all(|key| key["AttributeName"] != *name));
-        Some(Self { attributes, keys: keys.len(), given: Vec::new() })
+        Some(Self { attributes, keys: keys.len(), given: Vec::new(), strips_apostrophes: false })
     }
 
     pub fn key_names(&self) -> impl Iterator<Item = &str> {
         self.attributes.iter().take(self.keys).map(|(name, _)| name.as_str())
+    }
+
+    fn text_of<'a>(&self, cell: &'a str) -> &'a str {
+        unguarded(cell).filter(|_| self.strips_apostrophes).unwrap_or(cell)
     }
 
     pub fn type_of(&self, attribute: &str) -> Option<&str> {
@@ -87,14 +102,13 @@ pub fn read(
     let header = Header::find(&head, declared).map_err(io::Error::other)?;
     let renamed = header.columns.iter().zip(&header.attributes).filter(|(column, (name, _))| !column.starts_with(name));
     renamed.for_each(|(column, (name, _))| note(format!("the column {column:?} is taken as the attribute {name:?}")));
-    // For each column without a type: whether all its cells look like numbers. `None` while they are empty.
-    let mut numeric = vec![None; header.columns.len()];
+    let mut looks = Looks::new(header.columns.len());
     let mut rows = Rows::new(head.as_slice().chain(text), header.separator);
     while let Some(Row { line, is_well_quoted, cells }) = rows.next()? {
         let item = match line {
             _ if line == header.line || (line < header.line && header.is_announced) => continue,
             _ if line < header.line => {
-                note(format!("line {line} is above the header, and is left out"));
+                note(format!("line {line} {ABOVE_HEADER}"));
                 continue;
             }
             _ if !is_well_quoted => Err(BAD_QUOTES.to_owned()),
@@ -108,9 +122,7 @@ pub fn read(
                 return Err(io::Error::other(format!("line {line} {why}")));
             }
             _ => {
-                for (is_numeric, cell) in numeric.iter_mut().zip(&cells).filter(|(_, cell)| !cell.is_empty()) {
-                    *is_numeric = Some(*is_numeric != Some(false) && plain::is_number(cell));
-                }
+                looks.add(line, &cells);
                 header.item(&cells, declared)
             }
         };
@@ -118,15 +130,7 @@ pub fn read(
             return Ok(());
         }
     }
-    let unsure = header.attributes.iter().zip(numeric).filter(|((_, kind), is)| kind.is_none() && *is == Some(true));
-    let flags = Vec::from_iter(unsure.map(|((name, _), _)| format!("--type {}", called::word(format!("{name}:N")))));
-    if !flags.is_empty() {
-        note(format!(
-            "cells that look like numbers are taken as strings, which no comparison with a number finds. To make \
-             them numbers, import with {} --winner file",
-            flags.join(" ")
-        ));
-    }
+    looks.notes(&header.attributes, declared.strips_apostrophes).for_each(note);
     Ok(())
 }
 
@@ -168,11 +172,15 @@ impl Header {
                 String::from_utf8_lossy(&first_line[..first_line.len().min(100)])
             ));
         };
+        if cells.len() > COLUMNS_MAX {
+            return Err(format!("line {line}: the header has more than the limit of {COLUMNS_MAX} columns"));
+        }
         let columns = if is_well_quoted { texts(&cells) } else { Err(BAD_QUOTES.to_owned()) };
         let columns = columns.map_err(|why| format!("line {line}: {why}"))?;
         // A header that names the key exactly means all its names exactly.
         let attribute = |column: &&str| {
             let (name, kind) = if is_exact { (*column, None) } else { typed_name(column) };
+            let name = declared.text_of(name);
             let meant = declared.attributes.iter().find(|(own, _)| !is_exact && own.eq_ignore_ascii_case(name));
             let name = meant.filter(|_| declared.type_of(name).is_none()).map_or(name, |(own, _)| own);
             let given = declared.given.iter().rfind(|(own, _)| own == name).map(|(_, kind)| kind.as_str());
@@ -228,7 +236,7 @@ impl Header {
             if name.is_empty() {
                 return Err(format!("{cell:?} is in a column without a name: give it one"));
             }
-            let value = self.value(kind.as_deref().unwrap_or("S"), cell);
+            let value = self.value(kind.as_deref().unwrap_or("S"), declared.text_of(cell));
             item.insert(name.clone(), value.map_err(|why| format!("{name} is {cell:?}, {why}"))?);
         }
         match declared.key_names().find(|key| !item.contains_key(*key)) {
@@ -380,7 +388,10 @@ impl<R: Read> Read for Watched<R> {
             self.spoil_row();
         }
         match self.rows.back().filter(|_| self.row_bytes > ROW_BYTES_MAX) {
-            Some((line, _)) => Err(io::Error::other(format!("the row in line {line} does not end: check its quotes"))),
+            Some((line, _)) => Err(io::Error::other(format!(
+                "the row in line {line} does not end: check its quotes. The limit is {} MiB",
+                ROW_BYTES_MAX >> 20
+            ))),
             None => Ok(read),
         }
     }

@@ -26,6 +26,7 @@ use crate::{
     check_local,
     input::{self, Input, Text},
     manifest::{self, DataFile, Manifest, unreadable},
+    plain,
 };
 
 /// So much of a file shows its format.
@@ -34,6 +35,8 @@ const BATCH_LINES: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
 /// A line holds all siblings of its key, and JSON needs up to six bytes for one.
 const LINE_BYTES_MAX: usize = 1 << 30;
+/// The longest string or number, unless the records are known to be items.
+const STRING_BYTES_MAX: usize = 256 << 20;
 
 /// Where a record begins.
 #[derive(Clone)]
@@ -209,9 +212,21 @@ impl Reader {
                 let note = |what| self.note(format_args!("note: {}: {what}", input::name(path)));
                 return sheet::read(text, declared, note, |line, row| add(place(line), row));
             }
+            let mut has_doubted = false;
+            let text = Strings {
+                from: text,
+                length: 0,
+                longest: if self.declared.is_some() { plain::TEXT_BYTES_MAX } else { STRING_BYTES_MAX },
+            };
             input::split(text, LINE_BYTES_MAX, |line, text| {
                 let lists = match Document::of(text, self.declared.as_ref()) {
                     Document::Line(text) => return add(place(line), text),
+                    Document::Doubtful(text, doubt) => {
+                        if !mem::replace(&mut has_doubted, true) {
+                            self.note(format_args!("note: {}: {doubt}", place(line)));
+                        }
+                        return add(place(line), Ok(text));
+                    }
                     Document::Writes(tables) => {
                         Vec::from_iter(tables.into_iter().map(|(name, its)| (Some(Arc::from(name)), its)))
                     }
@@ -236,6 +251,24 @@ impl Reader {
             io::ErrorKind::UnexpectedEof => format!("{} is cut short: its gzip data does not end", input::name(path)),
             _ => unreadable(path, &error),
         })
+    }
+}
+
+/// Fails at a long run without a quote. A small gzip file can hold a string of gigabytes.
+struct Strings<R> {
+    from: R,
+    length: usize,
+    longest: usize,
+}
+
+impl<R: Read> Read for Strings<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        let read = self.from.read(into)?;
+        self.length = if into[..read].contains(&b'"') { 0 } else { self.length + read };
+        if self.length > self.longest {
+            return Err(io::Error::other(format!("a value is longer than the limit of {} MiB", self.longest >> 20)));
+        }
+        Ok(read)
     }
 }
 

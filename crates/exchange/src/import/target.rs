@@ -1,6 +1,5 @@
 //! Chooses the bucket or table that an import writes to: by the flags, or else by what the input says about itself.
 
-use dynamo_client::Records;
 use dynamo_dynamodb::portable::{self, ItemFormat};
 use dynamo_terminal::{called, failure::Failure, progress::Progress, shown::key_line};
 use dynamo_wire::v1::{Bucket, Dataset, DescribeDatasetsResponse, DynamoDbTable, Record};
@@ -10,7 +9,7 @@ use super::{
     sheet::Declared,
     source::{Place, Source},
 };
-use crate::{Name, check_prefix, header, input::Text, item_format, line::Line};
+use crate::{Name, check_prefix, header, input::Text, item_format, line::Line, store::Store};
 
 const HOW_TO_CREATE: &str = "The input does not say which attributes are the key. Name them, as in --partition-key \
     id:S --sort-key time:N, or first run `dynamo table create`";
@@ -33,9 +32,7 @@ impl Target {
         cluster: &DescribeDatasetsResponse,
         progress: &Progress,
     ) -> Result<Self, Failure> {
-        let (own_name, settings) = origin(source, first).map_err(refusal)?;
-        let unnamed = || refusal(format!("{} has items, but not their table's name: add --table NAME", source.name));
-        let name = import.name.clone().or(own_name).ok_or_else(unnamed)?;
+        let (name, settings) = name_and_settings(import, source, first)?;
         let wanted = wanted(&name, settings.as_ref(), &import.keys).map_err(refusal)?;
         if name.find(&cluster.closed).is_some() {
             let why = format!("this region has closed the {name}. Nothing was written. See `dynamo region status`");
@@ -61,11 +58,11 @@ impl Target {
     }
 
     /// Creates it unless it exists. Returns whether it is new.
-    pub async fn create(&mut self, records: &Records) -> Result<bool, Failure> {
+    pub async fn create(&mut self, store: &dyn Store) -> Result<bool, Failure> {
         if self.exists {
             return Ok(false);
         }
-        let response = records.create(self.dataset.clone()).await?;
+        let response = store.create(self.dataset.clone()).await?;
         self.dataset = response.dataset.unwrap_or_default();
         Ok(response.created)
     }
@@ -83,6 +80,17 @@ impl Target {
     }
 }
 
+/// Where the records go, and the settings that the input brings.
+pub fn name_and_settings(
+    import: &Import,
+    source: &Source,
+    first: Option<&(Place, Text)>,
+) -> Result<(Name, Option<Dataset>), Failure> {
+    let (own_name, settings) = origin(source, first).map_err(refusal)?;
+    let unnamed = || refusal(format!("{} has items, but not their table's name: add --table NAME", source.name));
+    Ok((import.name.clone().or(own_name).ok_or_else(unnamed)?, settings))
+}
+
 /// The types that CSV needs before its first row is read. `None` unless the flags name a table that exists, or its key.
 pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<Declared> {
     let name = import.name.as_ref().filter(|name| matches!(name, Name::Table(_)))?;
@@ -90,7 +98,7 @@ pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<D
         Some(table) => Declared::of_definition(&table.definition),
         None => Declared::of_keys(&import.keys),
     };
-    Some(Declared { given: import.types.clone(), ..declared? })
+    Some(Declared { given: import.types.clone(), strips_apostrophes: import.strips_apostrophes, ..declared? })
 }
 
 /// Whether the first line of an input says where its records belong.

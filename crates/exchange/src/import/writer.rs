@@ -4,10 +4,11 @@
 use std::{
     collections::{HashMap, VecDeque},
     mem,
+    sync::Arc,
 };
 
 use bytes::Bytes;
-use dynamo_client::{Error, Records, Stored};
+use dynamo_client::Stored;
 use dynamo_terminal::{failure::Failure, progress::Progress};
 use dynamo_wire::v1::{Dataset, Record};
 use tokio::task::JoinHandle;
@@ -19,6 +20,7 @@ use super::{
     source::Place,
     target::Target,
 };
+use crate::store::{Store, StoreResults};
 
 /// This many keys with other values are named. The rest is counted.
 const CONFLICTS_LISTED: u64 = 10;
@@ -36,17 +38,15 @@ struct Batch {
     lines: u64,
 }
 
-type Results = Result<Vec<Result<Stored, Error>>, Error>;
-
 pub struct Writer<'a> {
     import: &'a Import,
-    records: Records,
+    store: Arc<dyn Store>,
     target: &'a Target,
     resume: Option<Resume>,
     progress: &'a Progress,
     next: Batch,
     /// In the order of the input. When it is full, the import waits for the oldest.
-    in_flight: VecDeque<(Batch, JoinHandle<Results>)>,
+    in_flight: VecDeque<(Batch, JoinHandle<StoreResults>)>,
     refused_in_a_row: u64,
     pub counts: Counts,
 }
@@ -54,14 +54,14 @@ pub struct Writer<'a> {
 impl<'a> Writer<'a> {
     pub fn new(
         import: &'a Import,
-        records: Records,
+        store: Arc<dyn Store>,
         target: &'a Target,
         resume: Option<Resume>,
         progress: &'a Progress,
     ) -> Self {
         let counts = resume.as_ref().map(|resume| resume.state.counts).unwrap_or_default();
         let (next, in_flight) = Default::default();
-        Self { import, records, target, resume, progress, next, in_flight, refused_in_a_row: 0, counts }
+        Self { import, store, target, resume, progress, next, in_flight, refused_in_a_row: 0, counts }
     }
 
     /// Takes the next line. Fails at a bad one, unless the user wants those skipped.
@@ -99,7 +99,7 @@ impl<'a> Writer<'a> {
         }
         let rounds = batch.rounds.iter().map(|round| round.iter().map(|(_, entry)| entry.record.clone()).collect());
         let keep_existing = self.import.winner != Some(Winner::File);
-        let stored = store(self.records.clone(), self.target.dataset.clone(), rounds.collect(), keep_existing);
+        let stored = store_rounds(self.store.clone(), self.target.dataset.clone(), rounds.collect(), keep_existing);
         self.in_flight.push_back((batch, tokio::spawn(stored)));
         Ok(())
     }
@@ -109,7 +109,10 @@ impl<'a> Writer<'a> {
         while !self.in_flight.is_empty() {
             self.settle_oldest().await?;
         }
-        Ok(())
+        self.store
+            .confirm(&self.target.dataset)
+            .await
+            .map_err(|error| error.and("Run the import again, without --resume"))
     }
 
     /// Removes the checkpoint. Fails if the file is not the one that was checked.
@@ -132,7 +135,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn count(&mut self, place: &Place, entry: &Entry, result: Result<Stored, Error>) -> Result<(), Error> {
+    fn count(&mut self, place: &Place, entry: &Entry, result: Result<Stored, Failure>) -> Result<(), Failure> {
         self.refused_in_a_row = if result.is_err() { self.refused_in_a_row + 1 } else { 0 };
         match result {
             Ok(Stored::Written) => self.counts.add(entry),
@@ -147,22 +150,27 @@ impl<'a> Writer<'a> {
             Err(error) if self.refused_in_a_row == REFUSED_MAX => return Err(error),
             Err(error) => {
                 self.counts.failures += 1;
-                self.progress.note(format_args!("{place}: {error}"));
+                self.progress.note(format_args!("{place}: {}", error.message()));
             }
         }
         Ok(())
     }
 
-    fn interrupted(&self, error: Error) -> Failure {
+    fn interrupted(&self, error: Failure) -> Failure {
         let flag = if self.resume.is_some() { " with --resume" } else { "" };
-        Failure::from(error).and(&format!("The import is incomplete. Fix the cause, and run the command again{flag}"))
+        error.and(&format!("The import is incomplete. Fix the cause, and run the command again{flag}"))
     }
 }
 
-async fn store(records: Records, dataset: Dataset, rounds: Vec<Vec<Record>>, keep_existing: bool) -> Results {
+async fn store_rounds(
+    store: Arc<dyn Store>,
+    dataset: Dataset,
+    rounds: Vec<Vec<Record>>,
+    keep_existing: bool,
+) -> StoreResults {
     let mut results = Vec::new();
     for round in rounds {
-        results.extend(records.store(&dataset, round, keep_existing).await?);
+        results.extend(store.store(&dataset, round, keep_existing).await?);
     }
     Ok(results)
 }

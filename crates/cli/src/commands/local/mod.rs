@@ -220,6 +220,7 @@ impl Command {
         check_ports(&settings.present(&layout))?;
         let front = balancer::listen(self.api_port, settings.port).await?;
         let balancer = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;
+        let twin = balancer::twin(balancer).await;
         settings.save(&layout)?;
         let flags = Flags {
             durability: self.durability.name().to_owned(),
@@ -261,7 +262,8 @@ impl Command {
                     never = supervisor.supervise(&mut requests) => match never {},
                     never = archiver => match never {},
                     never = Box::pin(links::run(&layout, endpoints, self.region, &self.links)) => match never {},
-                    never = balancer::serve(front, || targets(&layout)) => match never {},
+                    never = balancer::serve(twin, || targets(&layout)) => match never {},
+                    never = balancer::serve(Some(front), || targets(&layout)) => match never {},
                     never = console => match never {},
                 }
             } => ended,

@@ -22,6 +22,7 @@ use crate::{
     progress::counted,
     tables::{
         api::{self, Api, CallError},
+        cells::{self, inert},
         description::{self, list},
         find::ApiEndpoint,
     },
@@ -37,8 +38,8 @@ Examples:
 
 Without the partition key in its WHERE, a SELECT scans the table. A name with a hyphen or a dot needs double quotes.
 
-In CSV, a string that a spreadsheet would take for a formula gets an apostrophe in front. JSON has each value exactly, \
-and with --typed it also tells sets from lists.";
+In CSV, a string that a spreadsheet would take for a formula gets an apostrophe in front. Only --typed keeps all \
+types.";
 
 /// The prompt asks after this many items whether to go on.
 const SCREEN_ITEMS: u64 = 100;
@@ -96,15 +97,35 @@ impl Command {
         if all.is_empty() { Err(Failure::usage("nothing was done: there is no statement")) } else { Ok(()) }
     }
 
+    /// They come first in each item. A program relies on that order, and a person would rather not wait for it.
+    async fn key_names(&self, api: &Api, table: &str) -> Result<Vec<String>, Failure> {
+        let needs_order = self.output != Format::Text && !self.typed;
+        let patience = if needs_order { Duration::MAX } else { DESCRIBED_WITHIN };
+        match tokio::time::timeout(patience, description::of(api, table)).await {
+            Ok(Ok(table)) => Ok(table.key_names()),
+            Ok(Err(error)) if self.output == Format::Csv && error.0.is_transient() => Err(error.into()),
+            // The statement has the better error.
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn loss(&self, item: &Value, keys: &[String]) -> Option<String> {
+        match self.output {
+            Format::Json if !self.typed => plain::loss(item, keys),
+            Format::Csv if !self.typed => cells::loss_in_csv(item, keys),
+            _ => None,
+        }
+    }
+
     /// With `may_ask`, it pauses after each screen of items.
     async fn execute(&self, api: &Api, statement: &str, may_ask: bool) -> Result<(), Failure> {
         let mut call =
             json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|its| !its.is_empty()) });
         let is_select = api::only_reads(Operation::ExecuteStatement, &call);
         let (table, is_of_index) = statements::table(statement);
-        let described = tokio::time::timeout(DESCRIBED_WITHIN, description::of(api, &table));
-        let described = if is_select { described.await.ok().and_then(Result::ok) } else { None };
-        let first = statements::columns(statement).or(described.map(|its| its.key_names())).unwrap_or_default();
+        let keys = if is_select { self.key_names(api, &table).await? } else { Vec::new() };
+        let first = statements::columns(statement).unwrap_or(keys.clone());
+        let mut loss = None;
         let mut printer = Printer::new(if self.typed { Format::Json } else { self.output }, self.typed, first)?;
         call["ConsistentRead"] = (is_select && !is_of_index && !self.eventual).then_some(true).into();
         let (most, mut printed, mut asked_at) = (self.limit.unwrap_or(u64::MAX), 0, SCREEN_ITEMS);
@@ -125,6 +146,7 @@ impl Command {
                     }
                     asked_at += SCREEN_ITEMS;
                 }
+                loss = loss.or_else(|| self.loss(items.peek()?, &keys));
                 printed += items.next().map(|item| printer.add(item)).transpose()?.map_or(0, |()| 1);
             }
             if printed == most || call["NextToken"].is_null() {
@@ -133,6 +155,10 @@ impl Command {
         };
         let is_for_people = self.output == Format::Text && !self.typed;
         printer.finish()?;
+        loss.iter().for_each(|loss| dynamo_output::errln!("note: {loss}"));
+        if let Some(name) = statements::quoted_operand(statement).filter(|_| is_select && printed == 0).map(inert) {
+            dynamo_output::errln!("note: \"{name}\" names an attribute. A string has single quotes: '{name}'");
+        }
         match (has_more, is_select) {
             (true, _) => dynamo_output::errln!("{}, and there may be more", counted(printed, "item")),
             (false, true) if is_for_people => dynamo_output::errln!("{}", counted(printed, "item")),

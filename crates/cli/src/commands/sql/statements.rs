@@ -55,6 +55,13 @@ pub fn table(statement: &str) -> (String, bool) {
     (name.to_owned(), rest.trim_start().starts_with('.'))
 }
 
+/// A name in double quotes behind a comparison. It was probably meant as a string.
+pub fn quoted_operand(statement: &str) -> Option<&str> {
+    let mut behind =
+        around_from(statement)?.1.split('\'').step_by(2).flat_map(|code| code.split(['=', '<', '>', '[', ',']).skip(1));
+    behind.find_map(|rest| Some(rest.trim_start().strip_prefix('"')?.split_once('"')?.0))
+}
+
 /// The names of the columns that a SELECT asks for. `None` for `*`.
 pub fn columns(statement: &str) -> Option<Vec<String>> {
     let paths = around_from(statement).map(|(paths, _)| paths.trim()).filter(|paths| *paths != "*")?;

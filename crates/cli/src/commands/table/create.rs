@@ -73,6 +73,11 @@ impl Command {
         let (definitions, progress) = (self.definitions()?, Progress::default());
         definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {}", inert(note))));
         if let Some(cluster) = &self.manifest {
+            for table in &definitions.tables {
+                for what in table.lacking_in_manifest() {
+                    progress.note(format_args!("note: the manifest of {} has no {what}", table.name));
+                }
+            }
             let manifests = Vec::from_iter(definitions.tables.iter().map(|table| table.manifest(cluster)));
             return output::raw(manifests.join("---\n").as_bytes());
         }
@@ -156,7 +161,7 @@ impl Command {
     }
 }
 
-fn summary(table: &TableDefinition, items: u64) -> String {
+pub fn summary(table: &TableDefinition, items: u64) -> String {
     let (wanted, has) = (Description(table.settings.clone()), |setting| table.settings.get(setting).is_some());
     let indexes = wanted.indexes().count();
     let parts = [

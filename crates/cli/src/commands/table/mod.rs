@@ -1,5 +1,6 @@
 //! `dynamo table`: lists, describes, creates, changes, restores and deletes DynamoDB tables.
 
+mod apply;
 mod create;
 mod delete;
 mod features;
@@ -15,6 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   dynamo table create Users --partition-key id:S
   dynamo table create --from template.yaml
+  dynamo table apply --from template.yaml
   dynamo table list
   dynamo table describe Users
 
@@ -33,8 +35,10 @@ enum Action {
     List(show::List),
     Describe(show::Describe),
     Create(create::Command),
+    Apply(apply::Command),
     Update(update::Command),
     Restore(restore::Command),
+    Truncate(delete::Truncate),
     Delete(delete::Command),
 }
 
@@ -44,6 +48,8 @@ impl Command {
             Action::List(command) => command.run().await,
             Action::Describe(command) => command.run().await,
             Action::Create(command) => command.run().await,
+            Action::Apply(command) => command.run().await,
+            Action::Truncate(command) => command.run().await,
             Action::Update(command) => command.run().await,
             Action::Restore(command) => command.run().await,
             Action::Delete(command) => command.run().await,

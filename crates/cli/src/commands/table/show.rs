@@ -1,7 +1,6 @@
 //! `dynamo table list` and `dynamo table describe`.
 
 use clap::Args;
-use dynamo_dynamodb::Operation;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -81,17 +80,9 @@ impl Describe {
 /// The JSON is that of `describe-table`, with the settings that need calls of their own.
 pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(), Failure> {
     let mut table = description::of(api, name).await?;
-    let named = json!({ "TableName": name });
-    let expiry = api.call(Operation::DescribeTimeToLive, &named).await?["TimeToLiveDescription"].take();
-    let tags =
-        api.call(Operation::ListTagsOfResource, &json!({ "ResourceArn": table.0["TableArn"] })).await?["Tags"].take();
+    description::complete(api, &mut table).await?;
     // A table that is being restored or deleted has no answer to this.
-    let mut backups = api.call(Operation::DescribeContinuousBackups, &named).await.unwrap_or_default();
-    let mut recovery = backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"].take();
-    recovery["PointInTimeRecoveryEnabled"] = (recovery["PointInTimeRecoveryStatus"] == "ENABLED").into();
-    table.0["TimeToLiveSpecification"] =
-        json!({ "Enabled": expiry["TimeToLiveStatus"] == "ENABLED", "AttributeName": expiry["AttributeName"] });
-    (table.0["Tags"], table.0["PointInTimeRecoverySpecification"]) = (tags, recovery);
+    description::add_recovery(api, &mut table).await.ok();
     if output.json() { output::line(inert(&json!({ "Table": table.0 }).to_string())) } else { print(&table) }
 }
 

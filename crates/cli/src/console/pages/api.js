@@ -2,7 +2,7 @@
 
 /**
  * @typedef {string | {base64: string}} Data A key or a value of a bucket.
- * @typedef {{may_write: boolean, local_nodes: string[]}} About
+ * @typedef {{may_write: boolean, only_tables: boolean, local_nodes: string[]}} About
  * @typedef {object} Route
  * @property {string} name The bucket or table in the URL, if any.
  * @property {URLSearchParams} query

@@ -4,7 +4,7 @@
 import { draft, dynamodb, go, href } from "./api.js";
 import { action, card, empty, failure, field, fill, h, heading, muted, row, select, toast } from "./dom.js";
 import { compare, line } from "./format.js";
-import { attribute, brief, itemHref, keyNames, pick, typeOf } from "./items.js";
+import { attribute, brief, describe, expiry, itemHref, keyNames, pick, typeOf } from "./items.js";
 import { isPlain, parsePlain, parseTyped, printPlain, printTyped } from "./plain.js";
 
 /**
@@ -64,20 +64,23 @@ async function save(table, read, edited) {
 export async function itemView({ name: TableName, query, about, signal }) {
   /** @type {Item | null} */
   const Key = JSON.parse(query.get("key") ?? "null");
-  /** @type {[{Table: Table}, {Item?: Item}]} */
-  const [{ Table: table }, { Item: read }] = await Promise.all([
-    dynamodb("DescribeTable", { TableName }, signal),
+  /** @type {[Table, {Item?: Item}]} */
+  const [table, { Item: found }] = await Promise.all([
+    describe(TableName, signal),
     Key ? dynamodb("GetItem", { TableName, Key, ConsistentRead: true }, signal) : {},
   ]);
   const [keys, back, report] = [keyNames(table), href(["tables", TableName]), h("div", "stack")];
-  const title = Key ? keys.map((name) => line(brief(Key[name]))).join(" · ") : "New item";
+  const read = query.has("clone") ? undefined : found;
+  const title = Key && !query.has("clone") ? keys.map((name) => line(brief(Key[name]))).join(" · ") : "New item";
   const again = Key && h("button", { onclick: () => go(location.hash) }, "Read again");
   const top = heading(title, { above: [["Tables", href(["tables"])], [TableName, back]] }, again);
-  if (Key && !read) return [top, card("", empty("No item has this key", "It may be deleted. Search the table again."))];
+  if (Key && !found) {
+    return [top, card("", empty("No item has this key", "It may be deleted. Search the table again."))];
+  }
 
   const blankOf = (/** @type {string} */ type) => ({ [type]: type === "N" ? "0" : "" });
   const blank = Object.fromEntries(keys.map((name) => [name, blankOf(typeOf(table, name))]));
-  const first = read ? pick(read, [...keys, ...Object.keys(read).sort(compare)]) : blank;
+  const first = found ? pick(found, [...keys, ...Object.keys(found).sort(compare)]) : blank;
   const wanted = isPlain(first) && localStorage.getItem("form") !== "typed" ? "plain" : "typed";
   const [choice, help] = [select(["plain", "typed"], wanted, ["Plain JSON", "DynamoDB JSON"]), muted()];
   let form = FORMS[wanted];
@@ -98,7 +101,8 @@ export async function itemView({ name: TableName, query, about, signal }) {
       fill(report, failure(error));
     }
   };
-  const parts = [row(field("Form", choice)), input, explain(), report];
+  const ttl = table.expiresBy && attribute(first, table.expiresBy);
+  const parts = [row(field("Form", choice)), ttl && muted(`Expires ${expiry(ttl)}`), input, explain(), report];
   if (!about.may_write) return [top, card("", ...parts)];
 
   if (!signal.aborted) draft.isChanged = () => input.value !== form.print(first);
@@ -118,6 +122,8 @@ export async function itemView({ name: TableName, query, about, signal }) {
     draft.forget();
     go(back);
   };
-  const buttons = [action("Save", report, store, "primary"), read && action("Delete", report, remove, "bad")];
+  const clone = read && h("a", { className: "button", href: `${itemHref(table, read)}&clone` }, "Clone");
+  const saving = row(action("Save", report, store, "primary"), clone);
+  const buttons = [saving, read && action("Delete", report, remove, "bad")];
   return [top, card("", ...parts, h("div", "row apart", ...buttons))];
 }

@@ -1,6 +1,6 @@
 // Items of DynamoDB tables in a grid. Numbers stay strings, so they keep all their digits.
 
-import { href } from "./api.js";
+import { dynamodb, href } from "./api.js";
 import { fill, h, row, table } from "./dom.js";
 import { compare, line } from "./format.js";
 
@@ -27,6 +27,7 @@ import { compare, line } from "./format.js";
  * @property {string} [LatestStreamArn]
  * @property {boolean} [CountsAreIncomplete]
  * @property {boolean} [DeletionProtectionEnabled]
+ * @property {string} [expiresBy] The attribute of its TTL.
  * @property {{ReadCapacityUnits: number}} ProvisionedThroughput
  */
 
@@ -39,6 +40,23 @@ const [DENSE, COLUMNS_MAX] = [0.6, 12];
 
 /** @type {boolean | undefined} The user's choice. */
 let wantsColumns;
+
+/** @type {(TableName: string, signal: AbortSignal) => Promise<Table>} */
+export async function describe(TableName, signal) {
+  const [{ Table }, { TimeToLiveDescription }] = await Promise.all(
+    ["DescribeTable", "DescribeTimeToLive"].map((operation) => dynamodb(operation, { TableName }, signal)),
+  );
+  return { ...Table, expiresBy: TimeToLiveDescription.AttributeName };
+}
+
+/** @type {(value: Typed) => string} When an item with this TTL expires. */
+export function expiry(value) {
+  const date = new Date(1000 * Number(value.N));
+  if (!value.N) return "never: not a number";
+  if (!(date.getUTCFullYear() < 10_000)) return "never: not in seconds";
+  if (date.getTime() < Date.now() - 5 * 365 * 86_400_000) return "never: over five years ago";
+  return `${date.toISOString().slice(0, 19).replace("T", " ")} UTC`;
+}
 
 /** @type {(table: Table) => Index[]} */
 export const indexesOf = (table) => [...(table.GlobalSecondaryIndexes ?? []), ...(table.LocalSecondaryIndexes ?? [])];
@@ -108,7 +126,9 @@ export function grid(items, of) {
   const cell = (item, name) => {
     const value = attribute(item, name);
     const isLink = of && name === ownKeys.at(-1) && ownKeys.every((key) => attribute(item, key));
-    return value && (isLink ? h("a", { href: itemHref(of, item) }, shown(value)) : shown(value));
+    if (!value) return undefined;
+    const text = isLink ? h("a", { href: itemHref(of, item) }, shown(value)) : shown(value);
+    return name === of?.expiresBy ? h("span", {}, text, " ", h("span", "muted", expiry(value))) : text;
   };
   /** @type {(item: Item) => HTMLElement} */
   const list = (item) => {

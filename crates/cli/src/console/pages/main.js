@@ -35,6 +35,9 @@ async function render(path, query, signal) {
   const view = VIEWS.get(page)?.[rest.length];
   if (!view) throw new Error("the console has no such page. Choose one at the top");
   const about = await call("about", {}, signal);
+  for (const link of byId("pages").querySelectorAll("a")) {
+    link.hidden = about.only_tables && !["#/tables", "#/partiql"].includes(link.hash);
+  }
   const mode = about.may_write ? pill("Can write", "warn") : pill("Read-only");
   fill(byId("mode"), about.local_nodes.length ? pill("Local cluster") : mode);
   return view({ name: rest[0] ?? "", query, about, signal });

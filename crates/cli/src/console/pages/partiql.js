@@ -2,8 +2,9 @@
 
 import { dynamodb, href } from "./api.js";
 import { action, card, empty, fill, h, heading, muted, notice, paged, row } from "./dom.js";
+import { downloader } from "./download.js";
 import { counted } from "./format.js";
-import { grid } from "./items.js";
+import { describe, grid } from "./items.js";
 
 /**
  * The table only orders and links the items, so a failure is no error.
@@ -11,7 +12,7 @@ import { grid } from "./items.js";
  */
 async function tableOf(statement, signal) {
   const [, quoted, bare] = /\b(?:from|update)\s*(?:"([^"]+)"|\s(\w+))/i.exec(statement) ?? [];
-  return (await dynamodb("DescribeTable", { TableName: quoted ?? bare }, signal).catch(() => ({}))).Table;
+  return describe(quoted ?? bare, signal).catch(() => undefined);
 }
 
 /** @type {import("./main.js").View} */
@@ -33,7 +34,8 @@ export async function partiqlView({ query, about, signal }) {
     const top = h("div", "row apart", muted(counted(Items.length, from ? "further item" : "item")), more);
     const none = empty("No items", more ? "The table has more to read." : "Try a wider condition.");
     const table = Items.length ? await tableOf(Statement, signal) : undefined;
-    fill(result, card("", top, Items.length ? paged(Items, (some) => grid(some, table)) : none));
+    const download = selects && Items.length > 0 && downloader("result", "ExecuteStatement", parameters, signal);
+    fill(result, card("", top, Items.length ? paged(Items, (some) => grid(some, table)) : none, download));
     if (from && more) more.focus();
   }
 

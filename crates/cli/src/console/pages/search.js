@@ -2,6 +2,7 @@
 
 import { dynamodb, go, href } from "./api.js";
 import { card, empty, failure, field, fill, form, h, muted, row, select } from "./dom.js";
+import { downloader } from "./download.js";
 import { counted, number } from "./format.js";
 import { NUMBER, grid, indexesOf, keyNames, pick, typeOf } from "./items.js";
 
@@ -128,7 +129,8 @@ async function results(table, query, signal) {
   const advice = isQuery || FilterExpression ? "Try a wider search." : "There are none yet.";
   const none = next ? empty("No match so far", "The next page reads on.") : empty("No items", advice);
   const top = h("div", "row apart", muted(count, !next && ". This is the last page."), pager);
-  return h("div", "stack", top, items.length ? grid(items, table) : none);
+  const download = downloader(table.TableName, isQuery ? "Query" : "Scan", parameters, signal);
+  return h("div", "stack", top, ...(items.length ? [grid(items, table), download] : [none]));
 }
 
 /**

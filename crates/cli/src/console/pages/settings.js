@@ -1,10 +1,10 @@
 // What a table has besides its items: indexes, TTL, stream, the times that can be restored, and tags. It also deletes
 // the table.
 
-import { dynamodb, go, href, repeat } from "./api.js";
+import { call, dynamodb, go, href, repeat } from "./api.js";
 import { formFor, newIndexForm } from "./define.js";
 import { action, card, code, facts, field, fill, h, muted, row, statePill, table, toast } from "./dom.js";
-import { line, words } from "./format.js";
+import { counted, line, words } from "./format.js";
 import { indexesOf, keyNames, typeOf } from "./items.js";
 
 /** @typedef {import("./items.js").Table} Table */
@@ -91,22 +91,31 @@ function deletionCard({ TableName, DeletionProtectionEnabled }) {
   const release = command(`dynamo table update ${TableName} --no-protect`);
   if (DeletionProtectionEnabled) return card("Deletion", muted("The table is protected until you run", release));
   const [input, report] = [h("input"), h("div", "stack")];
-  const remove = async () => {
+  const checkName = () => {
     if (input.value.trim() !== TableName) throw new Error(`nothing was deleted: type ${TableName} first`);
+  };
+  const truncate = async () => {
+    checkName();
+    fill(report, muted("The items are being deleted. That goes on if you leave this page."));
+    toast(`Deleted ${counted(await call("truncate", { table: TableName }), "item")}`);
+    if (report.isConnected) go(href(["tables", TableName]));
+  };
+  const remove = async () => {
+    checkName();
     await dynamodb("DeleteTable", { TableName });
     toast("The table is deleted");
     go(href(["tables"]));
   };
   const button = action("Delete table", report, remove, "bad");
-  const fields = row(field("Type its name to confirm", input), button);
-  return card("Deletion", muted("This deletes its items, indexes and stream."), formFor(button, fields, report));
+  // Enter chooses neither button.
+  const fields = row(field("Type its name to confirm", input), action("Empty table", report, truncate, "bad"), button);
+  return card("Deletion", muted("Both delete all items. An emptied table keeps its settings."), fields, report);
 }
 
 /** @type {(own: Table, mayWrite: boolean, signal: AbortSignal) => Promise<HTMLElement[]>} */
 export async function settingsCards(own, mayWrite, signal) {
   const { TableName } = own;
-  const [{ TimeToLiveDescription: expiry }, { Tags = [] }, backups] = await Promise.all([
-    dynamodb("DescribeTimeToLive", { TableName }, signal),
+  const [{ Tags = [] }, backups] = await Promise.all([
     dynamodb("ListTagsOfResource", { ResourceArn: own.TableArn }, signal),
     dynamodb("DescribeContinuousBackups", { TableName }, signal).catch((error) => ({ problem: error.message })),
   ]);
@@ -115,7 +124,7 @@ export async function settingsCards(own, mayWrite, signal) {
   const history = recovery ? recoveryCard(own, recovery) : card("Recovery", muted(backups.problem));
   return [
     indexCard(own, mayWrite, signal),
-    h("div", "columns", expiryCard(own, expiry.AttributeName, mayWrite), streamCard(own), history),
+    h("div", "columns", expiryCard(own, own.expiresBy, mayWrite), streamCard(own), history),
     h("div", "columns", card("Tags", tags.length ? facts(tags) : muted("None.")), mayWrite && deletionCard(own)),
   ];
 }

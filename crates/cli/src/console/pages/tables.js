@@ -5,6 +5,7 @@ import { call, dynamodb, href } from "./api.js";
 import { newTableCard } from "./define.js";
 import { card, code, empty, facts, finder, h, heading, notice, pill, statePill, table } from "./dom.js";
 import { bytes, counted, number, words } from "./format.js";
+import { describe } from "./items.js";
 import { searchCard } from "./search.js";
 import { keyText, settingsCards } from "./settings.js";
 
@@ -37,8 +38,7 @@ function outage(lacking, isIncomplete) {
 
 /** @type {import("./main.js").View} */
 export async function tableView({ name: TableName, query, about, signal }) {
-  /** @type {import("./items.js").Table} */
-  const own = (await dynamodb("DescribeTable", { TableName }, signal)).Table;
+  const own = await describe(TableName, signal);
   const [search, settings, lacking] = await Promise.all([
     searchCard(own, query, signal),
     settingsCards(own, about.may_write, signal),

@@ -1,0 +1,136 @@
+//! `dynamo table apply`: makes tables equal to their definitions.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::json;
+
+use super::create::summary;
+use crate::{
+    args, confirm,
+    exchange::definitions::{Definitions, TableDefinition},
+    failure::Failure,
+    output,
+    progress::{Progress, counted},
+    tables::{
+        api::Api,
+        cells::inert,
+        changes::{self, TableChange},
+        create::{self, Parameters},
+        description,
+        find::ApiEndpoint,
+    },
+};
+
+const EXAMPLES: &str = "\
+Examples:
+  dynamo table apply --from template.yaml --param Stage=dev
+  dynamo table apply --from template.yaml --dry-run -o json
+
+It reads the same files as `table create`, and writes no items. An index or a setting that the files lack is removed. \
+Other tables stay as they are. If a key or a local index differs, it changes nothing.";
+
+/// Shows how tables differ from a template, and changes them after asking
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct Command {
+    /// A file or a folder with definitions, or - for standard input; may be given often
+    #[arg(long, value_name = "PATH", value_parser = args::path(), required = true)]
+    from: Vec<PathBuf>,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Only show the differences
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    endpoint: ApiEndpoint,
+    #[command(flatten)]
+    output: args::Output,
+}
+
+struct TablePlan<'a> {
+    table: &'a TableDefinition,
+    /// `None` for a new table.
+    changes: Option<Vec<TableChange>>,
+}
+
+impl Command {
+    pub async fn run(self) -> Result<(), Failure> {
+        let definitions = Definitions::read(&self.from, &self.parameters.parameters)?;
+        let progress = Progress::default();
+        definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {note}")));
+        if definitions.tables.is_empty() {
+            return Err(Failure::usage(
+                "nothing was changed: the files define no table. See `dynamo table create --help`",
+            ));
+        }
+        let api = self.endpoint.api().await?;
+        let mut plans = Vec::new();
+        for table in &definitions.tables {
+            let changes = match description::find(&api, &table.name).await? {
+                Some(found) => Some(changes::between(&api, found, table).await?),
+                None => None,
+            };
+            plans.push(TablePlan { table, changes });
+        }
+        plans.iter().try_for_each(|plan| self.show(plan))?;
+        plans.iter().try_for_each(TablePlan::check)?;
+        let count: usize = plans.iter().map(|plan| plan.sentences().len()).sum();
+        if count > 0 && !self.dry_run {
+            confirm::ask(&format!("Make {}?", counted(count as u64, "change")), self.yes)?;
+            for plan in &plans {
+                plan.apply(&api, &progress).await.map_err(|failure| {
+                    failure.and("The changes before this one are made. Run the command again for the rest")
+                })?;
+            }
+            progress.note(format_args!("made {}", counted(count as u64, "change")));
+        }
+        if !self.output.json() {
+            return Ok(());
+        }
+        let tables = plans.iter().map(|plan| json!({ "table": plan.table.name, "changes": plan.sentences() }));
+        output::document(&json!({ "tables": Vec::from_iter(tables), "dry_run": self.dry_run }))
+    }
+
+    fn show(&self, plan: &TablePlan<'_>) -> Result<(), Failure> {
+        let lines = String::from_iter(plan.sentences().iter().map(|sentence| format!("\n  {}", inert(sentence))));
+        let text = format!("{}:{}", plan.table.name, if lines.is_empty() { " no changes" } else { &lines });
+        if !self.output.json() {
+            return output::line(text);
+        }
+        dynamo_output::errln!("{text}");
+        Ok(())
+    }
+}
+
+impl TablePlan<'_> {
+    fn sentences(&self) -> Vec<String> {
+        match &self.changes {
+            Some(changes) => changes.iter().map(|change| change.sentence.clone()).collect(),
+            None => vec![format!("create it: {}", summary(self.table, 0))],
+        }
+    }
+
+    fn check(&self) -> Result<(), Failure> {
+        let Some(change) = self.changes.iter().flatten().find(|change| change.calls.is_empty()) else { return Ok(()) };
+        Err(Failure::usage(format!(
+            "nothing was changed: the table {} can't {}. Create another one, and export and import the items",
+            self.table.name, change.sentence
+        )))
+    }
+
+    async fn apply(&self, api: &Api, progress: &Progress) -> Result<(), Failure> {
+        let Some(changes) = &self.changes else { return create::create(api, self.table, progress).await };
+        for TableChange { sentence, calls } in changes {
+            for (operation, parameters) in calls {
+                api.call(*operation, parameters).await.map_err(|error| {
+                    Failure::from(error).and(&format!("That call was to {sentence} in {}", self.table.name))
+                })?;
+            }
+        }
+        Ok(())
+    }
+}

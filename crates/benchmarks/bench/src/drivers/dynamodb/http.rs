@@ -2,10 +2,16 @@
 //!
 //! An SDK would take much of the CPU that the load shares with the nodes. This client repeats no call.
 
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::{Duration, Instant, UNIX_EPOCH},
+};
 
 use anyhow::{Context, Result, ensure};
-use dynamo_dynamodb::signature::Secret;
+use dynamo_dynamodb::{
+    attempt::{ATTEMPT_HEADER, INVOCATION_HEADER},
+    signature::Secret,
+};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -20,6 +26,8 @@ pub const SECRET: &str = "only-for-nodes-on-loopback";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.
 const REUSE_WITHIN: Duration = Duration::from_secs(60);
+
+static NEXT_CALL: AtomicU64 = AtomicU64::new(0);
 
 type Connection = BufReader<TcpStream>;
 
@@ -92,7 +100,10 @@ impl Endpoint {
         let target = format!("DynamoDB{}_20120810.{operation}", if of_streams { "Streams" } else { "" });
         let headers = self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?);
         let headers = String::from_iter(headers.iter().flat_map(|(name, value)| [name, ":", value, "\r\n"]));
-        Ok(format!("POST / HTTP/1.1\r\n{headers}content-length:{}\r\n\r\n{body}", body.len()))
+        // With these, as with an SDK's first attempt, the nodes keep a write's answer for a retry.
+        let id = NEXT_CALL.fetch_add(1, Ordering::Relaxed);
+        let attempt = format!("{INVOCATION_HEADER}:{id:036}\r\n{ATTEMPT_HEADER}:attempt=1\r\n");
+        Ok(format!("POST / HTTP/1.1\r\n{headers}{attempt}content-length:{}\r\n\r\n{body}", body.len()))
     }
 }
 

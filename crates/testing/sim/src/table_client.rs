@@ -47,6 +47,8 @@ pub struct TableClients {
     repeatable: BTreeMap<u64, Request>,
     /// The places of all such writes in the history.
     retried: BTreeSet<usize>,
+    /// The places of the earlier attempts that may count by themselves.
+    repeats: Vec<usize>,
     chance: Chance,
 }
 
@@ -59,6 +61,7 @@ impl TableClients {
             seen,
             repeatable: BTreeMap::new(),
             retried: BTreeSet::new(),
+            repeats: Vec::new(),
             chance: Chance::new(seed, For::Tables, 1),
         }
     }
@@ -74,7 +77,12 @@ impl TableClients {
         let counts = |its: &Operation| its.item == planned.item && its.command.is_write() && its.ended_us > now;
         let open = || self.open.iter().filter(|(at, _)| counts(&self.history[**at]));
         open().filter(|(_, its)| its.via == planned.via).count() >= OPEN_WRITES_MAX.0
-            || open().count() >= OPEN_WRITES_MAX.1
+            || self.open_writes(planned.item, now) >= OPEN_WRITES_MAX.1
+    }
+
+    fn open_writes(&self, item: u16, now: u64) -> usize {
+        let open = self.open.keys().chain(&self.repeats).map(|at| &self.history[*at]);
+        open.filter(|its| its.item == item && its.command.is_write() && its.ended_us > now).count()
     }
 
     /// The request as the checker sees it, and as the node does.
@@ -193,6 +201,10 @@ impl Kernel {
         let request = clients.repeatable.remove(&attempt)?;
         let at = (attempt % RETRY_CALLER) as usize;
         if retries == Retries::AtLeastOnce {
+            if clients.open_writes(clients.history[at].item, self.now) >= OPEN_WRITES_MAX.1 {
+                return None;
+            }
+            clients.repeats.push(clients.history.len());
             clients.history.push(clients.history[at]);
         }
         clients.history[at].ended_us = self.now + DEADLINE_US;

@@ -56,6 +56,8 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-no-undo", "table-transfers", 6, "atomic"),
     ("table-history-unchecked", "table-transfers", 2, "atomic"),
     ("table-copies-from-the-future", "table-transfers", 82, "atomic"),
+    ("table-any-receipt-counts", "table-retry-faults", 0, "linearizable"),
+    ("table-receipts-not-sent", "table-retries", 0, "linearizable"),
     ("api-expiry-unconditional", "api-faults", 1, "expiry"),
     ("api-no-drop-markers", "api-faults", 13, "catalog"),
     ("links-only-in-own-ring", "long-life", 0, "settle"),

@@ -54,6 +54,24 @@ spec:
                 maxLength: 28
                 pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                 type: string
+              exportTo:
+                description: |-
+                  The folders to which it may export the tables that it reads, each as `s3://BUCKET/FOLDER`. The archiver writes
+                  there with its own S3 keys. It needs release 0.5.
+                items:
+                  maxLength: 512
+                  pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                  type: string
+                maxItems: 16
+                type: array
+              importFrom:
+                description: The folders from which it may import the tables that it manages and writes.
+                items:
+                  maxLength: 512
+                  pattern: ^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$
+                  type: string
+                maxItems: 16
+                type: array
               manage:
                 description: The tables that it may create, change and delete. An application needs no such right for a DynamoTable.
                 items:

@@ -33,10 +33,11 @@ operations! {
     UpdateTimeToLive DescribeTimeToLive TagResource UntagResource ListTagsOfResource
     DescribeLimits DescribeEndpoints
     DescribeContributorInsights ListContributorInsights DescribeKinesisStreamingDestination GetResourcePolicy
-    ListExports ListImports ListGlobalTables DescribeGlobalTable DescribeGlobalTableSettings
+    ListGlobalTables DescribeGlobalTable DescribeGlobalTableSettings
     DescribeTableReplicaAutoScaling
     DescribeContinuousBackups UpdateContinuousBackups RestoreTableToPointInTime
     CreateBackup DescribeBackup ListBackups DeleteBackup RestoreTableFromBackup
+    ExportTableToPointInTime DescribeExport ListExports ImportTable DescribeImport ListImports
     ListStreams DescribeStream GetShardIterator GetRecords
 }
 
@@ -50,8 +51,8 @@ impl Operation {
         let is_meant = |operation: &Operation| operation.name() == name && operation.service() == service;
         Self::ALL.iter().copied().find(is_meant).ok_or_else(|| {
             let message = format!(
-                "the operation \"{name}\" is not supported: nothing was read or written; the command `dynamo` makes \
-                 this store's exports and imports, see docs/using/DIFFERENCES.md"
+                "the operation \"{name}\" is not supported: nothing was read or written; see \
+                 docs/using/DIFFERENCES.md"
             );
             ApiError::new(ErrorKind::UnknownOperation, message)
         })
@@ -63,7 +64,7 @@ impl Operation {
     }
 
     pub(crate) fn is_of_recovery(self) -> bool {
-        (Self::DescribeContinuousBackups..=Self::RestoreTableFromBackup).contains(&self)
+        (Self::DescribeContinuousBackups..=Self::ListImports).contains(&self)
     }
 
     /// The first word of its `X-Amz-Target`.

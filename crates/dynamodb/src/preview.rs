@@ -35,6 +35,11 @@ const AUDITED: &[&str] = &[
     "SourceTableArn",
     "RestoreDateTime",
     "UseLatestRestorableTime",
+    "S3Bucket",
+    "S3Prefix",
+    "ExportType",
+    "ExportTime",
+    "S3BucketSource",
 ];
 
 impl Operation {
@@ -66,7 +71,9 @@ impl Operation {
             | Self::TagResource
             | Self::UntagResource
             | Self::UpdateContinuousBackups
+            | Self::ImportTable
             | Self::CreateBackup => (Kind::Change, table()),
+            Self::ExportTableToPointInTime => (Kind::Change, named("TableArn")),
             Self::DeleteBackup => (Kind::Change, named("BackupArn")),
             Self::RestoreTableFromBackup | Self::RestoreTableToPointInTime => (Kind::Change, named("TargetTableName")),
             _ => (Kind::Look, table()),

@@ -7756,6 +7756,12 @@ pub struct AccessKeyRights {
     pub read_units: u64,
     #[prost(uint64, tag = "6")]
     pub write_units: u64,
+    /// The folders in S3 to which it may export tables.
+    #[prost(string, repeated, tag = "7")]
+    pub export_to: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those from which it may import tables.
+    #[prost(string, repeated, tag = "8")]
+    pub import_from: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod dynamo_db_admin_client {

@@ -17,6 +17,7 @@ use crate::{
     Error,
     cluster::{bad_answer, describe},
     error::{Result, refuse},
+    location,
     lock::Purpose,
 };
 
@@ -40,6 +41,8 @@ pub struct ArchiveOptions {
     pub new_cluster: bool,
     /// Gives way to any other archiver.
     pub is_fallback: bool,
+    /// How to reach S3 for the exports and imports of the API.
+    pub s3: location::Options,
     /// Gets a sentence for each event and each failure.
     pub tell: Arc<dyn Fn(String) + Send + Sync>,
 }
@@ -48,7 +51,16 @@ impl Default for ArchiveOptions {
     fn default() -> Self {
         let (day, every) = (Duration::from_secs(24 * 3600), Duration::from_secs(10));
         let (all_tables, new_cluster, is_fallback) = Default::default();
-        Self { all_tables, keep: 35 * day, every, base_every: day, new_cluster, is_fallback, tell: Arc::new(drop) }
+        Self {
+            all_tables,
+            keep: 35 * day,
+            every,
+            base_every: day,
+            new_cluster,
+            is_fallback,
+            s3: location::Options::default(),
+            tell: Arc::new(drop),
+        }
     }
 }
 
@@ -74,8 +86,13 @@ async fn call(cluster: &Records, call: Call) -> Result<Bytes> {
 impl Archiver {
     /// `location` names the place to which it will write.
     pub fn new(cluster: Records, location: String, options: ArchiveOptions) -> Self {
-        let state =
-            ArchiverState { id: rand::random(), location, is_fallback: options.is_fallback, ..Default::default() };
+        let state = ArchiverState {
+            id: rand::random(),
+            location,
+            is_fallback: options.is_fallback,
+            has_transfers: true,
+            ..Default::default()
+        };
         let report = Report { state, wants_all: options.all_tables, ..Report::default() };
         Self { cluster, options, report, replaces: None }
     }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The pause of a lane after a failure.
-const RETRY: Duration = Duration::from_secs(15);
+pub(super) const RETRY: Duration = Duration::from_secs(15);
 
 /// What a job has achieved.
 pub(super) enum Finished {

@@ -11,6 +11,7 @@
 //! | `pieces` | reads pieces, and joins old ones |
 //! | `archiver`, `session`, `jobs` | the process that writes it, its rounds, and its longer work |
 //! | `ordered` | makes the backups of the DynamoDB API from it |
+//! | `transfers` | the API's exports to S3 and imports from there |
 //! | `choose`, `recover`, `changes` | what a restore to a time takes, how it goes, and its replay |
 //! | `upkeep` | verifies and prunes it |
 
@@ -27,6 +28,7 @@ mod recover;
 mod session;
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod upkeep;
 
 use jiff::Timestamp;

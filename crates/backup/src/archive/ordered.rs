@@ -25,7 +25,7 @@ use crate::{
 /// As on AWS, a backup has no write from so long after its call.
 const LATE_US: u64 = 60_000_000;
 /// The changes that it holds in memory. It reads the pieces once for each so many.
-const MEMORY_BYTES: usize = 128 << 20;
+pub(super) const MEMORY_BYTES: usize = 128 << 20;
 const ADVICE: &str = "no backup was made; make another one";
 
 /// An order whose time the archive has reached.

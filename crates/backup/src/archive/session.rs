@@ -26,6 +26,7 @@ use super::{
     jobs::{Finished, Lane, NewBase, Worker, size_in},
     ordered::Ready,
     timestamp,
+    transfers::Transfers,
 };
 use crate::{Error, cluster::bad_answer, error::Result, tasks::compute};
 
@@ -74,6 +75,7 @@ pub(super) struct Session<'a> {
     failed: Vec<(String, String)>,
     /// For backups, and for restores.
     lanes: [Lane; 2],
+    transfers: Transfers<'a>,
     new_base: Option<NewBase>,
     round_at: Instant,
     quick_rounds: u32,
@@ -91,6 +93,7 @@ impl<'a> Session<'a> {
             collector: Collector::new(partitions, contents.until_us()),
             contents,
             are_windows_new: true,
+            transfers: Transfers::new(archiver, archive.clone()),
             done,
             failed,
             lanes,
@@ -171,11 +174,16 @@ impl<'a> Session<'a> {
         self.collector.confirm();
         self.follow(&orders).await?;
         self.start_jobs(&orders);
+        self.transfers.follow(&orders, &self.contents);
         if !self.collector.is_idle() && Instant::now() >= self.round_at {
             self.round_at = Instant::now() + self.archiver.options.every;
             return self.round().await.map(|_| Instant::now());
         }
-        let tick = if orders.backups.is_empty() && self.lanes.iter().all(Lane::is_free) { TICK } else { TICK_WORKING };
+        let tick = if orders.backups.is_empty() && self.transfers.are_idle() && self.lanes.iter().all(Lane::is_free) {
+            TICK
+        } else {
+            TICK_WORKING
+        };
         let tick_at = Instant::now() + tick + TICK_PER_TABLE * orders.tables.len() as u32;
         Ok(if self.collector.is_idle() { tick_at } else { tick_at.min(self.round_at) })
     }
@@ -184,6 +192,7 @@ impl<'a> Session<'a> {
         let (done, failed) = (std::mem::take(&mut self.done), std::mem::take(&mut self.failed));
         let mut report = Report { is_loaded: true, done, failed, ..self.archiver.report.clone() };
         report.state.until_us = Some(self.contents.until_us()).filter(|us| *us > 0 && self.live().next().is_some());
+        report.transfers = self.transfers.states();
         report.windows = std::mem::take(&mut self.are_windows_new).then(|| self.contents.windows());
         self.archiver.send(&report).await
     }
@@ -421,7 +430,8 @@ impl<'a> Session<'a> {
 
     fn start_jobs(&mut self, orders: &Orders) {
         let restores = orders.tables.iter().filter_map(|table| Some((table, table.restore.as_ref()?)));
-        let restores = Vec::from_iter(restores.filter(|(_, restore)| restore.failure.is_none()));
+        let restores =
+            Vec::from_iter(restores.filter(|(_, restore)| restore.failure.is_none() && restore.import().is_none()));
         if self.lanes[1].is_free() && !restores.is_empty() {
             // By chance, so that one that keeps failing does not hold up the others.
             let (table, restore) = restores[rand::random_range(0..restores.len())];

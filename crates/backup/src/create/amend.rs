@@ -48,6 +48,25 @@ impl Repository {
         amended
     }
 
+    /// A backup's summary, and what it has of one DynamoDB table.
+    pub(crate) async fn table_in(
+        &self,
+        backup: &str,
+        table_id: u64,
+        advice: &str,
+    ) -> Result<(Summary, DatasetSummary, Group)> {
+        let object = &self.find(Some(backup)).await?[0].object;
+        let Manifest { summary, groups } =
+            self.read_manifest(object).await?.map_err(|flaw| self.unusable(object, flaw, advice))?;
+        let is_it = |its: &&DatasetSummary| matches!(its.settings, Settings::DynamoDb { id, .. } if id == table_id);
+        let dataset = summary.datasets.iter().find(is_it).cloned();
+        let group = dataset.as_ref().and_then(|dataset| groups.into_iter().find(|its| its.name == dataset.group()));
+        let (Some(group), Some(dataset)) = (group, dataset) else {
+            return Err(Error::Damaged(format!("{} lacks the table: {advice}", self.url(object))));
+        };
+        Ok((summary, dataset, group))
+    }
+
     async fn amend_locked(
         &self,
         old: &str,
@@ -61,25 +80,10 @@ impl Repository {
         if let Some(done) = catalog.iter().flat_map(|entry| &entry.summary).find(|summary| summary.id == id) {
             return Ok(done.clone());
         }
-        let object = &self.find(Some(old)).await?[0].object;
-        let old = self.read_manifest(object).await?.map_err(|flaw| self.unusable(object, flaw, ADVICE))?;
-        let is_it = |its: &&DatasetSummary| matches!(its.settings, Settings::DynamoDb { id, .. } if id == table_id);
-        let dataset = old.summary.datasets.iter().find(is_it).cloned();
-        let group = dataset.as_ref().and_then(|dataset| old.groups.iter().find(|its| its.name == dataset.group()));
-        let (Some(mut group), Some(dataset)) = (group.cloned(), dataset) else {
-            return Err(Error::Damaged(format!("{} lacks the table: {ADVICE}", self.url(object))));
-        };
+        let (old, dataset, mut group) = self.table_in(old, table_id, ADVICE).await?;
         let (id, datasets, sequence) = (id.to_owned(), vec![dataset], self.next_sequence(&catalog, started).await?);
-        let mut summary = Summary {
-            id,
-            sequence,
-            started,
-            finished: started,
-            full: false,
-            everything: false,
-            datasets,
-            ..old.summary
-        };
+        let mut summary =
+            Summary { id, sequence, started, finished: started, full: false, everything: false, datasets, ..old };
 
         let writer = Writer::open(self, lock, &summary, &Base::default()).await?;
         let mut waiting = Vec::from_iter(Some(0..summary.partitions));

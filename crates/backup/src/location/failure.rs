@@ -9,6 +9,7 @@ use std::{
 
 use super::transport::{Answer, Failed, How};
 
+const NO_BUCKET: &str = "has no such bucket";
 const CHECK_ENDPOINT: &str = "Check --s3-endpoint, and that the server runs";
 const MAKE_ROOM: &str = "Make room, for example with `dynamo backup prune`, or use another location";
 const GRANT_RIGHTS: &str = "Grant them s3:ListBucket and s3:GetObject, and to create or prune also s3:PutObject and \
@@ -67,6 +68,18 @@ impl Error {
     /// Whether another attempt would fail in the same way.
     pub fn is_refusal(&self) -> bool {
         matches!(self.kind, Kind::NotS3 | Kind::BadKeys | Kind::Denied | Kind::Refused)
+    }
+
+    /// The `FailureCode` and the message for a client of the DynamoDB API, who can't set the archiver's flags. `None`
+    /// during an outage.
+    pub(crate) fn for_client(&self) -> Option<(&'static str, String)> {
+        let what = &self.what;
+        match self.kind {
+            Kind::Unreachable | Kind::Passing | Kind::NotS3 => None,
+            Kind::BadKeys | Kind::Denied => Some(("S3AccessDenied", format!("{what}. These are the archiver's keys"))),
+            _ if what.contains(NO_BUCKET) => Some(("S3NoSuchBucket", what.clone())),
+            _ => Some(("S3Error", what.clone())),
+        }
     }
 
     pub(super) fn new(kind: Kind, what: impl Into<String>, advice: &'static str) -> Self {
@@ -173,7 +186,7 @@ fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
         // A bare 404 may be a gateway's, and does not prove that the object is gone.
         (_, "NoSuchKey") => error(Kind::Missing, "has no such object", ""),
         (_, "NoSuchBucket" | "InvalidBucketName") => {
-            error(Kind::Refused, "has no such bucket", "Check the S3 bucket's name, or create it first")
+            error(Kind::Refused, NO_BUCKET, "Check the S3 bucket's name, or create it first")
         }
         _ if *lists_buckets => error(
             Kind::Refused,

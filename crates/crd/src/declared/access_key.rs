@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::rules;
 
 const TABLES: &str = r"^([A-Za-z0-9_.-]+\*?|\*)$";
+const FOLDER: &str = r"^s3://([A-Za-z0-9_.-]+\*?|\*)(/[A-Za-z0-9_.=/-]*)?$";
 const SECRET: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
 /// The key's rights, and its Secret. No right includes another, and each lets the key describe the table.
@@ -48,6 +49,15 @@ pub struct DynamoAccessKeySpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 256), regex(pattern = TABLES)))]
     pub manage: Vec<String>,
+    /// The folders to which it may export the tables that it reads, each as `s3://BUCKET/FOLDER`. The archiver writes
+    /// there with its own S3 keys. It needs release 0.5.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
+    pub export_to: Vec<String>,
+    /// The folders from which it may import the tables that it manages and writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 512), regex(pattern = FOLDER)))]
+    pub import_from: Vec<String>,
     /// The most read units that the key may use in a second, in the whole cluster. A unit is a consistent read of
     /// 4 KiB. Default: no limit. It needs release 0.4.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -27,7 +27,7 @@ use crate::{
 const BACKUPS_MAX: usize = 10_000;
 /// The nodes' readings of the cluster's time differ by less than this. A backup's time is so much after the call's
 /// arrival, and its answer as much again, so the backup has each write before the call and none after it.
-const SPREAD_MS: u64 = 100;
+pub(super) const SPREAD_MS: u64 = 100;
 /// How long the call waits for the backup of a table without recovery, which has a later state.
 const WAIT_MS: u64 = 5000;
 

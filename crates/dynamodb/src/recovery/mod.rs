@@ -1,10 +1,11 @@
-//! The API's calls about backups and point-in-time recovery. The archiver carries them out, so a call only checks its
-//! request against what the archiver has reported, and leaves an order.
+//! The API's calls about backups, recovery, exports and imports. The archiver carries them out, so a call only checks
+//! its request against what the archiver has reported, and leaves an order.
 
 mod backups;
 mod continuous;
 mod orders;
 mod restore;
+mod transfers;
 
 use std::sync::Arc;
 
@@ -72,6 +73,9 @@ struct Specification {
 }
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
+    if context.call.operation >= Operation::ExportTableToPointInTime {
+        return Ok(transfers::run(context).await?.to_string().into());
+    }
     let input: &Input = &parse(&context.call.body)?;
     let answer = match context.call.operation {
         Operation::DescribeContinuousBackups => continuous::describe(context, input).await?,

@@ -5,6 +5,7 @@ use dynamo_database::{
     archive::{
         desk::{self, ArchiverState, BackupStage, DeskRecord, Knock, OrderedBackup, Restore, Window},
         remove_cursors,
+        transfer::{Transfer, TransferState},
     },
     definition::{Definition, Encryption},
     streams::about_now_ms,
@@ -12,6 +13,7 @@ use dynamo_database::{
 use dynamo_item::{Condition, Stamp};
 use serde::{Deserialize, Serialize};
 
+use super::transfers::settle;
 use crate::{Backend, Database, error::Result, tables::template};
 
 /// An archiver's record is written again after this time, even if nothing has changed.
@@ -37,6 +39,9 @@ pub struct Report {
     /// The backups that it can't make, each with its ID and the reason. Release 0.3.0 knows no such [`Done`].
     #[serde(default)]
     pub failed: Vec<(String, String)>,
+    /// How far its transfers are, by their IDs. It repeats that until they leave the orders.
+    #[serde(default)]
+    pub transfers: Vec<(String, TransferState)>,
 }
 
 /// A finished order.
@@ -93,6 +98,9 @@ pub struct Orders {
     pub tables: Vec<OrderedTable>,
     /// The backups to make or to remove.
     pub backups: Vec<OrderedBackup>,
+    /// The exports and imports that have not ended. A node of release 0.4 does not say.
+    #[serde(default)]
+    pub transfers: Option<Vec<Transfer>>,
 }
 
 /// A table of the cluster.
@@ -129,7 +137,10 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
             if let Some(windows) = &report.windows {
                 replace_windows(backend, windows).await?;
             }
-            if own.until_us != state.until_us || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS {
+            if own.until_us != state.until_us
+                || own.has_transfers != state.has_transfers
+                || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS
+            {
                 store(backend, &state, Some(*version)).await?;
             }
         }
@@ -150,6 +161,9 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
         let fail = |backup| OrderedBackup { stage: BackupStage::Deleted, failure: Some(why), ..backup };
         end_backup(backend, &id, fail).await?;
     }
+    for (id, state) in report.transfers {
+        settle::advance(backend, &id, state).await?;
+    }
     orders(database, backend).await
 }
 
@@ -164,7 +178,7 @@ async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) 
     Ok(is_asked_for || desk::get::<Knock>(backend, "").await?.is_some())
 }
 
-async fn store(backend: &dyn Backend, record: &impl DeskRecord, version: Option<Stamp>) -> Result<()> {
+pub(super) async fn store(backend: &dyn Backend, record: &impl DeskRecord, version: Option<Stamp>) -> Result<()> {
     let is_stored = desk::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
     if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
 }
@@ -220,7 +234,9 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
 async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     // The backups first, so that a table which is missing afterwards was deleted.
     let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    let transfers = desk::list::<Transfer>(backend, "").await?;
     let tables = database.catalog.read_all(backend).await?;
+    let transfers = Some(settle::all(database, backend, transfers, &tables).await?);
     // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
     let tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open()).map(|table| {
         OrderedTable {
@@ -240,7 +256,7 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
         _ => backup.stage != BackupStage::Creating,
     };
     let backups = backups.filter(|backup| !is_at_rest(backup)).collect();
-    Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups })
+    Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups, transfers })
 }
 
 /// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows. Nothing
@@ -255,6 +271,7 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
     }
     desk::delete(backend, &ArchiverState::default()).await?;
     replace_windows(backend, &[]).await?;
+    settle::abandon(database, backend).await?;
     let switch_off = |definition: &mut Definition| {
         definition.recovery_days = None;
         Ok::<_, DatabaseError>(())

@@ -28,8 +28,8 @@ const OVERRIDE_BYTES_MAX: usize = 256 << 10;
 /// Refuses a call about the items of a table that is not restored yet.
 pub(crate) fn check_restored(table: &Table) -> Result<()> {
     let Some(restore) = table.definition.restore.as_ref().filter(|restore| !restore.is_done) else { return Ok(()) };
-    let state =
-        restore.failure.as_ref().map_or("is being restored".to_owned(), |why| format!("was not restored: {why}"));
+    let doing = if restore.import().is_some() { "is being imported" } else { "is being restored" };
+    let state = restore.failure.as_ref().map_or(doing.to_owned(), |why| format!("was not restored: {why}"));
     Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
 }
 
@@ -37,6 +37,12 @@ pub(crate) fn check_restored(table: &Table) -> Result<()> {
 /// one other status with a reason.
 pub(crate) fn describe_restore(table: &Table, region: &str, description: &mut Json) {
     let Some(restore) = &table.definition.restore else { return };
+    if !restore.is_done && !table.definition.deleting {
+        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { "CREATING" }.into();
+    }
+    if restore.import().is_some() {
+        return;
+    }
     description["RestoreSummary"] = json!({
         "SourceTableArn": table_arn(region, &restore.table),
         "RestoreDateTime": seconds(restore.time_us / 1000),
@@ -47,9 +53,6 @@ pub(crate) fn describe_restore(table: &Table, region: &str, description: &mut Js
     }
     if let Some(why) = &restore.failure {
         description["ArchivalSummary"] = json!({ "ArchivalReason": why });
-    }
-    if !restore.is_done && !table.definition.deleting {
-        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { "CREATING" }.into();
     }
 }
 

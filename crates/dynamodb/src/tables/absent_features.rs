@@ -35,8 +35,6 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
                 format!("Resource-based policy not found for the provided ResourceArn: {}", input.resource_arn()?);
             return Err(ApiError::new(ErrorKind::PolicyNotFound, message));
         }
-        Operation::ListExports => json!({ "ExportSummaries": [] }),
-        Operation::ListImports => json!({ "ImportSummaryList": [] }),
         Operation::ListGlobalTables => json!({ "GlobalTables": [] }),
         operation @ (Operation::DescribeGlobalTable | Operation::DescribeGlobalTableSettings) => {
             let name = required(input.global_table_name.as_deref(), "globalTableName")?;

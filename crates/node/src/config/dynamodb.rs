@@ -58,6 +58,8 @@ pub struct DynamoDbConfig {
     pub deliver_before_reads: bool,
     /// Makes `CreateTable` drop the definitions of attributes that are no key. AWS refuses them.
     pub allow_unused_attributes: bool,
+    /// Without access keys: the folders in S3 that any client may export to and import from.
+    pub open_s3_folders: Vec<String>,
     /// Which throughput in a table's definition limits the table.
     pub table_limits: TableLimits,
     /// Milliseconds for which an unused limit of a key or a table saves up its units.
@@ -85,6 +87,7 @@ impl Default for DynamoDbConfig {
             stream_retention_min_ms: StreamLimits::default().retention_min_ms,
             deliver_before_reads: false,
             allow_unused_attributes: false,
+            open_s3_folders: Vec::new(),
             table_limits: TableLimits::Ignore,
             burst_ms: 1000,
         }
@@ -93,7 +96,7 @@ impl Default for DynamoDbConfig {
 
 impl DynamoDbConfig {
     /// The keys that nodes of release 0.2 refuse.
-    pub(super) const NEWER_KEYS: [&str; 11] = [
+    pub(super) const NEWER_KEYS: [&str; 12] = [
         "max_age_ms",
         "quiet_ms",
         "allowed_origins",
@@ -103,6 +106,7 @@ impl DynamoDbConfig {
         "stream_retention_min_ms",
         "deliver_before_reads",
         "allow_unused_attributes",
+        "open_s3_folders",
         "table_limits",
         "burst_ms",
     ];

@@ -55,6 +55,9 @@ impl KeyRecord {
         for KeyPair { id, secret } in [&self.previous, &self.current, &self.next].into_iter().flatten() {
             text += &format!("[{id}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
             text += &format!("read = {read}\nwrite = {write}\nmanage = {manage}\n#! name = {}\n", key.name_any());
+            for (name, folders) in [("export_to", &spec.export_to), ("import_from", &spec.import_from)] {
+                text.extend((!folders.is_empty()).then(|| format!("#! {name} = {}\n", folders.join(", "))));
+            }
             for (name, units) in [("read_units", spec.read_units), ("write_units", spec.write_units)] {
                 text.extend(units.map(|units| format!("#! {name} = {units}\n")));
             }

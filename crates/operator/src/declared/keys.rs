@@ -165,7 +165,7 @@ async fn write_entries(context: &Context, secret: &Secret, before: &Entries, aft
 async fn refresh_mounts(context: &Context, cluster: &DynamoCluster, entries: &Entries) -> Result<(), Trouble> {
     let (namespace, name) = id_of(cluster);
     // Readers of pods must learn nothing about the secrets.
-    let is_secret = |line: &&str| line.starts_with('#') || line.starts_with("aws_secret_access_key");
+    let is_secret = |line: &&str| line.starts_with("# ") || line.starts_with("aws_secret_access_key");
     let lines = entries.values().flat_map(|entry| entry.lines()).filter(|line| !is_secret(line));
     let mark = hash(&json!(Vec::from_iter(lines)));
     for (name, pod) in context.caches.pods.of(&namespace, &name) {
@@ -255,13 +255,28 @@ impl KeyLook<'_> {
         let spec = self.key.spec.clone();
         let [read_units, write_units] = [spec.read_units, spec.write_units].map(|units| units.unwrap_or(0).into());
         let (id, read, write, manage) = (pair.id.clone(), spec.read, spec.write, spec.manage);
-        let wanted = AccessKeyRights { id, read, write, manage, read_units, write_units };
+        let wanted = AccessKeyRights {
+            id,
+            read,
+            write,
+            manage,
+            read_units,
+            write_units,
+            export_to: spec.export_to,
+            import_from: spec.import_from,
+        };
         let nodes = loaded.as_ref().map_err(Trouble::clone)?.iter();
         let behind: Vec<&PodId> = nodes.filter(|(_, keys)| !keys.contains(&wanted)).map(|(pod, _)| pod).collect();
         if behind.is_empty() {
             return Ok(());
         }
-        let limits = if read_units + write_units > 0 { " with its limits, which need release 0.4" } else { "" };
+        let limits = if !wanted.export_to.is_empty() || !wanted.import_from.is_empty() {
+            " with its folders, which need release 0.5"
+        } else if read_units + write_units > 0 {
+            " with its limits, which need release 0.4"
+        } else {
+            ""
+        };
         Err(trouble("Loading", format!("waiting for {} to load the key {}{limits}", listed(behind), pair.id)))
     }
 

@@ -18,6 +18,7 @@
 #![deny(missing_docs)]
 
 mod caller;
+mod folders;
 mod intent;
 mod limits;
 mod repeats;
@@ -27,6 +28,7 @@ mod units;
 mod window;
 
 pub use caller::{Caller, Denial};
+pub use folders::{is_in_folders, is_s3_folder};
 pub use intent::{Cost, Intent, Kind};
 pub use limits::{Demand, Limit, LimitId, Limits, Spending, Tab};
 pub use repeats::Repeats;

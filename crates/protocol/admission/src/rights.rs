@@ -75,6 +75,10 @@ pub struct Rights {
     pub write: Vec<String>,
     /// The tables with [`Access::Manage`].
     pub manage: Vec<String>,
+    /// The folders in S3 to which it may export tables. No other right includes these: the archiver uses its own keys.
+    pub export_to: Vec<String>,
+    /// Those from which it may import tables.
+    pub import_from: Vec<String>,
 }
 
 impl Rights {

@@ -22,7 +22,7 @@ Examples:
   dynamo backup archive --end
 
 It runs until it is stopped, and then stores the last changes. A table asks with UpdateContinuousBackups. The \
-archiver also carries out the DynamoDB API's calls about backups, and deletes what has grown too old.
+archiver also carries out the DynamoDB API's calls about backups, exports and imports, and deletes what is too old.
 
 The cluster keeps the changes while the archiver or its storage is away: for 23 hours, or until they take a tenth of a \
 disk. After that the archive has a gap, which `dynamo backup list` shows.";
@@ -89,6 +89,7 @@ impl Command {
             base_every: self.backup_every,
             new_cluster: self.new_cluster,
             is_fallback: false,
+            s3: self.access.s3(),
             tell: Arc::new(|sentence| errln!("{} {sentence}", time(Timestamp::now()))),
         };
         let archiver = Archiver::new(records, place, options);

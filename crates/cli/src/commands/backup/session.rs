@@ -82,20 +82,24 @@ impl Access {
         self.session(url, true).await
     }
 
-    async fn session(&self, url: &str, create: bool) -> Result<Session, Failure> {
-        let progress = Progress::default();
-        let notes = progress.clone();
-        let options = Options {
+    pub fn s3(&self) -> Options {
+        Options {
             endpoint: self.s3_endpoint.clone(),
             region: self.s3_region.clone(),
             authorities: self.s3_ca.clone(),
             virtual_hosted: self.s3_addressing == Addressing::VirtualHosted,
             kms_key: self.s3_kms_key.clone(),
             credentials: self.s3_credentials.clone(),
-            create,
             patience: self.patience.patience,
-            on_wait: Some(Arc::new(move |why: &location::Error| notes.waiting(why))),
-        };
+            ..Options::default()
+        }
+    }
+
+    async fn session(&self, url: &str, create: bool) -> Result<Session, Failure> {
+        let progress = Progress::default();
+        let notes = progress.clone();
+        let options =
+            Options { create, on_wait: Some(Arc::new(move |why: &location::Error| notes.waiting(why))), ..self.s3() };
         let limits = Limits { memory_bytes: u64::from(self.memory_mib) << 20, ..Limits::default() };
         let advanced = Arc::new(Notify::new());
         let repository = Repository::new(Location::open(url, &options).await?).with_limits(limits);

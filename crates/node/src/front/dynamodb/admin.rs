@@ -92,9 +92,9 @@ impl DynamoDbAdmin for DynamoDbAdminService {
     ) -> Result<Response<ListAccessKeysResponse>, Status> {
         let loaded = self.port.iter().flat_map(|port| port.credentials.keys());
         let keys = loaded.map(|key| {
-            let Rights { read, write, manage, .. } = Rights::clone(&key.caller.rights);
+            let Rights { read, write, manage, export_to, import_from, .. } = Rights::clone(&key.caller.rights);
             let [read_units, write_units] = key.caller.units.map(Option::unwrap_or_default);
-            AccessKeyRights { id: key.id, read, write, manage, read_units, write_units }
+            AccessKeyRights { id: key.id, read, write, manage, read_units, write_units, export_to, import_from }
         });
         Ok(Response::new(ListAccessKeysResponse { keys: keys.collect() }))
     }

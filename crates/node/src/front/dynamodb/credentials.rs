@@ -68,7 +68,16 @@ impl Credentials {
                     "the DynamoDB API accepts any access key: any client that reaches its port can read, write and \
                      delete all tables (dynamodb.auth)"
                 );
-                Access::Open(Arc::new(Rights::all()))
+                let folders = &config.open_s3_folders;
+                ensure!(
+                    folders.iter().all(|folder| dynamo_admission::is_s3_folder(folder)),
+                    "dynamodb.open_s3_folders: write each as s3://BUCKET/FOLDER"
+                );
+                Access::Open(Arc::new(Rights {
+                    export_to: folders.clone(),
+                    import_from: folders.clone(),
+                    ..Rights::all()
+                }))
             }
         };
         let files = config.certificate_file.clone().zip(config.key_file.clone());

@@ -9,13 +9,13 @@
 //! read_units = 2000
 //! ```
 //!
-//! `name`, `read_units` and `write_units` may stand behind `#! `. Releases that do not know them see a comment then.
+//! The settings that came after release 0.3 may stand behind `#! `. Releases that do not know them see a comment then.
 //!
 //! An error names the line and never repeats any of it, because a secret may be in the wrong place.
 
 use std::sync::Arc;
 
-use dynamo_admission::{Caller, Rights};
+use dynamo_admission::{Caller, Rights, is_s3_folder};
 use dynamo_dynamodb::signature::Secret;
 use dynamo_text::ini::{self, LeadingSign, Line, unquoted};
 use dynamo_tls::TOKEN_BYTES_MIN;
@@ -41,8 +41,14 @@ impl AccessKey {
 
     /// All but its secret, for the audit log.
     pub fn summary(&self) -> String {
-        let Rights { cluster: _, read, write, manage } = &*self.caller.rights;
-        let lists = [("read", read), ("write", write), ("manage", manage)];
+        let Rights { cluster: _, read, write, manage, export_to, import_from } = &*self.caller.rights;
+        let lists = [
+            ("read", read),
+            ("write", write),
+            ("manage", manage),
+            ("export_to", export_to),
+            ("import_from", import_from),
+        ];
         let rights =
             lists.iter().filter(|(_, list)| !list.is_empty()).map(|(name, list)| format!(" {name}={}", list.join(",")));
         let limits = ["read_units", "write_units"]
@@ -62,7 +68,8 @@ pub(super) fn caller_of(id: &str, rights: Arc<Rights>) -> Caller {
 pub(super) fn parse(text: &str) -> Result<Vec<AccessKey>, String> {
     let mut sections: Vec<Section> = Vec::new();
     let uncover = |text: String, name| text.replace(&format!("\n#! {name} = "), &format!("\n{name} = "));
-    let text = ["name", "read_units", "write_units"].into_iter().fold(text.to_owned(), uncover);
+    let text =
+        ["name", "read_units", "write_units", "export_to", "import_from"].into_iter().fold(text.to_owned(), uncover);
     for (number, line) in ini::lines(&text, LeadingSign::Comment) {
         let is_heading = matches!(line, Line::Section(_));
         if is_heading || sections.is_empty() {
@@ -85,6 +92,8 @@ struct Section {
     read: Vec<String>,
     write: Vec<String>,
     manage: Vec<String>,
+    export_to: Vec<String>,
+    import_from: Vec<String>,
     units: [Option<u64>; 2],
 }
 
@@ -99,11 +108,14 @@ impl Section {
             "read" => self.read.extend(tables(value)?),
             "write" => self.write.extend(tables(value)?),
             "manage" => self.manage.extend(tables(value)?),
+            "export_to" => self.export_to.extend(folders(value)?),
+            "import_from" => self.import_from.extend(folders(value)?),
             "read_units" => self.units[0] = Some(units(unquoted(value))?),
             "write_units" => self.units[1] = Some(units(unquoted(value))?),
             _ => {
                 return Err(format!(
-                    "unknown setting: expected {ID}, {SECRET}, name, read, write, manage, read_units or write_units"
+                    "unknown setting: expected {ID}, {SECRET}, name, read, write, manage, export_to, import_from, \
+                     read_units or write_units"
                 ));
             }
         }
@@ -111,10 +123,10 @@ impl Section {
     }
 
     fn into_key(self) -> Result<AccessKey, String> {
-        let Self { line, id, secret, name, read, write, manage, units } = self;
+        let Self { line, id, secret, name, read, write, manage, export_to, import_from, units } = self;
         let lacks = |name| format!("line {line}: the section that begins here has no {name}");
         let (id, secret) = (id.ok_or_else(|| lacks(ID))?, secret.ok_or_else(|| lacks(SECRET))?);
-        let rights = Arc::new(Rights { read, write, manage, ..Rights::default() });
+        let rights = Arc::new(Rights { read, write, manage, export_to, import_from, cluster: Vec::new() });
         let mut caller = Caller::new(["key:", name.as_ref().unwrap_or(&id)].concat(), rights);
         caller.units = units;
         Ok(AccessKey { id, secret: Arc::new(Secret::new(secret)), caller })
@@ -154,11 +166,19 @@ fn units(value: &str) -> Result<u64, String> {
     value.parse().ok().filter(|units| (1..=1_000_000_000).contains(units)).ok_or_else(|| why.into())
 }
 
+fn listed(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(|name| name.trim().trim_matches(['"', '\''])).filter(|name| !name.is_empty())
+}
+
+fn folders(value: &str) -> Result<Vec<String>, String> {
+    let folders: Option<_> = listed(value).map(|folder| is_s3_folder(folder).then(|| folder.to_owned())).collect();
+    folders.ok_or_else(|| "expected folders such as s3://BUCKET/FOLDER, with commas between them".into())
+}
+
 /// Blanks do not separate names: the slip `catalog- *` would give a right to all tables.
 fn tables(value: &str) -> Result<Vec<String>, String> {
-    let names = value.split(',').map(|name| name.trim().trim_matches(['"', '\''])).filter(|name| !name.is_empty());
     let checked = |name: &str| is_name(name.strip_suffix('*').unwrap_or(name)).then(|| name.to_owned());
-    let names: Option<Vec<String>> = names.map(checked).collect();
+    let names: Option<Vec<String>> = listed(value).map(checked).collect();
     let why = "expected table names with commas between them. A name has ASCII letters, digits, `_`, `.` and `-`, and \
         may end with `*`";
     names.ok_or_else(|| why.into())

@@ -37,9 +37,11 @@ impl World {
 async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_use_it() {
     let world = World::secured().await;
     let (operator, engine) = (world.operator().await, Engine::start(&world).await);
-    world
-        .add::<DynamoAccessKey>("web", json!({"cluster": "c", "read": ["Users"], "readUnits": 50, "overlapSeconds": 0}))
-        .await;
+    let spec = json!({
+        "cluster": "c", "read": ["Users"], "readUnits": 50, "overlapSeconds": 0,
+        "exportTo": ["s3://lake/shop"], "importFrom": ["s3://lake/shop/", "s3://incoming"],
+    });
+    world.add::<DynamoAccessKey>("web", spec).await;
     world.key_is("Ready", "ClusterNotFound").await;
     world.create(3, json!({"dynamodb": {}, "tls": {}})).await;
     world.key_is("Ready", "Loading").await;

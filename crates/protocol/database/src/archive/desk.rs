@@ -19,6 +19,9 @@ pub struct ArchiverState {
     pub location: String,
     /// Whether it gives way to any other archiver.
     pub is_fallback: bool,
+    /// Whether it runs [transfers](super::transfer). Release 0.4 does not.
+    #[serde(default)]
+    pub has_transfers: bool,
     /// When it has last reported, by the cluster's clock.
     pub seen_ms: u64,
     /// The archive has all changes of its tables up to this time. `None` if it follows no table.

@@ -13,6 +13,7 @@ mod collect;
 mod collector;
 pub mod desk;
 mod replay;
+pub mod transfer;
 
 pub use self::{
     collect::{Archived, ClockReport, Collect, Collected, CollectedLog, Run, collect, count, remove_cursors},

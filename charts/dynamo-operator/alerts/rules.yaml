@@ -190,6 +190,14 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} knows no leader for {{ $value }} partitions of tables"
           description: >-
             Writes and consistent reads of their items fail at this node. It reaches too few of their replicas.
+      - alert: DynamoRetriesForgotten
+        expr: dynamo_table_retry_window_seconds < 15
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoretriesforgotten
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} remembers its answers for less than 15 seconds"
+          description: A write that an SDK repeats later than that may count twice.
       # Other errors are the client's own, such as a wrong key or a missing table.
       - alert: DynamoApiCallsFail
         expr: >-

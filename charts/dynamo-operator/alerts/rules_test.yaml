@@ -210,6 +210,22 @@ tests:
               description: >-
                 A node without a certificate does not start. The log of the operator says which pod was refused, and
                 why.
+  - name: DynamoRetriesForgotten
+    interval: 1m
+    input_series:
+      - series: 'dynamo_table_retry_window_seconds{namespace="prod", pod="shop-a-0"}'
+        values: '9x30'
+      - series: 'dynamo_table_retry_window_seconds{namespace="prod", pod="shop-b-0"}'
+        values: '60x10 9x20'
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: DynamoRetriesForgotten
+        exp_alerts:
+          - exp_labels: {namespace: prod, pod: shop-a-0, severity: warning}
+            exp_annotations:
+              runbook_url: https://github.com/dynamo-k8s/dynamo/blob/main/docs/operating/ALERTS.md#dynamoretriesforgotten
+              summary: prod/shop-a-0 remembers its answers for less than 15 seconds
+              description: A write that an SDK repeats later than that may count twice.
   - name: DynamoPartitionsWithoutLeader
     interval: 1m
     input_series:

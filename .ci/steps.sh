@@ -79,14 +79,28 @@ soak() {
 sdk() {
   debian chromium fonts-dejavu-core
   .ci/s3
-  suite --test sdk -- --skip moves::
+  suite --test sdk -- --skip moves:: --skip teams::
 }
 
 moves() { suite --test sdk -- moves::; }
 
-conformance() { suite --test conformance; }
+teams() {
+  debian chromium fonts-dejavu-core
+  .ci/s3
+  suite --test sdk -- teams:: --skip teams::retries
+}
 
-clients() { suite --test clients -- "$@"; } # [kcl | opentofu]
+retries() { suite --test sdk -- teams::retries --nocapture; }
+
+conformance() {
+  .ci/s3
+  suite --test conformance
+}
+
+clients() { # [kcl | opentofu | vault | airflow]
+  .ci/s3
+  suite --test clients -- "$@"
+}
 
 s3() {
   package_index

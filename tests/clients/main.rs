@@ -1,39 +1,82 @@
-//! The suite `clients`: the Kinesis Client Library and OpenTofu, against real local clusters.
+//! The suite `clients`: the Kinesis Client Library, OpenTofu, Vault and Airflow, against real local clusters.
 //!
 //! The first run installs them under `~/.cache`, which needs Java 17, Maven and micromamba.
 
-use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
-use dynamo_test_cluster::sdk::{check, client, cluster, endpoints, installed, ok, run};
-use dynamo_test_support::files::repository;
+use dynamo_test_cluster::sdk::{
+    check, client, cluster, endpoints, installed, ok, prepare_s3, python_with, run, run_with_s3,
+};
+use dynamo_test_support::{files::repository, ports::ten_ports};
 
-#[test]
-fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_killed() {
-    let pom = include_str!("pom.xml");
+const OPENTOFU: &[&str] = &["opentofu=1.11.5", "terraform-provider-aws=6.46.0"];
+
+/// Compiles the Consumer.java of a folder into `dir`, with the libraries of the pom.xml beside it.
+fn compile(source: &str, dir: &Path) {
+    let pom = &fs::read_to_string(repository(source).join("pom.xml")).unwrap();
     let libraries = installed("kcl", pom, |folder| {
         fs::write(folder.join("pom.xml"), pom).unwrap();
         let fetch = ["--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
         run(Command::new("mvn").args(fetch).current_dir(folder)).map(drop)
     });
-    check("kcl.workers", 3, &["--set=dynamodb.stream_shard_ms=8000"], |dir| {
-        symlink(libraries.join("lib"), dir.join("lib")).unwrap();
-        let mut javac = Command::new("javac");
-        javac.args(["-Xlint:all", "-Werror", "-cp", "lib/*", "-d", "."]);
-        ok(javac.arg(repository("tests/clients/Consumer.java")).current_dir(dir));
+    symlink(libraries.join("lib"), dir.join("lib")).unwrap();
+    let mut javac = Command::new("javac");
+    javac.args(["-Xlint:all", "-Werror", "-proc:none", "-cp", "lib/*", "-d", "."]);
+    ok(javac.arg(repository(source).join("Consumer.java")).current_dir(dir));
+}
+
+/// A folder with these packages of conda-forge.
+fn conda(name: &str, packages: &[&str]) -> PathBuf {
+    let folder = installed(name, &packages.join(" "), |folder| {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"]);
+        run(install.arg(folder.join("env")).args(packages)).map(drop)
     });
+    folder.join("env")
+}
+
+#[test]
+fn kcl_workers_see_each_change_in_order_while_shards_roll_over_and_nodes_are_killed() {
+    check("kcl.workers", 3, &["--set=dynamodb.stream_shard_ms=8000"], |dir| compile("tests/clients", dir));
+}
+
+#[test]
+fn kcl_3_goes_on_from_its_checkpoint_after_kills_of_nodes_and_of_a_worker() {
+    check("recipes.kcl", 3, &[], |dir| compile("docs/examples/kcl", dir));
+}
+
+#[test]
+fn vault_keeps_its_secrets_and_one_active_server_through_kills() {
+    check("recipes.vault", 3, &[], |dir| {
+        symlink(conda("vault", &["vault=2.0.1"]).join("bin"), dir.join("bin")).unwrap();
+        fs::write(dir.join("port"), (ten_ports() + 5).to_string()).unwrap();
+    });
+}
+
+#[test]
+fn opentofu_holds_its_state_lock_through_kills() {
+    check("recipes.opentofu", 3, &[], |dir| {
+        symlink(conda("opentofu", OPENTOFU).join("bin"), dir.join("bin")).unwrap();
+        prepare_s3(dir);
+    });
+}
+
+#[test]
+fn airflow_exports_and_imports_a_table() {
+    let python = python_with("tests/clients/airflow-requirements.txt");
+    run_with_s3(tempfile::tempdir().unwrap().path(), &python, "tests/clients/airflow_operators.py");
 }
 
 const EXAMPLE: &str = include_str!("../../docs/examples/terraform/main.tf");
 
 /// Prepares a folder with the example. Returns a function that runs OpenTofu there.
 fn opentofu(dir: &Path, endpoint: &str) -> impl Fn(&str) -> String {
-    let packages = ["opentofu=1.11.5", "terraform-provider-aws=6.46.0"];
-    let tofu = installed("opentofu", &packages.join(" "), |folder| {
-        let mut install = Command::new("micromamba");
-        install.args(["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"]);
-        run(install.arg(folder.join("env")).args(packages)).map(drop)
-    });
-    let tofu = tofu.join("env");
+    let tofu = conda("opentofu", OPENTOFU);
     fs::write(dir.join("main.tf"), EXAMPLE).unwrap();
     // The provider has another address in the package than in OpenTofu's registry.
     let source = r#"{"terraform": {"required_providers": {"aws": {"source": "registry.terraform.io/hashicorp/aws"}}}}"#;

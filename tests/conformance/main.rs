@@ -5,7 +5,7 @@
 
 use std::{env, fs, process::Command};
 
-use dynamo_test_cluster::sdk::{client, cluster, endpoints, installed, ok, python_with, run};
+use dynamo_test_cluster::sdk::{client, cluster, endpoints, installed, ok, python_with, run, run_with_s3};
 use dynamo_test_support::files::repository;
 
 const REQUIREMENTS: &str = "tests/conformance/requirements.txt";
@@ -26,8 +26,7 @@ fn motos_tests_that_were_verified_on_aws_pass_except_for_the_listed_ones() {
         run(Command::new("tar").args(unpack).current_dir(folder)).map(drop)
     });
     // One node, because the tests expect that an eventually consistent read shows the last write.
-    let (cluster, script) = (cluster(1, &[]), repository("tests/conformance/run_moto.py"));
-    print!("{}", ok(client(python, &endpoints(&cluster)[0]).arg(script).current_dir(source)));
+    run_with_s3(&source, &python, "tests/conformance/run_moto.py");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use dynamo_test_cluster::sdk::{client, cluster, endpoints, installed, ok, python, run};
+use dynamo_test_cluster::sdk::{client, cluster, endpoints, javascript, ok, python, run};
 use dynamo_test_support::{
     files::repository,
     processes::{Signal, signal},
@@ -29,12 +29,7 @@ fn the_twitter_example_prints_what_its_page_shows_with_boto3() {
 
 #[test]
 fn the_twitter_example_prints_what_its_page_shows_with_javascript() {
-    let package = include_str!("../../docs/examples/twitter/package.json");
-    let sdk = installed("javascript", package, |folder| {
-        fs::write(folder.join("package.json"), package).unwrap();
-        let install = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
-        run(Command::new("npm").args(install).current_dir(folder)).map(drop)
-    });
+    let sdk = javascript();
     let cluster = cluster(3, &[]);
     let example = fs::File::open(repository("docs/examples/twitter/twitter.mjs")).unwrap();
     let mut node = client("node", &endpoints(&cluster)[1]);

@@ -4,11 +4,15 @@
 
 mod examples;
 mod moves;
+mod teams;
 
 use std::{fs, path::Path};
 
-use dynamo_test_cluster::{cluster::Cluster, sdk::check};
-use dynamo_test_support::{authority::Authority, ports::ten_ports, tools::minio};
+use dynamo_test_cluster::{
+    cluster::Cluster,
+    sdk::{check, prepare_s3},
+};
+use dynamo_test_support::authority::Authority;
 
 fn no_files(_: &Path) {}
 
@@ -111,11 +115,9 @@ fn a_restore_refuses_bad_times_and_damage_before_it_writes() {
 
 #[test]
 fn a_deleted_table_is_restored_to_the_second_before_although_nodes_archiver_and_s3_were_killed() {
-    let program = minio();
     let other = Cluster::start(1, &["--partitions", "16"]);
     check("recovery.bank", 3, &[], |dir| {
-        let s3 = serde_json::json!({"program": program, "address": format!("127.0.0.1:{}", ten_ports() + 9)});
-        fs::write(dir.join("s3.json"), s3.to_string()).unwrap();
+        prepare_s3(dir);
         fs::write(dir.join("other.json"), other.described().to_string()).unwrap();
     });
 }

@@ -14,6 +14,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 CLUSTER, FILES = Path(os.environ["CLUSTER"]), Path(os.environ["FILES"])
 NODES = json.loads((CLUSTER / "cluster.json").read_text())["nodes"]
+# The address that outlives any node.
+FRONT = json.loads((CLUSTER / "cluster.json").read_text())["dynamodb"]
 PATIENCE_S = 120
 os.environ["DYNAMO_ENDPOINT"] = ",".join(node["endpoint"] for node in NODES)
 
@@ -53,8 +55,8 @@ def expect(expected, call, *args, **parameters):
     assert found == expected, f"{call.__name__}: {found}, not {expected}"
 
 
-def until(what, holds):
-    deadline = time.monotonic() + PATIENCE_S
+def until(what, holds, patience_s=PATIENCE_S):
+    deadline = time.monotonic() + patience_s
     while not holds():
         assert time.monotonic() < deadline, f"{what}: not in time"
         time.sleep(0.05)

@@ -8,7 +8,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-use dynamo_test_support::{files::repository, processes::run_tool, tools::cache};
+use dynamo_test_support::{
+    files::repository,
+    ports::ten_ports,
+    processes::run_tool,
+    tools::{cache, minio},
+};
 
 use crate::cluster::{Cluster, dynamo};
 
@@ -95,6 +100,22 @@ pub fn python_with(requirements: &str) -> PathBuf {
     folder.join("bin/python")
 }
 
+/// A folder whose `node_modules` has the JavaScript SDK.
+pub fn javascript() -> PathBuf {
+    let package = &fs::read_to_string(repository("docs/examples/twitter/package.json")).unwrap();
+    installed("javascript", package, |folder| {
+        fs::write(folder.join("package.json"), package).unwrap();
+        let install = ["install", "--ignore-scripts", "--no-audit", "--no-fund"];
+        run(Command::new("npm").args(install).current_dir(folder)).map(drop)
+    })
+}
+
+/// Writes the file from which tests/sdk/recovery.py starts an S3 server.
+pub fn prepare_s3(dir: &Path) {
+    let s3 = serde_json::json!({"program": minio(), "address": format!("127.0.0.1:{}", ten_ports() + 9)});
+    fs::write(dir.join("s3.json"), s3.to_string()).unwrap();
+}
+
 /// Runs `module.function` of tests/sdk against a new cluster. The nodes and the function find `files` in the
 /// same folder, `$FILES` in the flags.
 pub fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&Path)) {
@@ -107,4 +128,13 @@ pub fn check(function: &str, nodes: usize, flags: &[&str], files: impl FnOnce(&P
     let mut command = client(python, &endpoints(&cluster)[0]);
     command.args(["-c", &format!("import {module}; {function}()")]).current_dir(repository("tests/sdk"));
     print!("{}", ok(command.env("DYNAMO", dynamo()).env("CLUSTER", cluster.dir()).env("FILES", dir.path())));
+}
+
+/// Runs a script of the repository in `folder`, against one node, its archiver and MinIO.
+pub fn run_with_s3(folder: &Path, python: &Path, script: &str) {
+    check("transfers.program", 1, &["--set=dynamodb.open_s3_folders=[s3://*]"], |dir| {
+        prepare_s3(dir);
+        fs::write(dir.join("command.json"), serde_json::json!([folder, python, repository(script)]).to_string())
+            .unwrap();
+    });
 }

@@ -63,7 +63,6 @@ def url_and_key():
         assert db.get_item(**THINGS, Key=key("clone"))["Item"] == items[7] | key("clone")
         assert db.scan(**THINGS)["Count"] == 121
         tab.open("tables/things")
-        tab.follow("Settings")
         tab.field("Type its name to confirm").fill("things")
         tab.submit("Empty table")
         assert db.scan(**THINGS)["Count"] == 0

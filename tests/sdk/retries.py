@@ -1,16 +1,20 @@
-"""The default retries of boto3 and of the JavaScript SDK, while single nodes are killed."""
+"""The default retries of boto3 and of the JavaScript SDK, while single nodes are killed or stand still."""
 
+import http.client
 import itertools
 import json
 import os
+import signal
+import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from subprocess import PIPE
 from threading import Event
 
 import boto3
-from botocore.exceptions import BotoCoreError, ClientError
-from support import FILES, FRONT, client, create, key, local, running, until
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError, ReadTimeoutError
+from support import FILES, FRONT, NODES, client, create, key, local, running, until
 
 KILLS = 100
 ADD = {"UpdateExpression": "ADD n :n", "ExpressionAttributeValues": {":n": {"N": "1"}}, "ReturnValues": "ALL_NEW"}
@@ -77,3 +81,30 @@ def kills():
             finally:
                 stop.set()
     check(calls)
+
+
+def stalls():
+    """The first attempts lie in the sockets of a stopped node, while their retries write through another one."""
+    create(client())
+    db = boto3.client("dynamodb", endpoint_url=NODES[1]["dynamodb"], config=Config(retries={"max_attempts": 20}))
+    pid, sockets = NODES[0]["pid"], []
+
+    def send_first_attempt_to_stopped_node(request, **_):
+        if b"attempt=1" not in request.headers["amz-sdk-request"]:
+            return
+        connection = http.client.HTTPConnection(NODES[0]["dynamodb"].removeprefix("http://"))
+        connection.request("POST", "/", request.body, dict(request.headers))
+        sockets.append(connection)
+        time.sleep(1)  # The client's timeout.
+        raise ReadTimeoutError(endpoint_url=request.url)
+
+    db.meta.events.register("before-send", send_first_attempt_to_stopped_node)
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(lambda number: db.update_item(TableName="things", Key=key(number), **ADD), range(16)))
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    statuses = [connection.getresponse().status for connection in sockets]
+    assert len(statuses) == 16 and 200 in statuses, statuses
+    assert [item["n"] for item in client(1).scan(TableName="things", ConsistentRead=True)["Items"]] == [{"N": "1"}] * 16

@@ -4,7 +4,7 @@ use dynamo_item::{Invocation, Key, TableId};
 use http::HeaderMap;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use crate::Operation;
+use crate::{Operation, signature::Signed};
 
 /// The same random text in each attempt of a call.
 pub const INVOCATION_HEADER: &str = "amz-sdk-invocation-id";
@@ -16,11 +16,12 @@ pub const ATTEMPT_HEADER: &str = "amz-sdk-request";
 pub struct CallAttempt {
     call: u128,
     is_retry: bool,
+    signed_s: u32,
 }
 
 impl CallAttempt {
     /// `None` for other operations, and for a client that does not name its calls.
-    pub fn of(operation: Operation, headers: &HeaderMap, caller: &str, body: &[u8]) -> Option<Self> {
+    pub fn of(operation: Operation, headers: &HeaderMap, signed: &Signed, caller: &str, body: &[u8]) -> Option<Self> {
         use Operation::{BatchExecuteStatement, DeleteItem, ExecuteStatement, PutItem, UpdateItem};
         if !matches!(operation, PutItem | UpdateItem | DeleteItem | ExecuteStatement | BatchExecuteStatement) {
             return None;
@@ -29,13 +30,14 @@ impl CallAttempt {
         let mut pairs = headers.get(ATTEMPT_HEADER)?.to_str().ok()?.split(';');
         let number: u32 = pairs.find_map(|pair| pair.trim().strip_prefix("attempt="))?.parse().ok()?;
         let call = hash(0, &[id.as_bytes(), caller.as_bytes(), operation.name().as_bytes(), body]);
-        Some(Self { call, is_retry: number > 1 })
+        let signed_s = signed.seconds()?.try_into().ok()?;
+        Some(Self { call, is_retry: number > 1, signed_s })
     }
 
     /// The call's write to this item.
     pub(crate) fn write_to(self, table: TableId, key: &Key) -> Invocation {
         let id = hash(self.call, &[&table.0.to_be_bytes(), &key.partition_key, &key.sort_key]);
-        Invocation { id, is_retry: self.is_retry, waited_us: 0 }
+        Invocation { id, is_retry: self.is_retry, signed_s: self.signed_s, waited_us: 0 }
     }
 }
 

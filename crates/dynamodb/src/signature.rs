@@ -173,6 +173,11 @@ impl Signed {
         self.part(2)
     }
 
+    /// When the client has signed, in seconds since 1970. `None` if the date is unreadable.
+    pub fn seconds(&self) -> Option<i64> {
+        seconds_since_1970(&self.date)
+    }
+
     fn part(&self, position: usize) -> &str {
         self.credential.split('/').nth(position).unwrap_or_default()
     }
@@ -199,7 +204,8 @@ impl Signed {
     /// SDKs correct their clock when they see the beginnings of these messages.
     fn check_date(&self, wall_ms: u64) -> Result<()> {
         let date = &self.date;
-        let signed = seconds_since_1970(date)
+        let signed = self
+            .seconds()
             .ok_or_else(|| incomplete(&format!("Date must be in ISO-8601 'basic format'. Got '{date}'.")))?;
         let age = (wall_ms / 1000) as i64 - signed;
         if age.abs() <= SKEW_MAX_SECONDS {

@@ -24,13 +24,15 @@ pub struct Receipt {
     pub stamp: Stamp,
     /// Whether the attempt that wrote was a retry.
     pub is_of_retry: bool,
+    /// When that attempt was signed.
+    pub signed_s: u32,
     /// Whether the item existed afterwards.
     pub has_item: bool,
     /// `None` if it was too long.
     pub answer: Option<Bytes>,
 }
 
-struct_codec!(Receipt { id, stamp, is_of_retry, has_item, answer });
+struct_codec!(Receipt { id, stamp, is_of_retry, signed_s, has_item, answer });
 
 impl Receipt {
     /// `None` unless the write was applied.
@@ -41,9 +43,14 @@ impl Receipt {
             id: invocation.id,
             stamp,
             is_of_retry: invocation.is_retry,
+            signed_s: invocation.signed_s,
             has_item: version.is_some(),
             answer: (answer.len() <= ANSWER_BYTES_MAX).then(|| answer.clone()),
         })
+    }
+
+    pub(crate) fn is_of_later_retry(&self, first: Invocation) -> bool {
+        self.is_of_retry && first.signed_s < self.signed_s
     }
 
     /// What a retry gets.
@@ -63,6 +70,14 @@ pub(crate) struct KeptReceipt {
     pub since: u64,
 }
 
+impl KeptReceipt {
+    /// Whether it is of a retry that has overtaken this first attempt. Any other first attempt is a new write, because
+    /// a client may use an id again.
+    pub fn has_overtaken(&self, first: Invocation, now: u64) -> bool {
+        self.receipt.is_of_later_retry(first) || (self.receipt.is_of_retry && now - self.since < first.waited_us)
+    }
+}
+
 /// The place of a receipt in the order of arrival. It counts until its turn to go, also if the receipt was replaced.
 struct Arrival {
     id: u128,
@@ -80,7 +95,9 @@ pub(crate) struct Receipts {
     /// When the newest receipt that had to make room had come.
     evicted: Option<u64>,
     /// The attempts that the store has yet to evaluate, by the number of their write.
-    pub unapplied: BTreeMap<u64, Invocation>,
+    unapplied: BTreeMap<u64, Invocation>,
+    /// The retries among them. Without any, a first attempt need not search.
+    unapplied_retries: usize,
 }
 
 impl Receipts {
@@ -90,6 +107,21 @@ impl Receipts {
 
     pub fn get(&self, id: u128) -> Option<&KeptReceipt> {
         self.kept.get(&id)
+    }
+
+    pub fn add_unapplied(&mut self, number: u64, invocation: Invocation) {
+        self.unapplied_retries += usize::from(invocation.is_retry);
+        self.unapplied.insert(number, invocation);
+    }
+
+    pub fn remove_unapplied(&mut self, number: u64) -> Option<Invocation> {
+        self.unapplied.remove(&number).inspect(|its| self.unapplied_retries -= usize::from(its.is_retry))
+    }
+
+    /// Whether the store has yet to evaluate another attempt of this write.
+    pub fn has_unapplied(&self, Invocation { id, is_retry, .. }: Invocation) -> bool {
+        (is_retry || self.unapplied_retries > 0)
+            && self.unapplied.values().any(|other| other.id == id && (is_retry || other.is_retry))
     }
 
     /// Of two receipts with one id, the one with the higher stamp stays.

@@ -15,7 +15,7 @@ use crate::{
     check::atomic,
     coverage::cover,
     table_plan::{RequestKind, Retries, TableRequest},
-    world::{Event, Kernel, Shape, say},
+    world::{EPOCH_MS, Event, Kernel, Shape, say},
 };
 
 /// The name of the table.
@@ -35,6 +35,10 @@ const RETRY_CALLER: u64 = 1 << 32;
 const RETRIES_MAX: u64 = 2;
 /// The share of answers that a retrying client does not get.
 const LOST_ANSWERS_PERMILLE: u32 = 30;
+/// The share of additions whose first attempt arrives after its retry.
+const LATE_PERMILLE: u32 = 30;
+/// Marks the arrival of such an attempt.
+const LATE_CALLER: u64 = 1 << 40;
 
 /// What the clients have done and seen.
 pub struct TableClients {
@@ -45,7 +49,9 @@ pub struct TableClients {
     seen: BTreeMap<u16, (Stamp, i64)>,
     /// The writes that may be repeated, by the caller of their last attempt.
     repeatable: BTreeMap<u64, Request>,
-    /// The places of all such writes in the history.
+    /// The first attempts that are held back, by their caller.
+    held: BTreeMap<u64, Request>,
+    /// The places of all writes that may be repeated in the history.
     retried: BTreeSet<usize>,
     /// The places of the earlier attempts that may count by themselves.
     repeats: Vec<usize>,
@@ -60,6 +66,7 @@ impl TableClients {
             open,
             seen,
             repeatable: BTreeMap::new(),
+            held: BTreeMap::new(),
             retried: BTreeSet::new(),
             repeats: Vec::new(),
             chance: Chance::new(seed, For::Tables, 1),
@@ -176,7 +183,16 @@ impl Kernel {
             return Some((caller as u64, request));
         }
         self.table_clients.retried.insert(caller);
-        Some(self.table_attempt(caller as u64, request))
+        let (caller, request) = self.table_attempt(caller as u64, request);
+        // The retry of an addition always writes, so it leaves a receipt.
+        let may_be_late = matches!(command, Command::Add(_)) && self.retries() == Some(Retries::Once);
+        if !may_be_late || !self.table_clients.chance.permille(LATE_PERMILLE) {
+            return Some((caller, request));
+        }
+        self.table_clients.held.insert(caller, request);
+        let delay_us = DEADLINE_US + self.table_clients.chance.below(10_000_000);
+        self.after(delay_us, Event::TableRetry(caller + LATE_CALLER));
+        None
     }
 
     /// No client repeats a write after the plan's end.
@@ -189,13 +205,20 @@ impl Kernel {
         self.table_clients.repeatable.insert(caller, request.clone());
         // In case its coordinator is lost.
         self.after(DEADLINE_US, Event::TableRetry(caller));
-        let invocation =
-            Invocation { id: (caller % RETRY_CALLER).into(), is_retry: caller >= RETRY_CALLER, waited_us: 0 };
+        let invocation = Invocation {
+            id: (caller % RETRY_CALLER).into(),
+            is_retry: caller >= RETRY_CALLER,
+            signed_s: (EPOCH_MS / 1000 + self.now / 1_000_000) as u32,
+            waited_us: 0,
+        };
         (caller, request.once(invocation))
     }
 
     /// The next attempt of a write, unless this one has had its answer or was repeated already.
     pub fn table_retry(&mut self, attempt: u64) -> Option<(u64, Request)> {
+        if let Some(caller) = attempt.checked_sub(LATE_CALLER) {
+            return self.late_attempt(caller);
+        }
         let retries = self.retries().filter(|_| attempt / RETRY_CALLER < RETRIES_MAX)?;
         let clients = &mut self.table_clients;
         let request = clients.repeatable.remove(&attempt)?;
@@ -210,6 +233,17 @@ impl Kernel {
         clients.history[at].ended_us = self.now + DEADLINE_US;
         say!(self, "a client repeats request {at}");
         Some(self.table_attempt(attempt + RETRY_CALLER, request))
+    }
+
+    fn late_attempt(&mut self, caller: u64) -> Option<(u64, Request)> {
+        self.retries()?;
+        let clients = &mut self.table_clients;
+        let request = clients.held.remove(&caller)?;
+        if clients.open.contains_key(&(caller as usize)) {
+            clients.history[caller as usize].ended_us = self.now + DEADLINE_US;
+        }
+        say!(self, "the first attempt of request {caller} arrives late");
+        Some((caller, request))
     }
 
     /// Whether a retrying client takes this result for the end of its write.

@@ -162,7 +162,7 @@ impl Port {
             None => (body, reservation),
         };
         let may_relay = !head.headers.contains_key(NO_RELAY_HEADER);
-        let attempt = CallAttempt::of(operation, &head.headers, caller.name(), &body);
+        let attempt = CallAttempt::of(operation, &head.headers, &signed, caller.name(), &body);
         Ok(Received { operation, attempt, region: signed.region().to_owned(), may_relay, caller, body, reservation })
     }
 

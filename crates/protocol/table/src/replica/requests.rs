@@ -186,7 +186,9 @@ impl Leader {
         };
         let number = node.fresh();
         self.requests.unapplied.insert(number);
-        node.receipts.unapplied.extend(invocation.map(|invocation| (number, invocation)));
+        if let Some(invocation) = invocation {
+            node.receipts.add_unapplied(number, invocation);
+        }
         node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, origin)) });
     }
 
@@ -243,7 +245,7 @@ impl Replica {
         node: &mut Node,
     ) {
         let wrote = matches!(&outcome.detail, Detail::Served { changes, .. } if !changes.is_empty());
-        let receipt = match (node.receipts.unapplied.remove(&number), &outcome.detail) {
+        let receipt = match (node.receipts.remove_unapplied(number), &outcome.detail) {
             (Some(invocation), Detail::Served { result: Ok(response), .. }) if wrote => {
                 Receipt::new(invocation, outcome.state.applied, response)
             }
@@ -283,7 +285,7 @@ impl Replica {
         node: &mut Node,
     ) {
         if let Some((number, origin)) = unapplied {
-            node.receipts.unapplied.remove(&number);
+            node.receipts.remove_unapplied(number);
             node.finish(origin, refusal(result.as_ref()));
         }
         let Some(leader) = self.leading(ballot) else { return };

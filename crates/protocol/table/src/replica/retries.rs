@@ -34,22 +34,20 @@ pub(super) enum OtherAttempt {
 
 impl Leader {
     pub fn other_attempt(&mut self, invocation: Invocation, lineage: &Lineage, node: &mut Node) -> OtherAttempt {
-        let Invocation { id, is_retry, waited_us } = invocation;
-        if !is_retry && waited_us == 0 {
-            return OtherAttempt::None;
-        }
-        if node.receipts.unapplied.values().any(|other| other.id == id && (is_retry || other.is_retry)) {
+        let Invocation { id, is_retry, .. } = invocation;
+        if node.receipts.has_unapplied(invocation) {
             return OtherAttempt::Undecided;
         }
-        // A first attempt is a new write, unless a retry has overtaken it while it waited.
-        let counts = |kept: &&KeptReceipt| is_retry || (kept.receipt.is_of_retry && node.now - kept.since < waited_us);
+        let counts = |kept: &&KeptReceipt| is_retry || kept.has_overtaken(invocation, node.now);
         let own = node.receipts.get(id).filter(counts).map(|kept| &kept.receipt);
-        let recall = self.recalls.get(&id).filter(|_| is_retry);
-        let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
+        let recall = self.recalls.get(&id);
+        let recalled = recall.into_iter().flat_map(|recall| &recall.found);
+        let mut known =
+            own.into_iter().chain(recalled.filter(|receipt| is_retry || receipt.is_of_later_retry(invocation)));
         if let Some(receipt) = known.find(|receipt| lineage.includes(receipt.stamp, self.ballot.at(self.last))) {
             return OtherAttempt::Wrote(receipt.clone());
         }
-        if !is_retry || node.now >= self.elected_at + KEEP_US {
+        if node.now >= self.elected_at + KEEP_US || !(is_retry || self.was_elected_after(invocation, node)) {
             return OtherAttempt::None;
         }
         match recall {
@@ -65,6 +63,13 @@ impl Leader {
                 OtherAttempt::Undecided
             }
         }
+    }
+
+    /// A retry may then have overtaken the attempt under an earlier leader. A client's wrong clock costs a needless
+    /// recall, or lets a late attempt write.
+    fn was_elected_after(&self, invocation: Invocation, node: &Node) -> bool {
+        let signed_before_us = (u64::from(invocation.signed_s) + 1) * 1_000_000;
+        signed_before_us + (node.now - self.elected_at) <= node.clocks.read(node.now).us
     }
 
     fn begin_recall(&mut self, id: u128, node: &mut Node) {

@@ -92,10 +92,11 @@ fn answers_keep_their_bytes() {
 #[test]
 fn the_messages_about_retries_keep_their_bytes() {
     let key = Key { partition_key: "a".into(), sort_key: Bytes::new() };
-    let invocation = Invocation { id: 6, is_retry: true, waited_us: 7 };
-    check(Action::WriteOnce { key, mutation: Mutation::Add(5), invocation }, "10 1:4 61 0:4 3 5:8 6:16 1 7:8");
-    let receipt = Receipt { id: 6, stamp: STAMP, is_of_retry: false, has_item: true, answer: Some("a".into()) };
-    check(Ask::AppendOnce { receipt, chosen: None, changes: Vec::new() }, "e 6:16 stamp 0 1 1 1:4 61 0 0:4");
+    let invocation = Invocation { id: 6, is_retry: true, signed_s: 8, waited_us: 7 };
+    check(Action::WriteOnce { key, mutation: Mutation::Add(5), invocation }, "10 1:4 61 0:4 3 5:8 6:16 1 8:4 7:8");
+    let receipt =
+        Receipt { id: 6, stamp: STAMP, is_of_retry: false, signed_s: 8, has_item: true, answer: Some("a".into()) };
+    check(Ask::AppendOnce { receipt, chosen: None, changes: Vec::new() }, "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4");
     check(Ask::Recall { id: 6 }, "f 6:16");
     let lineage = Lineage { parents: vec![(BALLOT, STAMP)], chosen: vec![(BALLOT, 6)] };
     check(Answer::Recalled { receipt: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");

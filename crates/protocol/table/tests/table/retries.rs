@@ -6,7 +6,13 @@ use dynamo_table::{Event, message::Ask};
 use crate::cluster::{Cluster, key, put};
 
 fn attempt(name: &str, mutation: Mutation, id: u128, is_retry: bool) -> Action {
-    Action::WriteOnce { key: key(name), mutation, invocation: Invocation { id, is_retry, waited_us: 0 } }
+    Action::WriteOnce { key: key(name), mutation, invocation: Invocation { id, is_retry, signed_s: 100, waited_us: 0 } }
+}
+
+fn signed_at(signed_s: u32, mut action: Action) -> Action {
+    let Action::WriteOnce { invocation, .. } = &mut action else { panic!("{action:?}") };
+    invocation.signed_s = signed_s;
+    action
 }
 
 fn first(id: u128) -> Action {
@@ -110,6 +116,37 @@ fn a_first_attempt_that_its_retry_has_overtaken_writes_nothing() {
     cluster.run_until(|cluster| cluster.replies.contains_key(&late));
     assert_eq!(cluster.replies[&late], response);
     assert_eq!(stored(cluster), 1);
+}
+
+/// It has lain in the socket of a node that stood still, so no node knows its age.
+#[test]
+fn a_first_attempt_that_was_signed_before_its_retry_writes_nothing() {
+    for is_retry_in_queue in [false, true] {
+        let cluster = &mut Cluster::new(3);
+        cluster.nodes[0].disk_busy = is_retry_in_queue;
+        let retried = cluster.begin(1, signed_at(106, retry(1)));
+        cluster.run(200);
+        let late = cluster.begin(0, signed_at(100, first(1)));
+        cluster.run(200);
+        cluster.nodes[0].disk_busy = false;
+        cluster.run_until(|cluster| cluster.replies.len() == 2);
+        assert_eq!(cluster.replies[&late], cluster.replies[&retried]);
+        assert_eq!(stored(cluster), 1);
+        cluster.run(1_000);
+        assert_eq!(count(cluster, 0, signed_at(106, first(1))), 2, "a new call with the same id");
+    }
+}
+
+#[test]
+fn a_leader_recalls_the_retry_of_a_first_attempt_that_is_older_than_its_election() {
+    let cluster = &mut Cluster::new(3);
+    let response = cluster.request(1, signed_at(1, retry(1)));
+    cluster.run(2_000);
+    cluster.restart(0);
+    cluster.hold = |message| message.between.0 != 0 && matches!(message.ask(), Some(Ask::Poll { .. }));
+    lead(cluster, 0);
+    assert_eq!(cluster.request(0, signed_at(0, first(1))), response);
+    assert_eq!(count(cluster, 0, signed_at(0, first(2))), 2);
 }
 
 #[test]

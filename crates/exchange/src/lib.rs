@@ -28,7 +28,10 @@ use std::{fmt, path::Path};
 
 use dynamo_dynamodb::portable::ItemFormat;
 use dynamo_terminal::failure::Failure;
-use dynamo_wire::{DataType, v1::Dataset};
+use dynamo_wire::{
+    DataType,
+    v1::{Dataset, DescribeDatasetsResponse},
+};
 
 /// The name of a bucket or of a DynamoDB table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +62,16 @@ impl Name {
         match self {
             Self::Bucket(name) => ("bucket", name),
             Self::Table(name) => ("table", name),
+        }
+    }
+
+    /// An export would have only some of its items, and a failure of the API's import would delete new ones.
+    fn check_filled(&self, cluster: &DescribeDatasetsResponse) -> Result<(), Failure> {
+        match self {
+            Self::Table(name) if cluster.unfilled.contains(name) => Err(Failure::usage(format!(
+                "the {self} is not restored or imported yet. Nothing was written. Wait until it is active"
+            ))),
+            _ => Ok(()),
         }
     }
 

@@ -3353,6 +3353,9 @@ pub struct DescribeDatasetsResponse {
     /// The members of the ring. 0 in releases before 0.5.0.
     #[prost(uint32, tag = "10")]
     pub nodes: u32,
+    /// The names of those tables in `datasets` that a restore or an import of the DynamoDB API has not filled yet.
+    #[prost(string, repeated, tag = "11")]
+    pub unfilled: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateDatasetRequest {

@@ -12,7 +12,7 @@ mod writer;
 
 use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 
-use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse};
+use dynamo_wire::v1::{Coverage, Dataset, DescribeDatasetsResponse};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -243,7 +243,14 @@ fn begin(description: DescribeDatasetsResponse, options: &CreateOptions, started
     let id = options.id.clone().unwrap_or_else(by_time);
     let may_be_lost = source::check_loss(&description, options.coverage)?.is_some();
     let labels = Vec::from_iter(description.datasets.iter().map(Label::of));
-    if let Some(missing) = options.selection.missing_in(&labels) {
+    // A restore could not tell half of a table from a whole one.
+    let is_unfilled =
+        |dataset: &Dataset| dataset.dynamodb_table().is_some_and(|table| description.unfilled.contains(&table.name));
+    let filled = Vec::from_iter(description.datasets.iter().filter(|dataset| !is_unfilled(dataset)).map(Label::of));
+    if let Some(missing) = options.selection.missing_in(&filled) {
+        if labels.contains(&missing) {
+            refuse!(Incomplete, "the {missing} is not restored or imported yet: nothing was written; try again later");
+        }
         if description.closed.iter().any(|dataset| Label::of(dataset) == missing) {
             refuse!(
                 Incomplete,
@@ -255,7 +262,7 @@ fn begin(description: DescribeDatasetsResponse, options: &CreateOptions, started
     let mut datasets = Vec::new();
     for (dataset, label) in description.datasets.iter().zip(labels) {
         match DatasetSummary::of(dataset) {
-            _ if !options.selection.includes(&label) => {}
+            _ if !options.selection.includes(&label) || is_unfilled(dataset) => {}
             Some(dataset) => datasets.push(dataset),
             None => refuse!(NewerFormat, "the {label} is of a newer kind: nothing was written; upgrade this program"),
         }

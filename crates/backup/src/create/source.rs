@@ -149,6 +149,10 @@ impl<'a> Source<'a> {
                 "the backup leaves out what this region has closed: {closed}; see `dynamo region status`"
             ));
         }
+        if summary.everything && !description.unfilled.is_empty() {
+            let tables = description.unfilled.join(", ");
+            warnings.push(format!("the backup leaves out the tables that are not restored or imported yet: {tables}"));
+        }
         if let Some(PossibleLoss { id, summary, .. }) = loss {
             warnings
                 .push(format!("the backup is partial, because the cluster reports the possible loss {id}: {summary}"));

@@ -35,6 +35,8 @@ pub struct PortableTable {
     pub regions: Vec<String>,
     /// Whether this region has closed it. It may then lack items, or have outdated ones.
     pub is_closed: bool,
+    /// Whether a restore or an import has yet to fill it, or has failed to.
+    pub is_unfilled: bool,
 }
 
 impl PortableTable {
@@ -45,6 +47,7 @@ impl PortableTable {
             definition: template::write(&table.definition),
             regions: table.definition.region_names(),
             is_closed: !table.definition.is_open(),
+            is_unfilled: crate::recovery::check_restored(table).is_err(),
         }
     }
 }

@@ -99,6 +99,7 @@ impl Export {
         if cluster.partial && self.name.find(&cluster.datasets).and_then(Dataset::bucket).is_none() {
             cluster = store.describe(&self.name, Coverage::Unspecified).await?;
         }
+        self.name.check_filled(&cluster)?;
         if let Some(closed) = self.name.find(&cluster.closed) {
             progress.note(format!(
                 "warning: this region has closed the {}, so the export may lack items or have outdated ones. See \

@@ -213,16 +213,19 @@ impl Import {
             None => open(&target::name_and_settings(self, &source, batches.first().await.map_err(refusal)?)?.0).await?,
         };
         let mut target = Target::choose(self, &source, batches.first().await.map_err(refusal)?, &cluster, progress)?;
-        let mut resume = None;
+        let mut checked = None;
         if self.dry_run || !source.is_stream() {
             let (counts, digest) = self.check(&source, batches, &target, progress).await.map_err(refusal)?;
             if self.dry_run {
                 return Ok(Imported { name: target.name, created: false, counts, resumed_keys: 0, ended: Ok(()) });
             }
-            resume = Some(Resume::open(self, &source, &target, &cluster.cluster, digest, progress)?);
+            checked = Some(digest);
             batches = source.read(declared, None);
         }
         let created = target.create(&*store).await?;
+        let resume = checked
+            .map(|digest| Resume::open(self, &source, &target, &cluster.cluster, digest, progress))
+            .transpose()?;
         let mut writer = Writer::new(self, store, &target, resume, progress);
         let resumed_keys = writer.counts.keys;
         progress.stage(format!("importing {}", target.dataset.name()));

@@ -17,6 +17,8 @@ pub struct State {
     /// Of the whole input.
     digest: u64,
     flags: (Vec<u8>, Option<Winner>),
+    /// Of a DynamoDB table. Release 0.4.0 has not noted it.
+    table_id: Option<u64>,
     /// The cluster has answered for all lines up to this one. Empty lines don't count.
     pub lines: u64,
     pub counts: Counts,
@@ -44,7 +46,12 @@ impl Resume {
         // A target that was deleted meanwhile needs all lines again.
         let saved = if import.resume && target.exists { checkpoint.load::<State>() } else { Ok(None) };
         let refusal = |why: &str| Failure::usage(format!("can't resume: {why}. {START_OVER}"));
-        let state = match saved.map_err(|failure| failure.and(START_OVER))? {
+        let table_id = target.dataset.dynamodb_table().map(|table| table.id);
+        let mut saved = saved.map_err(|failure| failure.and(START_OVER))?;
+        if saved.take_if(|saved| saved.table_id.is_some() && saved.table_id != table_id).is_some() {
+            progress.note(format_args!("the {} was deleted and created again, so the import starts over", target.name));
+        }
+        let state = match saved {
             Some(saved) if saved.digest != digest => {
                 return Err(refusal(&format!("{} has changed since the import was interrupted", source.name)));
             }
@@ -57,7 +64,7 @@ impl Resume {
             }
             None => {
                 checkpoint.remove();
-                State { digest, flags, lines: 0, counts: Counts::default() }
+                State { digest, flags, table_id, lines: 0, counts: Counts::default() }
             }
         };
         Ok(Self { state, checkpoint, pace: Pace::default(), is_writable: true })

@@ -38,6 +38,7 @@ impl Target {
             let why = format!("this region has closed the {name}. Nothing was written. See `dynamo region status`");
             return Err(Failure::usage(why));
         }
+        name.check_filled(cluster)?;
         let existing = name.find(&cluster.datasets);
         let Some(dataset) = existing.or(wanted.as_ref()).cloned() else {
             return Err(name.missing(&cluster.datasets, &how_to_create(&name, settings.as_ref())));

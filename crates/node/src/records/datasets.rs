@@ -38,9 +38,11 @@ impl NodeRecords {
         self.learn_buckets(coverage).await.or_else(&mut tolerate)?;
         let mut datasets: Vec<Dataset> = self.node.buckets.list().iter().map(|its| its.to_wire().into()).collect();
         let mut closed = Vec::new();
+        let mut unfilled = Vec::new();
         match portable::tables(&*self.dynamodb).await {
             Ok(mut tables) => {
                 closed.extend(tables.extract_if(.., |table| table.is_closed).map(dataset_of));
+                unfilled.extend(tables.iter().filter(|table| table.is_unfilled).map(|table| table.name.clone()));
                 datasets.extend(tables.into_iter().map(dataset_of));
             }
             Err(error) => tolerate(api_refusal(error))?,
@@ -56,6 +58,7 @@ impl NodeRecords {
             value_bytes_max: self.node.limits.value_bytes as u64,
             partial,
             closed,
+            unfilled,
             possible_loss: self.node.losses.possible(),
         })
     }

@@ -1,6 +1,7 @@
 """Templates, seeds and other files of a table: what is applied, what is named, and where the readers stop."""
 
 import gzip
+import itertools
 import json
 import os
 import resource
@@ -9,7 +10,7 @@ import time
 from pathlib import Path
 
 from servers import proxy
-from support import FILES, FRONT, client, create, dynamo, key, running
+from support import FILES, FRONT, client, create, dynamo, key, outcome, running
 
 ID = {"KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}]}
 TABLE = ID | {"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}
@@ -59,11 +60,34 @@ def changes():
     dynamo("table", "truncate", "Orders", "--yes", code=2, says="protect")
     numbers = [{"AttributeName": "id", "AttributeType": "N"}]
     apply("--yes", code=2, says="nothing was changed", AttributeDefinitions=numbers)
+    apply("--yes", code=2, says="--yes is not enough to delete the index one", GlobalSecondaryIndexs=[INDEX])
+    recovery = {"PointInTimeRecoveryEnabled": True, "RecoveryPeriodInDays": 99}
+    apply("--yes", code=2, says="at most 35", PointInTimeRecoverySpecification=recovery)
     apply("--yes", says="made 6 changes")
     assert "no changes" in apply()
     dynamo("table", "truncate", "Orders", code=2, says="--yes")
     assert json.loads(dynamo("table", "truncate", "Orders", "--yes", "-o=json"))["deleted"] == 60
     assert db.scan(TableName="Orders")["Count"] == 0
+
+
+def resume():
+    db, puts = client(), itertools.count()
+    create(db)
+    lines = [json.dumps({"Item": key(number)}) for number in range(1500)]
+    command = ["import", write("items.jsonl", "\n".join(lines)), "--table=things", "--concurrency=1"]
+
+    def delete_after_a_checkpoint(operation, *_):
+        if operation == "PutItem" and next(puts) < 100:
+            time.sleep(0.2)
+        if any(FILES.glob("items.jsonl.import-*")) and not (FILES / "deleted").exists():
+            write("deleted", "")
+            outcome(db.delete_table, TableName="things")
+
+    with proxy(FRONT, delete_after_a_checkpoint) as url:
+        dynamo(*command, "--dynamodb-endpoint", url, code=2, says="--resume")
+        create(db)
+        dynamo(*command, "--dynamodb-endpoint", url, "--resume", says="starts over")
+    assert db.scan(TableName="things", Select="COUNT")["Count"] == len(lines)
 
 
 def messages():

@@ -123,6 +123,10 @@ def audit(db):
     logged("dynamo:audit=writes")
     user("reader").batch_execute_statement(Statements=[{"Statement": "DELETE FROM things WHERE p = 'p' AND s = 's'"}])
     logged("BatchExecuteStatement", "key:reader", "AccessDenied")
+    create(db, "narrow", OnDemandThroughput={"MaxWriteRequestUnits": 1})
+    puts = [{"PutRequest": {"Item": key(number)}} for number in range(10)]
+    assert db.batch_write_item(RequestItems={"things": puts, "narrow": puts})["UnprocessedItems"]
+    logged("BatchWriteItem", '"result":"UnprocessedItems"')
     save("keys/all", section("owner"))
     logged("RemoveAccessKey", "key:reader")
 

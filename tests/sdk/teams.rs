@@ -19,6 +19,11 @@ fn retries_of_both_sdks_count_once_through_a_hundred_kills() {
 }
 
 #[test]
+fn a_node_that_stood_still_does_not_write_the_attempts_that_were_retried() {
+    check("retries.stalls", 3, &[], no_files);
+}
+
+#[test]
 fn a_url_and_a_key_are_enough_and_its_rights_hold() {
     check("teams.url_and_key", 1, &[KEYS, &["--tls"]].concat(), keys);
 }
@@ -31,6 +36,11 @@ fn limits_the_audit_log_and_labels_are_true() {
 #[test]
 fn a_template_is_applied_and_a_table_is_emptied() {
     check("table_files.changes", 1, &[], no_files);
+}
+
+#[test]
+fn an_import_does_not_resume_into_another_table_of_the_same_name() {
+    check("table_files.resume", 1, &[], no_files);
 }
 
 #[test]

@@ -16,6 +16,7 @@ from recovery import minio
 from support import FILES, client, create, dynamo, expect, key, local, running, until
 
 THINGS = {"TableName": "things"}
+RECOVERY = {"PointInTimeRecoverySpecification": {"PointInTimeRecoveryEnabled": True}}
 ROOT = {"aws_access_key_id": "dummy-key", "aws_secret_access_key": "dummy-secret"}
 KEYS = {
     "KeySchema": [{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
@@ -43,7 +44,7 @@ def archiving(db):
 def recoverable(db, table="things"):
     """Returns a time behind all writes so far that the archive has. boto3 sends only whole seconds."""
     now = datetime.now(UTC)
-    db.update_continuous_backups(TableName=table, PointInTimeRecoverySpecification={"PointInTimeRecoveryEnabled": True})
+    db.update_continuous_backups(TableName=table, **RECOVERY)
 
     def bound(name):
         described = db.describe_continuous_backups(TableName=table)["ContinuousBackupsDescription"]
@@ -141,6 +142,11 @@ def exports():
         listed = page["ExportSummaries"] + db.list_exports(NextToken=page["NextToken"])["ExportSummaries"]
         assert [its["ExportStatus"] for its in listed] == ["FAILED"] + ["COMPLETED"] * 4
 
+        create(db, "young")
+        db.update_continuous_backups(TableName="young", **RECOVERY)
+        period = {"ExportFromTime": ended(export(db, table="young"))["ExportTime"]}
+        ended(export(db, table="young", ExportType="INCREMENTAL_EXPORT", IncrementalExportSpecification=period))
+
         for found in s3.list_objects_v2(Bucket="lake", Prefix="now/")["Contents"]:
             (FILES / found["Key"]).parent.mkdir(parents=True, exist_ok=True)
             s3.download_file("lake", found["Key"], FILES / found["Key"])
@@ -183,6 +189,12 @@ def imports():
         process.kill()
         cancelled = load(db, "waits", "in/joined")
         expect("ResourceNotFoundException", db.put_item, TableName="waits", Item=key())
+        (FILES / "both.json").write_bytes(both)
+        for command in [["export"], ["import", FILES / "both.json"], ["backup", "create", "--to", FILES / "named"]]:
+            dynamo(*command, "--table=waits", code=2, says="not restored or imported yet")
+        dynamo("backup", "create", "--to", FILES / "all", says="not restored or imported yet: waits")
+        listed = dynamo("backup", "list", FILES / "all", "-o=json")
+        assert "joined" in listed and "waits" not in listed
         db.delete_table(TableName="waits")
         create(db, "waits")
         with archiver():

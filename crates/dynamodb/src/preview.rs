@@ -39,6 +39,7 @@ const AUDITED: &[&str] = &[
     "S3Prefix",
     "ExportType",
     "ExportTime",
+    "IncrementalExportSpecification",
     "S3BucketSource",
 ];
 

@@ -17,6 +17,8 @@ pub struct TableChange {
     pub sentence: String,
     /// None if only a new table can have it.
     pub calls: Vec<(Operation, Value)>,
+    /// Whether it deletes an index, or switches a feature off.
+    pub removes: bool,
 }
 
 /// The differences, in the order in which they can be made.
@@ -71,12 +73,17 @@ impl<'a> Planner<'a> {
         [&self.own.0[setting], &self.wanted.0[setting]]
     }
 
-    fn add(&mut self, sentence: String, operation: Operation, calls: impl IntoIterator<Item = Value>) {
+    fn add(
+        &mut self,
+        sentence: String,
+        operation: Operation,
+        calls: impl IntoIterator<Item = Value>,
+    ) -> &mut TableChange {
         let named = |mut call: Value| {
             call["TableName"] = self.own.name().into();
             (operation, call)
         };
-        self.changes.push(TableChange { sentence, calls: calls.into_iter().map(named).collect() });
+        self.changes.push_mut(TableChange { sentence, calls: calls.into_iter().map(named).collect(), removes: false })
     }
 
     fn keys(&mut self) {
@@ -101,11 +108,8 @@ impl<'a> Planner<'a> {
         for index in globals(own).filter(|index| twin(own, index, wanted).is_none()) {
             let name = text(&index["IndexName"]);
             let call = json!({ "GlobalSecondaryIndexUpdates": [{ "Delete": { "IndexName": name } }] });
-            self.add(
-                format!("delete the index {name} {}, so that its queries fail", own.shape_of(index)),
-                Operation::UpdateTable,
-                [call],
-            );
+            let sentence = format!("delete the index {name} {}, so that its queries fail", own.shape_of(index));
+            self.add(sentence, Operation::UpdateTable, [call]).removes = true;
         }
     }
 
@@ -168,11 +172,9 @@ impl<'a> Planner<'a> {
         let [own, wanted] = self.both(section);
         if own != wanted {
             let steps = [own.is_object().then_some(&off), wanted.is_object().then_some(wanted)];
-            self.add(
-                format!("change {what} from {} to {}", shown(&own[member]), shown(&wanted[member])),
-                operation,
-                steps.into_iter().flatten().map(|step| json!({ section: step })),
-            );
+            let calls = steps.into_iter().flatten().map(|step| json!({ section: step }));
+            let sentence = format!("change {what} from {} to {}", shown(&own[member]), shown(&wanted[member]));
+            self.add(sentence, operation, calls).removes = own.is_object();
         }
     }
 
@@ -183,8 +185,9 @@ impl<'a> Planner<'a> {
         if own != wanted {
             let call =
                 json!({ section: { "PointInTimeRecoveryEnabled": wanted.is_some(), "RecoveryPeriodInDays": wanted } });
-            let [own, wanted] = [own, wanted].map(|days| days.map_or("off".to_owned(), |days| format!("{days} days")));
-            self.add(format!("change the recovery from {own} to {wanted}"), Operation::UpdateContinuousBackups, [call]);
+            let [from, to] = [own, wanted].map(|days| days.map_or("off".to_owned(), |days| format!("{days} days")));
+            let sentence = format!("change the recovery from {from} to {to}");
+            self.add(sentence, Operation::UpdateContinuousBackups, [call]).removes = wanted.is_none();
         }
     }
 
@@ -192,11 +195,8 @@ impl<'a> Planner<'a> {
         for (setting, default) in [("DeletionProtectionEnabled", json!(false)), ("TableClass", json!("STANDARD"))] {
             let [own, wanted] = self.both(setting).map(|its| if its.is_null() { &default } else { its });
             if own != wanted {
-                self.add(
-                    format!("change {setting} from {} to {}", shown(own), shown(wanted)),
-                    Operation::UpdateTable,
-                    [json!({ setting: wanted })],
-                );
+                let sentence = format!("change {setting} from {} to {}", shown(own), shown(wanted));
+                self.add(sentence, Operation::UpdateTable, [json!({ setting: wanted })]).removes = *wanted == false;
             }
         }
     }

@@ -140,6 +140,9 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
         }
     }
     batch.write(context).await?;
+    if batch.entries.iter().any(|entry| !entry.is_done) {
+        context.report.lock().failed_part = Some("UnprocessedItems");
+    }
 
     let mut json = JsonWriter::object();
     batch.write_unprocessed_items(json.key("UnprocessedItems"));

@@ -3,6 +3,8 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::recovery::DAYS_MAX;
+
 /// The settings that a table keeps.
 pub const SETTINGS: [&str; 14] = [
     "TableName",
@@ -61,6 +63,10 @@ pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value,
         return Err(format!("the table {name}: {key} is {value}, and no number"));
     }
     let mut settings = settings(name, given);
+    let days = &settings["PointInTimeRecoverySpecification"]["RecoveryPeriodInDays"];
+    if days.as_i64().is_some_and(|days| days > DAYS_MAX) {
+        return Err(format!("the table {name}: RecoveryPeriodInDays is {days}, and may be at most {DAYS_MAX}"));
+    }
     let indexes = list(&settings["LocalSecondaryIndexes"]).chain(list(&settings["GlobalSecondaryIndexes"]));
     let keys = Vec::from_iter(indexes.chain([&settings]).flat_map(|its| list(&its["KeySchema"])));
     let is_used = |attribute: &Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);

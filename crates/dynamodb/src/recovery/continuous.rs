@@ -17,7 +17,7 @@ use crate::{
     parameters::{required, within},
 };
 
-const DAYS_MAX: i64 = 35;
+pub(crate) const DAYS_MAX: i64 = 35;
 
 /// The windows of all tables that have had this name, the oldest first. Each has its end, and both ends are whole
 /// milliseconds, so that a client can pass them back.

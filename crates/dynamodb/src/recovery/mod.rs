@@ -22,6 +22,7 @@ use serde_json::value::RawValue;
 pub use self::orders::{Done, OrderedTable, Orders, Report, Standing, release, report};
 pub(crate) use self::{
     backups::check_no_backup_runs,
+    continuous::DAYS_MAX,
     restore::{check_restored, describe_restore},
 };
 use crate::{

@@ -21,6 +21,8 @@ pub struct TableDefinition {
     pub items: Vec<PathBuf>,
     /// What is wrong with an item that stands within the definition.
     pub bad_item: Option<String>,
+    /// Whether a note names a part of the definition that was left out.
+    pub has_omissions: bool,
 }
 
 impl TableDefinition {
@@ -30,8 +32,17 @@ impl TableDefinition {
     /// `CreateTable` would refuse it.
     pub fn of(given: &Value, resource: Option<&str>, notes: &mut Vec<String>) -> Result<Self, String> {
         let name = text(&given["TableName"]).or(resource.map(str::to_owned)).ok_or("a table has no TableName")?;
+        let earlier_notes = notes.len();
         let settings = settings::read(&name, given, notes)?;
-        let table = Self { name, resource: resource.map(str::to_owned), settings, items: Vec::new(), bad_item: None };
+        let has_omissions = notes.len() > earlier_notes;
+        let table = Self {
+            name,
+            resource: resource.map(str::to_owned),
+            settings,
+            items: Vec::new(),
+            bad_item: None,
+            has_omissions,
+        };
         table.format().map(|_| table)
     }
 

@@ -140,7 +140,7 @@ impl Ticket {
         notes.result =
             Some(result.as_ref().map_or_else(|error| error.name(), |_| report.failed_part.unwrap_or("ok")).into());
         if report.failed_part.is_some() {
-            notes.detail = "a statement has failed; the others may have run".to_owned();
+            notes.detail = "a part of the batch has failed; the others may have run".to_owned();
         }
         match (report.denied.is_some(), report.is_audited) {
             (true, false) => notes.event = Some(Event::Denied),

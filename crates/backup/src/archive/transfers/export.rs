@@ -60,7 +60,9 @@ impl Plan {
             span.table_id == table_id && export.span.map_or(Some(span.history) == newest, |id| id == span.id)
         };
         let spans = Vec::from_iter(contents.spans.iter().filter(is_meant));
-        let time_in = |reach: &Reach<'_>| export.time_us.max(reach.base.from_us.next_multiple_of(1000));
+        // A client passes the time on to its next export, and boto3 cuts it to a whole second.
+        let step_us = if export.span.is_none() { 1_000_000 } else { 1000 };
+        let time_in = |reach: &Reach<'_>| export.time_us.max(reach.base.from_us.next_multiple_of(step_us));
         let mut reaches = Vec::from_iter(spans.iter().flat_map(|span| contents.reaches(span)));
         reaches.retain(|reach| time_in(reach) <= reach.until_us);
         let exact = reaches.iter().rfind(|reach| reach.base.from_us <= export.from_us.unwrap_or(export.time_us));

@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dynamo_client::Records;
 use dynamo_database::archive::transfer::{Outcome, Transfer, TransferState, Work, touches};
 use dynamo_dynamodb::recovery::Orders;
+use dynamo_text::counted;
 use dynamo_wire::v1::DynamoDbTable;
 use parking_lot::Mutex;
 use tokio::{task::JoinSet, time::Instant};
@@ -160,7 +161,10 @@ impl Followed {
         let (news, outcome) = match ended
             .unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string())))
         {
-            Ok(()) => ("is finished".to_owned(), Some(Outcome::Finished)),
+            Ok(()) => (
+                format!("has ended, with {}", counted(self.state.lock().errors, "bad record")),
+                Some(Outcome::Finished),
+            ),
             Err(Stop::Passing(why)) => (format!("waits, and will go on: {why}"), None),
             Err(Stop::Final(code, why)) => (format!("has failed: {why}"), Some(Outcome::Failed(code.to_owned(), why))),
         };

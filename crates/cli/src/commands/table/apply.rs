@@ -80,6 +80,9 @@ impl Command {
         plans.iter().try_for_each(TablePlan::check)?;
         let count: usize = plans.iter().map(|plan| plan.sentences().len()).sum();
         if count > 0 && !self.dry_run {
+            if self.yes {
+                plans.iter().try_for_each(TablePlan::check_unseen)?;
+            }
             confirm::ask(&format!("Make {}?", counted(count as u64, "change")), self.yes)?;
             for plan in &plans {
                 plan.apply(&api, &progress).await.map_err(|failure| {
@@ -122,9 +125,21 @@ impl TablePlan<'_> {
         )))
     }
 
+    /// A misspelt setting looks like one that the user has removed.
+    fn check_unseen(&self) -> Result<(), Failure> {
+        match self.changes.iter().flatten().find(|change| change.removes && self.table.has_omissions) {
+            Some(change) => Err(Failure::usage(format!(
+                "nothing was changed: a part of the definition of {} is left out, so --yes is not enough to {}. \
+                 Correct what the notes name, or run the command without --yes",
+                self.table.name, change.sentence
+            ))),
+            None => Ok(()),
+        }
+    }
+
     async fn apply(&self, api: &Api, progress: &Progress) -> Result<(), Failure> {
         let Some(changes) = &self.changes else { return create::create(api, self.table, progress).await };
-        for TableChange { sentence, calls } in changes {
+        for TableChange { sentence, calls, .. } in changes {
             for (operation, parameters) in calls {
                 api.call(*operation, parameters).await.map_err(|error| {
                     Failure::from(error).and(&format!("That call was to {sentence} in {}", self.table.name))

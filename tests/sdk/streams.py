@@ -123,6 +123,7 @@ def watching():
 
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with running(os.environ["DYNAMO"], *WATCH[:3], **pipes) as watch:
+        assert "not the access key" in watch.stderr.readline()
         assert "watching the table things" in watch.stderr.readline()
         db.delete_item(**THINGS, Key=key("first"))
         assert json.loads(watch.stdout.readline())["eventName"] == "REMOVE"

@@ -105,7 +105,7 @@ def kcl():
         until(f"{name} catches up", lambda: written[-1] in seen(name), patience_s=300)
 
     def start(name):
-        out = stack.enter_context(open(FILES / name, "w"))
+        out = stack.enter_context((FILES / name).open("w"))
         return stack.enter_context(running(*JAVA, name, FRONT, arn, stdout=out, cwd=FILES))
 
     with ExitStack() as stack:

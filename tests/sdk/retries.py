@@ -68,18 +68,21 @@ def kills():
         for line in lines:
             calls.append(json.loads(line))
 
-    with ThreadPoolExecutor(4) as pool, open("retries.mjs") as script:
-        with running("node", "--input-type=module", stdin=script, stdout=PIPE, **javascript) as node:
-            pool.submit(follow, node.stdout)
-            for number in range(3):
-                pool.submit(work, boto3.client("dynamodb", endpoint_url=FRONT), f"py-{number}", calls, stop)
-            try:
+    with (
+        ThreadPoolExecutor(4) as pool,
+        open("retries.mjs") as script,
+        running("node", "--input-type=module", stdin=script, stdout=PIPE, **javascript) as node,
+    ):
+        pool.submit(follow, node.stdout)
+        for number in range(3):
+            pool.submit(work, boto3.client("dynamodb", endpoint_url=FRONT), f"py-{number}", calls, stop)
+        try:
+            go_on()
+            for kill, command in itertools.product(range(KILLS), ["kill-node", "restart-node"]):
+                local(command, f"node-{kill % 3 + 1}")
                 go_on()
-                for kill, command in itertools.product(range(KILLS), ["kill-node", "restart-node"]):
-                    local(command, f"node-{kill % 3 + 1}")
-                    go_on()
-            finally:
-                stop.set()
+        finally:
+            stop.set()
     check(calls)
 
 

@@ -1,4 +1,4 @@
-//! An archiver whose objects are deleted behind its back, as by a lifecycle rule.
+//! A location with an archive, whose objects are deleted behind our back, as by a lifecycle rule.
 
 use std::{fs, path::PathBuf};
 
@@ -37,4 +37,25 @@ fn a_failed_restore_makes_the_archiver_replace_a_base_that_is_gone_or_lacks_a_pi
         user.ok("backup restore --from backups --table Orders --at latest --as Copy");
         assert!(user.ok("get --table Copy later").contains("paid"));
     }
+}
+
+#[test]
+fn each_command_tells_of_the_only_backup_beside_an_archive_if_its_manifest_is_gone() {
+    let cluster = small_cluster();
+    let user = User::new().at(&cluster);
+    user.ok("table create Orders --partition-key id:S");
+    user.ok("put key value");
+    user.ok("backup create --to backups --id only");
+    user.start("backup archive --to backups --all-tables --every 200ms").until_it_says("can be restored from");
+    fs::remove_dir_all(user.path("backups/manifests")).unwrap();
+
+    assert_eq!(user.json("backup list backups")["missing"], serde_json::json!(["only"]));
+    assert!(user.start("backup verify backups").ends(1, "holds damaged backups").contains("Backup only"));
+    let target = small_cluster();
+    let (user, restore) = (user.at(&target), "backup restore --from backups --at latest");
+    user.start(restore).ends(1, "lacks the manifest of the backup only");
+    user.ok(&format!("{restore} --allow-partial"));
+
+    fs::remove_dir_all(user.path("backups/archive/manifests")).unwrap();
+    assert!(user.start("backup verify backups").ends(1, "holds damaged backups").contains("archive/manifests/"));
 }

@@ -51,14 +51,18 @@ impl Repository {
         Ok(missing)
     }
 
-    /// Keeps a restore from falling back to an older backup that the user has not named.
-    pub(crate) async fn check_no_newer_is_missing(&self, chosen: &Summary) -> Result<()> {
-        let newer = self.missing().await?.into_iter().filter(|missing| missing.sequence > chosen.sequence);
+    /// Keeps a restore from falling back to an older backup that the user has not named, or to none.
+    pub(crate) async fn check_no_newer_is_missing(&self, chosen: Option<&Summary>) -> Result<()> {
+        let is_newer = |missing: &MissingBackup| chosen.is_none_or(|chosen| missing.sequence > chosen.sequence);
+        let newer = self.missing().await?.into_iter().filter(is_newer);
         let Some(MissingBackup { id, .. }) = newer.max_by_key(|missing| missing.sequence) else { return Ok(()) };
+        let other_way = match chosen {
+            Some(older) => format!("take the older backup with --backup {}", older.id),
+            None => "restore only the archive's tables with --allow-partial".to_owned(),
+        };
         Err(Error::Damaged(format!(
-            "{} lacks the manifest of the backup {id}: nothing was restored; put it back from a copy, or take the \
-             older backup with --backup {}",
-            self.location, chosen.id
+            "{} lacks the manifest of the backup {id}: nothing was restored; put it back from a copy, or {other_way}",
+            self.location
         )))
     }
 

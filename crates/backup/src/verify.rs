@@ -92,6 +92,11 @@ struct Finding {
 type Listener<'a> = &'a (dyn Fn(AffectedKey) + Sync);
 
 impl Repository {
+    /// Finds only the missing backups. That is all there is to verify in a place without a manifest.
+    pub async fn verify_ledger(&self) -> Result<Verified> {
+        Ok(Verified { damage: self.missing().await?.into_iter().map(Damage::from).collect(), ..Verified::default() })
+    }
+
     /// Verifies one backup, or all. If the place is writable, it marks damaged parts so that no backup builds on them.
     pub async fn verify(&self, id: Option<&str>, affected: &(dyn Fn(AffectedKey) + Sync)) -> Result<Verified> {
         let repository = self.with_new_counters();
@@ -111,7 +116,7 @@ impl Repository {
             repository.report(entry, &findings, affected, &mut verified).await?;
         }
         if id.is_none() {
-            verified.damage.extend(repository.missing().await?.into_iter().map(Damage::from));
+            verified.damage.extend(repository.verify_ledger().await?.damage);
         }
         if findings.values().any(|finding| !finding.is_recorded) {
             verified.warnings.push(format!(

@@ -196,8 +196,10 @@ fn a_secret_in_place_of_its_file_is_not_shown() {
     let user = User::new();
     let endpoint = format!("http://{}", reserve());
     for (url, cloud) in [("https://account.blob.localhost/shop", "azure"), ("gs://shop", "gcs"), ("s3://shop", "s3")] {
-        let flags = format!("--{cloud}-endpoint {endpoint} --{cloud}-credentials {SECRET}==");
-        user.refused(&format!("backup list {url} {flags}"), "the secret itself");
+        for secret in [format!("{SECRET}=="), "Ab/1".repeat(10)] {
+            let flags = format!("--{cloud}-endpoint {endpoint} --{cloud}-credentials {secret}");
+            user.refused(&format!("backup list {url} {flags}"), "the secret itself");
+        }
     }
 }
 

@@ -265,6 +265,10 @@ impl Recovery {
         let catalog = self.archive.outer.catalog().await?;
         let summaries = Vec::from_iter(catalog.iter().flat_map(|entry| &entry.summary));
         let backup = self.choose_backup(&summaries, (contents, choice), options)?;
+        let is_accepted = if backup.is_some() { options.backup.is_some() } else { options.allow_partial };
+        if !is_accepted {
+            self.archive.outer.check_no_newer_is_missing(backup).await?;
+        }
         // The archive has the table, or knows that the cluster did not have it. Another cluster's tables do not count.
         let is_settled = |Label { name, dynamodb }: &Label| {
             let last = contents
@@ -307,9 +311,6 @@ impl Recovery {
         };
         if others.is_empty() {
             return Ok(());
-        }
-        if options.backup.is_none() {
-            self.archive.outer.check_no_newer_is_missing(backup).await?;
         }
         let names =
             |dynamodb| others.iter().filter(|its| its.dynamodb == dynamodb).map(|its| its.name.clone()).collect();

@@ -37,14 +37,13 @@ impl Archive {
     pub async fn verify(&self, affected: &(dyn Fn(AffectedKey) + Sync), verified: &mut Verified) -> Result<()> {
         let (archive, contents) =
             (Archive { inner: self.inner.with_new_counters(), ..self.clone() }, self.contents().await?);
-        if contents.backups.iter().any(|backup| backup.state != State::Unfinished) {
-            let own = self.inner.verify(None, affected).await?;
-            let inside = |damage: Damage| Damage { object: format!("archive/{}", damage.object), ..damage };
-            verified.damage.extend(own.damage.into_iter().map(inside));
-            verified.backups.extend(own.backups);
-            verified.warnings.extend(own.warnings);
-            (verified.parts, verified.read_bytes) = (verified.parts + own.parts, verified.read_bytes + own.read_bytes);
-        }
+        let has_base = contents.backups.iter().any(|backup| backup.state != State::Unfinished);
+        let own = if has_base { self.inner.verify(None, affected).await? } else { self.inner.verify_ledger().await? };
+        let inside = |damage: Damage| Damage { object: format!("archive/{}", damage.object), ..damage };
+        verified.damage.extend(own.damage.into_iter().map(inside));
+        verified.backups.extend(own.backups);
+        verified.warnings.extend(own.warnings);
+        (verified.parts, verified.read_bytes) = (verified.parts + own.parts, verified.read_bytes + own.read_bytes);
         let mut note = |object: &str, problem: String| {
             let (backup, object) = ("archive".to_owned(), format!("archive/{object}"));
             verified.damage.push(Damage { backup, object, problem, keys: 0, named: false, lost: true });

@@ -36,7 +36,7 @@ pub(super) async fn choose<'a>(
     let manifest = repository.read_manifest(&entry.object).await?;
     let manifest = manifest.map_err(|flaw| repository.unusable(&entry.object, flaw, advice))?;
     if options.backup.is_none() {
-        repository.check_no_newer_is_missing(&manifest.summary).await?;
+        repository.check_no_newer_is_missing(Some(&manifest.summary)).await?;
     }
     let unused = newer.iter().map(|(entry, _)| format!("the newer backup {} is partial, so it is not used", entry.id));
     let mut warnings = Vec::from_iter(unused.take(3));

@@ -35,7 +35,8 @@ pub(super) fn read(path: &Path) -> Result<Keys, Error> {
 /// Refuses a key that was given in place of its file. Any other error would show it.
 pub fn check_is_path(path: &Path) -> Result<(), Error> {
     let text = path.to_string_lossy();
-    if (text.len() > PATH_BYTES_USUAL || text.contains(['{', '=', '\n'])) && !path.exists() {
+    let is_key_of_aws = text.len() == 40 && text.chars().all(|c| c.is_ascii_alphanumeric() || "+/".contains(c));
+    if (is_key_of_aws || text.len() > PATH_BYTES_USUAL || text.contains(['{', '=', '\n'])) && !path.exists() {
         return Err(Error::refused(
             "a flag or a variable for credentials names no file or folder, and seems to hold the secret itself. Put \
              the secret into a file, and give its path",

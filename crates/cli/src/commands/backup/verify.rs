@@ -53,7 +53,7 @@ impl Command {
             let has_archive = self.backup.is_none() && archive.exists().await?;
             let mut verified = match repository.verify(self.backup.as_deref(), &affected).await {
                 Err(Error::Refused(Refusal::NoSuchBackup | Refusal::Incomplete, _)) if has_archive => {
-                    Verified::default()
+                    repository.verify_ledger().await?
                 }
                 verified => verified?,
             };

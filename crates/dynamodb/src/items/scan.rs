@@ -1,7 +1,8 @@
 //! `Scan` walks the partitions in their order. A segment is a range of partitions, which may be empty.
 //!
-//! A small table has few items or none in each partition. So the scan looks at several partitions at once: it asks
-//! for their counts, which needs no disk, and fetches the items of the small ones. It reads large ones one by one.
+//! A small table has few items or none in each partition. So the scan skips those that one request finds empty, and
+//! looks at several others at once: it asks for their counts, which needs no disk, and fetches the items of the small
+//! ones. It reads large ones one by one.
 
 use std::ops::Range;
 
@@ -11,7 +12,7 @@ use dynamo_database::{
     backend::{CONCURRENCY, ResponseExt},
     transactions::request_past_locks,
 };
-use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, partition_of};
+use dynamo_item::{Action, Error, Item, Key, PageSize, PartitionRun, Request, Response, TableId, partition_of};
 use futures_util::{StreamExt, future::BoxFuture, stream::FuturesOrdered};
 
 use super::{
@@ -28,6 +29,8 @@ use crate::{
 
 /// A partition with at most this many bytes of the table is fetched before its turn.
 const SMALL_BYTES: u32 = 16 << 10;
+/// If the first partition has more items, few others are empty.
+const SPARSE_ITEMS: usize = 2;
 
 pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     let (input, backend) = (parse::<Input>(&context.call.body)?, context.backend);
@@ -114,11 +117,35 @@ impl Scanner<'_> {
     }
 
     async fn walk(&self, mut partitions: Range<u32>, page: &mut Page<'_>) -> Result<()> {
-        // The window grows slowly, because the first partition of a large table fills the page.
+        let Some(first) = partitions.next().filter(|_| !page.is_full()) else { return Ok(()) };
+        let first = self.look(first as u16, page.room().items).await?;
+        let is_sparse = first.end && first.items.len() <= SPARSE_ITEMS;
+        self.read(first, None, page).await?;
+        while !page.is_full() && !partitions.is_empty() {
+            let count = partitions.len().min(PartitionRun::COUNT_MAX.into()) as u16;
+            let run = PartitionRun { first: partitions.start as u16, count };
+            partitions.start += u32::from(count);
+            let empty = if is_sparse && count > 1 { self.find_empty(run).await } else { Vec::new() };
+            self.read_each(run.iter().filter(|partition| empty.binary_search(partition).is_err()), page).await?;
+        }
+        Ok(())
+    }
+
+    /// After a failure none counts as empty. Their own requests then wait, or tell what is wrong.
+    async fn find_empty(&self, run: PartitionRun) -> Vec<u16> {
+        if let Ok(Response::Empty(empty)) = self.ask(run.first, Action::FindEmpty(run)).await {
+            empty
+        } else {
+            Vec::new()
+        }
+    }
+
+    async fn read_each(&self, mut partitions: impl Iterator<Item = u16>, page: &mut Page<'_>) -> Result<()> {
+        // The window grows slowly, because one partition of a large table fills the page.
         let (mut ahead, mut window) = (FuturesOrdered::new(), 1);
         while !page.is_full() {
             for partition in partitions.by_ref().take(window - ahead.len()) {
-                ahead.push_back(self.look(partition as u16, page.room().items));
+                ahead.push_back(self.look(partition, page.room().items));
             }
             let Some(progress) = ahead.next().await else { break };
             self.read(progress?, None, page).await?;

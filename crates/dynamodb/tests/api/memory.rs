@@ -127,6 +127,12 @@ impl State {
         }
         self.counter += u64::from(request.is_write());
         let Request { partition, table, action, consistent } = request;
+        if let Action::FindEmpty(run) = action {
+            let kinds = [table, table.drop_marker()].into_iter().chain(table.is_dynamodb().then(|| table.locks()));
+            let has_any = |partition: u16| kinds.clone().any(|kind| self.items.contains_key(&(partition, kind)));
+            let empty = run.iter().filter(|partition| !has_any(*partition) && !self.failing.contains_key(partition));
+            return Ok(Response::Empty(empty.collect()));
+        }
         if let Some(error) = self.failing.get(&partition) {
             return Err(*error);
         }

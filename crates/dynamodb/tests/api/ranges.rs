@@ -102,6 +102,9 @@ fn a_scan_skips_empty_partitions_but_not_failing_ones() {
     node.put(key("a", 1));
     assert_eq!(node.ok("Scan", json!({}))["Count"], 1);
     assert_eq!(node.state().requests.iter().filter(|its| matches!(its.action, Action::Scan { .. })).count(), 1);
+    let counts =
+        node.state().requests.iter().filter(|its| its.action == Action::Count && its.table.is_dynamodb()).count();
+    assert_eq!(counts, 2);
     node.fail("b", Error::NoMajority);
     node.refuses("Scan", json!({}), "ServiceUnavailable");
 }

@@ -63,7 +63,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
             Later::Reply(Caller { reply, write, partition, began_us, measured, sampled }, result, attempts) => {
                 let took_us = now - began_us;
                 match (&result, measured) {
-                    (Ok(Response::Counts(_)) | Err(_), _) | (_, false) => {}
+                    (Ok(Response::Counts(_) | Response::Empty(_)) | Err(_), _) | (_, false) => {}
                     (Ok(_), true) if write => node.metrics.put(took_us),
                     (Ok(_), true) => node.metrics.got(took_us),
                 }

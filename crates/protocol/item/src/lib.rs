@@ -27,7 +27,9 @@ pub use error::Error;
 pub use invocation::Invocation;
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
-pub use request::{Action, Count, Key, PAGE_BYTES_MAX, PageSize, Query, Read, Request, Response, partition_of};
+pub use request::{
+    Action, Count, Key, PAGE_BYTES_MAX, PageSize, PartitionRun, Query, Read, Request, Response, partition_of,
+};
 pub use stamp::{Ballot, Leadership, Stamp};
 pub use table_id::{Reader, TableId};
 pub use write::{Draft, IfDamaged, write};

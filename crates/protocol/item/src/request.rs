@@ -1,5 +1,7 @@
 //! Requests to one partition of a table, and their responses.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
@@ -124,6 +126,28 @@ pub enum Action {
         /// The attempt.
         invocation: Invocation,
     },
+    /// Finds partitions in which the table has no items, whatever the request's partition is: [`Response::Empty`]. The
+    /// coordinator serves it, so no peer gets it.
+    FindEmpty(PartitionRun),
+}
+
+/// Neighbouring partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PartitionRun {
+    /// The first one.
+    pub first: u16,
+    /// Their number.
+    pub count: u16,
+}
+
+impl PartitionRun {
+    /// A node looks at all of them at once, and holds up other requests meanwhile.
+    pub const COUNT_MAX: u16 = 1024;
+
+    /// The partitions, but at most [`PartitionRun::COUNT_MAX`].
+    pub fn iter(self) -> Range<u16> {
+        self.first..self.first.saturating_add(self.count.min(Self::COUNT_MAX))
+    }
 }
 
 /// An action that reads, and that locks can block.
@@ -260,12 +284,15 @@ pub enum Response {
     Rounded(Box<Rounded>),
     /// The partition has so many of the first versions, or newer ones.
     Received(u32),
+    /// In these partitions a read would have found no item. They are in ascending order. Others may be empty too.
+    Empty(Vec<u16>),
 }
 
 struct_codec!(Key { partition_key, sort_key });
 struct_codec!(Request { partition, table, consistent, action });
 struct_codec!(Query { partition_key, index, from, until, backward, size });
 struct_codec!(PageSize { items, bytes });
+struct_codec!(PartitionRun { first, count });
 struct_codec!(Count { items, bytes });
 enum_codec!(Action {
     1 => Get(key),
@@ -284,6 +311,7 @@ enum_codec!(Action {
     14 => Resolve(resolve),
     15 => Region(step),
     16 => WriteOnce { key, mutation, invocation },
+    17 => FindEmpty(run),
 });
 enum_codec!(Response {
     1 => Item(item),
@@ -303,6 +331,7 @@ enum_codec!(Response {
     15 => Resolved(resolved),
     16 => Rounded(rounded),
     17 => Received(taken),
+    18 => Empty(partitions),
 });
 
 impl Action {
@@ -361,7 +390,13 @@ impl Action {
     pub fn is_write(&self) -> bool {
         !matches!(
             self,
-            Self::Get(_) | Self::Query(_) | Self::Scan { .. } | Self::Count | Self::CountAll | Self::PastLocks(_)
+            Self::Get(_)
+                | Self::Query(_)
+                | Self::Scan { .. }
+                | Self::Count
+                | Self::CountAll
+                | Self::PastLocks(_)
+                | Self::FindEmpty(_)
         )
     }
 
@@ -471,7 +506,11 @@ impl Request {
             Action::Query(Query { partition_key, from, until, .. }) => {
                 fits(partition_key, from.len().max(until.as_ref().map_or(0, Bytes::len)))
             }
-            Action::Scan { after: None, .. } | Action::Count | Action::CountAll | Action::Purge => true,
+            Action::Scan { after: None, .. }
+            | Action::Count
+            | Action::CountAll
+            | Action::Purge
+            | Action::FindEmpty(_) => true,
         }
     }
 }

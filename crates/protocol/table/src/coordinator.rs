@@ -197,6 +197,13 @@ impl Coordinator {
         self.retry(id, node);
     }
 
+    /// Whether a client may see the state after this write, because it has seen no later one here. Notes that it has.
+    pub fn may_show(&mut self, partition: u16, chosen: Stamp) -> bool {
+        let seen = &mut self.routes.entry(partition).or_default().seen;
+        *seen = chosen.max(*seen);
+        *seen == chosen
+    }
+
     /// A forwarded request will get no answer.
     pub fn on_lost(&mut self, id: u64, maybe_begun: bool, node: &mut Node) {
         match self.pending.get(&id).and_then(|pending| pending.unknown_after).filter(|_| maybe_begun) {
@@ -231,7 +238,7 @@ impl Coordinator {
 
 /// The home that a member asks first for eventually consistent reads, unless it is a home itself. The other members
 /// take the homes of their zone in turn, or else all homes. The first home comes last, because it usually leads.
-fn home_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
+pub(crate) fn home_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
     let (homes, members) = (&ring.walk_ids(partition)[..ring.homes()], ring.members());
     let own =
         members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !homes.contains(&(*own as u16)))?;

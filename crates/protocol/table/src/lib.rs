@@ -10,6 +10,7 @@
 //! | --- | --- |
 //! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
+//! | `emptiness` | asks each node once in which partitions a table is empty |
 //! | `replica` | this node's part in one partition: election, leader, follower, handover |
 //! | [`receipts`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
 //! | `homes` | a partition's homes, and which of them are a quorum |
@@ -26,6 +27,7 @@ mod background;
 mod clocks;
 mod coordinator;
 mod effect;
+mod emptiness;
 mod homes;
 pub mod lineage;
 pub mod message;

@@ -1,7 +1,9 @@
 //! What nodes say to each other about tables. [`Codec`] encodes it.
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Error, Request, Response, Stamp, codec::Codec, enum_codec, struct_codec};
+use dynamo_item::{
+    Ballot, Error, PartitionRun, Request, Response, Stamp, TableId, codec::Codec, enum_codec, struct_codec,
+};
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
@@ -34,6 +36,13 @@ pub enum Question {
         partition: u16,
         /// The question.
         ask: Ask,
+    },
+    /// Where a table is empty, from release 0.5.0 on: [`Answer::Emptiness`].
+    Emptiness {
+        /// The table.
+        table: TableId,
+        /// Where to look.
+        run: PartitionRun,
     },
 }
 
@@ -198,8 +207,28 @@ pub enum Answer {
         /// Which writes have survived.
         lineage: Lineage,
     },
+    /// What the peer's replicas know about a table.
+    Emptiness {
+        /// The peer's ring.
+        epoch: u64,
+        /// One for each replica.
+        views: Vec<ReplicaView>,
+    },
     /// The peer can't answer this question at present.
     Refused,
+}
+
+/// What a replica knows about a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicaView {
+    /// Its partition.
+    pub partition: u16,
+    /// Its promise, if it is a voter.
+    pub promised: Option<Ballot>,
+    /// The table is empty after this write, which is chosen. The replica has begun no later one.
+    pub empty_at: Option<Stamp>,
+    /// Whether it leads.
+    pub leads: bool,
 }
 
 /// A time on one node's monotonic clock.
@@ -267,6 +296,7 @@ enum_codec!(Question {
     2 => Forward { request, at_least, before, promised },
     3 => Replica { partition, ask },
     4 => WallPing,
+    5 => Emptiness { table, run },
 });
 enum_codec!(Ask {
     1 => Poll { epoch },
@@ -296,9 +326,11 @@ enum_codec!(Answer {
     8 => Outline { leaves, at, extent },
     9 => History(page),
     10 => Recalled { receipt, lineage },
+    11 => Emptiness { epoch, views },
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
 enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });
+struct_codec!(ReplicaView { partition, promised, empty_at, leads });
 struct_codec!(Moment { nonce, us });
 struct_codec!(Status { promised, complete, blank, following, catching_up, leader });
 

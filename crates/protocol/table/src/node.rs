@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_item::{Ballot, Evaluate, IsDeletion};
+use dynamo_item::{Ballot, Evaluate, IsDeletion, PartitionRun};
 use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_request::Class;
 use dynamo_ring::NodeId;
@@ -74,6 +74,9 @@ pub(crate) enum Asked {
     Forward {
         request: u64,
     },
+    Emptiness {
+        search: u64,
+    },
     Vote {
         election: u64,
     },
@@ -123,6 +126,10 @@ pub(crate) enum Waiter {
     },
     FollowerRead {
         session: u64,
+        origin: Origin,
+    },
+    Emptiness {
+        run: PartitionRun,
         origin: Origin,
     },
     /// A follower waits for the leader's tree or records.

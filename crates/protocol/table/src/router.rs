@@ -5,19 +5,20 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_item::{Ballot, Error, Leadership, Request, WallClock};
+use dynamo_item::{Action, Ballot, Error, Leadership, PartitionRun, Request, WallClock};
 use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_request::{Class, Lost};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_storage::{
     StoreError,
-    tables::{Detail, ReplicaState, TableOutcome},
+    tables::{Detail, ReplicaState, TableOutcome, TableRead},
 };
 
 use crate::{
     ClockReading, Effect, Event, Fitness, Settings,
     background::{Budget, DelayedRead},
     coordinator::Coordinator,
+    emptiness::Searches,
     homes::Homes,
     message::{Answer, Health, Question, Served},
     node::{Asked, Call, Node, Origin, Ticket, Waiter},
@@ -45,6 +46,7 @@ pub struct Tables {
     config: Option<Arc<RingConfig>>,
     replicas: BTreeMap<u16, Replica>,
     coordinator: Coordinator,
+    searches: Searches,
     scrubber: Scrubber,
     tidying: Budget,
     visited_at: u64,
@@ -88,12 +90,13 @@ impl Tables {
     pub fn new(settings: Settings, on_disk: Vec<(u16, ReplicaState)>, now: u64) -> Tables {
         let replicas =
             on_disk.into_iter().map(|(partition, state)| (partition, Replica::new(partition, state))).collect();
-        let (config, coordinator, scrubber, tidying) = Default::default();
+        let (config, coordinator, searches, scrubber, tidying) = Default::default();
         Tables {
             node: Node::new(settings, now),
             config,
             replicas,
             coordinator,
+            searches,
             scrubber,
             tidying,
             visited_at: now,
@@ -196,7 +199,12 @@ impl Tables {
             None => Error::NotReady,
             Some(config) if !exists(config) || !request.is_valid() => Error::Invalid,
             Some(_) if self.in_flight() >= self.node.settings.in_flight => Error::Overloaded,
-            Some(_) => return self.coordinator.begin(caller, request, leader, &mut self.node),
+            Some(config) => {
+                return match request.action {
+                    Action::FindEmpty(run) => self.searches.begin(caller, &request, run, config.ring(), &mut self.node),
+                    _ => self.coordinator.begin(caller, request, leader, &mut self.node),
+                };
+            }
         };
         self.node.effects.push_back(Effect::Reply { caller, result: Err(error), attempts: None });
     }
@@ -231,6 +239,10 @@ impl Tables {
                         return replica.serve(request, at_least, witness, Origin::Peer(place), node);
                     }
                 })
+            }
+            Question::Emptiness { table, run } => {
+                let waiter = Waiter::Emptiness { run, origin: Origin::Peer(place) };
+                return node.read(run.first, TableRead::Emptiness { table, run }, waiter);
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
                 Some(replica) if node.verified => {
@@ -313,6 +325,10 @@ impl Tables {
                 self.coordinator.on_served(request, call.to, served, node);
             }
             (Asked::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
+            (Asked::Emptiness { search }, Some(Answer::Emptiness { epoch, views })) => {
+                self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node);
+            }
+            (Asked::Emptiness { search }, _) => self.searches.on_answer(search, None, &mut self.coordinator, node),
             (asked, answer) => {
                 if let Some(replica) = replica {
                     replica.on_answer(call.to, asked, answer, node);
@@ -337,8 +353,11 @@ impl Tables {
     pub fn on_stored(&mut self, number: u64, result: Result<TableOutcome, StoreError>, now: u64) {
         self.set_time(now);
         let Some(ticket) = self.node.close_ticket(number) else { return };
-        if let Waiter::Scrub = ticket.waiter {
-            self.scrubber.on_page(result.as_ref().ok().map(|outcome| &outcome.detail));
+        let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
+        match ticket.waiter {
+            Waiter::Scrub => self.scrubber.on_page(detail),
+            Waiter::Emptiness { run, origin } => return self.tell_emptiness(run, origin, detail),
+            _ => {}
         }
         let Some(replica) = self.replicas.get_mut(&ticket.partition) else { return };
         if let (Ok(outcome), Some(_)) = (&result, ticket.submitted) {
@@ -354,12 +373,26 @@ impl Tables {
         }
     }
 
+    fn tell_emptiness(&mut self, run: PartitionRun, origin: Origin, detail: Option<&Detail>) {
+        let mut empty = if let Some(Detail::Empty(empty)) = detail { &empty[..] } else { &[] }.iter().peekable();
+        let views = Vec::from_iter(self.replicas.range(run.iter()).map(|(partition, replica)| {
+            while empty.next_if(|(its, _)| its < partition).is_some() {}
+            replica.view(empty.next_if(|(its, _)| its == partition).map(|(_, stamp)| *stamp), &self.node)
+        }));
+        let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
+        match origin {
+            Origin::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
+            Origin::Peer(place) => node.answer(place, Answer::Emptiness { epoch, views }),
+        }
+    }
+
     /// Time has passed. Call this every [`Tables::tick_us`].
     pub fn on_time(&mut self, now: u64) {
         self.set_time(now);
         let now = self.node.now;
         let Some(config) = &self.config else { return };
         self.coordinator.expire(config.ring(), &mut self.node);
+        self.searches.expire(&mut self.coordinator, &mut self.node);
         if now < self.visited_at + TICK_US - TICK_WAITING_US {
             return;
         }
@@ -401,7 +434,7 @@ impl Tables {
 
     /// The number of unfinished requests of clients.
     pub fn in_flight(&self) -> usize {
-        self.coordinator.in_flight()
+        self.coordinator.in_flight() + self.searches.in_flight()
     }
 
     /// This node's part in the tables.

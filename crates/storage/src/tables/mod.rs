@@ -19,7 +19,8 @@ pub(crate) mod undo;
 pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Count, Error, Evaluate, Item, Request, Response, Stamp, TableId, WallClock, log, struct_codec,
+    Action, Ballot, Count, Error, Evaluate, Item, PartitionRun, Request, Response, Stamp, TableId, WallClock, log,
+    struct_codec,
     transaction::{Lock, Pending},
 };
 pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Transition};
@@ -128,6 +129,13 @@ pub struct Change {
 pub enum TableRead {
     /// A client's read: [`Detail::Served`].
     Serve(Request),
+    /// Where a table is empty, whatever the question's partition is: [`Detail::Empty`].
+    Emptiness {
+        /// The table.
+        table: TableId,
+        /// Where to look.
+        run: PartitionRun,
+    },
     /// The hash tree: [`Detail::Leaves`].
     Leaves,
     /// The first items in some leaves: [`Detail::Listed`].
@@ -241,6 +249,9 @@ pub enum Detail {
         /// What a write has changed. If there is nothing, it took no stamp.
         changes: Vec<Change>,
     },
+    /// The partitions that are complete, and have no item, lock or drop marker of the table, in ascending order. Each
+    /// has the stamp of its last write. A later write may have begun to change the counts.
+    Empty(Vec<(u16, Stamp)>),
     /// The hash tree.
     Leaves {
         /// Its root.
@@ -412,6 +423,7 @@ pub(crate) fn answer(
     let reader = compare::Reader { engine, live, partition };
     let result = match read {
         TableRead::Serve(request) => served(live, request, query::serve_unless_locked(engine, live, request)),
+        TableRead::Emptiness { table, run } => Ok(Detail::Empty(live.tables.empty(*table, *run))),
         TableRead::Leaves => Ok(reader.leaves()),
         TableRead::List { leaves, after } => reader.list(leaves, after.clone()),
         TableRead::Compare(chunk) => reader.compare(chunk),
@@ -426,7 +438,9 @@ pub(crate) fn answer(
 
 /// Answers without waiting, if the answer is in memory.
 pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<Result<TableOutcome, StoreError>> {
-    let TableRead::Serve(request) = read else { return None };
+    let TableRead::Serve(request) = read else {
+        return matches!(read, TableRead::Emptiness { .. }).then(|| answer(&*live.engine, live, partition, read));
+    };
     let response = match &request.action {
         _ if live.tables.may_block(request) => return None,
         Action::Get(key) => {

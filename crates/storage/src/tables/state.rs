@@ -9,7 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Count, Error, Request, Stamp, TableId, codec::Codec};
+use dynamo_item::{Ballot, Count, Error, PartitionRun, Request, Stamp, TableId, codec::Codec};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
@@ -108,6 +108,18 @@ impl TableStates {
     pub fn check_not_dropped(&self, partition: u16, table: TableId) -> Result<(), Error> {
         let dropped = table.marks().is_none() && self.lock(partition).counts.contains_key(&table.drop_marker());
         if dropped { Err(Error::Dropped) } else { Ok(()) }
+    }
+
+    /// See [`Detail::Empty`](super::Detail::Empty).
+    pub fn empty(&self, table: TableId, run: PartitionRun) -> Vec<(u16, Stamp)> {
+        let locks = table.is_dynamodb().then(|| table.locks());
+        let kinds = [Some(table), locks, table.marks().is_none().then(|| table.drop_marker())];
+        let empty = |partition| {
+            let PartitionTables { state, counts, .. } = &*self.0.get(Partition(partition))?.lock();
+            let has_any = kinds.iter().flatten().any(|kind| counts.contains_key(kind));
+            (state.complete == state.applied && !has_any).then_some((partition, state.applied))
+        };
+        run.iter().filter_map(empty).collect()
     }
 
     pub fn stop_leading(&self) {

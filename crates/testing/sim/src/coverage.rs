@@ -173,6 +173,7 @@ pub const BRANCHES: &[(&str, &str)] = &[
     ("table.refused_late", "a forwarded write comes too late"),
     ("table.deduplicated", "a retry gets the response of an earlier attempt"),
     ("table.receipt_ignored", "a retry runs, because the write of its receipt was taken back"),
+    ("table.found_empty", "a scan skips partitions that one request has found empty"),
     ("table.read_as_follower", "a follower answers an eventually consistent read"),
     ("table.damaged", "a home finds a damaged item"),
     ("table.condition_failed", "a write's condition does not hold"),

@@ -287,7 +287,7 @@ impl Replica {
                 self.lead(node);
             }
             Asked::Recall { ballot, id } => self.on_recalled(ballot, id, answer),
-            Asked::Ping | Asked::Forward { .. } | Asked::Nothing => {}
+            Asked::Ping | Asked::Forward { .. } | Asked::Emptiness { .. } | Asked::Nothing => {}
         }
     }
 
@@ -333,7 +333,7 @@ impl Replica {
             Waiter::CatchUp { session } => self.on_catch_up_stored(session, result, node),
             Waiter::Seal { ballot } => self.on_own_seal(ballot, is_done(&result), node),
             Waiter::BeforeTidy | Waiter::Tidy => self.tidying = false,
-            Waiter::Scrub => {}
+            Waiter::Scrub | Waiter::Emptiness { .. } => {}
         }
     }
 

@@ -17,7 +17,7 @@ use super::{Replica, Role, leader::Leader, retries::OtherAttempt};
 use crate::{
     Effect, Event,
     lineage::Lineage,
-    message::{Health, Served},
+    message::{Health, ReplicaView, Served},
     node::{Node, Origin, Waiter},
     receipts::Receipt,
 };
@@ -211,6 +211,20 @@ impl Replica {
     /// Whether this node leads, and too few homes have room for other writes than deletions.
     pub fn leads_full_homes(&self, node: &Node) -> bool {
         matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.homes))
+    }
+
+    /// `empty_at` is what the store has said in [`Detail::Empty`]. It counts only if no write is under way.
+    pub fn view(&self, empty_at: Option<Stamp>, node: &Node) -> ReplicaView {
+        let (last_begun, leads) = match &self.role {
+            Role::Leader(leader) if leader.ending.is_none() && leader.requests.unapplied.is_empty() => {
+                (Some(leader.ballot.at(leader.last)), true)
+            }
+            Role::Follower(follower) if self.is_in_touch(node) => (Some(follower.received), false),
+            _ => (None, false),
+        };
+        let is_settled = empty_at == last_begun && empty_at <= self.readable && !node.is_absent(node.me());
+        let (promised, empty_at) = (self.promise_as_voter(node), empty_at.filter(|_| is_settled));
+        ReplicaView { partition: self.partition, promised, empty_at, leads }
     }
 
     /// Begins a request at once, or refuses it.

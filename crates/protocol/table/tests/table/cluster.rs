@@ -9,7 +9,8 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, Request, Response, TableId, codec::Codec,
+    Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
+    codec::Codec,
 };
 use dynamo_maintenance::{Kept, Limits, Maintenance, Situation, Trees};
 use dynamo_merkle::{Shape, Tree};
@@ -287,6 +288,17 @@ impl Cluster {
         if let Ok(Response::Item(item)) = self.replies.remove(&caller)? { Some(item?.value) } else { None }
     }
 
+    /// Whether a search finds the table of [`put`] empty in partition 0.
+    pub fn finds_empty(&mut self, via: usize, consistent: bool) -> bool {
+        self.counter += 1;
+        let (caller, table) = (self.counter, TableId::of_bucket("table"));
+        let action = Action::FindEmpty(PartitionRun { first: 0, count: 1 });
+        self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent, action }, self.now);
+        self.run_until(|cluster| cluster.replies.contains_key(&caller));
+        let Ok(Response::Empty(partitions)) = self.replies.remove(&caller).unwrap() else { panic!("it never fails") };
+        partitions == [0]
+    }
+
     pub fn is_holding(&self) -> bool {
         self.network.iter().any(self.hold)
     }
@@ -331,9 +343,9 @@ impl Cluster {
         if let Some(answer) = message.answer {
             return self.nodes[from].tables.on_answer(message.call, Answer::decode(answer.encode()), self.now);
         }
-        if self.nodes[to].is_old
-            && matches!(message.ask(), Some(Ask::Outline { .. } | Ask::History { .. } | Ask::Fetch { .. }))
-        {
+        let is_new = matches!(message.question, Question::Emptiness { .. })
+            || matches!(message.ask(), Some(Ask::Outline { .. } | Ask::History { .. } | Ask::Fetch { .. }));
+        if self.nodes[to].is_old && is_new {
             return self.network.push_back(Message { answer: Some(Answer::Refused), ..message });
         }
         self.counter += 1;

@@ -3,6 +3,7 @@
 mod catching_up;
 mod cluster;
 mod elections;
+mod emptiness;
 mod full_disks;
 mod histories;
 mod leaps;

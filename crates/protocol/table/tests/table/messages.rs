@@ -3,12 +3,14 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use dynamo_item::{Action, Ballot, Count, Error, Invocation, Key, Mutation, Request, Stamp, TableId, codec::Codec};
+use dynamo_item::{
+    Action, Ballot, Count, Error, Invocation, Key, Mutation, PartitionRun, Request, Stamp, TableId, codec::Codec,
+};
 use dynamo_ring::NodeId;
 use dynamo_storage::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Transition};
 use dynamo_table::{
     lineage::Lineage,
-    message::{Answer, Ask, Health, Moment, Question, Served, Status},
+    message::{Answer, Ask, Health, Moment, Question, ReplicaView, Served, Status},
     receipts::Receipt,
 };
 
@@ -50,6 +52,7 @@ fn questions_keep_their_bytes() {
         "2 6:2 7:8 1 5 stamp 1 4:8 5:8 1 ballot",
     );
     check(Question::Replica { partition: 6, ask: Ask::CaughtUp }, "3 6:2 9");
+    check(Question::Emptiness { table: TableId(7), run: PartitionRun { first: 6, count: 5 } }, "5 7:8 6:2 5:2");
     check(Ask::Poll { epoch: 6 }, "1 6:8");
     check(Ask::Prepare { ballot: BALLOT, successor: true }, "2 ballot 1");
     check(Ask::TakeOver(BALLOT), "3 ballot");
@@ -82,6 +85,8 @@ fn answers_keep_their_bytes() {
     let difference = Difference { changes, unmatched: vec![6], reached: None };
     check(Answer::Difference { difference, at: STAMP }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
     check(Answer::Refused, "6");
+    let views = vec![ReplicaView { partition: 6, promised: Some(BALLOT), empty_at: Some(STAMP), leads: true }];
+    check(Answer::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
     let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: STAMP };
     check(Answer::Outline { leaves: None, at: STAMP, extent }, "8 0 stamp 6:8 7:8 stamp");
     let transitions = vec![Transition { slot: "a".into(), leaf: 5, before: 6, after: 7 }];

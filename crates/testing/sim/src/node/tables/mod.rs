@@ -222,6 +222,9 @@ impl Node {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));
             }
             Effect::Reply { caller, result, .. } if caller & API_CALLER != 0 => {
+                if matches!(&result, Ok(Response::Empty(partitions)) if !partitions.is_empty()) {
+                    cover!("table.found_empty");
+                }
                 self.api_replied(caller, result, kernel)
             }
             Effect::Reply { caller, result, .. } => kernel.table_reply(caller, result),
@@ -239,7 +242,7 @@ impl Node {
     fn ask_for_tables(&mut self, peer: u8, call: u64, question: &Question, kernel: &mut Kernel) {
         let me = self.me;
         match question {
-            Question::Ping | Question::WallPing => {}
+            Question::Ping | Question::WallPing | Question::Emptiness { .. } => {}
             Question::Forward { request, .. } => {
                 say!(kernel, "node-{me} in p{}: forwards to node-{peer} in call {call}", request.partition);
             }

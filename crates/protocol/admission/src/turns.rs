@@ -124,8 +124,8 @@ struct Flow<W> {
     usual: [u32; 3],
     /// The work on data that has arrived in this span, and in the last one.
     asked: [u64; 2],
-    /// Whether its last call was a write.
-    writes: bool,
+    /// The [`slot`] of its last call.
+    last: usize,
     /// Until then its calls get less patience.
     hopeless_until_us: u64,
 }
@@ -170,7 +170,7 @@ fn slot(kind: Kind) -> usize {
 impl<W> Flow<W> {
     fn new() -> Self {
         let (share, queue, usual) = (Share::default(), VecDeque::new(), [0, 0, 16 * FIRST_RANGE]);
-        Self { share, queue, queued_bytes: 0, running: 0, usual, asked: [0; 2], writes: false, hopeless_until_us: 0 }
+        Self { share, queue, queued_bytes: 0, running: 0, usual, asked: [0; 2], last: 0, hopeless_until_us: 0 }
     }
 
     fn estimate(&self, claim: &Claim) -> u64 {
@@ -179,6 +179,10 @@ impl<W> Flow<W> {
 
     fn asked(&self) -> u64 {
         self.asked[0] + self.asked[1]
+    }
+
+    fn reads_large_pages(&self) -> bool {
+        self.last == slot(Kind::Range) && self.usual[self.last] > 16 * FIRST_RANGE
     }
 
     fn take(&mut self, waiting: &mut Waiting) -> Option<(Claim, W)> {
@@ -226,7 +230,7 @@ impl<W> Turns<W> {
         });
         let cost = flow.estimate(claim);
         flow.asked[0] += if claim.kind == Kind::Look { 0 } else { cost };
-        flow.writes = slot(claim.kind) == slot(Kind::Write);
+        flow.last = slot(claim.kind);
         let may_pass = flow.queue.is_empty() && flow.running + cost <= PASSING;
         let [within, past] = [self.running[0].all, self.running[1].all];
         if within >= FLOOR {
@@ -384,8 +388,9 @@ impl<W> Turns<W> {
         let Some(busiest) = self.flows.values().max_by_key(|flow| flow.asked()) else { return Target::Alone };
         let here = |id| self.flows.get(&id).map_or(0, Flow::asked);
         match self.active(now_us).any(|(id, asked)| asked.max(here(id)) < busiest.asked() / LIGHT_TIMES) {
-            true if busiest.writes => Target::BesideWrites,
+            true if busiest.last == slot(Kind::Write) => Target::BesideWrites,
             true => Target::BesideReads,
+            false if busiest.reads_large_pages() => Target::LargeReads,
             false => Target::Alone,
         }
     }

@@ -26,6 +26,8 @@ pub(crate) enum Target {
     BesideReads = 1_500,
     /// The same with one that writes. Writes share their syncs, so they need some queue.
     BesideWrites = 5_000,
+    /// The busiest flow reads large pages. They need little queue, and a light flow may begin at any time.
+    LargeReads = 8_000,
     /// No flow would gain by short queues, and longer ones would add no throughput.
     Alone = 80_000,
 }
@@ -83,7 +85,7 @@ impl Window {
     /// which is a small part of it if calls spend most of their time elsewhere.
     pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), target: Target) {
         self.delay_us = (3 * self.delay_us + measured_us) / 4;
-        let (delay_us, target_us, is_shared) = (self.felt_us(now_us), target as u64, target != Target::Alone);
+        let (delay_us, target_us, is_short) = (self.felt_us(now_us), target as u64, target != Target::Alone);
         let (size, difference) = (self.size, (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US));
         let next = match delay_us > target_us {
             true if now_us < self.held_until_us => size,
@@ -91,13 +93,13 @@ impl Window {
                 self.held_until_us = now_us + delay_us.min(10 * TICK_US);
                 let size = size.min(used);
                 // While the queues are far too long, little ends.
-                (size - difference.min(size / if is_shared { 2 } else { 8 })).min(size * 4 * target_us / delay_us)
+                (size - difference.min(size / if is_short { 2 } else { 8 })).min(size * 4 * target_us / delay_us)
             }
-            false if used < size && is_shared => size.min(2 * used).max(size / 8 * 7),
+            false if used < size && is_short => size.min(2 * used).max(size / 8 * 7),
             false if used < size => size.max(OPEN.min(size + size / 2)),
-            false if is_shared && delay_us < target_us / 4 => size + size / 16,
-            false => size + difference.min(size / if is_shared { 16 } else { 2 }),
+            false if is_short && delay_us < target_us / 4 => size + size / 16,
+            false => size + difference.min(size / if is_short { 16 } else { 2 }),
         };
-        self.size = next.max(if is_shared { FLOOR } else { ALONE_FLOOR.min(size) });
+        self.size = next.max(if is_short { FLOOR } else { ALONE_FLOOR.min(size) });
     }
 }

@@ -20,10 +20,11 @@ struct App {
     clients: u64,
     cost: u32,
     pause_us: u64,
+    begins_us: u64,
 }
 
-const BUSY: App = App { caller: "batch", table: "a", clients: 100, cost: 40, pause_us: 0 };
-const QUIET: App = App { caller: "shop", table: "b", clients: 1, cost: 1, pause_us: 10_000 };
+const BUSY: App = App { caller: "batch", table: "a", clients: 100, cost: 40, pause_us: 0, begins_us: 0 };
+const QUIET: App = App { caller: "shop", table: "b", clients: 1, cost: 1, pause_us: 10_000, begins_us: 0 };
 
 /// What an application has got after the first second.
 #[derive(Debug, Default)]
@@ -69,8 +70,8 @@ fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
 fn run(apps: &[App], world: &World) -> Vec<Got> {
     let (mut turns, mut got) = (Turns::new(PATIENCE_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
     let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
-    let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| Event::Arrives(app)));
-    events.extend((1..).zip(first).map(|(at_us, event)| ((at_us, 0), event)));
+    let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| app));
+    events.extend((1..).zip(first).map(|(at_us, app)| ((apps[app].begins_us + at_us, 0), Event::Arrives(app))));
     while let Some(((now_us, _), event)) = events.pop_first().filter(|((at_us, _), _)| *at_us < SECONDS * 1_000_000) {
         let (mut begun, mut later, counts) = (Vec::new(), Vec::new(), now_us >= 1_000_000);
         match event {
@@ -125,6 +126,23 @@ fn a_quiet_table_waits_for_one_large_call_at_most() {
     for quiet in [QUIET, App { caller: BUSY.caller, ..QUIET }] {
         let mut got = run(&[BUSY, quiet], &World::default());
         assert!(got[1].p99_us() <= 41 * UNIT_US && got[0].percent() >= 95, "{} µs", got[1].p99_us());
+    }
+}
+
+#[test]
+fn a_quiet_table_that_begins_beside_scans_finds_a_short_queue() {
+    for begins_us in (3_000_000..4_000_000).step_by(70_000) {
+        let got = run(&[BUSY, App { begins_us, ..QUIET }], &World::default());
+        let longest_us = got[1].latencies_us.iter().max().unwrap();
+        assert!(*longest_us <= 4 * 41 * UNIT_US, "{longest_us} µs");
+    }
+}
+
+#[test]
+fn lone_scans_get_everything_however_long_they_travel() {
+    for (trip_us, least) in [(0, 97), (100_000, 90)] {
+        let got = run(&[BUSY], &World { trip_us, ..World::default() });
+        assert!(got[0].percent() >= least && got[0].refused == 0, "{} %", got[0].percent());
     }
 }
 

@@ -140,9 +140,12 @@ impl Signed {
         let (algorithm, fields) = authorization.split_once(' ').unwrap_or((authorization, ""));
         let mut missing = Vec::new();
         // Some clients put only spaces between the fields. Others have a space in their key's id.
-        let separators: &[char] = if fields.matches(',').count() >= 2 { &[','] } else { &[',', ' '] };
+        let mut fields = Vec::from_iter(fields.split(',').map(str::trim));
+        if fields.len() < 3 {
+            fields = fields.into_iter().flat_map(str::split_whitespace).collect();
+        }
         let [credential, signature, headers] = ["Credential", "Signature", "SignedHeaders"].map(|name| {
-            let value = fields.split(separators).find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='));
+            let value = fields.iter().find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
             missing.extend(value.is_none().then(|| format!("Authorization header requires '{name}' parameter.")));
             value.unwrap_or_default().to_owned()
         });

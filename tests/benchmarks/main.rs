@@ -3,16 +3,13 @@
 //!
 //! They belong to the package of `dynamo`, so that `cargo test --workspace --test benchmarks` builds both programs.
 
-use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command, sync::RwLock};
+use std::{collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command};
 
 use dynamo_test_support::{files::repository, ports::ten_ports, processes::run_to_end, tools};
 use serde_json::Value;
 
 /// Small nodes that a busy machine does not make fail.
 const NODES: &str = "--set cluster.partitions=8 --set timeouts.request_ms=25000 --set storage.memtable_mib=1";
-
-/// The tests share the cores, but nodes under valgrind are too slow beside a flood, and get them alone.
-static CORES: RwLock<()> = RwLock::new(());
 
 fn bench(words: &str) -> Command {
     bench_at(ten_ports(), words)
@@ -31,11 +28,6 @@ fn read(file: &Path) -> Vec<Value> {
 }
 
 fn rows(command: &mut Command) -> Vec<Value> {
-    let _shared = CORES.read();
-    measure(command)
-}
-
-fn measure(command: &mut Command) -> Vec<Value> {
     let out = tempfile::tempdir().unwrap();
     let output = run_to_end(command.arg("--out").arg(out.path()));
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -99,42 +91,12 @@ fn failover_writes_through_each_fault() {
 }
 
 #[test]
-fn large_key_finds_and_kills_the_leader_twice() {
-    assert_eq!(like_published("failover", &mut bench("large-key --items 500 --rounds 1")).len(), 2);
-}
-
-#[test]
-fn hot_samples_loads_and_counts_the_reads_of_followers() {
-    let rows = like_published("hot", &mut bench("hot --pairs 2 --keys 100 --reads 20"));
-    assert!(rows[2]["ranks"].as_str().unwrap().split(' ').any(|rank| rank == "0"), "{rows:?}");
-    assert!(rows[3..].iter().any(|row| positive(&row["busiest_follower"])), "{rows:?}");
-}
-
-#[test]
-fn idle_counts_traffic_and_sees_a_repair() {
-    assert!(positive(&rows(&mut bench("idle --keys 100 --seconds 2"))[0]["loopback_bytes_per_minute_a_node"]));
-}
-
-#[test]
-fn instructions_reads_the_counts_of_callgrind() {
-    tools::find("valgrind", &tools::search_path(), "benchmarks");
-    let _alone = CORES.write();
-    assert!(measure(&mut bench("instructions --writes 20"))[0]["instructions_per_write"].is_number());
-}
-
-#[test]
 fn join_hands_keys_over_with_and_without_requests() {
     for (subject, rate) in [("join", 20), ("quick-join", 0)] {
         let rows =
             like_published(subject, &mut bench(&format!("join --keys 300 --before 1 --seconds 1 --rate {rate}")));
         assert!(positive(&rows[0]["keys_got"]), "{rows:?}");
     }
-}
-
-#[test]
-fn queue_polls_behind_deleted_items() {
-    let words = "queue --items 100 --beside-mib 1 --wait 0 --rounds 1 --seconds 1 --moves 10 --consistent";
-    assert!(positive(&like_published("queue", &mut bench(words))[0]["cpu_ratio"]));
 }
 
 #[test]
@@ -152,12 +114,6 @@ fn text_measures_the_disks() {
 fn threads_names_the_busiest_thread() {
     let rows = like_published("threads", &mut bench("threads --keys 300 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["busiest_percent"]) && row["errors"] == 0), "{rows:?}");
-}
-
-#[test]
-fn typed_compares_two_pairs_of_loads() {
-    let rows = like_published("typed", &mut bench("typed --pairs 1 --seconds 1 --keys 100"));
-    assert!(rows.iter().all(|row| positive(&row["ratio"])), "{rows:?}");
 }
 
 #[test]
@@ -183,12 +139,6 @@ fn moves_copies_two_tables_and_calls_a_handler() {
 fn regions_measures_the_cost_the_lag_and_a_backlog() {
     let rows = like_published("regions", &mut bench("regions --rounds 1 --seconds 1"));
     assert!(positive(&rows[5]["drained_s"]), "{rows:?}");
-}
-
-#[test]
-fn backlog_serves_a_quiet_table_beside_both_neighbours() {
-    let rows = like_published("backlog", &mut bench("backlog --rounds 1 --seconds 1 --items 500"));
-    assert!(rows.iter().all(|row| positive(&row["p99_ms"])), "{rows:?}");
 }
 
 #[test]
@@ -242,4 +192,10 @@ fn wide_grows_the_ring_and_loses_no_write() {
 fn many_tables_are_archived_before_their_idle_cost_is_measured() {
     let rows = like_published("many-tables", &mut bench("many-tables --tables 10 --seconds 1"));
     assert!(rows[1]["tables"] == 10 && positive(&rows[1]["archiver_mib"]), "{rows:?}");
+}
+
+#[test]
+fn small_scans_find_all_items() {
+    let rows = rows(&mut bench("small-scans --rounds 1 --seconds 1"));
+    assert!(positive(&rows[0]["get_us"]) && positive(&rows[0]["consistent_scan_us"]), "{rows:?}");
 }

@@ -6,7 +6,11 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
-use dynamo_bench_micro::{parts, request::Cluster};
+use dynamo_bench_micro::{
+    api::{SignedCall, Table},
+    parts,
+    request::Cluster,
+};
 use dynamo_merkle::Tree;
 use dynamo_ring::Ring;
 use dynamo_storage::RecordKey;
@@ -17,6 +21,7 @@ use gungraun::{library_benchmark, library_benchmark_group, main};
 const REQUESTS: u64 = 100;
 
 type Sets = (SiblingSet, SiblingSet);
+type Calls = (Table, Vec<SignedCall>);
 type Seen = (ContextCodec, Bytes, SiblingSet);
 
 // Each function returns its arguments, so that dropping them is not counted.
@@ -45,6 +50,12 @@ fn read() -> (Cluster, Vec<Bytes>) {
     let mut cluster = keys();
     let contexts = (0..REQUESTS).map(|number| cluster.get(parts::key(number)).1).collect();
     (cluster, contexts)
+}
+
+fn calls(items: u64, call: fn(&Table, u64) -> SignedCall) -> Calls {
+    let table = Table::with_items(items);
+    let calls = (0..REQUESTS).map(|number| call(&table, number)).collect();
+    (table, calls)
 }
 
 #[library_benchmark]
@@ -109,6 +120,16 @@ fn map_update(mut cluster: Cluster) -> Cluster {
     cluster
 }
 
+#[library_benchmark]
+#[bench::put_item(args = (REQUESTS, |table, number| table.put_item(number, 'b')), setup = calls)]
+#[bench::get_item(args = (REQUESTS, Table::get_item), setup = calls)]
+#[bench::scan_of_ten(args = (10, |table, _| table.scan(false)), setup = calls)]
+#[bench::consistent_scan_of_ten(args = (10, |table, _| table.scan(true)), setup = calls)]
+fn hundred_calls((table, calls): Calls) -> Calls {
+    calls.iter().for_each(|call| drop(black_box(table.call(call))));
+    (table, calls)
+}
+
 library_benchmark_group!(
     name = protocol,
     benchmarks = [
@@ -119,7 +140,8 @@ library_benchmark_group!(
         record_encoded_and_decoded,
         get,
         put,
-        map_update
+        map_update,
+        hundred_calls
     ]
 );
 main!(library_benchmark_groups = protocol);

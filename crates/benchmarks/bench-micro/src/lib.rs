@@ -9,5 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod api;
+pub mod homes;
 pub mod parts;
 pub mod request;

@@ -1,7 +1,7 @@
 //! The parts that are measured do what their names say.
 
 use bytes::Bytes;
-use dynamo_bench_micro::{parts::*, request::Cluster};
+use dynamo_bench_micro::{api::Table, parts::*, request::Cluster};
 
 #[test]
 fn what_is_measured_does_what_it_says() {
@@ -30,4 +30,17 @@ fn what_was_put_is_got_from_any_and_superseded_by_its_context() {
     assert_eq!(cluster.get(key(3)).0.len(), 2, "neither had seen the other");
     assert!(cluster.0.nodes.iter().all(|node| node.store.counters().keys() == 10));
     assert!(cluster.0.requests.is_empty());
+}
+
+#[test]
+fn a_put_item_is_got_and_a_scan_asks_only_the_partitions_with_items() {
+    let table = Table::with_items(10);
+    let answer = |call| String::from_utf8(table.call(&call).into()).unwrap();
+    for is_consistent in [false, true] {
+        let before = table.homes.lock().requests;
+        assert!(answer(table.scan(is_consistent)).contains(r#""Count":10"#));
+        assert!(table.homes.lock().requests - before <= 23);
+    }
+    answer(table.put_item(3, 'b'));
+    assert!(answer(table.get_item(3)).contains(&"b".repeat(VALUE_BYTES)));
 }

@@ -49,7 +49,6 @@ struct Cli {
 enum Command {
     Compare(commands::compare::Command),
     Disk(commands::disk::Command),
-    Floor(commands::floor::Command),
     Items(commands::items::Command),
     Latency(commands::latency::Command),
     Paper(commands::paper::Command),
@@ -91,7 +90,6 @@ impl Cli {
             match self.command {
                 Command::Compare(command) => command.run().await,
                 Command::Disk(command) => command.run().await,
-                Command::Floor(command) => tokio::task::spawn_blocking(|| command.run()).await?,
                 Command::Items(command) => command.run().await,
                 Command::Latency(command) => command.run().await,
                 Command::Paper(command) => command.run().await,

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     cell::{Cell, Cells},
+    drivers::Interface,
     plots,
     rows::{Row, append},
     show::{self, Format},
@@ -21,6 +22,7 @@ Examples:
   dynamo-bench compare                                       # ours alone
   DYNAMO_PEERS=docs/bench/peers dynamo-bench compare --peers cassandra,etcd
   DYNAMO_PEERS=docs/bench/peers dynamo-bench compare --peers cassandra-batch --durability fsync
+  DYNAMO_PEERS=docs/bench/peers dynamo-bench compare --api --peers etcd --cells 1024:0:32,1024:100:32
   dynamo-bench compare --tls --cells quick --rounds 5
   dynamo-bench compare --before ./dynamo-bench-of-yesterday --durability fsync --cells quick
 
@@ -37,6 +39,9 @@ pub struct Command {
     /// Parts of a run: the stores take turns in each, so that what else the machine does meets all of them
     #[arg(long, default_value_t = 5, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
+    /// Use PutItem and consistent GetItem of the DynamoDB API instead of a bucket
+    #[arg(long)]
+    api: bool,
     #[command(flatten)]
     beside: Beside,
     #[command(flatten)]
@@ -52,7 +57,7 @@ impl Command {
     /// # Errors
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
-        let mut session = self.beside.session()?;
+        let mut session = self.beside.session_through(Interface::plain(self.api))?;
         let (mut rows, mut histograms) = (Vec::new(), Latencies::new());
         for cells in self.cells.0.chunk_by(|one, next| one.value_bytes == next.value_bytes) {
             session.fill(cells[0].value_bytes).await?;

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     cell::Cells,
     costs::Counter,
-    drivers::{Interface, dynamodb::Calls},
+    drivers::Interface,
     rows::{self, append},
     show::{self, Format},
     stores::peers::Peer,
@@ -107,7 +107,7 @@ impl Command {
         let has_both = [Peer::Cassandra, Peer::CassandraLwt].iter().all(|peer| self.beside.peers.contains(peer));
         self.beside.peers.retain(|peer| !has_both || *peer != Peer::CassandraLwt);
         let source = self.source(first.value_bytes)?;
-        let interface = if self.api { Interface::Api(Calls::Plain) } else { Interface::default() };
+        let interface = Interface::plain(self.api);
         let mut session = self.beside.session_through(interface)?;
         session.stores.iter_mut().for_each(|store| store.text.clone_from(&source));
         session.stores.iter_mut().try_for_each(|store| store.limit_memory(self.memory_mib))?;

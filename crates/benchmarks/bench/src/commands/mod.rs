@@ -4,7 +4,6 @@
 pub mod compare;
 pub mod disk;
 mod flags;
-pub mod floor;
 pub mod items;
 pub mod latency;
 pub mod paper;

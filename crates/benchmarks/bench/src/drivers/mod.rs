@@ -28,6 +28,11 @@ impl Default for Interface {
 }
 
 impl Interface {
+    /// Plain gets and puts, of the DynamoDB API or of the default bucket.
+    pub fn plain(is_api: bool) -> Self {
+        if is_api { Self::Api(Calls::Plain) } else { Self::default() }
+    }
+
     /// The store's name in the rows.
     pub fn store(self) -> &'static str {
         match self {

@@ -121,8 +121,6 @@ pub struct Cluster {
     detoured: bool,
     /// All processes, paused while other stores are measured.
     resting: Vec<Paused>,
-    /// A tool under which the nodes start, and its arguments. It can't be combined with a memory limit.
-    pub launcher: Vec<String>,
 }
 
 /// Ends all processes before their files are deleted.
@@ -165,18 +163,9 @@ impl Cluster {
             settings.dir.display()
         );
         let authority = settings.tls.then(|| Authority::new(CLUSTER));
-        let (nodes, resting, launcher) = Default::default();
-        let mut cluster = Self {
-            settings,
-            folder,
-            _temporary: temporary,
-            authority,
-            nodes,
-            joined: 0,
-            detoured: false,
-            resting,
-            launcher,
-        };
+        let (nodes, resting) = Default::default();
+        let mut cluster =
+            Self { settings, folder, _temporary: temporary, authority, nodes, joined: 0, detoured: false, resting };
         while cluster.dir(cluster.count()).exists() {
             cluster.joined += 1;
         }
@@ -402,14 +391,9 @@ impl Cluster {
         }
         let log = File::options().create(true).append(true).open(self.log(node))?;
         let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
-        let mut command = match (&self.settings.memory, &self.launcher[..]) {
-            (Some(limit), _) => limit.command(node, &program),
-            (None, []) => Command::new(program),
-            (None, [tool, arguments @ ..]) => {
-                let mut command = Command::new(tool);
-                command.args(arguments).arg(program);
-                command
-            }
+        let mut command = match &self.settings.memory {
+            Some(limit) => limit.command(node, &program),
+            None => Command::new(program),
         };
         command.arg("node").arg("--config").arg(self.dir(node).join("node.yaml")).arg("--exit-with-stdin");
         command.args(self.settings.sets.iter().flat_map(|set| ["--set", set]));

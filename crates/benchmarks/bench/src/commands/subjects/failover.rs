@@ -1,4 +1,4 @@
-//! `dynamo-bench failover` and `large-key`: the longest time without an acknowledged write when a leader fails.
+//! `dynamo-bench failover`: the longest time without an acknowledged write when a leader fails.
 
 use std::{cell::Cell, time::Instant};
 
@@ -7,11 +7,10 @@ use dynamo_client::{Client, Config, Put, Routing};
 use futures_util::future::try_join_all;
 use serde_json::json;
 
-use super::testbed::{Testbed, beside, pause, until};
+use super::testbed::{beside, pause, until};
 use super::{Lab, at_least};
-use crate::drivers::dynamodb::api::{BATCH, put, query, sorted_key};
 use crate::stores::{check::insist, ours::VICTIM};
-use crate::{costs::Costs, rows::thousandths, trouble::process::Paused, workload::draw::hex_text};
+use crate::{rows::thousandths, trouble::process::Paused};
 
 #[derive(Debug, clap::Args)]
 pub struct Signals {
@@ -21,16 +20,6 @@ pub struct Signals {
     /// Seconds of writes before the fault, and after it
     #[arg(long, default_value_t = 4, value_parser = at_least(1))]
     seconds: u64,
-}
-
-#[derive(Debug, clap::Args)]
-pub struct LargeKey {
-    /// Items of 1 KiB in the key
-    #[arg(long, default_value_t = 650_000, value_parser = at_least(100))]
-    items: u64,
-    /// Pairs of trials. In the second, a follower stands still for a second before the kill, so it misses writes
-    #[arg(long, default_value_t = 2, value_parser = at_least(1))]
-    rounds: u64,
 }
 
 /// The gaps between the acknowledged writes of one key.
@@ -96,52 +85,4 @@ pub(super) async fn signals(lab: &Lab, flags: &Signals) -> Result<()> {
         lab.report(json!({ "fault": fault, "pause_s": pause_s, "failed": failed }))?;
     }
     Ok(())
-}
-
-/// Eight writers replace items through a follower.
-pub(super) async fn large_key(lab: &Lab, flags: &LargeKey) -> Result<()> {
-    let mut bed = lab.start(3).await?;
-    let item = |number: u64| put(sorted_key("large", number % flags.items), &hex_text(1024));
-    bed.api.create("bench", true, json!({})).await?;
-    bed.api.write_all("bench", (0..flags.items).map(item)).await?;
-    for held_back in [false, true].repeat(flags.rounds as usize) {
-        pause(1.0).await;
-        until("the followers", 0.1, async || bed.is_zero("dynamo_table_partitions_behind").await).await?;
-        let (leader, key, next) = (leader(&bed).await?, [Gaps::default()], Cell::new(0));
-        let write = async |_| {
-            let batch = Vec::from_iter((next.replace(next.get() + BATCH as u64)..next.get()).map(item));
-            if bed.api.batch(leader + 1, "bench", &batch).await.is_ok() {
-                key[0].acknowledged();
-            }
-        };
-        let fail = async {
-            Gaps::watch(&key, 0.5).await?;
-            let frozen = held_back.then(|| Paused::pause(bed.cluster.pids()[(leader + 2) % 3])).transpose()?;
-            pause(1.0).await;
-            // The follower resumes right after the signal: a large process takes a while to end.
-            tokio::join!(biased; bed.cluster.kill_one(leader), async { drop(frozen) }).0?;
-            Gaps::watch(&key, 1.0).await
-        };
-        with_writers(8, write, fail).await?;
-        lab.report(json!({ "items": flags.items, "follower_held_back": held_back, "pause_s": key[0].longest_s }))?;
-        bed.cluster.time_start(leader).await?;
-        bed.api = bed.cluster.api();
-    }
-    Ok(())
-}
-
-/// The leader answers consistent queries, so its reading threads are the first to use 0.2 s of CPU.
-async fn leader(bed: &Testbed) -> Result<usize> {
-    let query = query("bench", "p", "large", json!({ "ConsistentRead": true, "Select": "COUNT" }));
-    let reading_s = |pid: u32| -> f64 {
-        Costs::take(&[pid]).threads().filter(|(name, _)| name.starts_with("store-read")).map(|(_, time)| time).sum()
-    };
-    let (before, mut found) = (Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, reading_s(pid)))), None);
-    let is_found = async || {
-        insist(|| bed.api.call(0, "Query", &query)).await?;
-        found = before.iter().position(|&(pid, earlier)| reading_s(pid) - earlier >= 0.2);
-        Ok(found.is_some())
-    };
-    until("the leader's reads", 0.0, is_found).await?;
-    Ok(found.expect("it was found"))
 }

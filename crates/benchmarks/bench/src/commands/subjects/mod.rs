@@ -1,26 +1,22 @@
 //! Commands that each measure one feature on a running cluster. They share [`testbed`], and the loads of [`items`].
 
 mod absence;
-mod backlog;
 mod backup;
 mod changes;
 mod deep;
 mod expiry;
 mod failover;
 mod features;
-mod hot;
-mod instructions;
 mod items;
 mod moves;
 mod neighbours;
 mod overload;
-mod queue;
 mod regions;
 mod ring;
+mod small_scans;
 mod space;
 mod testbed;
 mod threads;
-mod typed;
 mod wide;
 mod witness;
 mod writes;
@@ -42,8 +38,6 @@ use crate::{
 pub enum Command {
     /// What the nodes read so that one of them catches up with many writes to few keys
     Absence(Subject<absence::Flags>),
-    /// The latency of a quiet table beside another region's backlog
-    Backlog(Subject<backlog::Flags>),
     /// Backups to S3 and a restore, and what clients notice of them; needs curl and MinIO
     Backup(Subject<backup::Flags>),
     /// CPU and lag of a stream and of the archive
@@ -56,36 +50,26 @@ pub enum Command {
     Failover(Subject<failover::Signals>),
     /// CPU of global indexes and transactions, and an index's lag and filling
     Features(Subject<features::Flags>),
-    /// What `dynamo hot` costs and finds, and how reads of one item spread
-    Hot(Subject<hot::Flags>),
-    /// CPU and traffic of five idle nodes, and how soon they repair one key
-    Idle(Subject<ring::Idle>),
-    /// Instructions of a PutItem; needs valgrind
-    Instructions(Subject<instructions::Flags>),
     /// How long a sixth node takes to join, and what clients notice of it
     Join(Subject<ring::Join>),
-    /// How long writes to a partition key with very many items pause when its leader is killed
-    LargeKey(Subject<failover::LargeKey>),
     /// The idle cost of many tables with an archiver
     ManyTables(Subject<wide::ManyTables>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
     /// Successful calls at three times the peak, and the latency afterwards
     Overload(Subject<overload::Flags>),
-    /// What a Query costs behind many deleted items
-    Queue(Subject<queue::Flags>),
     /// A copy beside an import, its memory and its cut, and the lag of a trigger
     Moves(Subject<moves::Flags>),
     /// CPU and lag of a global table, and how fast its backlog drains
     Regions(Subject<regions::Flags>),
+    /// CPU of a Scan of ten items beside that of a GetItem
+    SmallScans(Subject<small_scans::Flags>),
     /// How soon the disk space of removed data is free
     Space(Subject<space::Freeing>),
     /// Disk space for items of real text
     Text(Subject<space::Text>),
     /// The share of a node's CPU that its busiest thread takes
     Threads(Subject<threads::Flags>),
-    /// Updates of maps beside puts, and HTTP beside the DynamoDB API
-    Typed(Subject<typed::Flags>),
     /// The cost of each join while a ring with tables grows
     Wide(Subject<wide::Growth>),
     /// CPU of a put with two indexes and a stream, and of a transaction within one partition key
@@ -127,28 +111,22 @@ impl Command {
     pub async fn run(self) -> Result<()> {
         match self {
             Self::Absence(subject) => subject.run("absence", absence::measure).await,
-            Self::Backlog(subject) => subject.run("backlog", backlog::measure).await,
             Self::Backup(subject) => subject.run("backup", backup::measure).await,
             Self::Changes(subject) => subject.run("changes", changes::measure).await,
             Self::Deep(subject) => subject.run("deep", deep::measure).await,
             Self::Expiry(subject) => subject.run("expiry", expiry::measure).await,
             Self::Failover(subject) => subject.run("failover", failover::signals).await,
             Self::Features(subject) => subject.run("features", features::measure).await,
-            Self::Hot(subject) => subject.run("hot", hot::measure).await,
-            Self::Idle(subject) => subject.run("idle", ring::idle).await,
-            Self::Instructions(subject) => subject.run("instructions", instructions::measure).await,
             Self::Join(subject) => subject.run("join", ring::join).await,
-            Self::LargeKey(subject) => subject.run("large-key", failover::large_key).await,
             Self::ManyTables(subject) => subject.run("many-tables", wide::many_tables).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
             Self::Overload(subject) => subject.run("overload", overload::measure).await,
             Self::Moves(subject) => subject.run("moves", moves::measure).await,
-            Self::Queue(subject) => subject.run("queue", queue::measure).await,
             Self::Regions(subject) => subject.run("regions", regions::measure).await,
+            Self::SmallScans(subject) => subject.run("small-scans", small_scans::measure).await,
             Self::Space(subject) => subject.run("space", space::freeing).await,
             Self::Text(subject) => subject.run("text", space::text).await,
             Self::Threads(subject) => subject.run("threads", threads::measure).await,
-            Self::Typed(subject) => subject.run("typed", typed::measure).await,
             Self::Wide(subject) => subject.run("wide", wide::grow).await,
             Self::Writes(subject) => subject.run("writes", writes::measure).await,
         }

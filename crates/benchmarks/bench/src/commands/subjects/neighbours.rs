@@ -1,7 +1,8 @@
 //! `dynamo-bench neighbours`: what a busy table does to the latency of a quiet one.
 //!
 //! The quiet table gets 100 consistent gets and 100 puts a second, from a thread of its own. The busy one gets as much
-//! as its clients can send, first alone and then beside the quiet one. Both have the same access key.
+//! as its clients can send, first alone and then beside the quiet one. Last, the quiet one begins anew beside it. Both
+//! have the same access key.
 
 use std::{iter, sync::Arc, thread};
 
@@ -24,7 +25,10 @@ const QUIET_RATE: f64 = 200.0;
 const QUIET_KEYS: u64 = 1000;
 const QUIET_CLIENTS: usize = 256;
 const LARGE_BYTES: usize = 300 << 10;
-const FORGET_S: f64 = 3.0;
+/// The doors remember the quiet table for some seconds.
+const FORGET_S: u64 = 3;
+/// The beginning of the quiet table beside a busy one.
+const FIRST_S: u64 = 2;
 /// The clients repeat this many calls to each of the three nodes. They are signed only once.
 const PREPARED: u64 = 256;
 
@@ -95,27 +99,32 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
 }
 
 async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> Result<()> {
-    let report = |what: String, quiet: &Tally, busy: Value| {
+    let report = |what: String, quiet: &Tally, first: &Tally, busy: Value| {
         let [p50, p99] = [0.5, 0.99].map(|share| quantile_ms(&quiet.writes, share));
-        let failed = quiet.errors();
-        lab.report(
-            json!({ "what": what, "store": store, "p50_ms": p50, "p99_ms": p99, "failed": failed, "busy": busy }),
-        )
+        lab.report(json!({
+            "what": what, "store": store, "p50_ms": p50, "p99_ms": p99, "first_p99_ms": quantile_ms(&first.writes, 0.99),
+            "failed": quiet.errors() + first.errors(), "busy": busy,
+        }))
     };
     tables.settle().await?;
-    report("nothing".into(), &apart(tables.quiet(), flags.seconds).await?, Value::Null)?;
+    let first = apart(tables.quiet(), FIRST_S).await?;
+    report("nothing".into(), &apart(tables.quiet(), flags.seconds).await?, &first, Value::Null)?;
     for load in &flags.loads {
         let busy = tables.busy(*load, flags)?;
-        // The doors remember the quiet table for some seconds.
-        tokio::join!(tables.settle(), pause(FORGET_S)).0?;
+        tokio::join!(tables.settle(), pause(FORGET_S as f64)).0?;
         let alone = flat_out(&busy, flags.seconds).await?;
         tables.settle().await?;
         // The quiet table is in use already when the busy one begins.
         apart(tables.quiet(), 1).await?;
         let (beside, quiet) = tokio::try_join!(flat_out(&busy, flags.seconds), apart(tables.quiet(), flags.seconds))?;
+        let anew = async {
+            pause(FORGET_S as f64).await;
+            apart(tables.quiet(), FIRST_S).await
+        };
+        let (_, first) = tokio::try_join!(flat_out(&busy, FORGET_S + FIRST_S), anew)?;
         let (rate, failed) = (beside.rate().round(), alone.tally.errors() + beside.tally.errors());
         let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
-        report(format!("{load:?}").to_lowercase(), &quiet, busy)?;
+        report(format!("{load:?}").to_lowercase(), &quiet, &first, busy)?;
     }
     Ok(())
 }

@@ -1,14 +1,14 @@
-//! `dynamo-bench join` and `idle`: a ring of five nodes in three zones that grows, or has nothing to do.
+//! `dynamo-bench join`: a ring of five nodes in three zones grows.
 
 use std::{cell::Cell, fs, io, io::Write, net::TcpListener, net::TcpStream, thread};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::json;
 
-use super::testbed::{Testbed, at_rate, finish, pause, until};
+use super::testbed::{Testbed, at_rate};
 use super::{Lab, at_least};
 use crate::workload::{Load, tally::Tally, tally::quantile_ms};
-use crate::{drivers::ours::Bucket, medians::median, rows::thousandths};
+use crate::{drivers::ours::Bucket, medians::median};
 
 const NODES: usize = 5;
 
@@ -26,16 +26,6 @@ pub struct Join {
     /// Stretches before the join
     #[arg(long, default_value_t = 3, value_parser = at_least(1))]
     before: u64,
-}
-
-#[derive(Debug, clap::Args)]
-pub struct Idle {
-    /// Small values
-    #[arg(long, default_value_t = 1_000_000, value_parser = at_least(1))]
-    keys: u64,
-    /// Measured seconds
-    #[arg(long, default_value_t = 60, value_parser = at_least(1))]
-    seconds: u64,
 }
 
 pub(super) async fn join(lab: &Lab, &Join { keys, rate, seconds, before }: &Join) -> Result<()> {
@@ -89,38 +79,4 @@ fn copying_seconds(bed: &Testbed, mib: u64) -> Result<f64> {
     io::copy(&mut io::BufReader::with_capacity(1 << 20, listener.accept()?.0), &mut file)?;
     file.sync_all()?;
     Ok(watch.seconds())
-}
-
-pub(super) async fn idle(lab: &Lab, &Idle { keys, seconds }: &Idle) -> Result<()> {
-    let mut bed = lab.start(NODES).await?;
-    bed.bucket(Bucket::LastWriteWins, Load { keys, value_bytes: 16, read_percent: 0, clients: 0 }).await?;
-    bed.settle().await?;
-    let (watch, before, node_seconds) = (bed.stopwatch(), loopback_bytes()?, seconds * NODES as u64);
-    pause(seconds as f64).await;
-    let (percent, bytes) = (watch.cpu_us_each(node_seconds) / 1e4, (loopback_bytes()? - before) * 60 / node_seconds);
-    // The last node misses the deletion of one of its keys. In a strict bucket, no hint remembers that.
-    finish(&mut bed.dynamo("bucket create strict --strict")).await?;
-    let (last, mut key) = (NODES - 1, 0);
-    let has_key = async || {
-        key += 1;
-        let put = format!("put probe-{key} value --bucket strict -w 3 --explain -o json");
-        let homes = finish(&mut bed.dynamo(&put)).await?["explain"]["homes"].take();
-        Ok(homes.as_array().context("the put has named no homes")?.contains(&json!(format!("node-{NODES}"))))
-    };
-    until("a key of the last node", 0.0, has_key).await?;
-    bed.cluster.kill_one(last).await?;
-    finish(&mut bed.dynamo(&format!("delete probe-{key} --bucket strict"))).await?;
-    bed.cluster.time_start(last).await?;
-    let watch = bed.stopwatch();
-    until("the repair", 0.05, async || Ok(bed.cluster.metric("dynamo_tombstones").await?[last] > 0.0)).await?;
-    lab.report(json!({
-        "what": "idle", "keys": keys, "cpu_percent_of_a_core_a_node": thousandths(percent),
-        "loopback_bytes_per_minute_a_node": bytes, "one_key_mended_s": watch.seconds(),
-    }))
-}
-
-fn loopback_bytes() -> Result<u64> {
-    let devices = fs::read_to_string("/proc/net/dev")?;
-    let bytes = devices.lines().find_map(|line| line.trim().strip_prefix("lo:")?.split_whitespace().next());
-    Ok(bytes.context("/proc/net/dev has no loopback")?.parse()?)
 }

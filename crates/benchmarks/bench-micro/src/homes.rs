@@ -1,0 +1,151 @@
+//! Three homes of all partitions of the tables, in one process. Their messages are encoded and decoded, and take no
+//! time.
+
+use std::sync::Arc;
+
+use dynamo_item::{Error, Request, Response, codec::Codec};
+use dynamo_maintenance::{Kept, Limits, Maintenance};
+use dynamo_merkle::Shape;
+use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
+use dynamo_storage::{
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
+    tables::TableOutcome,
+};
+use dynamo_table::{
+    ClockReading, Effect, Fitness, Settings, Tables,
+    message::{Answer, Question},
+};
+
+use crate::parts;
+
+/// The time since 1970 at the start.
+pub const START_US: u64 = 1_800_000_000_000_000;
+const SHAPE: Shape = Shape::new(3).unwrap();
+const TICK_US: u64 = 50_000;
+const HOMES: u32 = 3;
+
+struct Home {
+    id: NodeId,
+    core: Core,
+    tables: Tables,
+    maintenance: Maintenance,
+}
+
+/// The homes, and their clock.
+pub struct Homes {
+    homes: Vec<Home>,
+    /// Microseconds since the start.
+    pub now: u64,
+    /// The number of requests so far.
+    pub requests: u64,
+}
+
+/// The default of a cluster.
+pub fn partitions() -> PartitionCount {
+    PartitionCount::try_from(256).expect("a power of two")
+}
+
+fn of_table(result: Result<Outcome, StoreError>) -> TableOutcome {
+    let Ok(Outcome::Table(outcome)) = result else { unreachable!("the store answers {result:?}") };
+    *outcome
+}
+
+impl Home {
+    fn new(id: NodeId, nonce: u64, config: &RingConfig) -> Home {
+        let identity = Identity { node: id.0, incarnation: 1 };
+        let store =
+            CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape: SHAPE, leaf_notes: LEAF_NOTES };
+        let (core, _) = Core::open(Arc::new(MemoryEngine::new()), store, OpenFacts::NothingKept).expect("a new store");
+        let settings = Settings {
+            me: id,
+            incarnation: 1,
+            nonce,
+            deadline_us: 5_000_000,
+            clock_jump_us: 0,
+            in_flight: 1,
+            receipt_bytes: 1 << 20,
+            evaluate: dynamo_dynamodb::evaluate,
+            is_deletion: dynamo_dynamodb::is_deletion,
+        };
+        let upkeep = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
+        let maintenance = Maintenance::new(id, 0, config, &Kept::default(), upkeep, (0, 0)).expect("a first ring");
+        Home { id, core, tables: Tables::new(settings, Vec::new(), 0), maintenance }
+    }
+}
+
+impl Default for Homes {
+    /// Each partition has its leader.
+    fn default() -> Homes {
+        let members = Vec::from_iter((0..HOMES).map(|number| parts::member(number, number)));
+        let ring = Ring::bootstrap(HOMES as u8, partitions(), members.clone()).expect("a ring");
+        let config = RingConfig::first(ring).with_logs().expect("it has few partitions");
+        let homes = (0..).zip(members).map(|(nonce, member)| Home::new(member.id, nonce, &config)).collect();
+        let mut homes = Homes { homes, now: 0, requests: 0 };
+        homes.wait(3_000_000);
+        homes
+    }
+}
+
+impl Homes {
+    /// Lets this many microseconds pass.
+    pub fn wait(&mut self, us: u64) {
+        for _ in 0..us.div_ceil(TICK_US) {
+            self.now += TICK_US;
+            let (now, fitness) = (self.now, Fitness { serving: true, writable: true, exhausted: false });
+            for Home { tables, maintenance, .. } in &mut self.homes {
+                tables.set_wall_clock(ClockReading { wall_us: START_US + now, uptime_us: now }, now);
+                tables.exchange(maintenance, fitness, now);
+                tables.on_time(now);
+            }
+            self.settle();
+        }
+    }
+
+    /// The first home coordinates the request.
+    ///
+    /// # Errors
+    /// Those of the request.
+    pub fn request(&mut self, request: Request) -> Result<Response, Error> {
+        self.requests += 1;
+        self.homes[0].tables.begin(0, request, self.now);
+        self.settle().expect("nothing waits")
+    }
+
+    /// Carries out all effects. Returns the reply among them.
+    fn settle(&mut self) -> Option<Result<Response, Error>> {
+        let mut reply = None;
+        while let Some((at, effect)) =
+            self.homes.iter_mut().enumerate().find_map(|(at, home)| Some((at, home.tables.next_effect()?)))
+        {
+            reply = self.carry_out(at, effect).or(reply);
+        }
+        reply
+    }
+
+    /// The place of a question names its call and the home that has asked.
+    fn carry_out(&mut self, at: usize, effect: Effect) -> Option<Result<Response, Error>> {
+        let (Home { id, core, tables, .. }, now, homes) = (&mut self.homes[at], self.now, u64::from(HOMES));
+        match effect {
+            Effect::Ask { to, call, question } => {
+                let (from, question) = (*id, Question::decode(question.encode()).expect("just encoded"));
+                let asked = self.homes.iter_mut().find(|home| home.id == to).expect("a member");
+                asked.tables.on_question(from, call * homes + at as u64, question, now);
+            }
+            Effect::Answer { place, answer } => {
+                let asking = &mut self.homes[(place % homes) as usize];
+                asking.tables.on_answer(place / homes, Answer::decode(answer.encode()), now);
+            }
+            Effect::Submit { ticket, partition, op } => {
+                let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));
+                tables.on_applied(ticket, &outcome, now);
+                tables.on_stored(ticket, Ok(outcome), now);
+            }
+            Effect::Read { ticket, partition, read } => {
+                tables.on_stored(ticket, Ok(of_table(core.read(&Read::Table(partition, Box::new(read))))), now);
+            }
+            Effect::Reply { result, .. } => return Some(result),
+            Effect::Logged(_) | Effect::Observe(..) => {}
+        }
+        None
+    }
+}

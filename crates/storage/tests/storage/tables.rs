@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Condition, Decision, Error, Evaluated, IndexKey, Item, Key, Mutation, PageSize, Query, Request,
-    Response, TableId,
+    Action, Ballot, Condition, Decision, Error, Evaluated, IndexKey, Item, Key, Mutation, PageSize, PartitionRun,
+    Query, Request, Response, TableId,
 };
 use dynamo_storage::{
     Durability, Op, Outcome, Read, Settings, Store,
@@ -308,6 +308,26 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
         [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes, set_aside: false, undo: true }],
     );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));
+}
+
+#[test]
+fn a_table_is_not_empty_with_an_item_a_lock_or_a_drop_marker_nor_while_the_replica_catches_up() {
+    let table = TableId(1 << 60);
+    let (leader, follower) = (memory().1, memory().1);
+    let empty =
+        |store| match read(store, TableRead::Emptiness { table, run: PartitionRun { first: PARTITION, count: 1 } }) {
+            Detail::Empty(partitions) => partitions,
+            other => panic!("{other:?}"),
+        };
+    lead(&leader);
+    for (last, kind) in [(0, table), (2, table.locks()), (4, table.drop_marker())] {
+        assert_eq!(empty(&leader), [(PARTITION, FIRST.at(last))]);
+        apply(&leader, write(kind, key(b"k", b""), Some(b"v")));
+        assert_eq!(empty(&leader), []);
+        apply(&leader, write(kind, key(b"k", b""), None));
+    }
+    apply(&follower, TableOp::Follow(FIRST.at(1)));
+    assert_eq!(empty(&follower), []);
 }
 
 #[test]

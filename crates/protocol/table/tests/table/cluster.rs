@@ -51,6 +51,8 @@ pub struct Node {
     pub disk_busy: bool,
     /// Reads wait while this is set.
     pub reader_busy: bool,
+    /// The results of reads wait while this is set.
+    pub results_late: bool,
     /// Like release 0.4.0, it refuses the questions that it can't read.
     pub is_old: bool,
     pub room: Room,
@@ -64,6 +66,7 @@ pub struct Node {
     incarnation: u64,
     operations: Vec<(u64, Op)>,
     reads: Vec<(u64, Read)>,
+    results: Vec<(u64, TableOutcome)>,
 }
 
 pub struct Cluster {
@@ -152,6 +155,7 @@ impl Node {
             paused: false,
             disk_busy: false,
             reader_busy: false,
+            results_late: false,
             room: Room::Everything,
             events: Vec::new(),
             tables: Tables::new(settings, core.table_states(), now),
@@ -160,6 +164,7 @@ impl Node {
             engine,
             operations: Vec::new(),
             reads: Vec::new(),
+            results: Vec::new(),
         }
     }
 
@@ -172,7 +177,10 @@ impl Node {
 
     fn next_effect(&mut self, now: u64) -> Option<Effect> {
         for (ticket, read) in self.reads.extract_if(.., |_| !self.reader_busy) {
-            self.tables.on_stored(ticket, Ok(table_outcome(self.core.read(&read))), now);
+            self.results.push((ticket, table_outcome(self.core.read(&read))));
+        }
+        for (ticket, outcome) in self.results.extract_if(.., |_| !self.results_late) {
+            self.tables.on_stored(ticket, Ok(outcome), now);
         }
         for (ticket, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
             if op.needs() > self.room {
@@ -290,10 +298,19 @@ impl Cluster {
 
     /// Whether a search finds the table of [`put`] empty in partition 0.
     pub fn finds_empty(&mut self, via: usize, consistent: bool) -> bool {
+        let caller = self.begin_search(via, consistent);
+        self.has_found_empty(caller)
+    }
+
+    pub fn begin_search(&mut self, via: usize, consistent: bool) -> u64 {
         self.counter += 1;
         let (caller, table) = (self.counter, TableId::of_bucket("table"));
         let action = Action::FindEmpty(PartitionRun { first: 0, count: 1 });
         self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent, action }, self.now);
+        caller
+    }
+
+    pub fn has_found_empty(&mut self, caller: u64) -> bool {
         self.run_until(|cluster| cluster.replies.contains_key(&caller));
         let Ok(Response::Empty(partitions)) = self.replies.remove(&caller).unwrap() else { panic!("it never fails") };
         partitions == [0]

@@ -1,5 +1,6 @@
 //! A search finds a table empty only where a read would.
 
+use dynamo_ring::ring_config::RingConfig;
 use dynamo_table::message::Ask;
 
 use crate::cluster::{Cluster, delete, put};
@@ -58,6 +59,24 @@ fn a_write_that_waits_for_the_disk_can_not_appear_afterwards() {
     cluster.nodes[0].disk_busy = true;
     cluster.begin(0, put("x", "late"));
     cluster.run(10);
+    assert!(!cluster.finds_empty(1, true));
+
+    // It is applied after the store has looked, and before the leader hears of that.
+    cluster.nodes[0].results_late = true;
+    let search = cluster.begin_search(1, true);
+    cluster.run(10);
+    cluster.nodes[0].disk_busy = false;
+    cluster.run(10);
+    cluster.nodes[0].results_late = false;
+    assert!(!cluster.has_found_empty(search));
+}
+
+#[test]
+fn the_homes_of_another_ring_do_not_count() {
+    let mut cluster = emptied(3);
+    let ring = cluster.first.ring().clone();
+    let next = ring.next_epoch(ring.members().to_vec(), |partition| ring.owner(partition).id).unwrap();
+    cluster.adopt([1], &RingConfig::first(next).with_tables().unwrap());
     assert!(!cluster.finds_empty(1, true));
 }
 

@@ -1,5 +1,5 @@
 scenario: copy
-seed: 19
+seed: 2
 cluster:
   nodes: 2
   spares: 0

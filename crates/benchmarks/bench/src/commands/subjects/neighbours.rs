@@ -102,8 +102,8 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
     let report = |what: String, quiet: &Tally, first: &Tally, busy: Value| {
         let [p50, p99] = [0.5, 0.99].map(|share| quantile_ms(&quiet.writes, share));
         lab.report(json!({
-            "what": what, "store": store, "p50_ms": p50, "p99_ms": p99, "first_p99_ms": quantile_ms(&first.writes, 0.99),
-            "failed": quiet.errors() + first.errors(), "busy": busy,
+            "what": what, "store": store, "p50_ms": p50, "p99_ms": p99, "busy": busy,
+            "first_p99_ms": quantile_ms(&first.writes, 0.99), "failed": quiet.errors() + first.errors(),
         }))
     };
     tables.settle().await?;

@@ -39,23 +39,37 @@ fn a_failed_restore_makes_the_archiver_replace_a_base_that_is_gone_or_lacks_a_pi
     }
 }
 
-#[test]
-fn each_command_tells_of_the_only_backup_beside_an_archive_if_its_manifest_is_gone() {
+/// A cluster's table is in the archive, and its bucket only in the backup `only`.
+fn with_archive_and_backup() -> User {
     let cluster = small_cluster();
     let user = User::new().at(&cluster);
     user.ok("table create Orders --partition-key id:S");
     user.ok("put key value");
     user.ok("backup create --to backups --id only");
-    user.start("backup archive --to backups --all-tables --every 200ms").until_it_says("can be restored from");
-    fs::remove_dir_all(user.path("backups/manifests")).unwrap();
+    let has_period = || user.json("backup list backups")["archive"]["periods"][0].is_object();
+    user.start("backup archive --to backups --all-tables --every 200ms").until("it has a period", has_period);
+    user
+}
 
+const RESTORE: &str = "backup restore --from backups --at latest";
+
+#[test]
+fn each_command_tells_of_the_only_backup_beside_an_archive_if_its_manifest_is_gone() {
+    let target = small_cluster();
+    let user = with_archive_and_backup().at(&target);
+    fs::remove_dir_all(user.path("backups/manifests")).unwrap();
     assert_eq!(user.json("backup list backups")["missing"], serde_json::json!(["only"]));
     assert!(user.start("backup verify backups").ends(1, "holds damaged backups").contains("Backup only"));
-    let target = small_cluster();
-    let (user, restore) = (user.at(&target), "backup restore --from backups --at latest");
-    user.start(restore).ends(1, "lacks the manifest of the backup only");
-    user.ok(&format!("{restore} --allow-partial"));
+    user.start(RESTORE).ends(1, "lacks the manifest of the backup only");
+    user.ok(&format!("{RESTORE} --allow-partial"));
+}
 
+#[test]
+fn latest_does_not_fall_back_to_a_backup_if_the_archive_has_lost_its_bases() {
+    let target = small_cluster();
+    let user = with_archive_and_backup().at(&target);
     fs::remove_dir_all(user.path("backups/archive/manifests")).unwrap();
+    user.start("backup list backups").ends(0, "is missing");
     assert!(user.start("backup verify backups").ends(1, "holds damaged backups").contains("archive/manifests/"));
+    user.refused(RESTORE, "nothing was restored");
 }

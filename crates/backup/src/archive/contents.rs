@@ -115,7 +115,9 @@ impl Archive {
         let contents = self.contents().await?.judged_at(Timestamp::now());
         let unreadable = contents.unreadable.iter().map(|(object, flaw)| format!("{} {flaw}", self.inner.url(object)));
         let damaged = contents.backups.iter().filter_map(|its| Some(format!("{}: {}", its.id, its.problem.as_ref()?)));
-        let warnings = unreadable.chain(damaged).collect();
+        let missing = if contents.spans.is_empty() { Vec::new() } else { self.inner.missing().await? };
+        let missing = missing.iter().map(|its| format!("{} is missing", self.inner.url(&its.object)));
+        let warnings = unreadable.chain(damaged).chain(missing).collect();
         let mut periods = Vec::from_iter(contents.spans.iter().flat_map(|span| contents.periods(span)));
         periods
             .sort_by(|one, other| (one.history, &one.table, one.from).cmp(&(other.history, &other.table, other.from)));

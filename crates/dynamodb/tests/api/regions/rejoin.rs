@@ -8,7 +8,7 @@ use dynamo_dynamodb::{
     portable,
     regions::{ProblemKind, RejoinCall},
 };
-use dynamo_item::codec::Codec;
+use dynamo_item::{codec::Codec, log::LogAction};
 
 use super::{deletion::remove_by_force, *};
 
@@ -302,13 +302,21 @@ fn a_rejoin_whose_source_deletes_the_table_names_the_way_out() {
 
 #[test]
 fn an_empty_region_does_not_carry_the_items_of_old_disks_to_a_healthy_one() {
-    for has_joined_later in [false, true] {
+    let drops_cursor =
+        |its: &Request| matches!(&its.action, Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)));
+    for (has_joined_later, is_in_log) in [(false, false), (true, false), (false, true)] {
         in_regions(|[eu, us, ap], faults, pass| {
             if has_joined_later {
                 ap.ok("DeleteTable", json!({}));
             }
             pass(30);
+            if is_in_log {
+                us.put(item("old", 0, 2));
+                // The replicator is quicker than the task that drops the cursors of old entries.
+                us.state().sabotage = Some((drops_cursor, Error::NoMajority, false));
+            }
             let snapshot = us.state().items.clone();
+            pass(2);
             delete(eu, "old");
             if has_joined_later {
                 eu.ok("UpdateTable", update("Create", "ap"));

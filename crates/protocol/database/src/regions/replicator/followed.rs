@@ -185,12 +185,16 @@ impl Followed {
         self.parts[usize::from(partition)].found_us.is_some() && self.disk_age.may_send(partition, self.own_floor_us)
     }
 
-    /// An empty region remembers no floor, and would pass on the items of old disks. So its copy waits until all
-    /// regions have told theirs. It could not open without them anyway.
-    pub fn may_copy_to(&self, region: &str, peers: &[Peer]) -> bool {
+    /// An empty region remembers no floor, and would pass on the items of old disks. So its copy and its entries
+    /// wait until all regions have told theirs. It could not open without them anyway.
+    pub fn may_send_to(&self, region: &str, peers: &[Peer]) -> bool {
         let under = (self.table.global.membership.id, self.generation.hash);
         let is_filled = peers.iter().any(|peer| peer.region == region && peer.is_filled(under));
-        !self.table.awaits_acceptance && (is_filled || self.flows.values().all(|flow| flow.has_replied))
+        is_filled || self.flows.values().all(|flow| flow.has_replied)
+    }
+
+    pub fn may_copy_to(&self, region: &str, peers: &[Peer]) -> bool {
+        !self.table.awaits_acceptance && self.may_send_to(region, peers)
     }
 
     /// `seals` says that this region was leaving when the round began.

@@ -124,7 +124,7 @@ impl Replicator<'_> {
         let now_ms = self.around.now_ms();
         let state = self.state.lock();
         let mut due = Vec::new();
-        for (id, table) in &state.tables {
+        for (id, table) in state.tables.iter().filter(|(_, its)| its.may_send_to(region, &state.peers)) {
             let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
             let parts = (0..).zip(table.parts.iter().zip(&flow.parts)).skip(lane).step_by(LANES);
             for (partition, (part, sent)) in

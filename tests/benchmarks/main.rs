@@ -72,13 +72,12 @@ fn changes_reads_a_stream_and_replays_every_write() {
 }
 
 #[test]
-fn features_writes_to_etcd_and_to_tables_and_fills_an_index() {
+fn features_writes_to_etcd_and_to_tables() {
     for host in 1..=3 {
         TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");
     }
     let folders = [tools::search_path(), vec![tools::cache("dynamo-kind/bin")]].concat();
-    let (mut command, files) =
-        (bench("features --rounds 1 --seconds 1 --items 100 --etcd"), tempfile::tempdir().unwrap());
+    let (mut command, files) = (bench("features --rounds 1 --seconds 1 --etcd"), tempfile::tempdir().unwrap());
     command.env("ETCD_BIN", tools::find("etcd", &folders, "benchmarks")).env("PEERS_DIR", files.path());
     let rows = like_published("features", command.env("DYNAMO_PEERS", "docs/bench/peers"));
     assert!(rows[..7].iter().all(|row| positive(&row["us_per_item"])), "{rows:?}");
@@ -86,7 +85,7 @@ fn features_writes_to_etcd_and_to_tables_and_fills_an_index() {
 
 #[test]
 fn failover_writes_through_each_fault() {
-    let rows = rows(&mut bench("failover --rounds 1 --seconds 1"));
+    let rows = like_published("failover", &mut bench("failover --rounds 1 --seconds 1"));
     assert!(rows.len() == 4 && rows.iter().all(|row| positive(&row["pause_s"])), "{rows:?}");
 }
 
@@ -196,6 +195,6 @@ fn many_tables_are_archived_before_their_idle_cost_is_measured() {
 
 #[test]
 fn small_scans_find_all_items() {
-    let rows = rows(&mut bench("small-scans --rounds 1 --seconds 1"));
+    let rows = like_published("small-scans", &mut bench("small-scans --rounds 1 --seconds 1"));
     assert!(positive(&rows[0]["get_us"]) && positive(&rows[0]["consistent_scan_us"]), "{rows:?}");
 }

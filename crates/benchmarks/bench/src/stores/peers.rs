@@ -81,9 +81,7 @@ impl Peer {
             }
             Self::CassandraBatch => "cassandra batch: quorum reads; a write is on disk when it is acknowledged",
             Self::CassandraLwt => "cassandra-lwt: linearizable; a write is in buffers when it is acknowledged",
-            Self::Etcd => {
-                "etcd: its reads are linearizable, ours are quorum reads, which promise less; a write is on disk"
-            }
+            Self::Etcd => "etcd: linearizable; a write is on disk when it is acknowledged",
             Self::EtcdSerializable => {
                 "etcd-serializable: a read sees what one node has, which may be old: less than a quorum read"
             }

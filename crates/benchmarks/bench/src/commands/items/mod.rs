@@ -21,17 +21,12 @@ use crate::{
     },
     rows::{Row, append},
     show::{self, Format},
-    stores::{
-        Store,
-        ours::Settings,
-        peers::{self, Peer},
-    },
+    stores::{Store, ours::Settings},
 };
 
 const EXAMPLES: &str = "\
 Examples:
   dynamo-bench items writes
-  DYNAMO_PEERS=docs/bench/peers dynamo-bench items mixed --peers etcd,cassandra-lwt
   dynamo-bench items memory --keys 1000000 --memory-mib 512
 
 Appends its rows to OUT/items.jsonl, or to OUT/items-memory.jsonl.";
@@ -43,12 +38,6 @@ pub struct Command {
     /// What to measure
     #[arg(value_enum)]
     subject: Subject,
-    /// Other stores for `mixed`, started by the scripts in DYNAMO_PEERS (docs/bench/peers)
-    #[arg(long, value_enum, value_delimiter = ',', value_name = "PEER,...")]
-    peers: Vec<Peer>,
-    /// Seconds of load after a JVM was started; as root, it ends once the JIT compilers are done [default: 440]
-    #[arg(long, value_name = "S")]
-    heat: Option<u64>,
     /// Clients that send requests at the same time
     #[arg(long, default_value_t = 32, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: u16,
@@ -56,7 +45,7 @@ pub struct Command {
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
     /// Memory of each node, with its page cache; needs root [default: no limit]
-    #[arg(long, value_name = "MIB", conflicts_with = "peers")]
+    #[arg(long, value_name = "MIB")]
     #[arg(value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
     memory_mib: Option<u64>,
     #[command(flatten)]
@@ -71,8 +60,6 @@ pub struct Command {
 enum Subject {
     /// A strict put, and a conditional write: routed by the client, sent to any node, and as PutItem
     Writes,
-    /// PutItem and consistent GetItem, half and half
-    Mixed,
     /// GetItem, and a Query of 100 items, which counts as one operation
     Query,
     /// Peak memory while one partition key gets all items, and while a Query and a Scan read them
@@ -90,7 +77,6 @@ impl Subject {
                 (Interface::Client(Bucket::Table), Routing::Server),
                 api(Calls::Conditional),
             ],
-            Self::Mixed => vec![api(Calls::Plain)],
             Self::Query => vec![api(Calls::Plain), api(Calls::Query)],
             Self::Memory => vec![api(Calls::OneKey)],
         }
@@ -99,7 +85,6 @@ impl Subject {
     fn read_percent(self) -> u32 {
         match self {
             Self::Writes | Self::Memory => 0,
-            Self::Mixed => 50,
             Self::Query => 100,
         }
     }
@@ -111,9 +96,8 @@ impl Command {
     /// # Errors
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
-        ensure!(self.peers.is_empty() || self.subject == Subject::Mixed, "--peers: only `mixed` measures other stores");
         ensure!(self.keys.count.is_multiple_of(QUERY_ITEMS), "--keys: give a multiple of {QUERY_ITEMS}");
-        let mut session = Session::new(self.loading.clone(), self.keys.count, self.heat, self.stores()?);
+        let mut session = Session::new(self.loading.clone(), self.keys.count, None, self.stores()?);
         let cell = Cell { value_bytes: 1024, read_percent: self.subject.read_percent(), clients: self.clients.into() };
         let report = match self.subject {
             Subject::Memory => self.memory(&mut session, cell).await?,
@@ -127,15 +111,11 @@ impl Command {
     }
 
     fn stores(&self) -> Result<Vec<Store>> {
-        peers::check(&self.peers)?;
         let mut stores = Vec::new();
         for (port, (interface, routing)) in (self.loading.launch.port..).zip(self.subject.clusters()) {
             let mut store = Store::ours(Settings { port, interface, routing, ..self.loading.launch.settings() });
             self.memory_mib.map_or(Ok(()), |mib| store.limit_memory(mib))?;
             stores.push(store);
-        }
-        for &peer in &self.peers {
-            stores.push(Store::peer(peer)?);
         }
         Ok(stores)
     }

@@ -8,11 +8,11 @@ use std::{sync::Arc, time::Instant};
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::items::{WRITERS, count, lag_row, new_item, probed, write_lines, writers};
-use super::testbed::{Testbed, finish, until};
+use super::items::{WRITERS, count, lag_row, probed, writers};
+use super::testbed::until;
 use super::{Lab, at_least};
 use crate::drivers::{Connected, dynamodb::api::query};
-use crate::usage::{Stopwatch, anonymous_mib};
+use crate::usage::Stopwatch;
 use crate::workload::{Answer, draw, ledger::Ledger, repeated::repeated};
 use crate::{medians::median, stores::peers};
 
@@ -24,9 +24,6 @@ pub struct Flags {
     /// Seconds for each kind
     #[arg(long, default_value_t = 8, value_parser = at_least(1))]
     seconds: u64,
-    /// Items that are imported, and then get an index
-    #[arg(long, default_value_t = 1_000_000, value_parser = at_least(1))]
-    items: u64,
     /// First write to etcd, started by the script in DYNAMO_PEERS (docs/bench/peers)
     #[arg(long)]
     etcd: bool,
@@ -64,10 +61,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         Ok(written.elapsed())
     };
     let rate = median(rates.into_iter()) / 2.0;
-    lab.report(lag_row(&probed(&bed.api, "indexed", rate, flags.rounds * flags.seconds, lag).await?))?;
-    let updates = json!([{ "Create": index }]);
-    let update = json!({ "TableName": "full", "AttributeDefinitions": types, "GlobalSecondaryIndexUpdates": updates });
-    fill(lab, &bed, flags.items, &update).await
+    lab.report(lag_row(&probed(&bed.api, "indexed", rate, flags.rounds * flags.seconds, lag).await?))
 }
 
 fn cost(what: &str, together: u64, items: u64, watch: &Stopwatch) -> Value {
@@ -87,27 +81,4 @@ async fn etcd(lab: &Lab, flags: &Flags) -> Result<()> {
         lab.report(cost("etcd", together, together * count(load, flags.seconds).await?, &watch))?;
     }
     Ok(())
-}
-
-/// Imports a table, and adds the index to it.
-async fn fill(lab: &Lab, bed: &Testbed, items: u64, update: &Value) -> Result<()> {
-    let report = |what: &str, items: Value, watch: Stopwatch, mib: u64| {
-        let (seconds, cpu) = (watch.seconds(), watch.cpu_seconds());
-        lab.report(json!({ "what": what, "items": items, "seconds": seconds, "cpu_s": cpu, "anonymous_mib": mib }))
-    };
-    write_lines(&bed.cluster.file("items.jsonl"), (0..items).map(|_| json!({ "Item": new_item() })))?;
-    let (watch, nodes) = (bed.stopwatch(), bed.cluster.pids());
-    finish(&mut bed.dynamo("import items.jsonl --table full --partition-key p:S")).await?;
-    report("import", items.into(), watch, anonymous_mib(&nodes))?;
-    bed.settle().await?;
-    let (watch, mut most, mut index) = (bed.stopwatch(), 0, Value::Null);
-    bed.api.call(0, "UpdateTable", update).await?;
-    let is_active = async || {
-        most = most.max(anonymous_mib(&nodes));
-        let described = bed.api.call(0, "DescribeTable", &json!({ "TableName": "full" })).await?;
-        index = described["Table"]["GlobalSecondaryIndexes"][0].clone();
-        Ok(index["IndexStatus"] == "ACTIVE")
-    };
-    until("the index", 1.0, is_active).await?;
-    report("fill", index["ItemCount"].take(), watch, most)
 }

@@ -48,7 +48,7 @@ pub enum Command {
     Expiry(Subject<expiry::Flags>),
     /// How long writes to a table pause when a node is killed, frozen or stopped
     Failover(Subject<failover::Signals>),
-    /// CPU of global indexes and transactions, and an index's lag and filling
+    /// CPU of global indexes and transactions, and an index's lag
     Features(Subject<features::Flags>),
     /// How long a sixth node takes to join, and what clients notice of it
     Join(Subject<ring::Join>),

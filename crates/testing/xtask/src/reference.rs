@@ -1,8 +1,7 @@
-//! Generates the reference pages from the custom resource definitions: every key, and every value that is refused.
+//! Generates the reference pages from the custom resource definitions: every key of their specs.
 
 use std::fmt::Write;
 
-use dynamo_crd::rules;
 use serde_json::Value;
 
 const HEAD: &str = "\
@@ -10,9 +9,8 @@ const HEAD: &str = "\
 
 # DynamoCluster
 
-`dynamo-k8s.io/v1alpha1`, short `dc`. The same is in `kubectl explain dynamocluster.spec --recursive`. Every key has a
-default: `spec: {}` is three nodes over the existing zones. Complete examples are in
-[manifests/examples](../../manifests/examples).
+`dynamo-k8s.io/v1alpha1`, short `dc`. Every key has a default: `spec: {}` is three nodes over the existing zones. The
+name has up to 28 characters. Complete examples are in [manifests/examples](../../manifests/examples).
 ";
 
 const BACKUP_HEAD: &str = "\
@@ -34,89 +32,85 @@ const DECLARED_HEAD: &str = "\
 show how to use them.
 ";
 
+const ELSEWHERE: &str = "
+`kubectl explain KIND.status` describes the status, and [Conditions](CONDITIONS.md) its reasons. The API server refuses
+an edit whose keys do not fit together. It then changes nothing, and says what to do.
+";
+
 /// Kubernetes' own types. The page names them, but does not list their keys.
-const KUBERNETES_TYPES: [&str; 21] = [
-    "spec.bootstrap.restoreFrom.job.env[]",
-    "spec.bootstrap.restoreFrom.job.envFrom[]",
-    "spec.job.env[]",
-    "spec.job.envFrom[]",
-    "spec.bootstrap.restoreFrom.job.resources",
-    "spec.job.resources",
-    "spec.drill.resources",
-    "spec.resources",
-    "spec.podTemplate.affinity",
-    "spec.podTemplate.topologySpreadConstraints[]",
-    "spec.podTemplate.securityContext",
-    "spec.podTemplate.containerSecurityContext",
-    "spec.podTemplate.env[]",
-    "spec.clients.allowFrom[]",
-    "spec.dynamodb.allowFrom[]",
-    "spec.podTemplate.containers[]",
-    "spec.podTemplate.volumes[]",
-    "spec.podTemplate.volumeMounts[]",
-    "spec.podTemplate.tolerations[]",
-    "spec.podTemplate.imagePullSecrets[]",
-    "status.conditions[]",
+const KUBERNETES_TYPES: [&str; 17] = [
+    "job.env[]",
+    "job.envFrom[]",
+    "job.resources",
+    "drill.resources",
+    "resources",
+    "podTemplate.affinity",
+    "podTemplate.topologySpreadConstraints[]",
+    "podTemplate.securityContext",
+    "podTemplate.containerSecurityContext",
+    "podTemplate.env[]",
+    "clients.allowFrom[]",
+    "dynamodb.allowFrom[]",
+    "podTemplate.containers[]",
+    "podTemplate.volumes[]",
+    "podTemplate.volumeMounts[]",
+    "podTemplate.tolerations[]",
+    "podTemplate.imagePullSecrets[]",
+];
+
+/// The keys of other kinds that have the type of a key of `DynamoBackup`, each with that key.
+const AS_IN_BACKUP: [(&str, &str); 6] = [
+    ("bootstrap.restoreFrom.job", "job"),
+    ("bootstrap.restoreFrom.source", "destination"),
+    ("region.replicator", "job"),
+    ("job", "job"),
+    ("destination", "destination"),
+    ("retention", "retention"),
 ];
 
 /// The page of `DynamoCluster`.
 pub fn page(definition: &Value) -> String {
-    let keys = table("Desired state", "spec", definition) + &table("Observed state", "status", definition);
-    format!("{HEAD}{keys}{}", refusals(rules::ALL))
+    page_of_kinds(HEAD, &[definition])
 }
 
 /// The page of the resources for backups.
 pub fn backup_page(definitions: &[&Value]) -> String {
-    page_of_kinds(BACKUP_HEAD, definitions, dynamo_crd::backup::rules::ALL)
+    page_of_kinds(BACKUP_HEAD, definitions)
 }
 
 /// The page of the resources for tables, access keys and triggers.
 pub fn declared_page(definitions: &[&Value]) -> String {
-    page_of_kinds(DECLARED_HEAD, definitions, dynamo_crd::declared::rules::ALL)
+    page_of_kinds(DECLARED_HEAD, definitions)
 }
 
-fn page_of_kinds(head: &str, definitions: &[&Value], checks: &[rules::Check]) -> String {
-    let mut page = head.to_owned();
+fn page_of_kinds(head: &str, definitions: &[&Value]) -> String {
+    let mut page = format!("{head}{ELSEWHERE}");
     for definition in definitions {
         let kind = definition["spec"]["names"]["kind"].as_str().expect("a kind");
-        page.extend(["spec", "status"].map(|part| table(kind, part, definition)));
-    }
-    page + &refusals(checks)
-}
-
-fn table(title: &str, part: &str, definition: &Value) -> String {
-    let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-    let mut table = format!("\n## {title}: `{part}`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |\n");
-    rows(part, part, &schema["properties"][part], &mut table);
-    table
-}
-
-fn refusals(checks: &[rules::Check]) -> String {
-    let mut page = String::new();
-    page += "\n## What is refused\n\nThe API server checks these rules, beside types and bounds. A refused edit \
-        changes nothing.\n\n";
-    page += "| at | when | what it says |\n| --- | --- | --- |\n";
-    for check in checks {
-        let when = if check.transition { "changed" } else { "set" };
-        let field = check.field.trim_start_matches(".spec").trim_start_matches('.');
-        let at = if field.is_empty() { String::new() } else { format!("`{field}`") };
-        writeln!(page, "| {at} | {when} | {} |", cell(check.message)).unwrap();
+        let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+        let linked = if kind == "DynamoBackup" { &[] } else { &AS_IN_BACKUP[..] };
+        writeln!(page, "\n## {kind}: `spec`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |").unwrap();
+        rows("", &schema["properties"]["spec"], linked, &mut page);
     }
     page
 }
 
 /// Writes a row for each key of a schema, followed by the keys below it.
-fn rows(part: &str, path: &str, schema: &Value, page: &mut String) {
+fn rows(path: &str, schema: &Value, linked: &[(&str, &str)], page: &mut String) {
     if KUBERNETES_TYPES.contains(&path) {
         return;
     }
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
-        let path = format!("{path}.{name}");
-        let shown = path.trim_start_matches(part).trim_start_matches('.');
+        let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let meaning = cell(property["description"].as_str().unwrap_or_default());
-        writeln!(page, "| `{shown}` | {} | {} | {meaning} |", kind(property), default(property)).unwrap();
-        rows(part, &path, property, page);
-        rows(part, &format!("{path}[]"), &property["items"], page);
+        write!(page, "| `{path}` | {} | {} | {meaning}", kind(property), default(property)).unwrap();
+        if let Some((_, key)) = linked.iter().find(|(own, _)| *own == path) {
+            writeln!(page, " It has the keys of [a backup's `{key}`](DYNAMOBACKUP.md#dynamobackup-spec). |").unwrap();
+        } else {
+            *page += " |\n";
+            rows(&path, property, linked, page);
+            rows(&format!("{path}[]"), &property["items"], linked, page);
+        }
     }
 }
 
@@ -165,23 +159,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_and_every_rule_has_its_row() {
+    fn every_key_has_its_row() {
         let page = page(&dynamo_crd::definition_yaml_value());
         for row in
             ["| `replicas` | 1 to 1000 | `3` |", "| `zones[].weight` | 1 to 1000 | `1` |", "| `durability` | `fsync`,"]
         {
             assert!(page.contains(row), "{row}");
         }
-        assert!(
-            !page.contains("nodeAffinity") && !page.contains("lastTransitionTime"),
-            "types of Kubernetes are listed"
-        );
-        for check in rules::ALL {
-            assert!(page.contains(check.message), "{}", check.name);
-        }
+        assert!(!page.contains("nodeAffinity") && !page.contains("valueFrom"), "types of Kubernetes are listed");
         assert!(
             page.lines().filter(|line| line.starts_with("| `")).all(|row| row.matches(" | ").count() >= 2),
             "{page}"
         );
+    }
+
+    #[test]
+    fn a_key_that_links_to_a_backups_has_the_same_keys_below_it() {
+        let [backup, schedule] = dynamo_crd::backup_definitions();
+        let cluster = dynamo_crd::definition_yaml_value();
+        let below = |definition: &Value, path: &str| {
+            let spec = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+            path.split('.').fold(spec, |schema, name| &schema["properties"][name])["properties"].clone()
+        };
+        for (path, key) in AS_IN_BACKUP {
+            let own = below(if path == key { &schedule } else { &cluster }, path);
+            assert!(own.is_object() && own == below(&backup, key), "{path}");
+        }
     }
 }

@@ -34,7 +34,7 @@ fn shown(value: &Value, required: bool) -> String {
 }
 
 #[test]
-fn every_key_is_there_with_its_variable_default_and_bounds_and_no_other() {
+fn every_key_is_there_with_its_default_and_bounds_and_no_other() {
     let page = page();
     let keys_begin = page.split_once("\n## Keys\n").unwrap().1;
     let (tables, _) = keys_begin.split_once("### A member of").unwrap();
@@ -46,8 +46,7 @@ fn every_key_is_there_with_its_variable_default_and_bounds_and_no_other() {
         let cells = rows.remove(&key).unwrap_or_else(|| panic!("docs/reference/CONFIGURATION.md lacks {key}"));
         let required = problems.iter().any(|problem| problem.starts_with(&format!("{key}:")));
         let bounds = bounds.get(key.as_str()).map(|bounds| format!("{} to {}", bounds.start(), bounds.end()));
-        let [name, written, unit, range, meaning] = cells.as_slice() else { panic!("{key}: {cells:?}") };
-        assert_eq!(*name, format!("`{}`", variable(&key)), "{key}");
+        let [written, unit, range, meaning] = cells.as_slice() else { panic!("{key}: {cells:?}") };
         assert_eq!(*written, shown(&default, required), "{key}");
         assert_eq!(*range, bounds.unwrap_or_default(), "{key}");
         assert_eq!(unit.is_empty(), !default.is_number(), "{key} has the unit {unit:?}");

@@ -123,12 +123,6 @@ fn neighbours_serves_a_quiet_table_beside_each_load() {
 }
 
 #[test]
-fn overload_probes_the_time_after_a_flood() {
-    let rows = like_published("overload", &mut bench("overload --rounds 1 --seconds 1 --clients 30"));
-    assert!(rows.iter().all(|row| row["after_failed"] == 0), "{rows:?}");
-}
-
-#[test]
 fn moves_copies_two_tables_and_calls_a_handler() {
     let rows = like_published("moves", &mut bench("moves --items 100 --seconds 1"));
     assert!(positive(&rows[2]["rate"]) && positive(&rows[4]["cut_s"]), "{rows:?}");

@@ -10,7 +10,6 @@ mod features;
 mod items;
 mod moves;
 mod neighbours;
-mod overload;
 mod regions;
 mod ring;
 mod small_scans;
@@ -56,8 +55,6 @@ pub enum Command {
     ManyTables(Subject<wide::ManyTables>),
     /// The latency of a quiet table beside a busy one
     Neighbours(Subject<neighbours::Flags>),
-    /// Successful calls at three times the peak, and the latency afterwards
-    Overload(Subject<overload::Flags>),
     /// A copy beside an import, its memory and its cut, and the lag of a trigger
     Moves(Subject<moves::Flags>),
     /// CPU and lag of a global table, and how fast its backlog drains
@@ -120,7 +117,6 @@ impl Command {
             Self::Join(subject) => subject.run("join", ring::join).await,
             Self::ManyTables(subject) => subject.run("many-tables", wide::many_tables).await,
             Self::Neighbours(subject) => subject.run("neighbours", neighbours::measure).await,
-            Self::Overload(subject) => subject.run("overload", overload::measure).await,
             Self::Moves(subject) => subject.run("moves", moves::measure).await,
             Self::Regions(subject) => subject.run("regions", regions::measure).await,
             Self::SmallScans(subject) => subject.run("small-scans", small_scans::measure).await,

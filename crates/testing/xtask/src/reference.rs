@@ -29,16 +29,21 @@ const DECLARED_HEAD: &str = "\
 
 `dynamo-k8s.io/v1alpha1`, short `dt`, `dak` and `dtr`. All need `cluster`. A table also needs `attributeDefinitions` and
 `keySchema`, and a trigger `table` and `url`. [CONNECT.md](../using/CONNECT.md) and [TRIGGERS.md](../using/TRIGGERS.md)
-show how to use them.
+show how to use them. Attributes, keys, indexes and tags have the members of `CreateTable`, with a small first letter.
 ";
 
 const ELSEWHERE: &str = "
-`kubectl explain KIND.status` describes the status, and [Conditions](CONDITIONS.md) its reasons. The API server refuses
-an edit whose keys do not fit together. It then changes nothing, and says what to do.
+`kubectl explain KIND` has the types and the status, and [Conditions](CONDITIONS.md) the reasons. The API server refuses
+a value out of bounds, and keys that do not fit together. It then changes nothing, and says why.
 ";
 
-/// Kubernetes' own types. The page names them, but does not list their keys.
-const KUBERNETES_TYPES: [&str; 17] = [
+/// The types of Kubernetes, and those of DynamoDB's `CreateTable`. The page names them, but does not list their keys.
+const FOREIGN_TYPES: [&str; 22] = [
+    "attributeDefinitions[]",
+    "keySchema[]",
+    "globalSecondaryIndexes[]",
+    "localSecondaryIndexes[]",
+    "tags[]",
     "job.env[]",
     "job.envFrom[]",
     "job.resources",
@@ -89,7 +94,7 @@ fn page_of_kinds(head: &str, definitions: &[&Value]) -> String {
         let kind = definition["spec"]["names"]["kind"].as_str().expect("a kind");
         let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let linked = if kind == "DynamoBackup" { &[] } else { &AS_IN_BACKUP[..] };
-        writeln!(page, "\n## {kind}: `spec`\n\n| key | | default | meaning |\n| --- | --- | --- | --- |").unwrap();
+        writeln!(page, "\n## {kind}: `spec`\n\n| key | meaning |\n| --- | --- |").unwrap();
         rows("", &schema["properties"]["spec"], linked, &mut page);
     }
     page
@@ -97,13 +102,13 @@ fn page_of_kinds(head: &str, definitions: &[&Value]) -> String {
 
 /// Writes a row for each key of a schema, followed by the keys below it.
 fn rows(path: &str, schema: &Value, linked: &[(&str, &str)], page: &mut String) {
-    if KUBERNETES_TYPES.contains(&path) {
+    if FOREIGN_TYPES.contains(&path) {
         return;
     }
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let meaning = cell(property["description"].as_str().unwrap_or_default());
-        write!(page, "| `{path}` | {} | {} | {meaning}", kind(property), default(property)).unwrap();
+        write!(page, "| `{path}` | {meaning}{}{}", choices(property, &meaning), default(property, &meaning)).unwrap();
         if let Some((_, key)) = linked.iter().find(|(own, _)| *own == path) {
             writeln!(page, " It has the keys of [a backup's `{key}`](DYNAMOBACKUP.md#dynamobackup-spec). |").unwrap();
         } else {
@@ -114,38 +119,24 @@ fn rows(path: &str, schema: &Value, linked: &[(&str, &str)], page: &mut String) 
     }
 }
 
-/// The type and its bounds, in few words.
-fn kind(schema: &Value) -> String {
-    let number = |key: &str| schema[key].as_f64();
-    match schema["type"].as_str().unwrap_or_default() {
-        "integer" => match (number("minimum"), number("maximum")) {
-            (Some(least), Some(most)) => format!("{least} to {most}"),
-            _ => "number".to_owned(),
-        },
-        "boolean" => "true or false".to_owned(),
-        "string" => match schema["enum"].as_array() {
-            Some(words) => {
-                let words: Vec<_> = words.iter().filter_map(Value::as_str).map(|word| format!("`{word}`")).collect();
-                words.join(", ")
-            }
-            None if schema["format"] == "date-time" => "time".to_owned(),
-            None => "text".to_owned(),
-        },
-        "array" => match schema["maxItems"].as_u64() {
-            Some(most) => format!("up to {most}"),
-            None => "list".to_owned(),
-        },
-        _ => String::new(),
+/// A sentence with the words that a key takes, unless its meaning names them all.
+fn choices(schema: &Value, meaning: &str) -> String {
+    let words = schema["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let quoted: Vec<_> = words.map(|word| format!("`{word}`")).collect();
+    if quoted.iter().all(|word| meaning.contains(word)) {
+        return String::new();
     }
+    format!(" One of {}.", quoted.join(", "))
 }
 
-/// The default, if it is a single value. For a group of keys, each key shows its own.
-fn default(schema: &Value) -> String {
+/// A sentence with a default that is a single value, unless the key's meaning speaks of it.
+fn default(schema: &Value, meaning: &str) -> String {
     match &schema["default"] {
+        _ if meaning.to_lowercase().contains("default") => String::new(),
         Value::Null | Value::Object(_) | Value::Array(_) => String::new(),
         Value::String(text) if text.is_empty() => String::new(),
-        Value::String(text) => format!("`{text}`"),
-        other => format!("`{other}`"),
+        Value::String(text) => format!(" Default: `{text}`."),
+        other => format!(" Default: `{other}`."),
     }
 }
 
@@ -161,16 +152,10 @@ mod tests {
     #[test]
     fn every_key_has_its_row() {
         let page = page(&dynamo_crd::definition_yaml_value());
-        for row in
-            ["| `replicas` | 1 to 1000 | `3` |", "| `zones[].weight` | 1 to 1000 | `1` |", "| `durability` | `fsync`,"]
-        {
+        for row in ["| `zones[].weight` |", "opens. Default: `false`. |", "One of `Ignore`, `OnDemand`, `All`. |"] {
             assert!(page.contains(row), "{row}");
         }
         assert!(!page.contains("nodeAffinity") && !page.contains("valueFrom"), "types of Kubernetes are listed");
-        assert!(
-            page.lines().filter(|line| line.starts_with("| `")).all(|row| row.matches(" | ").count() >= 2),
-            "{page}"
-        );
     }
 
     #[test]

@@ -46,10 +46,9 @@ fn every_key_is_there_with_its_default_and_bounds_and_no_other() {
         let cells = rows.remove(&key).unwrap_or_else(|| panic!("docs/reference/CONFIGURATION.md lacks {key}"));
         let required = problems.iter().any(|problem| problem.starts_with(&format!("{key}:")));
         let bounds = bounds.get(key.as_str()).map(|bounds| format!("{} to {}", bounds.start(), bounds.end()));
-        let [written, unit, range, meaning] = cells.as_slice() else { panic!("{key}: {cells:?}") };
+        let [written, range, meaning] = cells.as_slice() else { panic!("{key}: {cells:?}") };
         assert_eq!(*written, shown(&default, required), "{key}");
         assert_eq!(*range, bounds.unwrap_or_default(), "{key}");
-        assert_eq!(unit.is_empty(), !default.is_number(), "{key} has the unit {unit:?}");
         assert!(meaning.len() > 10, "{key}: {meaning:?}");
     }
     assert!(rows.is_empty(), "docs/reference/CONFIGURATION.md has keys that there are not: {:?}", rows.keys());
@@ -98,17 +97,8 @@ fn no_key_or_variable_is_spoken_of_that_there_is_not() {
 fn the_examples_are_configurations() {
     let page = page();
     let examples: Vec<&str> = page.split("```yaml\n").skip(1).map(|rest| rest.split_once("```").unwrap().0).collect();
-    assert_eq!(examples.len(), 2);
+    assert_eq!(examples.len(), 1);
     for (example, name) in examples.iter().flat_map(|example| [(example, "node-1"), (example, "node-3")]) {
-        let members = flag(
-            "cluster.members",
-            "[{name: node-1, zone: a, address: \"a:1\"}, {name: node-3, zone: b, address: \"b:1\"}, \
-             {name: c, zone: c, address: \"c:1\"}]",
-        );
-        let flags = [
-            vec![flag("node.name", name), flag("tls.mode", "plaintext")],
-            if example.contains("members") { vec![] } else { vec![members] },
-        ];
-        load(Some(("example", example)), [], &flags.concat()).unwrap();
+        load(Some(("example", example)), [], &[flag("node.name", name)]).unwrap();
     }
 }

@@ -25,13 +25,11 @@ fn dependencies(manifest: &str) -> BTreeSet<String> {
     entries.filter_map(|line| line.split_once(" = ")).map(|(name, _)| name.trim().to_owned()).collect()
 }
 
-/// The names in table rows that give a reason, and those of our own crates.
+/// The names in table rows that give a reason.
 fn documented(page: &str) -> BTreeSet<String> {
-    let (tables, own) = page.split_once("## The project's own crates").expect("the last section");
-    let rows = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
     let with_reason = rows.filter(|(_, reason)| reason.trim_end_matches([' ', '|']).len() > 10);
-    let names = with_reason.map(|(name, _)| name.to_owned());
-    names.chain(own.split('`').skip(1).step_by(2).map(str::to_owned)).collect()
+    with_reason.map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The text of all crates' manifests.
@@ -51,7 +49,7 @@ fn every_dependency_is_some_crates() {
 fn every_dependency_has_its_reason_and_no_absent_one_is_listed() {
     let (there, listed) = (dependencies(&text("Cargo.toml")), documented(&text("docs/internals/DEPENDENCIES.md")));
     assert!(there.len() > 30, "the manifest was not understood: {there:?}");
-    let missing: Vec<_> = there.difference(&listed).collect();
+    let missing: Vec<_> = there.difference(&listed).filter(|name| !name.starts_with("dynamo-")).collect();
     let absent: Vec<_> = listed.difference(&there).collect();
     assert!(missing.is_empty(), "docs/internals/DEPENDENCIES.md gives no reason for {missing:?}");
     assert!(absent.is_empty(), "docs/internals/DEPENDENCIES.md lists what Cargo.toml does not have: {absent:?}");

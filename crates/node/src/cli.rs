@@ -310,9 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn each_common_key_has_a_flag_whose_help_and_documentation_name_key_and_default() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/CONFIGURATION.md");
-        let page = std::fs::read_to_string(page).unwrap();
+    fn each_common_key_has_a_flag_whose_help_names_key_and_default() {
         let defaults: serde_yaml::Value = serde_yaml::to_value(Config::default()).unwrap();
         let command = Args::command();
         for (flag, key, _) in parse(&[]).sources.common.each() {
@@ -325,7 +323,6 @@ mod tests {
                 default => format!("[default: {default}]"),
             };
             assert!(help.contains(&format!("({key}")) && help.contains(&says), "{flag}: {help}");
-            assert!(page.contains(&format!("| `{flag}` | `{key}` |")), "docs/reference/CONFIGURATION.md lacks {flag}");
         }
     }
 

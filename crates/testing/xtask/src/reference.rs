@@ -162,13 +162,15 @@ mod tests {
     fn a_key_that_links_to_a_backups_has_the_same_keys_below_it() {
         let [backup, schedule] = dynamo_crd::backup_definitions();
         let cluster = dynamo_crd::definition_yaml_value();
-        let below = |definition: &Value, path: &str| {
+        let below = |definition: &Value, path: &str, key: &str| {
             let spec = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-            path.split('.').fold(spec, |schema, name| &schema["properties"][name])["properties"].clone()
+            let mut table = String::new();
+            rows(key, path.split('.').fold(spec, |schema, name| &schema["properties"][name]), &[], &mut table);
+            table
         };
         for (path, key) in AS_IN_BACKUP {
-            let own = below(if path == key { &schedule } else { &cluster }, path);
-            assert!(own.is_object() && own == below(&backup, key), "{path}");
+            let own = below(if path == key { &schedule } else { &cluster }, path, key);
+            assert!(!own.is_empty() && own == below(&backup, key, key), "{path}");
         }
     }
 }

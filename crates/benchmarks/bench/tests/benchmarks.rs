@@ -135,7 +135,7 @@ fn wrong_usage_starts_nothing_and_says_what_is_wrong() {
         ("disk", &["--peers", "etcd"], 1, "only Cassandra"),
         ("disk", &["--text", "Cargo.toml"], 1, "--text: the file needs at least"),
         ("disk", &["--memory-mib", "1"], 2, "--memory-mib"),
-        ("items", &["query", "--keys", "150"], 1, "a multiple of 100"),
+        ("items", &["mixed"], 2, "mixed"),
         ("latency", &["--percent", "0"], 2, "--percent"),
         ("latency", &["--percent", "50", "--rate", "10"], 2, "--rate"),
         ("latency", &["--cell", "1024:50:1,100:50:1"], 1, "one combination"),

@@ -279,7 +279,9 @@ fn convert_with_kills(model: &Model, original: &Path, choose: fn(usize) -> Vec<u
         copy(original, &path);
         let mut child = this_test(&path);
         child.env("LD_PRELOAD", &library).env("FILES_IN", &path).env("FILES_LOG", &log);
-        let has_ended = run_to_end(child.env("FILES_STOP_AT", step.to_string())).status.success();
+        let output = run_to_end(child.env("FILES_STOP_AT", step.to_string()));
+        let has_ended = output.status.success();
+        assert!(has_ended || step > 0, "the child has failed without a kill: {output:?}");
         let engine = engine_in(&path);
         assert_holds(&engine, &model.expected);
         has_ended.then(|| file_count(&engine))

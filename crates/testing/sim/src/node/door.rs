@@ -64,6 +64,8 @@ pub struct Door {
     ticks: Option<u64>,
     /// When the next tick comes, unless the node is paused.
     tick_due: u64,
+    /// Until then, a call whose time runs out has spent a part of it in a pause of the node.
+    pause_counts_until_us: u64,
     asked_until_us: u64,
     /// For the coverage: each peer's last report.
     heard: BTreeMap<u8, HeardDelay>,
@@ -81,6 +83,7 @@ impl Door {
             seats: BTreeMap::new(),
             ticks: None,
             tick_due: 0,
+            pause_counts_until_us: 0,
             asked_until_us: 0,
             heard: BTreeMap::new(),
         }
@@ -218,7 +221,10 @@ impl Node {
     fn door_tick(&mut self, kernel: &mut Kernel) {
         let (now_us, ticks) = (kernel.clock_us(), self.door.ticks.take().expect("it ticks"));
         // A call's time also runs out while its node is paused.
-        let was_paused = kernel.now > std::mem::replace(&mut self.door.tick_due, kernel.now + TICK_US);
+        if kernel.now > std::mem::replace(&mut self.door.tick_due, kernel.now + TICK_US) {
+            self.door.pause_counts_until_us = now_us + PATIENCE_US;
+        }
+        let was_paused = now_us < self.door.pause_counts_until_us;
         for (visit, floods) in self.door.turns.tick(now_us, kernel.backlog_us(self.me)) {
             if was_paused && !floods {
                 cover!("door.refused_after_pause");

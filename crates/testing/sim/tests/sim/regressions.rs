@@ -43,6 +43,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("archive-faults", &[7_000_198], &["archive.commit_without_time", "archive.first_base_locked"]),
     ("archive-faults", &[7_000_530], &["archive.commit_without_time"]),
     ("copy", &[217], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
+    ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
     ("long-life", &[1290], &["archive.span_after_loss"]),
     ("long-life", &[1583], &["ring.admitted_in_change"]),

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs,
+    os::unix::process::ExitStatusExt,
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -249,9 +250,11 @@ fn the_smallest_large_tree_survives_kills_all_through_its_first_compaction() {
 fn a_kill_in_an_early_step_loses_nothing_and_brings_nothing_back() {
     if let Some(order) = order() {
         let engine = engine_in(order.as_ref());
-        let before = engine.files().by_level;
-        drain(&engine);
-        return assert_ne!(engine.files().by_level, before);
+        // No early step begins while fjall looks for a merge, as it does after opening.
+        while !engine.drain(Allowance::default(), |_| Pace::Rest(0)).unwrap() {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        return assert!(engine.merged_entries() > 0);
     }
     let original = folder();
     let mut model = Model::new(original.path());
@@ -273,22 +276,31 @@ fn convert_with_kills(model: &Model, original: &Path, choose: fn(usize) -> Vec<u
     let work = tempfile::tempdir().unwrap();
     let library = dynamo_test_support::file_operations::library(work.path());
     let log = work.path().join("log");
+    // If the child has come to its end: its steps, and the files.
     let convert_until = |step: usize| {
         let folder = folder();
         let path = folder.path().join("engine");
         copy(original, &path);
+        fs::write(&log, "").unwrap();
         let mut child = this_test(&path);
         child.env("LD_PRELOAD", &library).env("FILES_IN", &path).env("FILES_LOG", &log);
         let output = run_to_end(child.env("FILES_STOP_AT", step.to_string()));
-        let has_ended = output.status.success();
-        assert!(has_ended || step > 0, "the child has failed without a kill: {output:?}");
+        let was_killed = output.status.signal() == Some(9);
+        assert!(was_killed || output.status.success(), "the child has failed without a kill: {output:?}");
         let engine = engine_in(&path);
         assert_holds(&engine, &model.expected);
-        has_ended.then(|| file_count(&engine))
+        let steps = fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count();
+        (!was_killed).then(|| (steps, file_count(&engine)))
     };
-    let files = convert_until(0).unwrap();
-    let steps = choose(fs::read_to_string(&log).unwrap().lines().filter(|line| !line.starts_with("sync ")).count());
-    let kills = steps.iter().filter(|step| convert_until(**step).is_none()).count();
-    assert!(kills > steps.len() * 2 / 3, "{kills} of {}", steps.len());
+    let (mut steps, files) = convert_until(0).unwrap();
+    let mut kills = 0;
+    while let Some(&step) = choose(steps).get(kills) {
+        match convert_until(step) {
+            None => kills += 1,
+            // Threads of fjall make some runs longer than others.
+            Some((fewer, _)) => steps = fewer,
+        }
+    }
+    assert!(kills >= 10, "{kills} kills in {steps} steps");
     files
 }

@@ -124,13 +124,19 @@ fn overwritten_large_values_give_their_space_back_without_a_turn() {
     until("it is converted", || store.compaction().is_compressed);
     let mut random = StdRng::seed_from_u64(1);
     // 40 MiB are live. Nearly all files have some of that, so they stay unless they are rewritten.
-    for batch in 0..200 {
+    let mut turns = 0..;
+    let mut overwrite = |count| {
         let write = |turn| submit(&store, set(key(&random.random_range(0..2_000).to_string()), turn, 20 << 10));
-        let told: Vec<_> = (batch * 50..(batch + 1) * 50).map(write).collect();
+        let told: Vec<_> = turns.by_ref().take(count).map(write).collect();
         told.iter().for_each(|told| drop(end_of(told).1.unwrap()));
-    }
+    };
+    (0..200).for_each(|_| overwrite(50));
     let blobs = dir.path().join("engine/keyspaces/2/blobs");
-    until("stale files are rewritten", || bytes_in(&blobs) < 110 * MIB);
+    // A value counts as dead only after a merge, and fjall begins one only after a flush.
+    until("stale files are rewritten", || {
+        overwrite(1);
+        bytes_in(&blobs) < 110 * MIB
+    });
     assert_eq!(store.compaction().completed, 0);
 }
 

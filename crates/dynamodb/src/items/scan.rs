@@ -9,7 +9,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_database::{
-    backend::{CONCURRENCY, ResponseExt},
+    backend::{CONCURRENCY, ResponseExt, eventual},
     transactions::request_past_locks,
 };
 use dynamo_item::{Action, Error, Item, Key, PageSize, PartitionRun, Request, Response, TableId, partition_of};
@@ -155,7 +155,11 @@ impl Scanner<'_> {
     }
 
     async fn look(&self, partition: u16, items: u32) -> Result<Progress> {
-        let count = self.ask(partition, Action::Count).await.count()?;
+        // A count that finds items only chooses how they are read, so it may be stale.
+        let mut count = self.backend.request(eventual(partition, self.table, Action::Count)).await.count()?;
+        if count.items == 0 && self.consistent {
+            count = self.ask(partition, Action::Count).await.count()?;
+        }
         if count.items == 0 || count.bytes > SMALL_BYTES.into() {
             return Ok(Progress { partition, items: Vec::new(), end: count.items == 0 });
         }

@@ -110,6 +110,18 @@ fn a_scan_skips_empty_partitions_but_not_failing_ones() {
 }
 
 #[test]
+fn a_consistent_scan_has_a_count_confirmed_only_if_it_finds_no_item() {
+    let node = Node::with_table("N");
+    node.put(key("a", 1));
+    assert_eq!(node.ok("Scan", json!({"ConsistentRead": true}))["Count"], 1);
+    let state = node.state();
+    let confirmed = state.requests.iter().filter(|its| its.consistent && its.table.is_dynamodb());
+    let confirmed = Vec::from_iter(confirmed.map(|its| &its.action).skip_while(|its| **its != Action::Count));
+    // The first partition is empty, and is counted before the search for the others.
+    assert!(matches!(confirmed[..], [Action::Count, Action::FindEmpty(_), Action::Scan { .. }]), "{confirmed:?}");
+}
+
+#[test]
 fn an_index_shows_its_projection_unless_the_query_asks_for_more() {
     let (node, query) = (Node::with_table("N"), with(whole_partition(), json!({"IndexName": "by_i"})));
     let entry = with(key("a", 1), json!({"i": {"N": "5"}, "shown": {"BOOL": true}}));

@@ -129,7 +129,7 @@ impl Coordinator {
         let here = here.filter(|_| request.is_eventual()).map(|_| node.me());
         let spreads = pending.attempts == 0
             && request.is_eventual()
-            && matches!(request.action, Action::Get(_) | Action::Query(_));
+            && matches!(request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count);
         let is_ready = |home: &NodeId| homes.contains(home) && node.health(*home) == Health::Ready;
         let assigned =
             spreads.then(|| home_for_reads(ring, Partition(partition), node.me())).flatten().filter(is_ready);

@@ -289,11 +289,16 @@ impl Cluster {
     }
 
     pub fn get_eventually(&mut self, via: usize) -> Option<Bytes> {
+        let response = self.read_eventually(via, Action::Get(key("x")));
+        if let Ok(Response::Item(item)) = response { Some(item?.value) } else { None }
+    }
+
+    pub fn read_eventually(&mut self, via: usize, action: Action) -> Result<Response, Error> {
         self.counter += 1;
-        let (caller, table, action) = (self.counter, TableId::of_bucket("table"), Action::Get(key("x")));
+        let (caller, table) = (self.counter, TableId::of_bucket("table"));
         self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent: false, action }, self.now);
         self.run_until(|cluster| cluster.replies.contains_key(&caller));
-        if let Ok(Response::Item(item)) = self.replies.remove(&caller)? { Some(item?.value) } else { None }
+        self.replies.remove(&caller).unwrap()
     }
 
     /// Whether a search finds the table of [`put`] empty in partition 0.

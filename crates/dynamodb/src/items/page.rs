@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_admission::{Demand, Direction};
+use dynamo_database::backend::Backend;
 use dynamo_item::{Item, Key, PageSize, TableId};
 
 use super::{
@@ -27,6 +28,8 @@ const SIZE_MAX: usize = 1 << 20;
 const JSON_BYTES_MAX: usize = 3 << 20;
 /// Items in one response of a partition. A page of tiny items takes several.
 const FETCH_MAX: usize = 4096;
+/// A filter can take a second for a page. Other calls get the thread after this time.
+const STRETCH_MS: u64 = 4;
 pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
 
 /// What a read returns of the items that it finds.
@@ -108,6 +111,8 @@ pub(super) struct Page<'a> {
     consumed: Consumed,
     /// The item that has filled the page.
     last: Option<Document>,
+    /// The time that items have taken since the last pause.
+    stretch_ms: u64,
 }
 
 impl<'a> Page<'a> {
@@ -120,7 +125,7 @@ impl<'a> Page<'a> {
         if !selection.only_counts {
             json.key("Items").open(b'[');
         }
-        let (scanned, matched, read_size, charged_size, consumed, last) = Default::default();
+        let (scanned, matched, read_size, charged_size, consumed, last, stretch_ms) = Default::default();
         Ok(Page {
             table,
             index,
@@ -134,6 +139,7 @@ impl<'a> Page<'a> {
             charged_size,
             consumed,
             last,
+            stretch_ms,
         })
     }
 
@@ -182,7 +188,8 @@ impl<'a> Page<'a> {
     }
 
     /// Takes items until the page is full.
-    pub fn extend(&mut self, items: Vec<(Key, Item)>) -> Result<()> {
+    pub async fn extend(&mut self, items: Vec<(Key, Item)>, backend: &dyn Backend) -> Result<()> {
+        let mut before_ms = backend.now_ms();
         for (_, item) in items {
             let item = Document::open(item.value)?;
             self.read_size += item.size();
@@ -195,6 +202,12 @@ impl<'a> Page<'a> {
             if is_large || self.scanned == self.selection.limit {
                 self.last = Some(item);
                 break;
+            }
+            let now_ms = backend.now_ms();
+            self.stretch_ms += now_ms - std::mem::replace(&mut before_ms, now_ms);
+            if self.stretch_ms >= STRETCH_MS {
+                backend.sleep(0).await;
+                (self.stretch_ms, before_ms) = (0, backend.now_ms());
             }
         }
         Ok(())

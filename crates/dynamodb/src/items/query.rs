@@ -109,7 +109,7 @@ impl<'a> RangeReader<'a> {
 
     async fn finish(self, (mut items, mut rest): Fetched, page: &mut Page<'_>) -> Result<()> {
         loop {
-            page.extend(items)?;
+            page.extend(items, self.context.backend).await?;
             let Some(range) = rest.filter(|_| !page.is_full()) else { return Ok(()) };
             (items, rest) = self.fetch(Query { size: page.room(), ..range }).await?;
         }

@@ -173,7 +173,7 @@ impl Scanner<'_> {
         let Progress { partition, mut items, mut end } = progress;
         loop {
             after = items.last().map(|(key, _)| key.clone()).or(after);
-            page.extend(items)?;
+            page.extend(items, self.backend).await?;
             if end || page.is_full() {
                 return Ok(());
             }

@@ -50,6 +50,10 @@ pub struct State {
     pub is_full: bool,
     pub is_strained: bool,
     pub now_ms: u64,
+    /// How much time passes between two looks at the clock.
+    pub step_ms: u64,
+    /// The sleeps of no time.
+    pub pauses: usize,
     /// How far the clocks are ahead, and whether they fail to agree.
     pub clock_error_ms: u64,
     pub is_disputed: bool,
@@ -252,6 +256,7 @@ impl Backend for Memory {
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
         let until_ms = self.now_ms() + ms;
+        self.0.lock().pauses += usize::from(ms == 0);
         Box::pin(poll_fn(move |context| {
             if self.now_ms() >= until_ms {
                 return Poll::Ready(());
@@ -271,7 +276,9 @@ impl Backend for Memory {
     }
 
     fn now_ms(&self) -> u64 {
-        self.0.lock().now_ms
+        let mut state = self.0.lock();
+        state.now_ms += state.step_ms;
+        state.now_ms
     }
 
     fn wall_clock(&self) -> WallClock {

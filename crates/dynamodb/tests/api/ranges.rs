@@ -122,6 +122,23 @@ fn a_consistent_scan_has_a_count_confirmed_only_if_it_finds_no_item() {
 }
 
 #[test]
+fn a_page_whose_items_take_long_lets_other_calls_run() {
+    let node = Node::with_table("N");
+    (0..40).for_each(|number| node.put(key("a", number)));
+    for (operation, input) in [("Scan", json!({})), ("Query", whole_partition())] {
+        for (step_ms, pauses) in [(0, 0), (1, 10), (50, 40)] {
+            node.state().step_ms = step_ms;
+            node.state().pauses = 0;
+            node.state().requests.clear();
+            assert_eq!(node.ok(operation, input.clone())["Count"], 40);
+            let state = node.state();
+            // Each request pauses once, too.
+            assert_eq!(state.pauses - state.requests.len(), pauses, "{operation}, {step_ms} ms for each item");
+        }
+    }
+}
+
+#[test]
 fn an_index_shows_its_projection_unless_the_query_asks_for_more() {
     let (node, query) = (Node::with_table("N"), with(whole_partition(), json!({"IndexName": "by_i"})));
     let entry = with(key("a", 1), json!({"i": {"N": "5"}, "shown": {"BOOL": true}}));

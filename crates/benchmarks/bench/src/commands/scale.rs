@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     flags::{Loading, Output},
+    on_own_thread,
     session::Session,
 };
 use crate::{
@@ -128,8 +129,7 @@ impl Command {
             }
         }
         if asks(What::Metadata) {
-            // On another thread, so that Ctrl-C can end the program.
-            for row in tokio::task::spawn_blocking(computed).await? {
+            for row in on_own_thread(computed).await? {
                 self.keep(&mut rows, row)?;
             }
         }

@@ -21,7 +21,7 @@ use serde_json::Value;
 
 pub use self::measured::Latencies;
 use self::over_time::Figure;
-use super::flags::Output;
+use super::{flags::Output, on_own_thread};
 use crate::{
     rows::append,
     show::{self, Format},
@@ -104,16 +104,11 @@ impl Experiment {
         match self {
             Self::Fig4(command) => command.run(&output, Figure::Fig4).await,
             Self::Fig5(command) => command.run(&output, Figure::Fig5).await,
-            Self::Fig6(command) => computed(move || command.run(&output)).await,
-            Self::Fig8(command) => computed(move || command.run(&output)).await,
+            Self::Fig6(command) => on_own_thread(move || command.run(&output)).await?,
+            Self::Fig8(command) => on_own_thread(move || command.run(&output)).await?,
             Self::Table2(command) => command.run(&output).await,
             Self::Versions(command) => command.run(&output).await,
             Self::All(command) => command.run(&output).await,
         }
     }
-}
-
-/// Computes on another thread, so that Ctrl-C can end the program.
-async fn computed(compute: impl FnOnce() -> Result<Results> + Send + 'static) -> Result<Results> {
-    tokio::task::spawn_blocking(compute).await?
 }

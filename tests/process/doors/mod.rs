@@ -138,7 +138,8 @@ async fn every_door_refuses_an_overload_with_nothing_written_and_serves_other_ca
     let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
     for (door, expected) in DOORS.into_iter().zip(names) {
         let began = std::time::Instant::now();
-        let mut rounds = (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{door:?}-{round}-{number}"))));
+        // A fast machine ends the first rounds before any put has waited for too long, so each round is larger.
+        let mut rounds = (1..).map(|round| Vec::from_iter((0..40 * round).map(|at| format!("{door:?}-{round}-{at}"))));
         let (name, key) = loop {
             assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing");
             let keys = rounds.next().unwrap();

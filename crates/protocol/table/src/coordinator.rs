@@ -273,13 +273,32 @@ mod tests {
 
     use super::*;
 
+    fn zone(node: NodeId) -> String {
+        format!("z{}", node.0 % 3)
+    }
+
+    fn ring_of(nodes: u128) -> Ring {
+        let member = |id: NodeId| Member { id, name: id.0.to_string(), zone: zone(id), weight: 1 };
+        let members = (1..=nodes).map(NodeId).map(member).collect();
+        Ring::bootstrap(3, PartitionCount::try_from(64).unwrap(), members).unwrap()
+    }
+
+    #[test]
+    fn a_member_reads_in_its_own_zone() {
+        for nodes in 4..=20 {
+            let ring = ring_of(nodes);
+            for partition in ring.partitions().iter() {
+                for me in (1..=nodes).map(NodeId).filter(|me| !ring.is_home(partition, *me)) {
+                    assert_eq!(home_for_reads(&ring, partition, me).map(zone), Some(zone(me)));
+                }
+            }
+        }
+    }
+
     #[test]
     fn no_home_gets_the_reads_of_more_than_half_of_the_nodes() {
         for nodes in 3..=20 {
-            let member =
-                |id: u128| Member { id: NodeId(id), name: id.to_string(), zone: format!("z{}", id % 3), weight: 1 };
-            let ring =
-                Ring::bootstrap(3, PartitionCount::try_from(64).unwrap(), (1..=nodes).map(member).collect()).unwrap();
+            let ring = ring_of(nodes);
             for partition in ring.partitions().iter() {
                 let mut readers = BTreeMap::<NodeId, u128>::new();
                 for me in (1..=nodes).map(NodeId) {

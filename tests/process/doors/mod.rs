@@ -66,6 +66,23 @@ impl House {
         last.1
     }
 
+    /// Sends large puts until one is refused for its caller's share. Returns the refusal's name, and the put's key.
+    async fn overload(&self, door: Door) -> (String, String) {
+        let began = std::time::Instant::now();
+        let mut rounds = (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{door:?}-{round}-{number}"))));
+        loop {
+            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing");
+            let keys = rounds.next().unwrap();
+            let puts = join_all(keys.iter().map(|key| self.knocker.put(door, Put { key, bytes: 400_000, ..GOOD })));
+            let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
+            let (results, other) = tokio::join!(puts, self.knocker.call("reader", "GetItem", &get));
+            assert!(!other.to_string().contains("its share"), "{other}");
+            if let Some(((name, _), key)) = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share")) {
+                return (name, key);
+            }
+        }
+    }
+
     async fn check_unwritten(&self, key: &str) {
         assert_eq!(self.nodes.run(&["get", key, "--bucket", "things", "-r", "3"]).status.code(), Some(1));
         let get = json!({ "TableName": "things", "Key": { "k": { "S": key } }, "ConsistentRead": true });
@@ -134,25 +151,22 @@ async fn every_door_makes_the_same_refusals_and_writes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_door_refuses_an_overload_with_nothing_written_and_serves_other_callers() {
-    let house = House::new(&json!({ "timeouts": { "request_ms": 500 } })).await;
+    // Eight calls may wait. A fast machine fills these places too, although no call would wait for too long there.
+    let house = House::new(&json!({ "limits": { "inflight": 16 } })).await;
     let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
     for (door, expected) in DOORS.into_iter().zip(names) {
-        let began = std::time::Instant::now();
-        // A fast machine ends the first rounds before any put has waited for too long, so each round is larger.
-        let mut rounds = (1..).map(|round| Vec::from_iter((0..40 * round).map(|at| format!("{door:?}-{round}-{at}"))));
-        let (name, key) = loop {
-            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing");
-            let keys = rounds.next().unwrap();
-            let puts = join_all(keys.iter().map(|key| house.knocker.put(door, Put { key, bytes: 400_000, ..GOOD })));
-            let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
-            let (results, other) = tokio::join!(puts, house.knocker.call("reader", "GetItem", &get));
-            assert!(!other.to_string().contains("its share"), "{other}");
-            if let Some(((name, _), key)) = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share")) {
-                break (name, key);
-            }
-        };
+        let (name, key) = house.overload(door).await;
         assert_eq!(name, expected);
         house.until(door, Put { key: "after", ..GOOD }, "ok", async || ()).await;
         house.check_unwritten(&key).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_waits_too_long_for_its_turn_is_refused() {
+    let house = House::new(&json!({})).await;
+    house.nodes.kill("node-1");
+    house.nodes.restart_with("node-1", &["--set", "timeouts.request_ms=20", "--set", "timeouts.replica_ms=20"]);
+    // This door has room for all waiting calls, so only their time can run out.
+    assert_eq!(house.overload(Door::Frames).await.0, "OVERLOADED");
 }

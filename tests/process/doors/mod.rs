@@ -66,18 +66,20 @@ impl House {
         last.1
     }
 
-    /// Sends large puts until one is refused for its caller's share. Returns the refusal's name, and the put's key.
-    async fn overload(&self, door: Door) -> (String, String) {
+    /// Sends large puts until one is refused for its caller's share, while another caller's get has an answer that
+    /// `will_do`. Returns the refusal's name, and the put's key.
+    async fn overload(&self, door: Door, will_do: fn(&Value) -> bool) -> (String, String) {
         let began = std::time::Instant::now();
         let mut rounds = (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{door:?}-{round}-{number}"))));
         loop {
-            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing");
+            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing, or all");
             let keys = rounds.next().unwrap();
             let puts = join_all(keys.iter().map(|key| self.knocker.put(door, Put { key, bytes: 400_000, ..GOOD })));
             let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
             let (results, other) = tokio::join!(puts, self.knocker.call("reader", "GetItem", &get));
             assert!(!other.to_string().contains("its share"), "{other}");
-            if let Some(((name, _), key)) = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share")) {
+            let refused = results.into_iter().zip(keys).find(|(its, _)| its.1.contains("its share"));
+            if let Some(((name, _), key)) = refused.filter(|_| will_do(&other)) {
                 return (name, key);
             }
         }
@@ -155,7 +157,7 @@ async fn every_door_refuses_an_overload_with_nothing_written_and_serves_other_ca
     let house = House::new(&json!({ "limits": { "inflight": 16 } })).await;
     let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
     for (door, expected) in DOORS.into_iter().zip(names) {
-        let (name, key) = house.overload(door).await;
+        let (name, key) = house.overload(door, |get| get["Item"].is_object()).await;
         assert_eq!(name, expected);
         house.until(door, Put { key: "after", ..GOOD }, "ok", async || ()).await;
         house.check_unwritten(&key).await;
@@ -168,5 +170,5 @@ async fn a_call_that_waits_too_long_for_its_turn_is_refused() {
     house.nodes.kill("node-1");
     house.nodes.restart_with("node-1", &["--set", "timeouts.request_ms=20", "--set", "timeouts.replica_ms=20"]);
     // This door has room for all waiting calls, so only their time can run out.
-    assert_eq!(house.overload(Door::Frames).await.0, "OVERLOADED");
+    assert_eq!(house.overload(Door::Frames, |_| true).await.0, "OVERLOADED");
 }

@@ -53,7 +53,7 @@ pub trait Backend: Send + Sync {
     fn losses(&self) -> u64;
     /// Whether the cluster reports a possible loss that no administrator has accepted yet.
     fn awaits_acceptance(&self) -> bool;
-    /// Waits. With 0, it lets other work run until the timer's next tick, which is about a millisecond away.
+    /// Waits. With 0, it lets other work run, and may take a millisecond.
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()>;
     /// A monotonic clock.
     fn now_ms(&self) -> u64;

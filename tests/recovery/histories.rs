@@ -159,8 +159,10 @@ fn a_table_whose_recovery_has_ended_after_the_backup_does_not_fall_back_to_that(
     archiver.ends(0, "");
 
     let second = site.beside("second", 1);
-    second.user().refused("backup restore --from b", "add --allow-partial, and afterwards restore that table with");
-    second.user().ok("backup restore --from b --allow-partial");
+    let remedy = "afterwards restore that table with --table ended --at latest";
+    second.user().refused("backup restore --from b", remedy);
+    second.user().refused("backup restore --from b --at latest --backup early", remedy);
+    second.user().start("backup restore --from b --allow-partial").ends(0, remedy);
     second.user().ok("backup restore --from b --table ended --at latest --winner backup");
     assert_eq!([second.scan("ended"), second.scan("orders")], [items(["new", "old"]), items(["new", "old"])]);
 }

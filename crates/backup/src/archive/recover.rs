@@ -268,10 +268,8 @@ impl Recovery {
             .iter()
             .flat_map(|its| its.datasets.iter().filter(|dataset| dataset.keys > 0 && is_open(its, dataset)))
             .map(DatasetSummary::label);
-        if options.backup.is_none() && !options.allow_partial {
-            check_archive_has_none_newer(backup, choice)?;
-        }
-        let lacking = choice.lacking.iter().map(|name| Label { name: name.clone(), dynamodb: true });
+        let outdated = self.tables_newer_than(backup, choice, options)?;
+        let lacking = choice.lacking.iter().chain(outdated).map(|name| Label { name: name.clone(), dynamodb: true });
         let left_out = filled.chain(lacking).filter(|label| !others.contains(label));
         self.plan.left_out = Vec::from_iter(BTreeSet::from_iter(left_out));
         if !self.plan.left_out.is_empty() {
@@ -306,6 +304,35 @@ impl Recovery {
         self.plan.warnings.extend(plan.warnings.iter().cloned());
         self.plan.others = Some(plan.clone());
         Ok(())
+    }
+
+    /// The tables whose recovery was switched off only after the backup, so that the archive has a newer state of
+    /// them. Only a partial restore may pass over that state.
+    fn tables_newer_than<'a>(
+        &mut self,
+        backup: Option<&Summary>,
+        choice: &Choice<'a>,
+        options: &RecoverOptions,
+    ) -> Result<Vec<&'a String>> {
+        let mut tables = Vec::new();
+        for &Reach { span, until_us, .. } in &choice.switched_off {
+            let table = &span.table;
+            let until = timestamp(until_us);
+            if backup.is_some_and(|backup| backup.started >= until) {
+                continue;
+            }
+            let problem = format!(
+                "the archive has the table {table} only up to {until}, when its recovery was switched off, and the \
+                 restore has no newer backup"
+            );
+            let remedy = format!("afterwards restore that table with --table {table} --at latest");
+            if !options.allow_partial {
+                refuse!(Incomplete, "{problem}: {UNTOUCHED}; add --allow-partial, and {remedy}");
+            }
+            self.plan.warnings.push(format!("{problem}; {remedy}"));
+            tables.push(table);
+        }
+        Ok(tables)
     }
 
     /// Each restore, and whether it deletes new keys.
@@ -380,23 +407,6 @@ fn is_settled(backup: &Summary, dataset: &DatasetSummary, contents: &Contents, c
     let Some(last) = contents.spans.iter().rfind(is_relevant) else { return false };
     let is_absent = last.was_deleted() || last.identity() != choice.history.cluster || is_too_young(last);
     is_absent && !choice.lacking.contains(&dataset.name) && !last.has_successor_in(backup)
-}
-
-/// Refuses to pass over a table whose recovery was switched off only after the backup.
-fn check_archive_has_none_newer(backup: Option<&Summary>, choice: &Choice<'_>) -> Result<()> {
-    for Reach { span, until_us, .. } in &choice.switched_off {
-        let table = &span.table;
-        let until = timestamp(*until_us);
-        if backup.is_none_or(|backup| backup.started < until) {
-            refuse!(
-                Incomplete,
-                "the archive has the table {table} only up to {until}, when its recovery was switched off, and no \
-                 backup is newer: {UNTOUCHED}; add --allow-partial, and afterwards restore that table with --table \
-                 {table} --at latest"
-            );
-        }
-    }
-    Ok(())
 }
 
 fn restore_options(options: &RecoverOptions) -> RestoreOptions {

@@ -237,12 +237,18 @@ async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -
     let backend = context.backend;
     require_archiver(backend).await?;
     backend.activate(Feature::Logs).await?;
-    let wanted = definition.restore.clone();
+    let wanted = definition.clone();
     let (table, is_new) = context.catalog.find_or_create(backend, name, definition, None).await?;
     // A client may time out while its call waits for the archiver. Its retry then finds that call's restore under way.
-    if !is_new && (table.definition.restore != wanted || table.definition.deleting) {
+    if !is_new && !is_same_restore(&table.definition, &wanted) {
         return Err(error("TableAlreadyExistsException", format!("Table already exists: {name}")));
     }
     context.used = vec![table.name.clone()];
     Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::default(), context) }))
+}
+
+fn is_same_restore(stored: &Definition, wanted: &Definition) -> bool {
+    stored.restore == wanted.restore
+        && stored.billing.encryption == wanted.billing.encryption
+        && template::write(stored) == template::write(wanted)
 }

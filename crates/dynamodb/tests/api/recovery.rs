@@ -270,6 +270,8 @@ fn a_restore_needs_a_time_outside_the_gaps_and_the_rights_for_both_tables() {
     assert_eq!(begun["TableDescription"]["TableStatus"], "CREATING");
     assert_eq!(node.ok("RestoreTableToPointInTime", at(60)), begun);
     node.refuses("RestoreTableToPointInTime", at(61), "already exists");
+    let limited = json!({"OnDemandThroughputOverride": {"MaxReadRequestUnits": 5}});
+    node.refuses("RestoreTableToPointInTime", with(at(60), limited), "already exists");
     let copy = json!({"TableName": "copy"});
     node.refuses("Scan", copy.clone(), "is being restored");
     let id = send(&node, archiver(1, "here")).tables.iter().find(|table| table.restore.is_some()).unwrap().id;

@@ -68,7 +68,7 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
     }));
     world.add::<DynamoTable>("users", spec.clone()).await;
     world.table_is("users", "ClusterNotFound").await;
-    world.create(3, json!({"dynamodb": {}})).await;
+    world.create(3, json!({"dynamodb": {"tableLimits": "Ignore"}})).await;
     world.table_is("users", "ClusterNotReady").await;
     let engine = Engine::start(&world).await;
     world.table_is("users", "Active").await;
@@ -104,7 +104,7 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
     assert_eq!(tags["Tags"], json!([{"Key": "dynamo-k8s.io/resource", "Value": "users"}]));
 
     let limits = |units| json!({"onDemandThroughput": {"maxReadRequestUnits": 9, "maxWriteRequestUnits": units}});
-    assert_eq!(world.edit_table("users", limits(json!(7)), "Active").await, "the table is as its spec says");
+    assert!(world.edit_table("users", limits(json!(7)), "Active").await.contains("limits nothing"));
     assert_eq!(engine.described().await["OnDemandThroughput"]["MaxWriteRequestUnits"], 7);
     world.edit_table("users", limits(Value::Null), "Active").await;
     let left = json!({"MaxReadRequestUnits": 9});

@@ -1,4 +1,4 @@
-# Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this.
+# Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

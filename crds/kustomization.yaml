@@ -1,4 +1,4 @@
-# Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this.
+# Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # From nothing: helm install, kubectl apply, and three nodes serve. A pod without credentials is refused.
-# subject: crates/operator-planner/src/founding.rs crates/operator/src/render/stateful_set.rs
+# subject: crates/kubernetes/operator-planner/src/founding.rs crates/kubernetes/operator/src/render/stateful_set.rs
 # subject: charts/dynamo-operator/templates/deployment.yaml e2e/lib/stranger.py crates/kubectl/src/credentials.rs
 
 begins "the operator, by its chart"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Three nodes become six and then four while a test client writes. Then the spec changes again during a resize.
-# subject: crates/operator-planner/src/scale_up.rs crates/operator-planner/src/scale_down.rs
+# subject: crates/kubernetes/operator-planner/src/scale_up.rs crates/kubernetes/operator-planner/src/scale_down.rs
 claims() { k get pvc -l dynamo-k8s.io/cluster=shop -o name | wc -l; }
 
 begins "three nodes, and a test client"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Machines are killed. One comes back, one is tainted as out of service, and one is deleted. Two disks are given up.
-# subject: crates/operator-planner/src/replacement.rs crates/operator/src/observe/machines.rs
+# subject: crates/kubernetes/operator-planner/src/replacement.rs crates/kubernetes/operator/src/observe/machines.rs
 
 begins "three nodes, and a test client"
 # Kubernetes evicts the pods of a lost machine sooner than by default, to keep tests short.

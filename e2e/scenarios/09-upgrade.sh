@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # An open cluster of 0.5.0 is closed and upgraded as UPGRADE.md says, and no call fails. A bad image stops at one pod.
-# subject: crates/operator-planner/src/restarts.rs crates/operator/src/render/template.rs
-# subject: crates/operator/src/status/pod_problems.rs crates/operator/src/undecided.rs e2e/lib/default_client.py
+# subject: crates/kubernetes/operator-planner/src/restarts.rs crates/kubernetes/operator/src/render/template.rs
+# subject: crates/kubernetes/operator/src/status/pod_problems.rs crates/kubernetes/operator/src/undecided.rs e2e/lib/default_client.py
 not_ready() { k get pods -l dynamo-k8s.io/cluster=shop -o json | jq '[.items[] | select(all(.status.containerStatuses[]?; .ready) | not)] | length'; }
 is_ready() { # POD IMAGE
   local said

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Certificates and their authority rotate with no restart or failed write. Nodes also restart without the operator.
-# subject: crates/operator-planner/src/certificates.rs crates/operator/src/authority/signer.rs
+# subject: crates/kubernetes/operator-planner/src/certificates.rs crates/kubernetes/operator/src/authority/signer.rs
 # subject: crates/node/src/tls/signer.rs
 fingerprints() { k get dynamocluster shop -o jsonpath='{.status.tls.authorities[*].fingerprint}'; }
 certificates() { asked shop-a-0 status -o json | jq -r '[.nodes[].certificate] | sort | join(" ")'; }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The operator is killed again and again in the middle of a scale-down.
-# subject: crates/operator/src/leader.rs crates/operator-planner/src/disruption_slot.rs
+# subject: crates/kubernetes/operator/src/leader.rs crates/kubernetes/operator-planner/src/disruption_slot.rs
 
 begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A disk fills up and is reported, while the other nodes go on. A larger size in the spec repairs it online.
-# subject: crates/operator-planner/src/volumes.rs crates/node/src/lifecycle/disk.rs
+# subject: crates/kubernetes/operator-planner/src/volumes.rs crates/node/src/lifecycle/disk.rs
 # The distinct sizes that the claims have at a JSON path. They are converted to bytes, because their units differ.
 sizes() { k get pvc -l dynamo-k8s.io/cluster=shop -o jsonpath="{range .items[*]}{$1}{'\n'}{end}" | numfmt --from=auto | sort -u | tr '\n' ' '; }
 claims_have() { # SIZE

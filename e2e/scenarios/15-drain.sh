@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Two workers are drained at once: one pod is evicted at a time, and no quorum is lost.
-# subject: crates/operator-planner/src/pdb.rs crates/operator/src/render/budget.rs
+# subject: crates/kubernetes/operator-planner/src/pdb.rs crates/kubernetes/operator/src/render/budget.rs
 
 begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'

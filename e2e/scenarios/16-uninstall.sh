@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # A deleted cluster returns from its volumes, another leaves nothing behind, and the operator and CRD are uninstalled.
-# subject: crates/operator-planner/src/record.rs crates/operator/src/act/ownership.rs
-# subject: crates/operator/src/apply/orphans.rs
+# subject: crates/kubernetes/operator-planner/src/record.rs crates/kubernetes/operator/src/act/ownership.rs
+# subject: crates/kubernetes/operator/src/apply/orphans.rs
 definition=dynamoclusters.dynamo-k8s.io
 kinds=statefulsets,pods,services,configmaps,secrets,pdb,networkpolicies,serviceaccounts,pvc,servicemonitors,controllerrevisions
 left() { k get $kinds -l dynamo-k8s.io/cluster=shop -o name; }

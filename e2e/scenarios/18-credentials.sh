@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Clients authenticate by token or certificate. Nodes use external certificates, which are rotated by hand.
-# subject: crates/operator/src/authority/credentials.rs crates/node/src/tls/watch.rs e2e/lib/authority.sh
+# subject: crates/kubernetes/operator/src/authority/credentials.rs crates/node/src/tls/watch.rs e2e/lib/authority.sh
 lives() { k get pods -l "dynamo-k8s.io/cluster=$1" -o json | jq -c '[.items[] | [.metadata.uid, .status.containerStatuses[].restartCount]] | sort'; }
 # kd, with a user's credentials.
 with_token() { DYNAMO_TOKEN_FILE=$papers/$1.token kd -c vault "${@:2}"; }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # One node, weights, and zones that come and go. Each impossible spec is explained, and works once it is corrected.
-# subject: crates/operator-planner/src/zones.rs crates/operator/src/observe/zones.rs
+# subject: crates/kubernetes/operator-planner/src/zones.rs crates/kubernetes/operator/src/observe/zones.rs
 tokens_of() { k get dynamocluster mixed -o jsonpath="{.status.nodes[?(@.name=='$1')].tokens}"; }
 nothing_of() { # CLUSTER: for wait_for
   local left

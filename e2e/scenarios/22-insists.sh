@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A restart waits because a machine is off. A user forces the restart, although ranges lose their quorum.
-# subject: crates/operator-planner/src/quorum.rs
+# subject: crates/kubernetes/operator-planner/src/quorum.rs
 restarted() { # LIFE...: none of these is there any more. For wait_for.
   local life
   for life in "$@"; do [[ " $(lives_of shop) " != *" $life "* ]] || { echo "not all were restarted; $(kd why | tr '\n' ' ')"; return 1; }; done

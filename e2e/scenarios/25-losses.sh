@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Two of three disks are lost, and later all. Each loss is reported, and holds up backups, until a person accepts it.
-# subject: crates/protocol/maintenance/src/loss crates/node/src/losses crates/operator/src/losses.rs
+# subject: crates/protocol/cluster/maintenance/src/loss crates/node/src/losses crates/kubernetes/operator/src/losses.rs
 
 disks_are_lost() { # POD...
   k delete pvc "${@/#/data-}" --wait=false >/dev/null

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A node and the archiver are killed under transfers, a table is deleted, and a restore has the second before.
-# subject: crates/operator/src/backups/archiver.rs crates/backup/src/archive/archiver.rs e2e/lib/bank_client.py
+# subject: crates/kubernetes/operator/src/backups/archiver.rs crates/tools/backup/src/archive/archiver.rs e2e/lib/bank_client.py
 
 transfers() {
   (k logs deployment/web --tail=5 2>/dev/null || true) | awk '$2 == "transfers" { last = $1 } END { print last + 0 }'

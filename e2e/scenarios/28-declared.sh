@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # The Twitter example is declared in a folder. An index is added, the key is rotated, and the cluster hibernates.
 # Its trigger outlives its pod, its handler and the hibernation.
-# subject: crates/operator/src/declared crates/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
+# subject: crates/kubernetes/operator/src/declared crates/kubernetes/operator-planner/src/hibernation.rs e2e/lib/declared_client.py
 # subject: docs/examples/twitter/kubernetes crates/kubectl/src/dynamodb.rs
 example=$e2e/../docs/examples/twitter
 machine=$DYNAMO_E2E_CLUSTER-control-plane

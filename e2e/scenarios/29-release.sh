@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # The packaged chart upgrades the operator of 0.5.0, and restarts no node. The one manifest installs an operator too.
-# subject: .ci/release .ci/released crates/operator/src/render/pod.rs
+# subject: .ci/release .ci/released crates/kubernetes/operator/src/render/pod.rs
 work=$(mktemp -d)
 undoes nothing_is_installed
 undoes "rm -rf $work"

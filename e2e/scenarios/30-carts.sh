@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # A zone is cut off, both sides change one cart over HTTP, and the healed cluster has the right cart.
-# subject: crates/node/src/front/http/transport.rs crates/protocol/version/src/types.rs crates/operator/src/buckets.rs
+# subject: crates/node/src/front/http/transport.rs crates/protocol/buckets/version/src/types.rs crates/kubernetes/operator/src/buckets.rs
 
 # Each zone's node has a port on its own machine, which no cut between pods affects.
 declare -A ports=([a]=30741 [b]=30742 [c]=30743)

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # One helm release fails, installs, renames its table, is pruned, and comes back after the loss of all volumes.
-# subject: crates/operator/src/readiness.rs crates/operator/src/status/ready.rs crates/operator-planner/src/tables.rs
+# subject: crates/kubernetes/operator/src/readiness.rs crates/kubernetes/operator/src/status/ready.rs crates/kubernetes/operator-planner/src/tables.rs
 release=$(mktemp -d)
 undoes "rm -rf $release"
 

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # All nodes move to another storage class. Without its founders, the cluster then fills an empty disk and grows.
-# subject: crates/protocol/maintenance/src/consensus/spread.rs
+# subject: crates/protocol/cluster/maintenance/src/consensus/spread.rs
 zones=('{"name": "a"}' '{"name": "b"}' '{"name": "c"}')
 
 has_moved() { # ZONE. For wait_for.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # The runbook of regions under load: a region is lost with its volumes, is rebuilt from its manifests, and rejoins.
 # Before that, its link outlives a new authority in the other region.
-# subject: crates/operator/src/replicator.rs crates/operator/src/replicated.rs crates/crd/src/region.rs
+# subject: crates/kubernetes/operator/src/replicator.rs crates/kubernetes/operator/src/replicated.rs crates/kubernetes/crd/src/region.rs
 # subject: crates/cli/src/commands/replicate.rs e2e/lib/region_client.py
 machine=$DYNAMO_E2E_CLUSTER-control-plane
 image=$("$e2e/images/boto3")

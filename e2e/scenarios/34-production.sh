@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Flux runs the production example with a mesh and a default deny. It loses a machine, and twice its namespace.
-# subject: manifests/production e2e/lib/platform.sh crates/operator/src/render/deployment.rs crates/operator/src/identity.rs
+# subject: manifests/production e2e/lib/platform.sh crates/kubernetes/operator/src/render/deployment.rs crates/kubernetes/operator/src/identity.rs
 # seconds: 900 1800
 # shellcheck source=../lib/platform.sh
 . "$e2e/lib/platform.sh"

@@ -1,7 +1,7 @@
 """Random requests for a table. Few names and values are used, so that requests often meet each other's items.
 
 The generator avoids the cases in which dynoxide differs from DynamoDB. dynoxide_differences.txt lists them, and
-crates/dynamodb tests them.
+crates/dynamodb/dynamodb-server tests them.
 """
 
 import random

@@ -1,5 +1,5 @@
 //! Checks that the chart's alerts and dashboards only use metrics that nodes have. For the operator's metrics, see
-//! crates/operator/tests.
+//! crates/kubernetes/operator/tests.
 
 use std::collections::BTreeSet;
 

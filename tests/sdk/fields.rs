@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, process::Command};
 
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     Operation,
     fields::{Field, Rule},
 };
@@ -107,7 +107,7 @@ fn each_field_of_the_newest_sdk_is_obeyed_or_refused_or_listed_as_harmless() {
                     // Only an operation that reads a value can notice its type.
                     Some(_) => expect("read", name, of_wrong_type, "SerializationException"),
                 }
-                // The calls for items check their other parameters first. The tests of `dynamo-dynamodb` have them.
+                // The calls for items check their other parameters first. The tests of `dynamo-dynamodb-server` have them.
                 let is_obeyed = matches!(leaf.field(operation.fields()), Some((_, Rule::Obeyed)));
                 if is_obeyed && leaf.shape.ends_with("Arn") && *operation > Operation::ExecuteTransaction {
                     expect("checked for its account", name, leaf.request(json!(FOREIGN_ARN)), "AccessDeniedException");
@@ -115,7 +115,10 @@ fn each_field_of_the_newest_sdk_is_obeyed_or_refused_or_listed_as_harmless() {
             }
         }
     }
-    assert!(undecided.is_empty(), "crates/dynamodb/src/fields/model.rs lacks these fields: {undecided:#?}");
+    assert!(
+        undecided.is_empty(),
+        "crates/dynamodb/dynamodb-server/src/fields/model.rs lacks these fields: {undecided:#?}"
+    );
     assert!(faults.is_empty(), "{faults:#?}");
     assert_eq!(seen.len(), 4, "{seen:?}");
     println!("{seen:?}");

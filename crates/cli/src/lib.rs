@@ -20,7 +20,7 @@ mod typed;
 
 use std::process::ExitCode;
 
-use dynamo_exchange as exchange;
+use dynamo_import_export as exchange;
 use dynamo_terminal::{called, failure, progress};
 
 /// Runs the command that the arguments of this process name.

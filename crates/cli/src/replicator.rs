@@ -1,4 +1,4 @@
-//! Runs a [replicator](dynamo_database::regions::replicator) with real connections.
+//! Runs a [replicator](dynamo_table_layer::regions::replicator) with real connections.
 
 use std::{
     collections::BTreeMap,
@@ -9,13 +9,13 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Records};
-use dynamo_database::regions::{
+use dynamo_item::codec::Codec;
+use dynamo_table_layer::regions::{
     REGIONS_MAX,
     calls::{LinkCall, LocalCall},
     check_region_name,
     replicator::{Route, Settings, Surroundings, replicate},
 };
-use dynamo_item::codec::Codec;
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::sleep;
 

@@ -1,4 +1,4 @@
-//! The task that drives hinted handoff, [`dynamo_request::Handoff`]. The engine, the background links and gossip send
+//! The task that drives hinted handoff, [`dynamo_bucket_requests::Handoff`]. The engine, the background links and gossip send
 //! their events to it.
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Handoff,
     hinted_handoff::{Event, TICK_US},
 };

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use dynamo_request::Waiter;
-use dynamo_storage::{
+use dynamo_bucket_requests::Waiter;
+use dynamo_store::{
     Applied, Busy, Completion, Outcome, Store, StoreError,
     tables::{Detail, TableOutcome},
 };

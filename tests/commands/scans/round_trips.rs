@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_client::{Client, Code, Records, Stored};
-use dynamo_dynamodb::portable::{ItemFormat, with_keys};
+use dynamo_dynamodb_server::portable::{ItemFormat, with_keys};
 use dynamo_test_cluster::{
     nodes::Nodes,
     scans::{

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use dynamo_dynamodb::signature::Secret;
+use dynamo_dynamodb_server::signature::Secret;
 use dynamo_frames::{Call, Exchange, Incoming, Limits};
 use dynamo_test_cluster::{cluster::PATIENCE, nodes::Nodes, pki::Pki};
 use dynamo_tls::{Caller, Connector};

@@ -13,7 +13,7 @@ use dynamo_bench_micro::{
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::Ring;
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
 use dynamo_version::{ContextCodec, SiblingSet};
 use gungraun::{library_benchmark, library_benchmark_group, main};
 

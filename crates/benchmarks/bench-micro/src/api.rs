@@ -3,14 +3,14 @@
 use std::{future::ready, time::Duration};
 
 use bytes::Bytes;
-use dynamo_database::{DatabaseError, backend::Feature, streams::StreamLimits};
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     Api, Backend, BoxFuture, Call, Operation, Rights, Setting,
     attempt::{ATTEMPT_HEADER, CallAttempt, INVOCATION_HEADER},
     signature::{Secret, Signed},
 };
 use dynamo_item::{Error, Request, Response, WallClock};
 use dynamo_ring::PartitionCount;
+use dynamo_table_layer::{DatabaseError, backend::Feature, streams::StreamLimits};
 use futures_util::FutureExt;
 use http::request::Parts;
 use parking_lot::Mutex;

@@ -7,11 +7,11 @@ use dynamo_item::{Error, Request, Response, codec::Codec};
 use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
-use dynamo_storage::{
+use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
     tables::TableOutcome,
 };
-use dynamo_table::{
+use dynamo_table_replication::{
     ClockReading, Effect, Fitness, Settings, Tables,
     message::{Answer, Question},
 };
@@ -64,8 +64,8 @@ impl Home {
             clock_jump_us: 0,
             in_flight: 1,
             receipt_bytes: 1 << 20,
-            evaluate: dynamo_dynamodb::evaluate,
-            is_deletion: dynamo_dynamodb::is_deletion,
+            evaluate: dynamo_dynamodb_server::evaluate,
+            is_deletion: dynamo_dynamodb_server::is_deletion,
         };
         let upkeep = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
         let maintenance = Maintenance::new(id, 0, config, &Kept::default(), upkeep, (0, 0)).expect("a first ring");

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring};
-use dynamo_storage::{RecordKey, record::Record};
+use dynamo_store::{RecordKey, record::Record};
 use dynamo_version::{Actor, Causality, ContextCodec, Dot, Mode, Payload, SiblingSet, Timestamp};
 use smallvec::SmallVec;
 

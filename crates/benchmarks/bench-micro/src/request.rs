@@ -2,7 +2,7 @@
 //! request path that ships, with all decoding, storing, encoding and merging. There is no socket, thread or disk.
 
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     ClientRequest, ClientResponse,
     buckets::{BucketSettings, BucketTable},
 };

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_client::{Client, Put};
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use crate::{
@@ -62,7 +62,7 @@ impl From<dynamo_client::Error> for Miss {
 
 impl From<CallError> for Miss {
     fn from(error: CallError) -> Self {
-        let code = if let dynamo_consumers::Error::Api { name, .. } = &error.0 {
+        let code = if let dynamo_copy_and_trigger::Error::Api { name, .. } = &error.0 {
             name.clone()
         } else {
             "Unreachable".to_owned()

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 
 use dynamo_client::Code;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use crate::{

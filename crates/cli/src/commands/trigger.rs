@@ -3,14 +3,14 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     host::Server,
     trigger::{
         Gap, Handler, Settings, State, Store, Trigger,
         filter::{self, PATTERNS_MAX, Pattern},
     },
 };
-use dynamo_dynamodb::streams::{Start, Watermark};
+use dynamo_dynamodb_server::streams::{Start, Watermark};
 use dynamo_process::signals::Stop;
 use indicatif::HumanCount;
 use reqwest::Url;

@@ -4,8 +4,8 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use dynamo_client::Records;
-use dynamo_consumers::Error;
-use dynamo_dynamodb::{
+use dynamo_copy_and_trigger::Error;
+use dynamo_dynamodb_server::{
     Operation,
     streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
 };

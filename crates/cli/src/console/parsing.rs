@@ -1,6 +1,6 @@
 //! Tells the pages what the API's own parsers make of a text, so that no page needs a grammar of its own.
 
-use dynamo_dynamodb::{StatementOutline, sortable_number};
+use dynamo_dynamodb_server::{StatementOutline, sortable_number};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
@@ -56,7 +56,7 @@ mod tests {
             ("/* SELECT */ DELETE FROM \"a.b\" WHERE p = 1", false),
         ] {
             assert_eq!(statement(text).unwrap(), json!({ "table": "a.b", "selects": selects }));
-            assert_eq!(dynamo_dynamodb::is_select(text), selects);
+            assert_eq!(dynamo_dynamodb_server::is_select(text), selects);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Signs the pages' calls of the DynamoDB API with the user's access key, and passes them on. So a page never has the
 //! secret, and the port need not allow its origin.
 
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::Mutex;

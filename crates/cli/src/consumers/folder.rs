@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error,
     host::{Entry, Folder},
 };

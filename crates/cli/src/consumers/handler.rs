@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     host::{Function, HttpResponse, Invocation, LocalBoxFuture},
     trigger::BODY_BYTES_MAX,
 };

@@ -1,4 +1,4 @@
-//! Gives `dynamo_consumers` what it lacks: the clocks, the terminal, HTTP and the folder of `--state`.
+//! Gives `dynamo_copy_and_trigger` what it lacks: the clocks, the terminal, HTTP and the folder of `--state`.
 
 mod folder;
 mod handler;
@@ -6,12 +6,12 @@ mod keys;
 
 use std::{rc::Rc, time::Duration};
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error,
     calls::Client,
     host::{Host, HttpResponse, LocalBoxFuture, Server},
 };
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::Instant;

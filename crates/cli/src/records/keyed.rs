@@ -2,7 +2,7 @@
 
 use std::{io, ops::ControlFlow};
 
-use dynamo_exchange::input::{Input, split};
+use dynamo_import_export::input::{Input, split};
 
 use super::{
     Record,

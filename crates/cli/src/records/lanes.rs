@@ -3,7 +3,7 @@
 
 use std::{future::Future, ops::ControlFlow};
 
-use dynamo_exchange::input::Input;
+use dynamo_import_export::input::Input;
 use dynamo_text::NotText;
 use tokio::{sync::mpsc, task::JoinSet};
 use xxhash_rust::xxh3::xxh3_64;

@@ -15,8 +15,8 @@ use std::{
 use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use dynamo_client::CallerFiles;
-use dynamo_consumers::{Error, calls, host::HttpResponse};
-use dynamo_dynamodb::Operation;
+use dynamo_copy_and_trigger::{Error, calls, host::HttpResponse};
+use dynamo_dynamodb_server::Operation;
 use reqwest::{Certificate, Client, ClientBuilder, Url, redirect::Policy};
 use serde_json::Value;
 
@@ -84,7 +84,7 @@ pub fn unsent(failure: Failure) -> Error {
 /// Whether a call changes nothing.
 pub fn only_reads(operation: Operation, parameters: &Value) -> bool {
     match operation {
-        Operation::ExecuteStatement => parameters["Statement"].as_str().is_some_and(dynamo_dynamodb::is_select),
+        Operation::ExecuteStatement => parameters["Statement"].as_str().is_some_and(dynamo_dynamodb_server::is_select),
         _ => ["Describe", "List", "Get", "Query", "Scan"].iter().any(|verb| operation.name().starts_with(verb)),
     }
 }

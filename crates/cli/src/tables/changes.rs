@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_dynamodb::{Operation, portable::settings};
+use dynamo_dynamodb_server::{Operation, portable::settings};
 use serde_json::{Value, json};
 
 use super::{

@@ -1,7 +1,7 @@
 //! Creates tables from their definitions, and writes the items that belong to these.
 
 use clap::Args;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::json;
 
 use super::{

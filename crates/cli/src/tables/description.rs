@@ -1,7 +1,7 @@
 //! Asks for the names and the descriptions of tables.
 
-pub use dynamo_consumers::description::{Description, list, text};
-use dynamo_dynamodb::Operation;
+pub use dynamo_copy_and_trigger::description::{Description, list, text};
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use super::api::{Api, CallError};

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_backup::location::{Audience, Credentials, Error, Keys, Lookup};
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     regions::NO_RELAY_HEADER,
     signature::{LOCAL_REGION, Secret, Sender},
 };

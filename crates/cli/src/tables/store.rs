@@ -8,8 +8,8 @@ use std::{
 use async_trait::async_trait;
 use backon::{ExponentialBuilder, Retryable};
 use dynamo_client::Stored;
-use dynamo_consumers::{Error, calls::LOST_WRITE_MS};
-use dynamo_dynamodb::{
+use dynamo_copy_and_trigger::{Error, calls::LOST_WRITE_MS};
+use dynamo_dynamodb_server::{
     ApiError, Operation,
     portable::{self, ItemFormat, settings},
 };

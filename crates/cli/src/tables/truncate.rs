@@ -5,8 +5,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_consumers::calls::{BATCH_ITEMS, Client};
-use dynamo_dynamodb::Operation;
+use dynamo_copy_and_trigger::calls::{BATCH_ITEMS, Client};
+use dynamo_dynamodb_server::Operation;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 

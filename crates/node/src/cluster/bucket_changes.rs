@@ -7,9 +7,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_gossip::{BUCKETS_MAX, BucketMode, Disk, Founding, Message, PeerState};
 use dynamo_maintenance::{BucketChange, BucketError};
-use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_ring::{Member, NodeId};
 use dynamo_wire::{
     PEER_PROTOCOL_AGREED_BUCKETS,

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_gossip::{Bucket, BucketState};
 use dynamo_maintenance::BucketChange;
-use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::v1::CreateBucketResponse;
 
 use super::{bucket_changes::conflict, features::Feature, membership::Membership};

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use arc_swap::ArcSwap;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Refused,
     buckets::{BucketSettings, BucketTable},
 };

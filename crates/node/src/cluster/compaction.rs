@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use dynamo_gossip::PeerState;
 use dynamo_maintenance::compaction::{Claim, rivals};
 use dynamo_ring::NodeId;
-use dynamo_storage::{CompactionPhase, CompactionStatus};
+use dynamo_store::{CompactionPhase, CompactionStatus};
 use dynamo_wire::v1::{CompactionTurnRequest, compaction_turns_client::CompactionTurnsClient};
 use futures_util::future::join_all;
 use tokio::sync::watch;

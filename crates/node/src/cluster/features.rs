@@ -4,9 +4,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use dynamo_bucket_requests::Refused;
 use dynamo_gossip::{Founding, Gossip, PeerState};
 use dynamo_maintenance::ChangeError;
-use dynamo_request::Refused;
 use dynamo_ring::{
     Member, NodeId,
     ring_config::{RingConfig, TABLE_PARTITIONS_MAX},

@@ -4,11 +4,11 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use dynamo_bucket_requests::{Lost, Standing, buckets::BucketSettings, hinted_handoff};
 use dynamo_gossip::{Bucket, Disk, Effect, Effects, Founding, Gossip, Load, Message, Phase, Target};
 use dynamo_maintenance::admin::{edits::Known, unheard::Unheard};
-use dynamo_request::{Lost, Standing, buckets::BucketSettings, hinted_handoff};
 use dynamo_ring::{NodeId, ring_config::RingConfig};
-use dynamo_storage::{DiskState, Op, StoreError};
+use dynamo_store::{DiskState, Op, StoreError};
 use dynamo_wire::v1::{GossipBuckets, GossipEnvelope, GossipReceipt, gossip_client::GossipClient, gossip_message};
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -445,9 +445,9 @@ pub fn load(node: &LocalNode) -> Load {
 /// Reads the bucket table that gossip has stored. It counts until the ring configuration has the buckets. If it can't
 /// be read, the node starts all the same, and refuses requests to these buckets until a peer has sent the table.
 pub fn stored_buckets(store: &crate::store::LocalStore) -> Vec<Bucket> {
-    let read = dynamo_storage::Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
+    let read = dynamo_store::Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let table = match store.read_now(&read) {
-        Ok(dynamo_storage::Outcome::Meta(Some(table))) => table,
+        Ok(dynamo_store::Outcome::Meta(Some(table))) => table,
         Ok(_) => return Vec::new(),
         Err(error) => {
             tracing::error!(

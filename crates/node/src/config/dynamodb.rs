@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use dynamo_database::streams::StreamLimits;
-use dynamo_dynamodb::{DEFAULT_ACCOUNT, Declarations, TableLimits};
+use dynamo_dynamodb_server::{DEFAULT_ACCOUNT, Declarations, TableLimits};
+use dynamo_table_layer::streams::StreamLimits;
 use serde::{Deserialize, Serialize};
 
 use super::check::Problems;

@@ -4,7 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::Kind;
-use dynamo_database::{
+use dynamo_bucket_requests::Refused;
+use dynamo_dynamodb_server::{
+    Api, Call, Database, Operation, Outcome, Setting,
+    regions::{self, RegionStatus},
+};
+use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
+use dynamo_ring::PartitionCount;
+use dynamo_table_layer::{
     Backend, DatabaseError,
     backend::Feature,
     catalog,
@@ -12,14 +19,7 @@ use dynamo_database::{
     tasks::{TaskBackend, TaskReport},
     transactions::request_past_locks,
 };
-use dynamo_dynamodb::{
-    Api, Call, Database, Operation, Outcome, Setting,
-    regions::{self, RegionStatus},
-};
-use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
-use dynamo_request::Refused;
-use dynamo_ring::PartitionCount;
-use dynamo_table::Tables;
+use dynamo_table_replication::Tables;
 use dynamo_wire::v1::ErrorCode;
 use futures_util::future::BoxFuture;
 use tokio::{sync::watch, task::yield_now, time::sleep};

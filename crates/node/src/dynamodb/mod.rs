@@ -1,4 +1,4 @@
-//! Runs the DynamoDB API on this node's tables. [`dynamo_dynamodb`] knows what the calls mean, and
+//! Runs the DynamoDB API on this node's tables. [`dynamo_dynamodb_server`] knows what the calls mean, and
 //! [`crate::front::dynamodb`] receives them.
 //!
 //! | module | what it is for |

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use dynamo_database::tasks::{TaskKind, TaskReport};
-use dynamo_dynamodb::Outcome;
+use dynamo_dynamodb_server::Outcome;
+use dynamo_table_layer::tasks::{TaskKind, TaskReport};
 use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
@@ -191,7 +191,7 @@ impl Series {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_database::tasks::Progress;
+    use dynamo_table_layer::tasks::Progress;
     use metrics_exporter_prometheus::PrometheusBuilder;
 
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_database::regions::records::FlowState;
-use dynamo_dynamodb::regions::RegionStatus;
+use dynamo_dynamodb_server::regions::RegionStatus;
+use dynamo_table_layer::regions::records::FlowState;
 use metrics::{Label, describe_gauge, gauge};
 
 /// Further tables of a link share the label `(other)`.

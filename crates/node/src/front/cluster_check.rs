@@ -3,7 +3,7 @@
 //!
 //! Clients that name no cluster are served: those that do not know their cluster yet, and other programs.
 
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
 use dynamo_wire::{CLUSTER_METADATA, v1::ErrorCode};
 use http::HeaderMap;
 

@@ -9,8 +9,8 @@ use std::{
 };
 
 use dynamo_admission::{Intent, Kind, Right};
+use dynamo_bucket_requests::{ClientRequest, Refused};
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
-use dynamo_request::{ClientRequest, Refused};
 use dynamo_wire::{
     CLUSTER_METADATA, SESSION_PATH,
     v1::{ErrorCode, SessionEnd, SessionRequest, SessionResponse, session_request, session_response::Response},

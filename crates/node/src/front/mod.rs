@@ -36,8 +36,8 @@ mod visitor;
 use std::sync::Arc;
 
 use dynamo_admission::{Caller, Denial, Intent, Kind, Limits, Right, Rights};
-use dynamo_dynamodb::TableLimits;
-use dynamo_request::{Answer, ClientRequest, Refused};
+use dynamo_bucket_requests::{Answer, ClientRequest, Refused};
+use dynamo_dynamodb_server::TableLimits;
 use dynamo_wire::{
     DEFAULT_BUCKET,
     v1::{ErrorCode, WriteRequest, write_request::Change},

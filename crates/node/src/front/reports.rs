@@ -6,7 +6,7 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use dynamo_admission::{FlowId, Limit, LimitId, Pressure, Spending};
-use dynamo_request::Standing;
+use dynamo_bucket_requests::Standing;
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{
     DoorFlow, DoorReport, DoorSpending, door_peer_client::DoorPeerClient, door_peer_server::DoorPeer,

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use dynamo_admission::{Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, Rights, Seat, Tab};
-use dynamo_dynamodb::{LimitKind, Meter, Outcome, TableLimits};
+use dynamo_dynamodb_server::{LimitKind, Meter, Outcome, TableLimits};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 

@@ -12,9 +12,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_dynamodb::KeySpace;
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
+use dynamo_dynamodb_server::KeySpace;
 use dynamo_item::{Action, Mutation, Reader, Request, Response, TableId, partition_of, transaction::Step};
-use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{ErrorCode, HotKey, NodeSample};
 use parking_lot::Mutex;
 use slab::Slab;

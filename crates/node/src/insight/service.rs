@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::Right;
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, Standing};
 use dynamo_item::partition_of;
-use dynamo_request::{ClientRequest, ClientResponse, Refused, Standing};
 use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_wire::v1::{
     ErrorCode, Explanation, FetchRequest, GetRequest, HotKeysRequest, HotKeysResponse, LoadRequest, LoadResponse,

@@ -6,7 +6,7 @@ use anyhow::Context;
 use dynamo_files::{Readers, write_atomically};
 use dynamo_maintenance::Started;
 use dynamo_ring::NodeId;
-use dynamo_storage::{
+use dynamo_store::{
     DataDir, Durability as StoreDurability, Identity as Minting, Opened, Settings as StoreSettings,
     engine::MemoryEngine,
 };
@@ -72,7 +72,7 @@ pub async fn open_store(
     let opened = tokio::task::spawn_blocking(move || match engine {
         EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),
         EngineKind::Memory => {
-            LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_storage::disk_probe(&dir))
+            LocalStore::in_memory(MemoryEngine::new(), settings, minting, dynamo_store::disk_probe(&dir))
         }
     });
     let (store, found) = opened.await.context("opening the store")??;

@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
+use dynamo_bucket_requests::Standing;
 use dynamo_gossip::Phase;
-use dynamo_request::Standing;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::probes::Readiness;

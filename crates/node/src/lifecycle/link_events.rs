@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dynamo_request::{Class, Lost, Standing, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Class, Lost, Standing, coordinator, hinted_handoff};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 

@@ -10,7 +10,7 @@ use dynamo_maintenance::{
     driver::{Departure, Start, Verdict},
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
-use dynamo_table::Tables;
+use dynamo_table_replication::Tables;
 use dynamo_version::ContextCodec;
 use futures_util::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};

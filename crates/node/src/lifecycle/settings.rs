@@ -1,8 +1,8 @@
 //! Derives the settings of a node's parts from its configuration.
 
+use dynamo_bucket_requests::Durability;
 use dynamo_gossip::NodeInfo;
 use dynamo_maintenance::driver::Start;
-use dynamo_request::Durability;
 use dynamo_ring::NodeId;
 
 use crate::{
@@ -11,9 +11,9 @@ use crate::{
     lifecycle::identity::Identity,
 };
 
-pub fn request_settings(config: &Config) -> dynamo_request::Settings {
+pub fn request_settings(config: &Config) -> dynamo_bucket_requests::Settings {
     let (limits, timeouts) = (&config.limits, &config.timeouts);
-    dynamo_request::Settings {
+    dynamo_bucket_requests::Settings {
         key_bytes: limits.key_bytes,
         value_bytes: limits.value_bytes,
         entries_max: limits.entries_max,
@@ -81,8 +81,8 @@ pub fn configured_info(config: &Config, member: &MemberConfig) -> NodeInfo {
 }
 
 /// The settings of the tables.
-pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_table::Settings {
-    dynamo_table::Settings {
+pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_table_replication::Settings {
+    dynamo_table_replication::Settings {
         me,
         incarnation: start.started.incarnation,
         nonce: start.started.nonce,
@@ -90,8 +90,8 @@ pub fn table_settings(config: &Config, me: NodeId, start: &Start) -> dynamo_tabl
         clock_jump_us: config.timeouts.clock_jump_ms * 1000,
         in_flight: config.limits.inflight,
         receipt_bytes: (config.limits.request_mib() << 20) as usize / 4,
-        evaluate: dynamo_dynamodb::evaluate,
-        is_deletion: dynamo_dynamodb::is_deletion,
+        evaluate: dynamo_dynamodb_server::evaluate,
+        is_deletion: dynamo_dynamodb_server::is_deletion,
     }
 }
 
@@ -101,6 +101,6 @@ mod tests {
 
     #[test]
     pub fn the_simulator_runs_requests_with_a_nodes_defaults() {
-        assert_eq!(request_settings(&Config::default()), dynamo_request::Settings::default());
+        assert_eq!(request_settings(&Config::default()), dynamo_bucket_requests::Settings::default());
     }
 }

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use dynamo_bucket_requests::Standing;
 use dynamo_gossip::PeerState;
 use dynamo_maintenance::driver::Verdict;
-use dynamo_request::Standing;
 use dynamo_ring::NodeId;
 use tokio::{
     sync::watch,

@@ -15,9 +15,9 @@ use std::{
 use anyhow::anyhow;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use dynamo_dynamodb::portable::{self, PortableTable};
+use dynamo_dynamodb_server::portable::{self, PortableTable};
 use dynamo_item::{Item, Key, TableId};
-use dynamo_storage::{Op, Outcome, Read, tables::SetAside};
+use dynamo_store::{Op, Outcome, Read, tables::SetAside};
 use serde_json::{Value, json};
 use tokio::{
     sync::{oneshot, watch},

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
+use dynamo_bucket_requests::Refused;
 use dynamo_maintenance::{ChangeError, Maintenance, loss::PossibleLoss};
-use dynamo_request::Refused;
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_wire::v1::{self, AcceptLossRequest, AcceptLossResponse, ErrorCode, losses_server::Losses};
 use jiff::Timestamp;

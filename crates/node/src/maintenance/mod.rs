@@ -19,11 +19,11 @@ pub use admin::{Asked, MaintenanceStatus, QuorumReadResult, name};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use dynamo_bucket_requests::{Class, hinted_handoff};
 use dynamo_maintenance::{
     Answer, BucketResult, ChangeError, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, StoreDone,
     driver::{self, MARK, OnDisk, OpenCalls, Sampler, Start, Verdict},
 };
-use dynamo_request::{Class, hinted_handoff};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
 pub use store::Pending;

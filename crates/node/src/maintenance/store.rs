@@ -9,7 +9,7 @@ use dynamo_maintenance::{
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
-use dynamo_storage::{Outcome, StoreError};
+use dynamo_store::{Outcome, StoreError};
 use dynamo_version::Mode;
 use parking_lot::Mutex;
 

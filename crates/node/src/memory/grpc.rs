@@ -15,7 +15,7 @@ use axum::{
     response::Response,
 };
 use bytes::Bytes;
-use dynamo_request::{Refused, memory::UNCOUNTED_BYTES};
+use dynamo_bucket_requests::{Refused, memory::UNCOUNTED_BYTES};
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Frame;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_request::memory::{BUFFERED_BYTES, UNCOUNTED_BYTES};
+use dynamo_bucket_requests::memory::{BUFFERED_BYTES, UNCOUNTED_BYTES};
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use dynamo_request::memory::BUFFERED_BYTES;
+use dynamo_bucket_requests::memory::BUFFERED_BYTES;
 use xxhash_rust::xxh3::xxh3_64;
 
 const SLOTS: usize = 4096;

@@ -11,7 +11,7 @@ mod known_sizes;
 use std::time::Duration;
 
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Refused,
     memory::{BUFFERED_BYTES, UNCOUNTED_BYTES, holding, when_sent},
 };

@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dynamo_request::memory::{BUFFERED_BYTES, holding};
+use dynamo_bucket_requests::memory::{BUFFERED_BYTES, holding};
 use futures_util::FutureExt;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},

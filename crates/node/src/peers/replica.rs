@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
+use dynamo_bucket_requests::replica;
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
-use dynamo_request::replica;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA, RING_METADATA,

@@ -1,10 +1,10 @@
 //! Answers the archiver's calls.
 
 use bytes::Bytes;
-use dynamo_database::archive::{Collect, collect, count};
-use dynamo_dynamodb::recovery;
+use dynamo_bucket_requests::Refused;
+use dynamo_dynamodb_server::recovery;
 use dynamo_item::{TableId, codec::Codec};
-use dynamo_request::Refused;
+use dynamo_table_layer::archive::{Collect, collect, count};
 use dynamo_wire::v1::{ArchiveRequest, ArchiveResponse, archive_request::Call};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use dynamo_admission::Access;
-use dynamo_dynamodb::{
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
+use dynamo_dynamodb_server::{
     ApiError,
     portable::{self, ItemFormat, PortableTable},
 };
 use dynamo_gossip::PeerState;
-use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{
     Bucket, BucketMode, Coverage, CreateDatasetResponse, Dataset, DescribeDatasetsRequest, DescribeDatasetsResponse,

@@ -6,8 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use dynamo_admission::Kind;
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_maintenance::BucketChange;
-use dynamo_request::{Refused, buckets::BucketSettings};
 use dynamo_wire::{
     generation_name,
     v1::{Bucket, Coverage, Dataset, ErrorCode, ScanRequest, StoreRequest, Task},

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use dynamo_admission::Right;
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
 use dynamo_wire::v1::{Bucket, ErrorCode, ListKeysRequest, ListKeysResponse, ScanRequest, ScanResponse};
 use futures_util::{Stream, stream};
 use tokio::task::JoinSet;

@@ -30,7 +30,7 @@ mod throttle;
 
 use std::sync::Arc;
 
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
 use dynamo_scan::Surveys;
 use dynamo_wire::v1::ErrorCode;
 use parking_lot::Mutex;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use dynamo_admission::Access;
+use dynamo_bucket_requests::{Refused, memory::when_sent};
 use dynamo_item::TableId;
-use dynamo_request::{Refused, memory::when_sent};
 use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Step, TableScan};
 use dynamo_wire::v1::{Coverage, Dataset, ErrorCode, ScanRequest, ScanResponse, dataset::Kind};

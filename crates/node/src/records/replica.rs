@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use dynamo_bucket_requests::{Host, Notice, memory::when_sent};
 use dynamo_gossip::Message;
 use dynamo_item::codec::Codec;
-use dynamo_request::{Host, Notice, memory::when_sent};
 use dynamo_scan::{Answer, Question, Served, serve};
-use dynamo_storage::{Outcome, Read, StoreError};
+use dynamo_store::{Outcome, Read, StoreError};
 use dynamo_wire::v1::{
     GossipMessage, KnownBucketsRequest, ScanMessage,
     scan_peer_server::{ScanPeer, ScanPeerServer},

@@ -6,12 +6,12 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use dynamo_admission::{Access, Cost, Intent, Kind as Work};
-use dynamo_database::transactions::request_past_locks;
-use dynamo_dynamodb::portable::ItemFormat;
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused};
+use dynamo_dynamodb_server::portable::ItemFormat;
 use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
-use dynamo_request::{ClientRequest, ClientResponse, Refused};
 use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy, place_of};
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
+use dynamo_table_layer::transactions::request_past_locks;
 use dynamo_wire::v1::{
     Dataset, DeleteRequest, ErrorCode, GetRequest, Record, StoreRequest, StoreResponse, WriteRequest,
     dataset::Kind,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use dynamo_dynamodb::{Operation, Setting};
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
+use dynamo_dynamodb_server::{Operation, Setting};
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};

@@ -5,7 +5,7 @@
 
 use std::{mem::take, time::Duration};
 
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Mutex as Queue, MutexGuard},

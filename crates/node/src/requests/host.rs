@@ -7,14 +7,14 @@ use std::{
 
 use arc_swap::Guard;
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, Class, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings, Standing,
     Surroundings, Unsent, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
-use dynamo_storage::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{
     ReplicaRefusal, ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent, replica_refusal::Reason,

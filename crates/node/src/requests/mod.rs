@@ -1,4 +1,4 @@
-//! Runs the request path, [`dynamo_request`], on this node's threads. Nothing is decided here.
+//! Runs the request path, [`dynamo_bucket_requests`], on this node's threads. Nothing is decided here.
 //!
 //! There is no task per request and none per replica call. A request is an entry in a [`Table`]. When there is news of
 //! it, the link's reader, an engine thread or the ticker runs one step under the entry's lock. [`NodeHost`] gives the
@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
 };
 use dynamo_ring::NodeId;

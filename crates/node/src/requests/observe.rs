@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_admission::Kind;
-use dynamo_request::Observation;
+use dynamo_bucket_requests::Observation;
 
 use crate::{
     front::{SlowPart, Ticket},

@@ -1,6 +1,6 @@
 //! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
-use dynamo_request::{Answer, ClientResponse, Refused, forwarded_reply};
+use dynamo_bucket_requests::{Answer, ClientResponse, Refused, forwarded_reply};
 use dynamo_wire::v1::{
     DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, UpdateResponse,
     WriteResponse, session_response,

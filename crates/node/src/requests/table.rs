@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use dynamo_request::{Progress, RequestId};
+use dynamo_bucket_requests::{Progress, RequestId};
 use parking_lot::{Mutex, MutexGuard};
 use slab::Slab;
 

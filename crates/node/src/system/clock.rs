@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use dynamo_table::ClockReading;
+use dynamo_table_replication::ClockReading;
 use rustix::time::{ClockId, clock_gettime};
 
 /// A monotonic clock that also runs while the machine sleeps.

@@ -4,8 +4,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use dynamo_bucket_requests::Refused;
 use dynamo_item::{Action, Request, TableId};
-use dynamo_request::Refused;
 use tokio::time::{Instant, sleep};
 
 use crate::{

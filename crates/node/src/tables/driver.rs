@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_item::{Error, Response, TableId, log::Logged};
-use dynamo_storage::{
+use dynamo_store::{
     Busy, Op, Outcome, Read, StoreError,
     tables::{TableOutcome, TableRead},
 };
-use dynamo_table::{Attempts, Effect, Tables, message::Answer};
+use dynamo_table_replication::{Attempts, Effect, Tables, message::Answer};
 use dynamo_wire::v1::ReplicaReply;
 use slab::Slab;
 use smallvec::SmallVec;

@@ -17,12 +17,12 @@ use std::{
     time::Duration,
 };
 
-use dynamo_dynamodb::Database;
+use dynamo_dynamodb_server::Database;
 use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
 use dynamo_ring::NodeId;
-use dynamo_storage::DiskState;
-use dynamo_table::{
+use dynamo_store::DiskState;
+use dynamo_table_replication::{
     Fitness, Summary, Tables,
     message::{Answer, Question},
 };

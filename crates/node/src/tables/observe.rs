@@ -1,6 +1,6 @@
 //! Turns what the tables' state machine reports into metrics and log lines.
 
-use dynamo_table::{Event, Summary};
+use dynamo_table_replication::{Event, Summary};
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
 pub(super) struct TableMetrics {

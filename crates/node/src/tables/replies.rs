@@ -2,8 +2,8 @@
 //! again. The results of writes can't be dropped, so the doors reserve memory for them.
 
 use dynamo_item::{Error, Response};
-use dynamo_storage::{Outcome, StoreError, tables::Detail};
-use dynamo_table::message::{Answer, Served};
+use dynamo_store::{Outcome, StoreError, tables::Detail};
+use dynamo_table_replication::message::{Answer, Served};
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use crate::local_node::LocalNode;

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use dynamo_ring::NodeId;
-use dynamo_table::Attempts;
+use dynamo_table_replication::Attempts;
 use dynamo_wire::v1::TimelineEvent;
 
 use crate::{

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use dynamo_storage::{CompactionPhase, CompactionStatus};
+use dynamo_store::{CompactionPhase, CompactionStatus};
 use dynamo_transfer::{Class, Watch};
 use dynamo_wire::v1::ErrorCode;
 use metrics::{

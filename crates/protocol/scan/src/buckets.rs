@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_request::{Refused, Surroundings, buckets::BucketSettings};
+use dynamo_bucket_requests::{Refused, Surroundings, buckets::BucketSettings};
 use dynamo_ring::NodeId;
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
 use dynamo_wire::v1::{ErrorCode, Record, ScanRequest, ScanResponse};
 
 use crate::{
@@ -131,10 +131,10 @@ impl BucketScan {
         match bucket.data_type {
             None => record.values.extend(set.values().into_iter().cloned()),
             Some(_) if set.is_deleted() => return None,
-            Some(data_type) => record.values.push(dynamo_request::types::value_of(data_type, &set).encode()),
+            Some(data_type) => record.values.push(dynamo_bucket_requests::types::value_of(data_type, &set).encode()),
         }
         if self.page.request.without_values {
-            record.context = dynamo_request::types::context_of(bucket, &record.key, &set, node).into();
+            record.context = dynamo_bucket_requests::types::context_of(bucket, &record.key, &set, node).into();
         }
         Some(record)
     }

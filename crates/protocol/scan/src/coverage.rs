@@ -1,6 +1,6 @@
 //! Decides which nodes a page of some buckets needs.
 
-use dynamo_request::buckets::BucketSettings;
+use dynamo_bucket_requests::buckets::BucketSettings;
 use dynamo_ring::Ring;
 use dynamo_wire::v1::Coverage;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
 use dynamo_version::{Mode, SiblingSet};
 use smallvec::SmallVec;
 

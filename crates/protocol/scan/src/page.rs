@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use bytes::Bytes;
-use dynamo_request::{Refused, Surroundings};
+use dynamo_bucket_requests::{Refused, Surroundings};
 use dynamo_ring::Partition;
 use dynamo_wire::{
     KNOWN_MAX, fingerprint,

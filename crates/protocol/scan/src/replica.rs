@@ -1,9 +1,9 @@
 //! Answers the questions of a scan from this node's store. The node keeps nothing between two questions.
 
 use bytes::Bytes;
-use dynamo_request::Surroundings;
+use dynamo_bucket_requests::Surroundings;
 use dynamo_ring::Partition;
-use dynamo_storage::{Hinted, Outcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
+use dynamo_store::{Hinted, Outcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
 use crate::{Answer, Entry, Found, Question, Range, Wanted};
 

@@ -4,7 +4,7 @@
 //! A set, a map or a counter is one update, which first removes all that the context covers.
 
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, ClientRequest, ClientResponse, Refused, Standing, Surroundings, buckets::BucketSettings, types,
 };
 use dynamo_ring::Position;

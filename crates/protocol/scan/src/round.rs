@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, mem::take};
 
-use dynamo_request::{Class, Standing, Surroundings};
+use dynamo_bucket_requests::{Class, Standing, Surroundings};
 use dynamo_ring::{NodeId, Partition};
 
 use crate::{Answer, Entry, Found, Question, Range, Wanted, coverage::Needed, merge::Merge, survey::Survey};

@@ -1,8 +1,8 @@
 //! One page of a scan of a table. A consistent read has every acknowledged write, so this only asks the leader.
 
+use dynamo_bucket_requests::{Refused, Surroundings};
 use dynamo_item::{Action, Error, Item, Key, PageSize, Request, Response, TableId, cursor::cursor_of};
-use dynamo_request::{Refused, Surroundings};
-use dynamo_storage::tables::key_at;
+use dynamo_store::tables::key_at;
 use dynamo_wire::v1::{Coverage, Record, ScanRequest, ScanResponse};
 
 use crate::{

@@ -5,9 +5,9 @@
 //! the homes' disks, so one short range covers many of them.
 
 use bytes::Bytes;
-use dynamo_request::{Standing, Surroundings, buckets::BucketSettings};
+use dynamo_bucket_requests::{Standing, Surroundings, buckets::BucketSettings};
 use dynamo_ring::{NodeId, Partition, Position};
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
 
 use crate::{Answer, Question, Range, Wanted};
 

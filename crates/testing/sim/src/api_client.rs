@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_dynamodb::{ApiError, Operation};
+use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_history::tables::{Command, Outcome, Value};
 use serde_json::{Value as Json, json};
 

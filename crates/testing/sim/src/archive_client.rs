@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_database::{
+use dynamo_dynamodb_server::portable;
+use dynamo_item::{
+    Action, Key, PageSize, Read, Request, TableId,
+    log::archive::{Doubt, OPEN},
+};
+use dynamo_table_layer::{
     Backend, DatabaseError,
     archive::{ClockReport, Collect, Collected, Collector, Mark, Piece, SpanEnd, collect},
     backend::ResponseExt,
     catalog,
-};
-use dynamo_dynamodb::portable;
-use dynamo_item::{
-    Action, Key, PageSize, Read, Request, TableId,
-    log::archive::{Doubt, OPEN},
 };
 
 use crate::{

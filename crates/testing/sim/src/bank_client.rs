@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_dynamodb::{ApiError, Operation};
+use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_history::transactions::{Outcome, Transaction};
 use serde_json::{Value as Json, json};
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_request::{ClientRequest as Operation, ClientResponse};
+use dynamo_bucket_requests::{ClientRequest as Operation, ClientResponse};
 use dynamo_wire::{
     Fetched,
     v1::{DeleteRequest, ErrorCode, FetchRequest, GetRequest, GetResponse, PutRequest, UpdateRequest},

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_storage::{
+use dynamo_store::{
     Room,
     engine::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space},
     tables::HistoryInMemory,

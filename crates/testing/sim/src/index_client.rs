@@ -1,6 +1,6 @@
 //! The calls about the table `tagged` and its global indexes, as JSON.
 
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value as Json, json};
 
 use crate::{

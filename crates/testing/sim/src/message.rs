@@ -29,13 +29,13 @@ pub struct ClientRequest {
     pub client: u8,
     pub attempt: u32,
     pub about: About,
-    pub request: dynamo_request::ClientRequest,
+    pub request: dynamo_bucket_requests::ClientRequest,
 }
 
 /// The answer to a client.
 #[derive(Debug)]
 pub struct Answer {
-    pub answer: dynamo_request::Answer,
+    pub answer: dynamo_bucket_requests::Answer,
     /// What a context covers beside values: the deletes among the siblings, or all updates of a typed key.
     pub covered: SmallVec<[WriteId; 1]>,
 }

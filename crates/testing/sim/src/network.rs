@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use dynamo_request::Class;
+use dynamo_bucket_requests::Class;
 use dynamo_wire::v1::ReplicaReply;
 
 use crate::{

@@ -144,7 +144,7 @@ fn joined(world: &World, key: u16) -> SiblingSet {
 
 fn check_typed(world: &mut World, key: u16) -> Option<Violation> {
     let (data_type, set) = (world.kernel.shape.bucket_of(key).data_type?, joined(world, key));
-    let (value, kernel) = (dynamo_request::types::value_of(data_type, &set), &mut world.kernel);
+    let (value, kernel) = (dynamo_bucket_requests::types::value_of(data_type, &set), &mut world.kernel);
     let covered = kernel.covered(key, set.causality());
     kernel.typed(key).sightings.push(Sighting { value, covered, began_us: u64::MAX, ended_us: u64::MAX });
     kernel.typed_keys[&key].check(key, &kernel.shape.plan, &kernel.history)

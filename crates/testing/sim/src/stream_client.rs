@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     ApiError, Operation,
     streams::{Bookmark, Follower, NextStep, Start, StreamProblem},
 };

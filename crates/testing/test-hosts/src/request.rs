@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, Class, ClientRequest, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
     RequestId, Settings, Standing, Surroundings, Unsent, Waiter,
     buckets::{BucketSettings, BucketTable},
@@ -13,7 +13,7 @@ use dynamo_request::{
     replica,
 };
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
-use dynamo_storage::{
+use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
 };
 use dynamo_version::ContextCodec;

@@ -4,7 +4,8 @@
 use dynamo_crd::sorted;
 use serde_json::{Map, Value, json};
 
-const HEAD: &str = "{{- /* Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. */ -}}\n";
+const HEAD: &str =
+    "{{- /* Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this. */ -}}\n";
 
 /// The definitions as a template of `charts/dynamo-operator`. Helm installs what is in a chart's `crds/` folder once,
 /// and never upgrades it. A template is upgraded, but also deleted with the release, together with all resources. So

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{charts, reference};
 
-const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this.\n";
+const HEAD: &str = "# Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this.\n";
 
 /// A generated file.
 pub struct Made {
@@ -28,7 +28,7 @@ impl Made {
     }
 }
 
-/// The files that come from crates/crd, except for the manifests, which need helm.
+/// The files that come from crates/kubernetes/crd, except for the manifests, which need helm.
 pub fn all() -> Vec<Made> {
     let definition = dynamo_crd::definition_yaml_value();
     let [backup, schedule] = dynamo_crd::backup_definitions();

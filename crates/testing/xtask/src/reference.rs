@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::Value;
 
 const HEAD: &str = "\
-<!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
+<!-- Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this. -->
 
 # DynamoCluster
 
@@ -14,7 +14,7 @@ name has up to 28 characters. Complete examples are in [manifests/examples](../.
 ";
 
 const BACKUP_HEAD: &str = "\
-<!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
+<!-- Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this. -->
 
 # DynamoBackup and DynamoBackupSchedule
 
@@ -23,7 +23,7 @@ const BACKUP_HEAD: &str = "\
 ";
 
 const DECLARED_HEAD: &str = "\
-<!-- Made by `cargo run -p xtask -- generate` from crates/crd: change that, not this. -->
+<!-- Made by `cargo run -p xtask -- generate` from crates/kubernetes/crd: change that, not this. -->
 
 # DynamoTable, DynamoAccessKey and DynamoTrigger
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::Args;
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error,
     calls::Client,
     copy::{End, Goal, Move, Phase, Plan, Proof, Role, Run, Settings, TableNames, TableState},

@@ -1,6 +1,6 @@
 //! What `dynamo copy` prints: its progress, and its result.
 
-use dynamo_consumers::copy::{Phase, Proof, QUIET_MS, TableCopy, TableState};
+use dynamo_copy_and_trigger::copy::{Phase, Proof, QUIET_MS, TableCopy, TableState};
 use indicatif::HumanCount;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use clap::Args;
-use dynamo_database::regions::records::{Check as Comparison, FlowState};
-use dynamo_dynamodb::regions::{ProblemKind, RegionStatus, TableRegions};
+use dynamo_dynamodb_server::regions::{ProblemKind, RegionStatus, TableRegions};
+use dynamo_table_layer::regions::records::{Check as Comparison, FlowState};
 use dynamo_terminal::progress::counted;
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
 use serde_json::{Value, json};

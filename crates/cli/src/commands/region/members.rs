@@ -4,11 +4,11 @@ use std::ops::ControlFlow;
 
 use clap::Args;
 use dynamo_client::Records;
-use dynamo_database::regions::records::FlowState;
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     Operation,
     regions::{RegionStatus, TableRegions},
 };
+use dynamo_table_layer::regions::records::FlowState;
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
 use serde_json::json;
 

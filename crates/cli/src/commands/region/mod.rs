@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use dynamo_client::{Client, Code, Records};
-use dynamo_dynamodb::regions::{RegionStatus, TableRegions};
+use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
 
 use crate::{args, failure::Failure, patience::Patience, progress::Progress};
 

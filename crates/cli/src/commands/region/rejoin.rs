@@ -5,12 +5,12 @@ use std::{ops::ControlFlow, path::PathBuf};
 use bytes::Bytes;
 use clap::Args;
 use dynamo_client::Records;
-use dynamo_database::regions::{SplitCause, former::DifferenceKind};
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     portable::settings::SETTINGS,
     regions::{RegionStatus, RejoinCall, TableRegions},
 };
 use dynamo_item::codec::Codec;
+use dynamo_table_layer::regions::{SplitCause, former::DifferenceKind};
 use dynamo_wire::v1::{Coverage, Dataset};
 use serde_json::{Value, json};
 

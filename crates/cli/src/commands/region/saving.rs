@@ -8,9 +8,9 @@ use std::{
 };
 
 use dynamo_client::Records;
-use dynamo_database::regions::former::{DifferenceKind, Differences, FormerCursor};
-use dynamo_dynamodb::{portable::item_to_json, regions::RejoinCall};
+use dynamo_dynamodb_server::{portable::item_to_json, regions::RejoinCall};
 use dynamo_item::codec::Codec;
+use dynamo_table_layer::regions::former::{DifferenceKind, Differences, FormerCursor};
 use dynamo_wire::v1::Coverage;
 
 use super::rejoin::call;

@@ -2,11 +2,11 @@
 
 use clap::Args;
 use dynamo_client::Client;
-use dynamo_database::regions::{
+use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
+use dynamo_table_layer::regions::{
     Completeness,
     records::{FlowReport, FlowState, LinkReport},
 };
-use dynamo_dynamodb::regions::{RegionStatus, TableRegions};
 use dynamo_terminal::progress::counted;
 use indicatif::HumanCount;
 use jiff::Timestamp;

@@ -3,7 +3,7 @@
 use std::{ops::ControlFlow, time::Duration};
 
 use dynamo_client::Records;
-use dynamo_dynamodb::regions::{ProblemKind, RegionStatus, TableRegions};
+use dynamo_dynamodb_server::regions::{ProblemKind, RegionStatus, TableRegions};
 use tokio::time::sleep;
 
 use super::{check_replicator, describe, status::printable};

@@ -10,8 +10,8 @@ use std::{
 };
 
 use clap::Args;
-use dynamo_consumers::Error;
-use dynamo_dynamodb::Operation;
+use dynamo_copy_and_trigger::Error;
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use self::printer::{Format, Printer};

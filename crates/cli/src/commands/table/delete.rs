@@ -1,8 +1,8 @@
 //! `dynamo table delete` and `dynamo table truncate`.
 
 use clap::Args;
-use dynamo_consumers::calls::Client;
-use dynamo_dynamodb::Operation;
+use dynamo_copy_and_trigger::calls::Client;
+use dynamo_dynamodb_server::Operation;
 use serde_json::json;
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::json;
 
 use super::show;

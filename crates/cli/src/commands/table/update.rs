@@ -1,7 +1,7 @@
 //! `dynamo table update`: switches a table's features on and off.
 
 use clap::Args;
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     Operation,
     portable::{
         definition_in,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dynamo_admission::{Intent, Rights};
-use dynamo_dynamodb::{ApiError, Operation, Setting, recovery::is_archiver_silent};
+use dynamo_dynamodb_server::{ApiError, Operation, Setting, recovery::is_archiver_silent};
 use dynamo_wire::v1::{
     AccessKeyRights, DescribeArchiverRequest, DescribeArchiverResponse, DynamoDbCallRequest, DynamoDbCallResponse,
     DynamoDbError, ListAccessKeysRequest, ListAccessKeysResponse, SuspendRequest, SuspendResponse,
@@ -55,7 +55,7 @@ impl DynamoDbAdminService {
         let (kind, dataset) = operation.preview(json.as_bytes());
         let intent = Intent::new(operation.name(), kind, dataset);
         let ticket = front::admit(&self.api.node, visitor, intent).await?;
-        let site = dynamo_dynamodb::regions::site(&self.api.background()).await?;
+        let site = dynamo_dynamodb_server::regions::site(&self.api.background()).await?;
         let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
         let outcome = self.api.call(&ticket, operation, json.into(), &setting).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())

@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use bytes::Bytes;
-use dynamo_dynamodb::ApiError;
+use dynamo_dynamodb_server::ApiError;
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use super::limits::BYTES_MAX;

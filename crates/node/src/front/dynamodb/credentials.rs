@@ -7,7 +7,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use anyhow::{anyhow, ensure};
 use arc_swap::ArcSwap;
 use dynamo_admission::{Caller, Kind, Rights};
-use dynamo_dynamodb::{ApiError, signature::Secret};
+use dynamo_dynamodb_server::{ApiError, signature::Secret};
 use dynamo_tls::{Files, Material, ServerConfig, server};
 use metrics::{describe_gauge, gauge};
 

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::Caller;
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     ApiError, Operation, Outcome, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
     signature::Signed,
 };

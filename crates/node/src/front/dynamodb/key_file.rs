@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use dynamo_admission::{Caller, Rights, is_s3_folder};
-use dynamo_dynamodb::signature::Secret;
+use dynamo_dynamodb_server::signature::Secret;
 use dynamo_text::ini::{self, LeadingSign, Line, unquoted};
 use dynamo_tls::TOKEN_BYTES_MIN;
 

@@ -1,7 +1,7 @@
 //! The size of a request, and the errors of a request that meets a limit.
 
-use dynamo_dynamodb::ApiError;
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
+use dynamo_dynamodb_server::ApiError;
 
 use crate::{front::Refusal, net::budget::Overrun};
 

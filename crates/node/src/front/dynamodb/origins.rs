@@ -4,7 +4,7 @@
 //! because it can point its own host name at the node (DNS rebinding). But every call is a POST, and a browser sends an
 //! `Origin` with every POST. So the port checks that header, and serves any `Host`.
 
-use dynamo_dynamodb::ApiError;
+use dynamo_dynamodb_server::ApiError;
 use http::{HeaderMap, HeaderValue, Method, header, request::Parts};
 
 use crate::config::{DynamoDbAuth, DynamoDbConfig};

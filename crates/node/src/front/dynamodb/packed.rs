@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
-use dynamo_dynamodb::whole_json;
+use dynamo_dynamodb_server::whole_json;
 
 use crate::net::{
     budget::{Pool, Reservation},

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_dynamodb::ApiError;
+use dynamo_dynamodb_server::ApiError;
 use futures_util::{FutureExt, Stream, StreamExt};
 use hyper::service::service_fn;
 use parking_lot::Mutex;

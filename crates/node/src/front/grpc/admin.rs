@@ -1,8 +1,8 @@
 //! Serves the status, the buckets and the description of the ring to users and to the operator.
 
+use dynamo_bucket_requests::{Refused, buckets::BucketSettings};
 use dynamo_gossip::{Detector, Disk, NodeInfo, PeerState, Phase};
-use dynamo_request::{Refused, buckets::BucketSettings};
-use dynamo_storage::CompactionPhase;
+use dynamo_store::CompactionPhase;
 use dynamo_wire::v1::{
     Compaction, CreateBucketRequest, CreateBucketResponse, DescribeBucketRequest, DescribeBucketResponse,
     DescribeRingResponse, ErrorCode, ListBucketsRequest, ListBucketsResponse, NodeStatus, RingMember, StatusRequest,

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use dynamo_maintenance::BucketChange;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Refused,
     buckets::{BucketSettings, check_name},
 };
+use dynamo_maintenance::BucketChange;
 use dynamo_wire::{
     DEFAULT_BUCKET,
     v1::{

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use dynamo_request::{Answer, ClientRequest, ClientResponse, Refused};
+use dynamo_bucket_requests::{Answer, ClientRequest, ClientResponse, Refused};
 use dynamo_wire::v1::{
     BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
     DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,

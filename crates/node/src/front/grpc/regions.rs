@@ -5,17 +5,17 @@ use std::{sync::Arc, time::Duration};
 use backon::{ConstantBuilder, Retryable};
 use bytes::Bytes;
 use dynamo_admission::{Cost, Intent, Kind, Right};
-use dynamo_database::regions::{
+use dynamo_dynamodb_server::{
+    ApiError, BoxFuture,
+    regions::{self, RegionStatus, RejoinCall},
+};
+use dynamo_item::{Error, codec::Codec};
+use dynamo_table_layer::regions::{
     Event,
     calls::{LinkCall, LocalCall},
     former::Differences,
     receiving::LinkAdmission,
 };
-use dynamo_dynamodb::{
-    ApiError, BoxFuture,
-    regions::{self, RegionStatus, RejoinCall},
-};
-use dynamo_item::{Error, codec::Codec};
 use dynamo_wire::v1::{RegionMessage, RegionOrder, region_order::Order, regions_server::Regions};
 use tonic::{Request, Response, Status};
 
@@ -166,7 +166,7 @@ impl Regions for RegionsService {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_database::regions::records::{Check, LinkReport, Site};
+    use dynamo_table_layer::regions::records::{Check, LinkReport, Site};
     use serde_json::json;
 
     use super::*;

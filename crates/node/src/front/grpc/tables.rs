@@ -1,6 +1,6 @@
 //! Serves the calls that only buckets of the mode `table` have (`tables.proto`).
 
-use dynamo_request::buckets::BucketSettings;
+use dynamo_bucket_requests::buckets::BucketSettings;
 use dynamo_wire::v1::{CreateBucketResponse, CreateTableRequest, WriteRequest, WriteResponse, tables_server::Tables};
 use tonic::{Request, Response, Status};
 

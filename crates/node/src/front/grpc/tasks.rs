@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
-use dynamo_database::tasks::{TaskKind, TaskReport};
-use dynamo_storage::{CompactionPhase, CompactionStatus};
-use dynamo_table::{Summary, Tables};
+use dynamo_store::{CompactionPhase, CompactionStatus};
+use dynamo_table_layer::tasks::{TaskKind, TaskReport};
+use dynamo_table_replication::{Summary, Tables};
 use dynamo_wire::v1::{ListTasksRequest, ListTasksResponse, Task, tasks_server::Tasks};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};

@@ -1,6 +1,6 @@
 //! Serves the calls for sets, maps and counters (`types.proto`).
 
-use dynamo_request::{ClientRequest, ClientResponse, Refused, buckets::BucketSettings};
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, buckets::BucketSettings};
 use dynamo_wire::v1::{
     CreateBucketRequest, CreateBucketResponse, ErrorCode, FetchRequest, FetchResponse, UpdateRequest, UpdateResponse,
     types_server::Types,

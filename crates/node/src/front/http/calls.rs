@@ -4,8 +4,8 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::{Intent, Kind, Right};
+use dynamo_bucket_requests::{Answer, ClientRequest, ClientResponse, memory::BUFFERED_BYTES, types::MERGED_TIMES};
 use dynamo_json::{Changes, bytes_to_json};
-use dynamo_request::{Answer, ClientRequest, ClientResponse, memory::BUFFERED_BYTES, types::MERGED_TIMES};
 use dynamo_version::text;
 use dynamo_wire::v1::{
     DeleteRequest, ErrorCode, FetchRequest, GetRequest, GetResponse, ListKeysRequest, PutRequest, UpdateRequest,

@@ -3,7 +3,7 @@
 
 use std::fmt::Display;
 
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
 use dynamo_wire::v1::ErrorCode;
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_admission::Right;
-use dynamo_request::buckets::check_name;
+use dynamo_bucket_requests::buckets::check_name;
 use dynamo_version::text;
 use http::{Method, StatusCode, Uri};
 use percent_encoding::percent_decode_str;

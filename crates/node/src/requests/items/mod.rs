@@ -8,14 +8,14 @@ mod version;
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, ClientRequest, ClientResponse, Refused, Surroundings,
     buckets::BucketSettings,
     coordinator::{admit, quorum},
     memory::{UNCOUNTED_BYTES, holding, when_sent},
     types::wrong_mode,
 };
+use dynamo_item::{Action, Condition, Error, Key, Mutation, Request, Response, TableId, partition_of};
 use dynamo_wire::v1::{
     ErrorCode, GetResponse, WriteRequest, WriteResponse,
     write_request::{self, Change},

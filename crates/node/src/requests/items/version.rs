@@ -4,8 +4,8 @@
 //! of different partitions may have the same stamp. It needs no secret: a made-up version is only a condition.
 
 use bytes::Bytes;
+use dynamo_bucket_requests::Refused;
 use dynamo_item::{Condition, Stamp, TableId, codec::Codec};
-use dynamo_request::Refused;
 use dynamo_wire::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, v1::ErrorCode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

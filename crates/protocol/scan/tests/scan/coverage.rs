@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use dynamo_request::Standing;
-use dynamo_storage::{
+use dynamo_bucket_requests::Standing;
+use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, OpenFacts,
     engine::{Batch, Engine, MemoryEngine, Space},
 };

@@ -5,14 +5,14 @@ mod pages;
 mod restoring;
 
 use bytes::Bytes;
-use dynamo_item::codec::Codec;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Refused, Surroundings as _,
     buckets::{BucketSettings, BucketTable},
 };
+use dynamo_item::codec::Codec;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, Surveys, Wanted, serve};
-use dynamo_storage::{Op, RecordKey};
+use dynamo_store::{Op, RecordKey};
 use dynamo_test_hosts::request::{Cluster, Node};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
 use dynamo_wire::v1::{Bucket, ScanRequest, ScanResponse};

@@ -2,7 +2,7 @@
 
 use dynamo_item::{Error, Item, Key, Response, Stamp, TableId, cursor::cursor_of};
 use dynamo_scan::TableScan;
-use dynamo_storage::tables::key_at;
+use dynamo_store::tables::key_at;
 use dynamo_wire::{
     KNOWN_MAX, fingerprint,
     v1::{Coverage, ErrorCode},

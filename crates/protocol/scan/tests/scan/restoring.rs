@@ -1,6 +1,6 @@
 //! Writes records back through the real request path.
 
-use dynamo_request::{ClientRequest, ClientResponse, Standing};
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, Standing};
 use dynamo_ring::Position;
 use dynamo_scan::{Restore, RestoreStep, Stored, Vacancy};
 use dynamo_wire::{
@@ -18,7 +18,7 @@ impl Scene {
         Record { key, values: values.iter().copied().map(Bytes::from).collect(), ..Record::default() }
     }
 
-    fn call(&mut self, request: ClientRequest) -> Option<dynamo_request::Answer> {
+    fn call(&mut self, request: ClientRequest) -> Option<dynamo_bucket_requests::Answer> {
         self.cluster.begin(self.index(0), request);
         Some(self.cluster.run().expect("the request has an answer"))
     }

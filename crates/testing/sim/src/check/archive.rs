@@ -3,9 +3,9 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use dynamo_database::archive::{Piece, Replay, SpanEnd};
-use dynamo_dynamodb::portable::item_to_json;
+use dynamo_dynamodb_server::portable::item_to_json;
 use dynamo_history::transactions::{Outcome, Transaction};
+use dynamo_table_layer::archive::{Piece, Replay, SpanEnd};
 use serde_json::Value as Json;
 
 use crate::{

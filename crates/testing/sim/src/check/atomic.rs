@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use dynamo_item::{Action, Key, Mutation, PageSize, Request, Response, Stamp, TableId};
-use dynamo_storage::tables::{Detail, TableOutcome};
+use dynamo_store::tables::{Detail, TableOutcome};
 
 use crate::{chance::Chance, table_client::number_in};
 

@@ -6,11 +6,11 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     description::{list, text},
     host::Host,
 };
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use super::{Finding, stage::Stage};

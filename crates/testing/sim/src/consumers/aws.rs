@@ -9,12 +9,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error, Result,
     description::{list, text},
     host::Host,
 };
-use dynamo_dynamodb::Operation::{self, *};
+use dynamo_dynamodb_server::Operation::{self, *};
 use serde_json::{Value, json};
 
 use super::stage::Stage;

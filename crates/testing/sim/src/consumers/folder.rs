@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, ops::Bound::Excluded};
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Result,
     host::{Entry, Folder},
 };

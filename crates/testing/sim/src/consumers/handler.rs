@@ -6,7 +6,7 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     description::{list, text},
     host::{Function, Host, HttpResponse, Invocation, LocalBoxFuture},
 };

@@ -1,4 +1,4 @@
-//! A run with a copy or a trigger. A *story* plays the application and the person, and runs `dynamo_consumers` as it
+//! A run with a copy or a trigger. A *story* plays the application and the person, and runs `dynamo_copy_and_trigger` as it
 //! ships. It goes on after the faults have ended.
 //!
 //! | module | subject |

@@ -7,13 +7,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error, Result, Rule,
     calls::Client,
     host::{Host, HttpResponse, LocalBoxFuture, Server},
 };
-use dynamo_database::regions::replicator::Surroundings;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
+use dynamo_table_layer::regions::replicator::Surroundings;
 use serde_json::{Value, json};
 
 use super::{Finding, aws::Aws};

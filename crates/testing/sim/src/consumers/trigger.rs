@@ -9,13 +9,13 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_consumers::{
+use dynamo_copy_and_trigger::{
     Error, Result,
     description::text,
     host::{Host, Server, race},
     trigger::{Handler, Settings, Store, Trigger, filter},
 };
-use dynamo_dynamodb::streams::{Bookmark, Follower, NextStep, Start};
+use dynamo_dynamodb_server::streams::{Bookmark, Follower, NextStep, Start};
 use futures_util::future::join;
 use serde_json::Value;
 

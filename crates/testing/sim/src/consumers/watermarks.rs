@@ -5,8 +5,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_consumers::{description::text, host::Host};
-use dynamo_dynamodb::{Operation, streams::Watermark};
+use dynamo_copy_and_trigger::{description::text, host::Host};
+use dynamo_dynamodb_server::{Operation, streams::Watermark};
 use serde_json::{Value, json};
 
 use super::{

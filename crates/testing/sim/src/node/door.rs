@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_admission::{Caller, Claim, Cost, Intent, Kind, Pressure, Rights, Seat, TICK_US, Turns};
-use dynamo_dynamodb::{ApiError, Operation};
-use dynamo_request::Refused;
+use dynamo_bucket_requests::Refused;
+use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_wire::v1::ErrorCode;
 
 use super::Node;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use dynamo_bucket_requests::Class;
 use dynamo_maintenance::loss::{DiskReport, Provenance};
-use dynamo_request::Class;
 use dynamo_ring::Partition;
 
 use super::Node;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_request::{Class, Lost, Standing, Unsent, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Class, Lost, Standing, Unsent, coordinator, hinted_handoff};
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 

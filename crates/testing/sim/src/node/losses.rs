@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_maintenance::loss::{PossibleLoss, Provenance};
-use dynamo_storage::{Outcome, Read};
+use dynamo_store::{Outcome, Read};
 
 use super::Node;
 use crate::{

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use dynamo_bucket_requests::Class;
 pub use dynamo_maintenance::driver::MARK;
 use dynamo_maintenance::{
     Answer, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, Trees,
@@ -12,7 +13,6 @@ use dynamo_maintenance::{
     store::Task,
 };
 use dynamo_merkle::Tree;
-use dynamo_request::Class;
 use dynamo_ring::{
     NodeId, Partition,
     register::{self, Ask, Request},
@@ -75,7 +75,7 @@ impl MaintenanceTask {
         store: &Store,
         time: (u64, u64),
         known_bad: Option<KnownBad>,
-    ) -> Result<Self, dynamo_storage::StoreError> {
+    ) -> Result<Self, dynamo_store::StoreError> {
         let first = RingConfig::first(shape.ring.clone());
         let disk = OnDisk::read(&first, |read| store.read(read), |partition| store.fence(partition))?;
         let collect_every_us = u64::from(shape.plan.cluster.collect_every_ms) * 1000;

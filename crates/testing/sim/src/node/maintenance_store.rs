@@ -2,7 +2,7 @@
 
 use dynamo_maintenance::store::{Asked, Task};
 use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
-use dynamo_storage::{Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
 

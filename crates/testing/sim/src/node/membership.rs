@@ -1,16 +1,16 @@
 //! Drives gossip (§4.8), as `node/src/cluster/membership.rs` does in a real node.
 
 use bytes::Bytes;
-use dynamo_gossip::{
-    Bucket as GossipBucket, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
-    Settings, Target,
-};
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Class, Lost, Standing,
     buckets::{BucketSettings, BucketTable},
     hinted_handoff,
 };
-use dynamo_storage::{
+use dynamo_gossip::{
+    Bucket as GossipBucket, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
+    Settings, Target,
+};
+use dynamo_store::{
     DiskState, Op, Outcome, Read,
     engine::{Batch, Space},
 };

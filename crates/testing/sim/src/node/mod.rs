@@ -33,14 +33,14 @@ mod tamper;
 
 use std::{rc::Rc, sync::Arc};
 
+use dynamo_bucket_requests::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
 use dynamo_gossip::Gossip;
 use dynamo_maintenance::{
     Started, Superseded,
     driver::{Departure, Start},
 };
-use dynamo_request::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
 use dynamo_scan::Surveys;
-use dynamo_storage::{HighWater, Op, Opened, Outcome, Read, StoreError};
+use dynamo_store::{HighWater, Op, Opened, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 
 use self::{

@@ -1,9 +1,9 @@
 //! Lends a node's ring, store and surveys to the machines of [`dynamo_scan`]. `world/backups` carries their messages.
 
-use dynamo_request::Notice;
+use dynamo_bucket_requests::Notice;
 use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, BucketScan, Question, Reading, Served, Step};
-use dynamo_storage::{Outcome, StoreError};
+use dynamo_store::{Outcome, StoreError};
 
 use super::{Node, SimHost};
 use crate::world::Kernel;

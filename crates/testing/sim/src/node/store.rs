@@ -1,5 +1,5 @@
-//! A node's store without threads. It drives `dynamo_storage::Core` over a simulated disk, as
-//! `storage/src/store/{open,writer,syncer}.rs` do with threads.
+//! A node's store without threads. It drives `dynamo_store::Core` over a simulated disk, as
+//! `store/src/store/{open,writer,syncer}.rs` do with threads.
 //!
 //! Operations that wait are applied as one batch and committed. Those that must be durable wait for a sync, which
 //! covers what was committed before it began.
@@ -7,10 +7,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use dynamo_bucket_requests::Waiter;
 use dynamo_merkle::{Shape as TreeShape, Tree};
-use dynamo_request::Waiter;
 use dynamo_ring::{NodeId, Partition};
-use dynamo_storage::{
+use dynamo_store::{
     Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpenFacts, Opened, Outcome,
     Read, RecordKey, Room, StoreError,
     engine::{Engine, Reading, Space},

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dynamo_ring::NodeId;
-use dynamo_storage::{Op, Outcome, Read, RecordKey};
+use dynamo_store::{Op, Outcome, Read, RecordKey};
 use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Update};
 use dynamo_wire::{Fetched, Typed};
 

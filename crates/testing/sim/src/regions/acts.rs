@@ -5,12 +5,12 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_database::regions::{
+use dynamo_dynamodb_server::Operation;
+use dynamo_table_layer::regions::{
     Event,
     calls::{Json as Carried, LinkCall, LocalCall},
     records::Check,
 };
-use dynamo_dynamodb::Operation;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_database::regions::SplitCause;
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
+use dynamo_table_layer::regions::SplitCause;
 use parking_lot::Mutex;
 use serde_json::json;
 

@@ -27,8 +27,8 @@ use std::{
     task::{Context, Wake, Waker},
 };
 
-use dynamo_database::regions::replicator::{Settings, replicate};
-use dynamo_dynamodb::BoxFuture;
+use dynamo_dynamodb_server::BoxFuture;
+use dynamo_table_layer::regions::replicator::{Settings, replicate};
 use parking_lot::Mutex;
 
 pub use self::wire::Work;

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use dynamo_database::regions::{
-    Event, SplitCause,
-    former::{Differences, FormerCursor},
-    replicator::Surroundings,
-};
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     Operation,
     portable::item_to_json,
     regions::{ProblemKind, RegionStatus, RejoinCall},
 };
 use dynamo_item::codec::Codec;
+use dynamo_table_layer::regions::{
+    Event, SplitCause,
+    former::{Differences, FormerCursor},
+    replicator::Surroundings,
+};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 

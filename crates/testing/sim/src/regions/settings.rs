@@ -1,6 +1,6 @@
 //! People change the shared settings in all regions. Each setting has to end with the value of its own last change.
 
-use dynamo_dynamodb::Operation;
+use dynamo_dynamodb_server::Operation;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 

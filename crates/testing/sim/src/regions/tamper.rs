@@ -1,20 +1,20 @@
 //! The known-bad variants that falsify a replicator's calls. Those of nodes are in `node/api/tamper.rs`.
 
 use bytes::Bytes;
-use dynamo_database::{
+use dynamo_dynamodb_server::{Api, regions::RejoinCall};
+use dynamo_item::{
+    Action, Condition, Mutation, Request,
+    codec::Codec,
+    log, partition_of,
+    region::{FENCE, Fence, Round},
+};
+use dynamo_table_layer::{
     Backend, DatabaseError,
     backend::ResponseExt,
     regions::{
         Event, SettingTimes,
         calls::{Batch, Json, LinkCall, LocalCall, Survey},
     },
-};
-use dynamo_dynamodb::{Api, regions::RejoinCall};
-use dynamo_item::{
-    Action, Condition, Mutation, Request,
-    codec::Codec,
-    log, partition_of,
-    region::{FENCE, Fence, Round},
 };
 
 use super::Work;

@@ -8,7 +8,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_database::{
+use dynamo_dynamodb_server::{
+    Api, ApiError, BoxFuture, Call, Operation, Rights, Setting,
+    portable::{self, ItemFormat},
+    regions,
+};
+use dynamo_item::{Action, Request, codec::Codec, log::LogAction, partition_of, region::Rounded};
+use dynamo_table_layer::{
     backend::ResponseExt,
     regions::{
         Event,
@@ -18,12 +24,6 @@ use dynamo_database::{
     },
     tasks::TaskBackend,
 };
-use dynamo_dynamodb::{
-    Api, ApiError, BoxFuture, Call, Operation, Rights, Setting,
-    portable::{self, ItemFormat},
-    regions,
-};
-use dynamo_item::{Action, Request, codec::Codec, log::LogAction, partition_of, region::Rounded};
 use parking_lot::Mutex;
 
 use super::{acts::TABLE, name, tamper};

@@ -1,8 +1,8 @@
 //! The scenarios with clients of the DynamoDB API.
 
-use dynamo_database::catalog;
 use dynamo_item::partition_of;
 use dynamo_ring::Partition;
+use dynamo_table_layer::catalog;
 
 use super::{
     losses,

@@ -1,8 +1,8 @@
 //! The events of a run.
 
+use dynamo_bucket_requests::Lost;
 use dynamo_gossip::Message;
-use dynamo_request::Lost;
-use dynamo_storage::{Outcome, Read, StoreError};
+use dynamo_store::{Outcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
 use super::backups::{BackupEvent, Process};
@@ -110,7 +110,7 @@ pub enum NodeEvent {
     /// Check maintenance.
     MaintenanceTick,
     /// Another part of the node acts on a notice of the request path.
-    Notice(Box<dynamo_request::Notice>),
+    Notice(Box<dynamo_bucket_requests::Notice>),
     /// The time is over that a stopping node has to finish.
     Drained,
     /// The node's disk turned out to be old.

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dynamo_request::{Class, Lost};
-use dynamo_storage::{
+use dynamo_bucket_requests::{Class, Lost};
+use dynamo_store::{
     HighWater,
     engine::{Engine, Reading, Space},
     record::Record,

@@ -8,7 +8,7 @@ use std::{
 
 use dynamo_operator_planner::PodId;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Position, Ring, ring_config::RingConfig};
-use dynamo_storage::RecordKey;
+use dynamo_store::RecordKey;
 use dynamo_version::{Causality, Mode};
 use dynamo_wire::DataType;
 

@@ -17,7 +17,7 @@ mod view;
 
 use std::rc::Rc;
 
-use dynamo_request::Lost;
+use dynamo_bucket_requests::Lost;
 
 pub(crate) use self::kernel::say;
 use self::{backups::Backups, hosts::Host, kubernetes::Kubernetes};

@@ -1,7 +1,7 @@
 //! What happens after the faults: waits until the cluster has settled by itself, and compares the replicas.
 
 use dynamo_ring::Partition;
-use dynamo_storage::{
+use dynamo_store::{
     engine::{Reading, Space},
     record::Record,
 };

@@ -95,20 +95,20 @@ fn reasons(path: &str) -> BTreeSet<String> {
 #[test]
 fn what_the_operator_waits_for_and_tells_is_in_the_page_for_who_is_on_call() {
     let page = text("docs/reference/CONDITIONS.md");
-    let why = text("crates/operator-planner/src/why.rs");
+    let why = text("crates/kubernetes/operator-planner/src/why.rs");
     let (_, variants) = why.split_once("pub enum Why {\n").expect("the waits");
     let (variants, _) = variants.split_once("\n}\n").expect("their end");
     let mut names: BTreeSet<String> =
         variants.lines().filter_map(|line| line.trim().split([' ', ',']).next()).map(str::to_owned).collect();
     assert!(names.len() > 30, "the waits were not understood: {names:?}");
     for source in ["events.rs", "report.rs", "buckets.rs", "controller.rs", "act/failure.rs"] {
-        names.extend(reasons(&format!("crates/operator/src/{source}")));
+        names.extend(reasons(&format!("crates/kubernetes/operator/src/{source}")));
     }
     for source in ["mod", "calendar", "drill", "jobs", "restore", "schedule", "single"] {
-        names.extend(reasons(&format!("crates/operator/src/backups/{source}.rs")));
+        names.extend(reasons(&format!("crates/kubernetes/operator/src/backups/{source}.rs")));
     }
     for source in ["dependent", "declared/mod", "declared/keys", "workloads/credentials", "old_release", "undecided"] {
-        names.extend(reasons(&format!("crates/operator/src/{source}.rs")));
+        names.extend(reasons(&format!("crates/kubernetes/operator/src/{source}.rs")));
     }
     // The states of conditions and pods, a reason that is never reported, and a value in a printed command.
     let unsaid = ["True", "False", "Unknown", "Succeeded", "NotHeardYet", "Certificate"];

@@ -20,14 +20,15 @@ fn dependencies(manifest: &Path) -> Vec<String> {
 fn only_the_request_path_counts_quorums() {
     let mut users = files("crates/*/Cargo.toml");
     users.retain(|manifest| dependencies(manifest).iter().any(|name| name == "dynamo-quorum"));
-    assert_eq!(users, [Path::new("crates/protocol/request/Cargo.toml")]);
+    assert_eq!(users, [Path::new("crates/protocol/buckets/bucket-requests/Cargo.toml")]);
 }
 
 #[test]
 fn only_the_protocol_crates_that_answer_requests_know_the_messages() {
     let mut users = files("crates/protocol/*/Cargo.toml");
     users.retain(|manifest| dependencies(manifest).iter().any(|name| name == "dynamo-wire"));
-    let expected = ["request", "scan", "table"].map(|name| Path::new("crates/protocol").join(name).join("Cargo.toml"));
+    let expected = ["buckets/bucket-requests", "scan", "tables/table-replication"]
+        .map(|name| Path::new("crates/protocol").join(name).join("Cargo.toml"));
     assert_eq!(users, expected);
 }
 
@@ -40,7 +41,7 @@ fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
     }
     for file in files("crates/protocol/*/src/*.rs") {
         let source = text(&file);
-        let paths = source.split("dynamo_").filter(|rest| rest.starts_with("storage::") || rest.starts_with("wire::"));
+        let paths = source.split("dynamo_").filter(|rest| rest.starts_with("store::") || rest.starts_with("wire::"));
         let statements = paths.filter_map(|rest| rest.split(';').next());
         for word in statements.flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '_')) {
             let service = word.ends_with("_client") || word.ends_with("_server");
@@ -51,10 +52,10 @@ fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
 
 #[test]
 fn copies_and_triggers_take_only_locks_from_tokio_and_only_two_names_from_the_messages() {
-    for name in dependencies(Path::new("crates/consumers/Cargo.toml")) {
+    for name in dependencies(Path::new("crates/tools/copy-and-trigger/Cargo.toml")) {
         assert!(!["tonic", "rand", "fjall", "reqwest"].contains(&name.as_str()), "it depends on {name}");
     }
-    let sources = files("crates/consumers/src/*.rs");
+    let sources = files("crates/tools/copy-and-trigger/src/*.rs");
     assert!(!sources.is_empty());
     for file in sources {
         let source = text(&file);

@@ -47,7 +47,7 @@ fn lines_of_pages_and_code_have_at_most_120_columns() {
     }
     // The API server shows the comments of the custom resource to users, who see no line ends.
     for name in files("*.rs").iter().filter(|name| !name.starts_with("crates/wire/generated")) {
-        let shown = |line: &str| name.starts_with("crates/crd/src") && line.trim_start().starts_with("//");
+        let shown = |line: &str| name.starts_with("crates/kubernetes/crd/src") && line.trim_start().starts_with("//");
         let source = fs::read_to_string(top().join(name)).unwrap();
         let lines = source.lines().enumerate();
         let lines = lines.filter(|(_, line)| is_long(line) && !shown(line));

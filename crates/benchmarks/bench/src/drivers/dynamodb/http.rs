@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use dynamo_dynamodb::{
+use dynamo_dynamodb_server::{
     attempt::{ATTEMPT_HEADER, INVOCATION_HEADER},
     signature::Secret,
 };

@@ -8,10 +8,10 @@ use std::{
     task::{Poll, Waker},
 };
 
-use dynamo_database::{Backend, DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
-use dynamo_dynamodb::BoxFuture;
+use dynamo_dynamodb_server::BoxFuture;
 use dynamo_item::{Ballot, Error, Leadership, Request, Response, WallClock};
 use dynamo_ring::PartitionCount;
+use dynamo_table_layer::{Backend, DatabaseError, backend::Feature, streams::StreamLimits, tasks::TaskBackend};
 use parking_lot::Mutex;
 
 use crate::{bank_client::TOKEN_MS, chance::Chance};

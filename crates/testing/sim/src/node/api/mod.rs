@@ -13,17 +13,17 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_database::{
-    DatabaseError,
-    tasks::{TaskKind, Worked},
-};
-use dynamo_dynamodb::{Api, ApiError, BoxFuture, Call, Operation, Outcome, Rights, Setting};
+use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, Operation, Outcome, Rights, Setting};
 use dynamo_item::{
     Action, Error, Reader, Response, WallClock,
     log::{LogAction, Logged},
     region::RegionStep,
     stream::ShardAction,
     transaction::{Decided, Step, Verdict},
+};
+use dynamo_table_layer::{
+    DatabaseError,
+    tasks::{TaskKind, Worked},
 };
 use parking_lot::Mutex;
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_dynamodb::evaluate;
+use dynamo_dynamodb_server::evaluate;
 use dynamo_item::{
     Action, Condition, Decision, Error, Item, Key, Mutation, Read, Reader, Request, Response, Stamp, TableId,
     codec::Codec,

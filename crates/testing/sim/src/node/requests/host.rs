@@ -3,12 +3,12 @@
 use std::{rc::Rc, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Answer, Class, ClientResponse, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
     RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
-use dynamo_storage::{Core, Op, Outcome, Read, StoreError};
+use dynamo_store::{Core, Op, Outcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, TableMessage, replica_request};
 

@@ -1,4 +1,4 @@
-//! Runs the request path, [`dynamo_request`], under virtual time. Nothing is decided here.
+//! Runs the request path, [`dynamo_bucket_requests`], under virtual time. Nothing is decided here.
 //!
 //! This file keeps the requests and their timers. `host` gives them a network and a disk, and `observe` tells the
 //! checkers, the trace and the coverage what they do.
@@ -8,11 +8,11 @@ mod observe;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dynamo_request::{
+use dynamo_bucket_requests::{
     Durability, Handoff, Host as _, Lost, News, Notice, Request, RequestId, Settings, Waiter, coordinator,
     hinted_handoff, replica,
 };
-use dynamo_storage::Applied;
+use dynamo_store::Applied;
 
 pub use self::host::SimHost;
 use self::{host::Caller, observe::Notes};
@@ -153,10 +153,10 @@ impl Node {
                 let key = record.as_bytes().clone();
                 self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
             }
-            Notice::ReadOnly => self.peers[usize::from(self.me)].standing = dynamo_request::Standing::ReadOnly,
+            Notice::ReadOnly => self.peers[usize::from(self.me)].standing = dynamo_bucket_requests::Standing::ReadOnly,
             Notice::Latency(peer, us) => {
                 let peer = &mut self.peers[usize::from(index_of(peer))];
-                peer.latency_us = dynamo_request::average_latency_us(peer.latency_us, us);
+                peer.latency_us = dynamo_bucket_requests::average_latency_us(peer.latency_us, us);
             }
             Notice::Handoff(event) => self.tell_handoff(event, kernel),
         }

@@ -1,9 +1,9 @@
 //! Passes what the request path does to the checkers, the trace and the coverage.
 
 use bytes::Bytes;
-use dynamo_request::{Observation, replica::Rejection};
+use dynamo_bucket_requests::{Observation, replica::Rejection};
 use dynamo_ring::NodeId;
-use dynamo_storage::{Applied, Op, RecordKey};
+use dynamo_store::{Applied, Op, RecordKey};
 use dynamo_version::{Mode, Payload, SiblingSet};
 use smallvec::SmallVec;
 

@@ -4,15 +4,15 @@ mod tamper;
 
 use std::collections::BTreeMap;
 
+use dynamo_bucket_requests::{Class, Lost};
 use dynamo_item::{Action, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::Started;
-use dynamo_request::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_storage::{
+use dynamo_store::{
     DiskState, Op, Outcome, Read, StoreError,
     tables::{Detail, TableOutcome, TableRead},
 };
-use dynamo_table::{
+use dynamo_table_replication::{
     ClockReading, Effect, Event, Fitness, Settings, Tables,
     message::{Answer, Question},
 };
@@ -62,8 +62,8 @@ impl TableTask {
             clock_jump_us: tamper.clock_jump_us(CLOCK_JUMP_US),
             in_flight: 1024,
             receipt_bytes: 16 << 20,
-            evaluate: dynamo_dynamodb::evaluate,
-            is_deletion: dynamo_dynamodb::is_deletion,
+            evaluate: dynamo_dynamodb_server::evaluate,
+            is_deletion: dynamo_dynamodb_server::is_deletion,
         };
         let mut machine = Tables::new(settings, store.table_states(), kernel.clock_us());
         set_wall_clock(&mut machine, me, kernel);

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use dynamo_bucket_requests::Lost;
 use dynamo_item::{Error, Item, Response, Stamp};
 use dynamo_maintenance::{Maintenance, TableReport};
-use dynamo_request::Lost;
-use dynamo_storage::{
+use dynamo_store::{
     Outcome, Read,
     tables::{Change, Detail, TableOp, TableRead},
 };
-use dynamo_table::{
+use dynamo_table_replication::{
     Effect,
     message::{Answer, Ask, Question, Status},
 };

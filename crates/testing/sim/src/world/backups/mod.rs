@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_scan::{Reading, TableScan};
-use dynamo_storage::{Outcome, Read, StoreError};
+use dynamo_store::{Outcome, Read, StoreError};
 
 use self::{
     pages::Asking,

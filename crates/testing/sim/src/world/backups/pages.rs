@@ -1,8 +1,8 @@
 //! Drives the scan of one page at its coordinator, and carries its questions and answers. Each can be lost.
 
 use bytes::Bytes;
+use dynamo_bucket_requests::Refused;
 use dynamo_item::{Error, Response, TableId, codec::Codec};
-use dynamo_request::Refused;
 use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, TableScan, Wanted};
 use dynamo_wire::v1::ScanResponse;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use dynamo_bucket_requests::Settings;
 use dynamo_history::{
     BackedUp, WriteId, WriteRecord,
     tables::{Command, Operation, Outcome},
 };
-use dynamo_request::Settings;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     fingerprint,

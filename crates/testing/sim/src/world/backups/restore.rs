@@ -4,8 +4,8 @@
 //! read is turned back into the one in the backup.
 
 use bytes::Bytes;
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, Surroundings};
 use dynamo_item::codec::Codec;
-use dynamo_request::{ClientRequest, ClientResponse, Refused, Surroundings};
 use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_wire::v1::{ErrorCode, Record};
@@ -106,7 +106,12 @@ impl World {
         self.step_restore(job, storing, Some(answer));
     }
 
-    fn step_restore(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: Option<dynamo_request::Answer>) {
+    fn step_restore(
+        &mut self,
+        job: &mut Job,
+        mut storing: Box<Storing>,
+        answer: Option<dynamo_bucket_requests::Answer>,
+    ) {
         let mut request = match storing.restore.step(answer) {
             RestoreStep::Request(request) => request,
             RestoreStep::Done(result) => return self.record_ended(job, &storing, result),

@@ -1,0 +1,71 @@
+//! Tells `dynamo_table_layer` what a definition and an item mean.
+
+use bytes::Bytes;
+use dynamo_item::Key;
+use dynamo_table_layer::{
+    TableSchema,
+    definition::{Definition, GLOBAL_INDEXES_MAX, GlobalIndexDefinition, INDEXES_MAX, IndexDefinition},
+};
+
+use crate::{
+    expression::Projection,
+    global_index::GlobalIndex,
+    schema::{Index, KeyAttribute, Schema},
+    value::{Document, Type, number::Number},
+};
+
+/// One node's part in the database, with the API's meaning of keys and values.
+pub type Database = dynamo_table_layer::Database<Schema>;
+pub(crate) type Table = dynamo_table_layer::definition::Table<Schema>;
+pub(crate) type Catalog = dynamo_table_layer::catalog::Catalog<Schema>;
+
+impl TableSchema for Schema {
+    fn of(definition: &Definition) -> Option<Schema> {
+        let sort = match &definition.sort_key {
+            Some(name) => Some(attribute(definition, name)?),
+            None => None,
+        };
+        let indexes: Vec<_> = definition.indexes.iter().map(|its| index(definition, its)).collect::<Option<_>>()?;
+        let partition = attribute(definition, &definition.partition_key)?;
+        let globals: Vec<_> =
+            definition.global_indexes.iter().map(|its| global(definition, its)).collect::<Option<_>>()?;
+        let fits = indexes.len() <= INDEXES_MAX && globals.len() <= GLOBAL_INDEXES_MAX;
+        fits.then_some(Schema { partition, sort, indexes, globals })
+    }
+
+    fn index_entry(&self, index: usize, value: &Bytes) -> Option<(Key, Bytes)> {
+        let (index, item) = (&self.globals[index], Document::open(value.clone()).ok()?);
+        Some((index.entry_key(self, &item)?, index.project(&item).bytes().clone()))
+    }
+
+    fn item_key(&self, entry: &Bytes) -> Option<Key> {
+        self.key_in(&Document::open(entry.clone()).ok()?).ok()
+    }
+
+    fn seconds_in(value: &Bytes, attribute: &str) -> Option<u64> {
+        let item = Document::open(value.clone()).ok()?;
+        let time = item.root().get(attribute.as_bytes()).filter(|time| time.kind == Type::Number)?;
+        Number::decode(time.payload)?.whole_part()
+    }
+}
+
+fn attribute(definition: &Definition, name: &str) -> Option<KeyAttribute> {
+    let (name, kind) = definition.attributes.iter().find(|(own, _)| own == name)?;
+    Some(KeyAttribute { name: name.clone().into(), kind: Type::from_name(kind.as_bytes())? })
+}
+
+fn index(definition: &Definition, index: &IndexDefinition) -> Option<Index> {
+    let keys = [&definition.partition_key, &index.sort_key].into_iter().chain(&definition.sort_key);
+    let shown = index.projected.as_ref().map(|others| keys.chain(others).map(String::as_bytes));
+    let (name, projection) = (index.name.clone().into(), shown.map(Projection::of_attributes));
+    Some(Index { name, sort: attribute(definition, &index.sort_key)?, projection })
+}
+
+fn global(definition: &Definition, index: &GlobalIndexDefinition) -> Option<GlobalIndex> {
+    let keys = index.partition_key.iter().chain(&index.sort_key).chain([&definition.partition_key]);
+    let shown = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
+    let projection = shown.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
+    let attributes = |names: &[String]| names.iter().map(|name| attribute(definition, name)).collect::<Option<_>>();
+    let (partition, sort) = (attributes(&index.partition_key)?, attributes(&index.sort_key)?);
+    Some(GlobalIndex { name: index.name.clone().into(), partition, sort, projection })
+}

@@ -1,0 +1,261 @@
+//! What `Query`, `Scan` and `SELECT` share: filter, projection, and where a page ends.
+
+use bytes::Bytes;
+use dynamo_admission::{Demand, Direction};
+use dynamo_item::{Item, Key, PageSize, TableId};
+use dynamo_table_layer::backend::Backend;
+
+use super::{
+    capacity::{Consumed, Detail},
+    global::GlobalRead,
+    input::{Clauses, Input},
+};
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{ApiError, Result, ensure, refuse},
+    expression::{Condition, Placeholders, Projection},
+    limits::Need,
+    parameters::{check_name, one_of},
+    partiql::Columns,
+    schema::{Index, MISMATCH},
+    value::{Document, JsonWriter},
+};
+
+/// A page ends with the item that reaches this size, before the filter.
+const SIZE_MAX: usize = 1 << 20;
+/// Or this many bytes of JSON, which only tiny values reach first.
+const JSON_BYTES_MAX: usize = 3 << 20;
+/// Items in one response of a partition. A page of tiny items takes several.
+const FETCH_MAX: usize = 4096;
+/// A filter can take a second for a page. Other calls get the thread after this time.
+const STRETCH_MS: u64 = 4;
+pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
+
+/// What a read returns of the items that it finds.
+pub(super) struct Selection {
+    pub filter: Condition,
+    pub projection: Option<Projection>,
+    /// A statement has these instead of a projection.
+    pub columns: Option<Columns>,
+    pub only_counts: bool,
+    /// Whether an index also shows the attributes that it does not project.
+    pub all_attributes: bool,
+    pub limit: usize,
+    pub consistent: bool,
+    pub detail: Detail,
+}
+
+impl Selection {
+    /// The input has passed [`Input::check_limit`].
+    pub fn parse<'a>(input: &'a Input, older: Option<&Clauses>, placeholders: &mut Placeholders<'a>) -> Result<Self> {
+        let choices = ["SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES", "ALL_PROJECTED_ATTRIBUTES"];
+        let select = one_of(input.select.as_deref(), "select", &choices)?;
+        input.index_name.iter().try_for_each(|name| check_name(name, "indexName"))?;
+        let filter = match &input.filter_expression {
+            Some(text) => placeholders.condition("FilterExpression", text)?,
+            None => input.older_condition(older)?,
+        };
+        let projection = input.projection(placeholders)?;
+        check_select(select, input).map_err(ApiError::detected)?;
+        Ok(Selection {
+            filter,
+            projection,
+            columns: None,
+            only_counts: select == Some("COUNT"),
+            all_attributes: select == Some("ALL_ATTRIBUTES"),
+            limit: input.limit.map_or(usize::MAX, |limit| limit as usize),
+            consistent: input.is_consistent(),
+            detail: Detail::parse(input.return_consumed_capacity.as_deref())?,
+        })
+    }
+
+    /// The attributes that it returns by name.
+    pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
+        self.projection.iter().flat_map(Projection::attributes).chain(self.columns.iter().flat_map(Columns::attributes))
+    }
+}
+
+fn check_select(select: Option<&str>, input: &Input) -> Result<()> {
+    let expression = input.projection_expression.as_ref().map(|_| "ProjectionExpression");
+    match (select, expression.or(input.attributes_to_get.as_ref().map(|_| "AttributesToGet"))) {
+        (Some("SPECIFIC_ATTRIBUTES"), None) => {
+            refuse!("Must specify the AttributesToGet or ProjectionExpression when choosing to get SPECIFIC_ATTRIBUTES")
+        }
+        (Some("SPECIFIC_ATTRIBUTES"), Some(_)) => Ok(()),
+        (Some("COUNT"), Some(given)) => refuse!("Cannot specify the {given} when choosing to get only the Count"),
+        (Some(select), Some(given)) => refuse!("Cannot specify the {given} when choosing to get {select}"),
+        (Some("ALL_PROJECTED_ATTRIBUTES"), None) if input.index_name.is_none() => {
+            refuse!("ALL_PROJECTED_ATTRIBUTES can be used only when Querying using an IndexName")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// An answer that is being filled.
+pub(super) struct Page<'a> {
+    pub table: &'a Table,
+    /// Set for a local index. The items are then those of the table.
+    pub index: Option<&'a Index>,
+    pub index_number: Option<u8>,
+    /// Set for a global index. The items are then its entries.
+    pub global: Option<GlobalRead<'a>>,
+    selection: &'a Selection,
+    json: JsonWriter,
+    scanned: usize,
+    matched: usize,
+    /// The size of the whole items that were read.
+    read_size: usize,
+    /// The same since the last [`Page::charge`], and of an index only what it projects.
+    charged_size: usize,
+    consumed: Consumed,
+    /// The item that has filled the page.
+    last: Option<Document>,
+    /// The time that items have taken since the last pause.
+    stretch_ms: u64,
+}
+
+impl<'a> Page<'a> {
+    pub fn new(table: &'a Table, index_name: Option<&str>, selection: &'a Selection) -> Result<Self> {
+        let is_named = |index: &Index| index_name.is_some_and(|name| index.name == name);
+        let (index_number, index) = (0..).zip(&table.schema.indexes).find(|(_, index)| is_named(index)).unzip();
+        let global =
+            index_name.filter(|_| index.is_none()).map(|name| GlobalRead::new(table, name, selection)).transpose()?;
+        let mut json = JsonWriter::object();
+        if !selection.only_counts {
+            json.key("Items").open(b'[');
+        }
+        let (scanned, matched, read_size, charged_size, consumed, last, stretch_ms) = Default::default();
+        Ok(Page {
+            table,
+            index,
+            index_number,
+            global,
+            selection,
+            json,
+            scanned,
+            matched,
+            read_size,
+            charged_size,
+            consumed,
+            last,
+            stretch_ms,
+        })
+    }
+
+    /// Reserves the units of a page. Call it before the first request.
+    pub fn take_units(&self, context: &Context<'_>) -> Result<()> {
+        let global = self.global.map(|global| global.consumer.index);
+        context.take(&[Need { table: self.table, global, direction: Direction::Read, demand: Demand::Page }])
+    }
+
+    /// The table that has the items to read.
+    pub fn source(&self) -> TableId {
+        self.global.map_or(self.table.id, |global| global.consumer.id)
+    }
+
+    /// The attributes of `LastEvaluatedKey`.
+    fn key_names(&self) -> impl Iterator<Item = &[u8]> {
+        let in_index = self.global.iter().flat_map(|global| global.index.key_attributes());
+        let in_index = in_index.chain(self.index.map(|index| &index.sort));
+        self.table.schema.key_attributes().chain(in_index).map(|part| &part.name[..])
+    }
+
+    /// The key in `ExclusiveStartKey`, as [`Page::source`] has it.
+    pub fn start_key(&self, start: &Document) -> Result<Key> {
+        let has_only_keys = start.root().entries().all(|(name, _)| self.key_names().any(|known| known == name));
+        if let Some(global) = self.global {
+            let key = global.index.entry_key(&self.table.schema, start).filter(|_| has_only_keys);
+            return key.ok_or_else(|| ApiError::validation("The provided starting key is invalid"));
+        }
+        ensure!(has_only_keys, "{WRONG_START}{MISMATCH}");
+        self.table.schema.key_in(start).map_err(|error| error.prefixed(WRONG_START))
+    }
+
+    pub fn is_consistent(&self) -> bool {
+        self.selection.consistent
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.last.is_some()
+    }
+
+    /// How much to ask a partition for.
+    pub fn room(&self) -> PageSize {
+        let items = (self.selection.limit - self.scanned).min(FETCH_MAX) as u32;
+        // Stored items are larger than DynamoDB counts. Without the margin, a page would end with many small requests.
+        PageSize { items, bytes: (SIZE_MAX.saturating_sub(self.read_size) + (32 << 10)) as u32 }
+    }
+
+    /// Takes items until the page is full.
+    pub async fn extend(&mut self, items: Vec<(Key, Item)>, backend: &dyn Backend) -> Result<()> {
+        let mut before_ms = backend.now_ms();
+        for (_, item) in items {
+            let item = Document::open(item.value)?;
+            self.read_size += item.size();
+            match self.index.map(|index| index.entry(&item)) {
+                None => self.evaluate(&item, &item)?,
+                Some(Some(entry)) => self.evaluate(&item, &entry)?,
+                Some(None) => {}
+            }
+            let is_large = self.read_size >= SIZE_MAX || self.json.written_bytes() >= JSON_BYTES_MAX;
+            if is_large || self.scanned == self.selection.limit {
+                self.last = Some(item);
+                break;
+            }
+            let now_ms = backend.now_ms();
+            self.stretch_ms += now_ms - std::mem::replace(&mut before_ms, now_ms);
+            if self.stretch_ms >= STRETCH_MS {
+                backend.sleep(0).await;
+                (self.stretch_ms, before_ms) = (0, backend.now_ms());
+            }
+        }
+        Ok(())
+    }
+
+    fn evaluate(&mut self, item: &Document, entry: &Document) -> Result<()> {
+        self.scanned += 1;
+        self.charged_size += entry.size();
+        if !self.selection.filter.holds(item) {
+            return Ok(());
+        }
+        self.matched += 1;
+        if let Some(projection) = &self.selection.projection {
+            self.json.document(&projection.apply(item));
+        } else if let Some(columns) = &self.selection.columns {
+            self.json.document(&columns.apply(item)?);
+        } else if !self.selection.only_counts {
+            self.json.document(if self.selection.all_attributes { item } else { entry });
+        }
+        Ok(())
+    }
+
+    /// The answer of a `Query` or a `Scan`.
+    pub fn finish(self, context: &Context<'_>) -> Bytes {
+        let (matched, scanned) = (self.matched, self.scanned);
+        self.finish_with(context, |json, last_key| {
+            json.key("Count").plain(&matched).key("ScannedCount").plain(&scanned);
+            if let Some(key) = last_key {
+                json.key("LastEvaluatedKey").document(&key);
+            }
+        })
+    }
+
+    /// `add` writes what follows the items. It gets the last key of a full page.
+    pub fn finish_with(mut self, context: &Context<'_>, add: impl FnOnce(&mut JsonWriter, Option<Document>)) -> Bytes {
+        if !self.selection.only_counts {
+            self.json.close(b']');
+        }
+        let last_key = self.last.as_ref().map(|last| Projection::of_attributes(self.key_names()).apply(last));
+        add(&mut self.json, last_key);
+        self.charge();
+        self.consumed.finish(context, self.table, self.selection.detail, self.json)
+    }
+
+    /// Counts what has been read as one `Query` or `Scan`.
+    pub fn charge(&mut self) {
+        let global = self.global.map(|global| (self.table.schema.indexes.len() + global.consumer.index) as u8);
+        let size = std::mem::take(&mut self.charged_size);
+        self.consumed.add_read(global.or(self.index_number), size, self.selection.consistent);
+    }
+}

@@ -1,0 +1,274 @@
+//! `Query`: a key condition is one range of bytes in one partition.
+
+use bytes::Bytes;
+use dynamo_admission::Access;
+use dynamo_item::{Action, Item, Key, PageSize, Query, Request, TableId, partition_of};
+use dynamo_table_layer::{backend::ResponseExt, transactions::request_past_locks};
+use futures_util::{StreamExt, stream};
+
+use super::{
+    global::GlobalRead,
+    input::Input,
+    page::{Page, Selection, WRONG_START},
+};
+use crate::{
+    api::Context,
+    error::{ApiError, INVALID, Result, ensure, refuse},
+    expression::{Condition, KeyTest, Operand, Operator, Step, legacy},
+    parameters::all,
+    schema::{KeyAttribute, escaped, index_order},
+    value::{Document, text},
+};
+
+pub(super) const UNSUPPORTED: &str = "Query key condition not supported";
+/// Of several ranges, this many are begun at once, each up to the item that reaches `AHEAD_BYTES`.
+const RANGES_AHEAD: usize = 8;
+const AHEAD_BYTES: u32 = 32 << 10;
+
+pub(crate) async fn query(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: Input = context.input()?;
+    all([input.check_limit(), input.check_has_name()])?;
+    let (selection, key_condition) = expressions(&input)?;
+    let tests = key_tests(&key_condition, input.key_condition_expression.is_some())?;
+    let table = context.table(input.table_name.as_deref(), Access::Read).await?;
+    let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
+    let backward = input.scan_index_forward == Some(false);
+    let mut range = range(&tests, &page, backward)?;
+    check_filter(&selection.filter, &page)?;
+    if let Some(start) = &input.exclusive_start_key {
+        let has_sort_test = tests.len() > page.global.map_or(1, |global| global.index.partition.len());
+        start_behind(start, &page, has_sort_test, &mut range)?;
+    }
+
+    page.take_units(context)?;
+    read_range(context, range, &mut page).await?;
+    Ok(page.finish(context))
+}
+
+/// Reads until the range ends or the page is full.
+async fn read_range(context: &Context<'_>, range: Query, page: &mut Page<'_>) -> Result<()> {
+    let reader = RangeReader::new(context, page);
+    let first = reader.begin(Query { size: page.room(), ..range }).await?;
+    reader.finish(first, page).await
+}
+
+/// As [`read_range`], for several in their order. It fetches the beginnings of the next ones meanwhile.
+pub(super) async fn read_ranges(context: &Context<'_>, mut ranges: Vec<Query>, page: &mut Page<'_>) -> Result<()> {
+    if ranges.len() == 1 {
+        return read_range(context, ranges.remove(0), page).await;
+    }
+    let (reader, size) = (RangeReader::new(context, page), PageSize { bytes: AHEAD_BYTES, ..page.room() });
+    let begin = move |range| reader.begin(Query { size, ..range });
+    let mut beginnings = stream::iter(ranges).map(begin).buffered(RANGES_AHEAD).enumerate().boxed();
+    while !page.is_full()
+        && let Some((at, first)) = beginnings.next().await
+    {
+        if at > 0 {
+            page.charge();
+        }
+        reader.finish(first?, page).await?;
+    }
+    Ok(())
+}
+
+#[derive(Clone, Copy)]
+struct RangeReader<'a> {
+    context: &'a Context<'a>,
+    global: Option<GlobalRead<'a>>,
+    table: TableId,
+    consistent: bool,
+}
+
+/// Items from the beginning of a range, and what is left of it.
+type Fetched = (Vec<(Key, Item)>, Option<Query>);
+
+impl<'a> RangeReader<'a> {
+    fn new(context: &'a Context<'a>, page: &Page<'a>) -> Self {
+        RangeReader { context, global: page.global, table: page.source(), consistent: page.is_consistent() }
+    }
+
+    async fn begin(self, range: Query) -> Result<Fetched> {
+        if let Some(global) = self.global {
+            global.catch_up(self.context, Some(&range.partition_key)).await;
+        }
+        self.fetch(range).await
+    }
+
+    async fn fetch(self, mut range: Query) -> Result<Fetched> {
+        if is_empty(&range) {
+            return Ok((Vec::new(), None));
+        }
+        let (backend, action) = (self.context.backend, Action::Query(range.clone()));
+        let partition = partition_of(backend.partitions(), &range.partition_key);
+        let request = Request { partition, table: self.table, consistent: self.consistent, action };
+        let (items, end) = request_past_locks(backend, request).await.page()?;
+        let Some((key, item)) = items.last().filter(|_| !end) else { return Ok((items, None)) };
+        pass(&order_of(key, item, range.index)?, &mut range);
+        Ok((items, Some(range)))
+    }
+
+    async fn finish(self, (mut items, mut rest): Fetched, page: &mut Page<'_>) -> Result<()> {
+        loop {
+            page.extend(items, self.context.backend).await?;
+            let Some(range) = rest.filter(|_| !page.is_full()) else { return Ok(()) };
+            (items, rest) = self.fetch(Query { size: page.room(), ..range }).await?;
+        }
+    }
+}
+
+fn expressions(input: &Input) -> Result<(Selection, Condition)> {
+    let mut placeholders = input.placeholders()?;
+    let selection = Selection::parse(input, input.query_filter.as_ref(), &mut placeholders)?;
+    let key_condition = match (&input.key_condition_expression, &input.key_conditions) {
+        (Some(text), _) => placeholders.condition("KeyConditionExpression", text)?,
+        (None, Some(clauses)) => legacy::condition(clauses, None)?,
+        _ => refuse!("Either the KeyConditions or KeyConditionExpression parameter must be specified in the request."),
+    };
+    placeholders.finish().map(|()| (selection, key_condition))
+}
+
+fn key_tests(condition: &Condition, is_expression: bool) -> Result<Vec<KeyTest<'_>>> {
+    let mut tests: Vec<KeyTest<'_>> = Vec::with_capacity(2);
+    for step in &condition.0 {
+        if let Some(name) = forbidden_operator(step) {
+            ensure!(is_expression, "Attempted conditional constraint is not an indexable operation");
+            refuse!("Invalid operator used in KeyConditionExpression: {name}");
+        }
+        let Step::Test { operator, operands } = step else { continue };
+        let test = key_test(*operator, operands)?;
+        let is_new = tests.iter().all(|other| other.attribute != test.attribute);
+        ensure!(is_new, "KeyConditionExpressions must only contain one condition per key");
+        tests.push(test);
+    }
+    Ok(tests)
+}
+
+fn forbidden_operator(step: &Step) -> Option<&'static str> {
+    match step {
+        Step::Or => Some("OR"),
+        Step::Not => Some("NOT"),
+        Step::Test { operator: Operator::NotEqual, .. } => Some("<>"),
+        Step::Test { operator: Operator::In, .. } => Some("IN"),
+        Step::Test { operator: Operator::Exists, .. } => Some("attribute_exists"),
+        Step::Test { operator: Operator::NotExists, .. } => Some("attribute_not_exists"),
+        Step::Test { operator: Operator::HasType, .. } => Some("attribute_type"),
+        Step::Test { operator: Operator::Contains, .. } => Some("contains"),
+        Step::And | Step::Test { .. } => None,
+    }
+}
+
+fn key_test(operator: Operator, operands: &[Operand]) -> Result<KeyTest<'_>> {
+    let is_nested = operands.iter().any(|operand| matches!(operand, Operand::Path(path) if path.0.len() > 1));
+    ensure!(!is_nested, "KeyConditionExpressions cannot have conditions on nested attributes");
+    KeyTest::new(operator, operands).ok_or_else(|| ApiError::validation(UNSUPPORTED))
+}
+
+pub(super) fn sort_attribute<'a>(page: &Page<'a>) -> Option<&'a KeyAttribute> {
+    page.index.map(|index| &index.sort).or(page.table.schema.sort.as_ref())
+}
+
+pub(super) fn range(tests: &[KeyTest<'_>], page: &Page<'_>, backward: bool) -> Result<Query> {
+    if let Some(global) = page.global {
+        return global.range(tests, backward, page.room());
+    }
+    let test_of = |attribute: &KeyAttribute| {
+        let Some(test) = tests.iter().find(|test| test.attribute == attribute.name) else {
+            refuse!("Query condition missed key schema element: {}", text(&attribute.name));
+        };
+        ensure!(test.low.kind == attribute.kind, "{INVALID} Condition parameter type does not match schema type");
+        Ok(test)
+    };
+    let partition = test_of(&page.table.schema.partition)?;
+    ensure!(partition.operator == Operator::Equal, "{UNSUPPORTED}");
+    let partition_key = partition.low.payload.clone();
+    page.table.schema.partition.check_partition_key(&partition_key)?;
+    let (from, until) = match (tests.len(), sort_attribute(page)) {
+        (1, _) => (Bytes::new(), None),
+        (2, Some(sort)) => {
+            let test = test_of(sort)?;
+            sort.check_sort_key(&test.low.payload).and(sort.check_sort_key(&test.high.payload))?;
+            bounds(test, page.index.is_some())?
+        }
+        _ => refuse!("{UNSUPPORTED}"),
+    };
+    Ok(Query { partition_key, index: page.index_number, from, until, backward, size: page.room() })
+}
+
+/// The lower bound, which is included, and the upper one, which is not.
+pub(super) fn bounds(test: &KeyTest<'_>, in_index: bool) -> Result<(Bytes, Option<Bytes>)> {
+    let (first, behind): (Bytes, Bytes) = if in_index {
+        (escaped(&test.low.payload).into(), [&escaped(&test.high.payload)[..], &[0, 1]].concat().into())
+    } else {
+        (test.low.payload.clone(), successor(&test.high.payload))
+    };
+    Ok(match test.operator {
+        Operator::Equal | Operator::Between => (first, Some(behind)),
+        Operator::Less => (Bytes::new(), Some(first)),
+        Operator::LessOrEqual => (Bytes::new(), Some(behind)),
+        Operator::Greater => (behind, None),
+        Operator::GreaterOrEqual => (first, None),
+        Operator::BeginsWith => {
+            let raised = first.iter().rposition(|byte| *byte != 0xff);
+            (first.clone(), raised.map(|at| [&first[..at], &[first[at] + 1]].concat().into()))
+        }
+        _ => refuse!("{UNSUPPORTED}"),
+    })
+}
+
+pub(super) fn is_empty(range: &Query) -> bool {
+    range.until.as_ref().is_some_and(|until| range.from >= until)
+}
+
+fn successor(order: &[u8]) -> Bytes {
+    [order, &[0]].concat().into()
+}
+
+fn check_filter(filter: &Condition, page: &Page<'_>) -> Result<()> {
+    let own = std::iter::once(&page.table.schema.partition).chain(sort_attribute(page));
+    let global = page.global.iter().flat_map(|global| global.index.key_attributes());
+    for key in own.filter(|_| page.global.is_none()).chain(global) {
+        ensure!(
+            filter.paths().all(|path| path.attribute() != key.name),
+            "Filter Expression can only contain non-primary key attributes: Primary key attribute: {}",
+            text(&key.name)
+        );
+    }
+    page.global.map_or(Ok(()), |global| global.check_filter(filter))
+}
+
+/// Where a start key stands. The sort key is its order in the table or the index.
+pub(super) fn start_place(start: &Document, page: &Page<'_>) -> Result<Key> {
+    let mut key = page.start_key(start)?;
+    if let Some(index) = page.index {
+        let payload = index.sort.payload_in(start).map_err(|error| error.prefixed(WRONG_START))?;
+        key.sort_key = index_order(&payload, &key.sort_key);
+    }
+    Ok(key)
+}
+
+fn start_behind(start: &Document, page: &Page<'_>, has_sort_test: bool, range: &mut Query) -> Result<()> {
+    let Key { partition_key, sort_key: order } = start_place(start, page)?;
+    let is_inside = range.from <= order && range.until.as_ref().is_none_or(|until| order < until);
+    ensure!(is_inside, "The provided starting key does not match the range key predicate");
+    if partition_key != range.partition_key {
+        ensure!(!has_sort_test, "The query can return at most one row and cannot be restarted");
+        refuse!("The provided starting key is outside query boundaries based on provided conditions");
+    }
+    pass(&order, range);
+    Ok(())
+}
+
+fn order_of(key: &Key, item: &Item, index: Option<u8>) -> Result<Bytes> {
+    let Some(index) = index else { return Ok(key.sort_key.clone()) };
+    let place = item.index_keys.iter().find(|place| place.index == index);
+    place.map(|place| place.order.clone()).ok_or_else(ApiError::strange_response)
+}
+
+/// Shortens the range to what comes after this place, in the direction of reading.
+pub(super) fn pass(order: &Bytes, range: &mut Query) {
+    if range.backward {
+        range.until = range.until.take().into_iter().chain([order.clone()]).min();
+    } else {
+        range.from = successor(order).max(range.from.clone());
+    }
+}

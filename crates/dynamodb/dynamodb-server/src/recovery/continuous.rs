@@ -1,0 +1,102 @@
+//! `DescribeContinuousBackups` and `UpdateContinuousBackups`.
+
+use dynamo_admission::Access;
+use dynamo_table_layer::{
+    archive::desk::{self, Window},
+    backend::Feature,
+    definition::Definition,
+    streams::about_now_ms,
+};
+use serde_json::{Value as Json, json};
+
+use super::{Input, archiver, backups::SPREAD_MS, find_table, is_archiver_alive, no_table, require_archiver, seconds};
+use crate::{
+    Backend,
+    api::Context,
+    definition::Table,
+    error::{ApiError, Result},
+    parameters::{required, within},
+};
+
+pub(crate) const DAYS_MAX: i64 = 35;
+/// How long a call waits for the archiver's next round: for two of them, and less than SDKs wait for an answer.
+const ROUND_WAIT_MS: u64 = 20_000;
+const ROUND_PAUSE_MS: u64 = 500;
+
+/// The windows of all tables that have had this name, the oldest first. Each has its end, and both ends are whole
+/// milliseconds, so that a client can pass them back.
+pub(super) async fn windows(backend: &dyn Backend, name: &str) -> Result<Vec<(Window, u64)>> {
+    let until_us = archiver(backend).await?.and_then(|state| state.until_us);
+    let with_end = |(window, _): (Window, _)| {
+        let (from_us, until_us) = (window.from_us.next_multiple_of(1000), window.until_us.or(until_us)? / 1000 * 1000);
+        (from_us <= until_us).then_some((Window { from_us, ..window }, until_us))
+    };
+    let mut windows = Vec::from_iter(desk::list(backend, &format!("{name}/")).await?.into_iter().filter_map(with_end));
+    windows.sort_by_key(|(window, _)| window.history);
+    Ok(windows)
+}
+
+/// The same. If a time has passed and the archiver is about to store it, this waits for that.
+pub(super) async fn windows_reaching(
+    backend: &dyn Backend,
+    name: &str,
+    time_us: Option<u64>,
+) -> Result<Vec<(Window, u64)>> {
+    let past_us = time_us.filter(|us| us / 1000 <= about_now_ms(backend) + SPREAD_MS);
+    let is_behind = |(window, until_us): &(Window, u64)| window.until_us.is_none() && past_us > Some(*until_us);
+    let mut waited_ms = 0;
+    loop {
+        let windows = windows(backend, name).await?;
+        if waited_ms >= ROUND_WAIT_MS || !windows.iter().any(is_behind) || !is_archiver_alive(backend).await? {
+            return Ok(windows);
+        }
+        backend.sleep(ROUND_PAUSE_MS).await;
+        waited_ms += ROUND_PAUSE_MS;
+    }
+}
+
+pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let table = find_table(context, input, Access::Describe).await?;
+    description(context.backend, &table).await
+}
+
+pub(super) async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let (backend, table) = (context.backend, find_table(context, input, Access::Manage).await?);
+    let at = "pointInTimeRecoverySpecification";
+    let wanted = required(input.point_in_time_recovery_specification.as_ref(), at)?;
+    let is_on = required(wanted.point_in_time_recovery_enabled, &format!("{at}.pointInTimeRecoveryEnabled"))?;
+    let days = within(wanted.recovery_period_in_days, &format!("{at}.recoveryPeriodInDays"), 1..=DAYS_MAX)?;
+    let days = is_on.then_some(days.unwrap_or(DAYS_MAX) as u8);
+    if days == table.definition.recovery_days {
+        return description(backend, &table).await;
+    }
+    if is_on {
+        require_archiver(backend).await?;
+        backend.activate(Feature::Logs).await?;
+    }
+    let edit = |definition: &mut Definition| {
+        definition.recovery_days = days;
+        Ok::<_, ApiError>(())
+    };
+    let changed = context.catalog.change(backend, &table.name, &edit).await?.ok_or_else(|| no_table(&table.name))?;
+    description(backend, &changed).await
+}
+
+async fn description(backend: &dyn Backend, table: &Table) -> Result<Json> {
+    let days = table.definition.recovery_days;
+    let status = |is_on: bool| if is_on { "ENABLED" } else { "DISABLED" };
+    let mut recovery = json!({ "PointInTimeRecoveryStatus": status(days.is_some()) });
+    if let Some(days) = days {
+        recovery["RecoveryPeriodInDays"] = days.into();
+        let own = windows(backend, &table.name).await?.into_iter().rfind(|(its, _)| its.table_id == table.id.0);
+        if let Some((window, until_us)) = own.filter(|(its, _)| !its.is_abandoned) {
+            recovery["EarliestRestorableDateTime"] = seconds(window.from_us / 1000).into();
+            recovery["LatestRestorableDateTime"] = seconds(until_us / 1000).into();
+        }
+    }
+    let has_archiver = days.is_some() || is_archiver_alive(backend).await?;
+    Ok(json!({ "ContinuousBackupsDescription": {
+        "ContinuousBackupsStatus": status(has_archiver),
+        "PointInTimeRecoveryDescription": recovery,
+    } }))
+}

@@ -1,0 +1,296 @@
+//! The archiver's report, and the orders with which a node answers it. Both travel as JSON.
+
+use dynamo_item::{Condition, Stamp};
+use dynamo_table_layer::{
+    DatabaseError,
+    archive::{
+        desk::{self, ArchiverState, BackupStage, DeskRecord, Knock, OrderedBackup, Restore, Window},
+        remove_cursors,
+        transfer::{Transfer, TransferState},
+    },
+    definition::{Definition, Encryption},
+    streams::about_now_ms,
+};
+use serde::{Deserialize, Serialize};
+
+use super::transfers::settle;
+use crate::{Backend, Database, error::Result, tables::template};
+
+/// An archiver's record is written again after this time, even if nothing has changed.
+const HEARTBEAT_MS: u64 = 10_000;
+/// `DescribeBackup` says for so long why a backup has failed.
+const FAILURE_MS: u64 = 7 * 24 * 3600 * 1000;
+
+/// What an archiver tells the cluster, about once a second.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// Its record. The node sets the time.
+    pub state: ArchiverState,
+    /// Whether it has ever been [`Standing::Holder`]. Then it takes over from no other archiver.
+    pub has_claim: bool,
+    /// Whether it has read the archive, so that its time and its windows count.
+    pub is_loaded: bool,
+    /// Whether it archives the tables that have not asked for it, too.
+    pub wants_all: bool,
+    /// All windows, if they have changed.
+    pub windows: Option<Vec<Window>>,
+    /// The orders that it has finished.
+    pub done: Vec<Done>,
+    /// The backups that it can't make, each with its ID and the reason.
+    #[serde(default)]
+    pub failed: Vec<(String, String)>,
+    /// How far its transfers are, by their IDs. It repeats that until they leave the orders.
+    #[serde(default)]
+    pub transfers: Vec<(String, TransferState)>,
+}
+
+/// A finished order.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Done {
+    /// A backup is made.
+    Backup {
+        /// Its ID.
+        id: String,
+        /// Its items.
+        items: u64,
+        /// Their size.
+        bytes: u64,
+        /// The time of its state.
+        time_ms: Option<u64>,
+    },
+    /// The backup with this ID is removed, or can't be made because its table is gone.
+    NoBackup(String),
+    /// A restore has ended.
+    Restore {
+        /// The new table.
+        table: String,
+        /// The number in its id.
+        id: u64,
+        /// Why it can't be finished.
+        failure: Option<String>,
+    },
+}
+
+/// Whether an archiver is the cluster's.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Standing {
+    /// The cluster needs none so far.
+    #[default]
+    Idle,
+    /// It is, and has been since its last report.
+    Holder,
+    /// Another one is, which writes to this location. Empty if the archive was ended.
+    Other(String),
+}
+
+/// What the archiver has to do.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Orders {
+    /// The other fields are set only for the holder.
+    pub standing: Standing,
+    /// The cluster's number of partitions.
+    pub partitions: u32,
+    /// See [`Backend::losses`].
+    pub losses: u64,
+    /// The cluster's time.
+    pub now_ms: u64,
+    /// All tables, except those that are being deleted.
+    pub tables: Vec<OrderedTable>,
+    /// The backups to make or to remove.
+    pub backups: Vec<OrderedBackup>,
+    /// The exports and imports that have not ended. `None` unless the archiver holds the cluster's claim.
+    #[serde(default)]
+    pub transfers: Option<Vec<Transfer>>,
+}
+
+/// A table of the cluster.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct OrderedTable {
+    /// Its name.
+    pub name: String,
+    /// The number in its id.
+    pub id: u64,
+    /// When it was created.
+    pub created_ms: u64,
+    /// Its definition, as backups hold it.
+    pub template: String,
+    /// See [`Definition::recovery_days`].
+    pub recovery_days: Option<u8>,
+    /// Set while it is not restored yet.
+    pub restore: Option<Restore>,
+    /// It is no part of the template.
+    pub encryption: Option<Encryption>,
+}
+
+/// Takes an archiver's report. It may be repeated.
+pub async fn report(database: &Database, backend: &dyn Backend, report: Report) -> Result<Orders> {
+    if !backend.are_tables_active().await? {
+        return Ok(Orders::default());
+    }
+    let known = desk::get::<ArchiverState>(backend, "").await?;
+    let standing = |standing| Ok(Orders { standing, ..Orders::default() });
+    let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
+    match &known {
+        Some((own, _)) if own.id == state.id && !report.is_loaded => {}
+        Some((own, version)) if own.id == state.id => {
+            // The windows first. Otherwise one that has ended would seem to go on.
+            if let Some(windows) = &report.windows {
+                replace_windows(backend, windows).await?;
+            }
+            if own.until_us != state.until_us || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS {
+                store(backend, &state, Some(*version)).await?;
+            }
+        }
+        other if report.has_claim || other.as_ref().is_some_and(|(other, _)| !may_replace(&state, other)) => {
+            return standing(Standing::Other(other.as_ref().map(|(its, _)| its.location.clone()).unwrap_or_default()));
+        }
+        None if !is_needed(database, backend, report.wants_all).await? => return standing(Standing::Idle),
+        other => {
+            let until_us = other.as_ref().and_then(|(its, _)| its.until_us);
+            store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
+            desk::delete(backend, &Knock {}).await?;
+        }
+    }
+    for done in report.done {
+        finish(database, backend, done).await?;
+    }
+    for (id, why) in report.failed {
+        let fail = |backup| OrderedBackup { stage: BackupStage::Deleted, failure: Some(why), ..backup };
+        end_backup(backend, &id, fail).await?;
+    }
+    for (id, state) in report.transfers {
+        settle::advance(backend, &id, state).await?;
+    }
+    orders(database, backend).await
+}
+
+/// A new process for the same location takes over at once, because that is a restart.
+fn may_replace(new: &ArchiverState, old: &ArchiverState) -> bool {
+    old.is_fallback || !new.is_fallback && (old.location == new.location || !old.is_alive(new.seen_ms))
+}
+
+/// Whether an archiver has work, and reports no progress. One that can't use its location does not report.
+pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
+    if !backend.are_tables_active().await? {
+        return Ok(false);
+    }
+    match desk::get::<ArchiverState>(backend, "").await? {
+        Some((state, _)) => Ok(!state.is_alive(about_now_ms(backend))),
+        None => is_needed(database, backend, wants_all).await,
+    }
+}
+
+async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
+    let tables = database.catalog.read_all(backend).await?;
+    let is_asked_for = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
+    Ok(is_asked_for || desk::get::<Knock>(backend, "").await?.is_some())
+}
+
+pub(super) async fn store(backend: &dyn Backend, record: &impl DeskRecord, version: Option<Stamp>) -> Result<()> {
+    let is_stored = desk::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
+    if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
+}
+
+async fn replace_windows(backend: &dyn Backend, windows: &[Window]) -> Result<()> {
+    let known = Vec::from_iter(desk::list::<Window>(backend, "").await?.into_iter().map(|(window, _)| window));
+    for window in windows.iter().filter(|window| !known.contains(window)).collect::<Vec<_>>() {
+        desk::put(backend, window, Condition::Always).await?;
+    }
+    let names = Vec::from_iter(windows.iter().map(Window::name));
+    for window in known.iter().filter(|window| !names.contains(&window.name())).collect::<Vec<_>>() {
+        desk::delete(backend, window).await?;
+    }
+    Ok(())
+}
+
+async fn end_backup(backend: &dyn Backend, id: &str, end: impl FnOnce(OrderedBackup) -> OrderedBackup) -> Result<()> {
+    match desk::get::<OrderedBackup>(backend, id).await?.filter(|(backup, _)| backup.stage == BackupStage::Creating) {
+        Some((backup, version)) => store(backend, &end(backup), Some(version)).await,
+        None => Ok(()),
+    }
+}
+
+async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Result<()> {
+    match done {
+        Done::Backup { id, items, bytes, time_ms } => {
+            let stage = BackupStage::Available { items, bytes };
+            let end =
+                |its: OrderedBackup| OrderedBackup { stage, created_ms: time_ms.unwrap_or(its.created_ms), ..its };
+            end_backup(backend, &id, end).await?;
+        }
+        Done::NoBackup(id) => {
+            if let Some((backup, _)) = desk::get::<OrderedBackup>(backend, &id).await? {
+                desk::delete(backend, &backup).await?;
+            }
+        }
+        Done::Restore { table, id, failure } => {
+            let end = |definition: &mut Definition| {
+                if let Some(restore) = definition.restore.as_mut().filter(|its| definition.id == id && !its.is_done) {
+                    (restore.is_done, restore.failure) = (failure.is_none(), failure.clone());
+                }
+                Ok(())
+            };
+            match database.catalog.change(backend, &table, &end).await {
+                Ok(_) | Err(DatabaseError::BeingDeleted(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
+    // The backups first, so that a table which is missing afterwards was deleted.
+    let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    let transfers = desk::list::<Transfer>(backend, "").await?;
+    let tables = database.catalog.read_all(backend).await?;
+    let transfers = Some(settle::all(database, backend, transfers, &tables).await?);
+    // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
+    let tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open()).map(|table| {
+        OrderedTable {
+            name: table.name.to_string(),
+            id: table.id.0,
+            created_ms: table.definition.created_ms,
+            template: template::write(&table.definition),
+            recovery_days: table.definition.recovery_days,
+            restore: table.definition.restore.clone().filter(|restore| !restore.is_done),
+            encryption: table.definition.billing.encryption.clone(),
+        }
+    });
+    let tables = tables.collect();
+    let (partitions, losses, now_ms) = (backend.partitions().get(), backend.losses(), about_now_ms(backend));
+    let is_at_rest = |backup: &OrderedBackup| match backup.stage {
+        BackupStage::Deleted => backup.failure.is_some() && now_ms.abs_diff(backup.created_ms) < FAILURE_MS,
+        _ => backup.stage != BackupStage::Creating,
+    };
+    let backups = backups.filter(|backup| !is_at_rest(backup)).collect();
+    Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups, transfers })
+}
+
+/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows. Nothing
+/// happens if `location` names another place than the archiver's.
+pub async fn release(database: &Database, backend: &dyn Backend, location: &str) -> Result<()> {
+    if !backend.are_tables_active().await? {
+        return Ok(());
+    }
+    let holder = desk::get::<ArchiverState>(backend, "").await?;
+    if holder.is_some_and(|(holder, _)| !location.is_empty() && holder.location != location) {
+        return Ok(());
+    }
+    desk::delete(backend, &ArchiverState::default()).await?;
+    replace_windows(backend, &[]).await?;
+    settle::abandon(database, backend).await?;
+    let switch_off = |definition: &mut Definition| {
+        definition.recovery_days = None;
+        Ok::<_, DatabaseError>(())
+    };
+    for table in
+        database.catalog.read_all(backend).await?.into_iter().filter(|its| !its.definition.deleting).collect::<Vec<_>>()
+    {
+        if table.definition.recovery_days.is_some() {
+            database.catalog.change(backend, &table.name, &switch_off).await?;
+        }
+        remove_cursors(backend, table.id).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,254 @@
+//! `RestoreTableToPointInTime` and `RestoreTableFromBackup`. Both create a table that waits for the archiver.
+
+use dynamo_admission::Access;
+use dynamo_table_layer::{
+    archive::{
+        self,
+        desk::{BackupStage, Restore, RestoreSource, Window},
+    },
+    backend::Feature,
+    definition::{Definition, Encryption},
+};
+use serde_json::{Map, Value as Json, json};
+
+use super::{Input, backups, continuous::windows_reaching, error, no_table, require_archiver, seconds};
+use crate::{
+    Backend, Declarations,
+    api::Context,
+    arn::ArnScope,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result, ensure, refuse},
+    parameters::{check_name, required, table_name},
+    streams::names::label,
+    tables::{GivenSettings, describe, template},
+};
+
+/// No valid setting is as long.
+const OVERRIDE_BYTES_MAX: usize = 256 << 10;
+
+/// Refuses a call about the items of a table that is not restored yet.
+pub(crate) fn check_restored(table: &Table) -> Result<()> {
+    let Some(restore) = table.definition.restore.as_ref().filter(|restore| !restore.is_done) else { return Ok(()) };
+    let doing = if restore.import().is_some() { "is being imported" } else { "is being restored" };
+    let state = restore.failure.as_ref().map_or(doing.to_owned(), |why| format!("was not restored: {why}"));
+    Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
+}
+
+/// Adds to the description of a restored table. DynamoDB has no status for a failed restore, so that shows as the
+/// one other status with a reason.
+pub(crate) fn describe_restore(table: &Table, scope: ArnScope<'_>, description: &mut Json) {
+    let Some(restore) = &table.definition.restore else { return };
+    if !restore.is_done && !table.definition.deleting {
+        description["TableStatus"] = if restore.failure.is_some() { "ARCHIVED" } else { "CREATING" }.into();
+    }
+    if restore.import().is_some() {
+        return;
+    }
+    description["RestoreSummary"] = json!({
+        "SourceTableArn": scope.table_arn(&restore.table),
+        "RestoreDateTime": seconds(restore.time_us / 1000),
+        "RestoreInProgress": !restore.is_done && restore.failure.is_none(),
+    });
+    if let RestoreSource::Backup(id) = &restore.source {
+        description["RestoreSummary"]["SourceBackupArn"] = backups::arn(scope, &restore.table, id).into();
+    }
+    if let Some(why) = &restore.failure {
+        description["ArchivalSummary"] = json!({ "ArchivalReason": why });
+    }
+}
+
+pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let overrides = &Overrides::read(input, context.declared)?;
+    let target = target(context, input)?;
+    let (backup, _) = backups::find(context, input, Access::Read).await?;
+    if backup.stage == BackupStage::Creating {
+        return Err(backups::in_use(&backup, "created"));
+    }
+    let (source, time_us) = (RestoreSource::Backup(backup.id), backup.created_ms * 1000);
+    let restore = Restore { table: backup.table, source, time_us, is_done: false, failure: None };
+    create(context, target, define(&backup.template, backup.encryption, overrides, restore)?).await
+}
+
+pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let overrides = &Overrides::read(input, context.declared)?;
+    let (backend, target) = (context.backend, target(context, input)?);
+    let name = table_name(input.source_table_name.as_deref().or(input.source_table_arn.as_deref()))?;
+    if let Some(arn) = &input.source_table_arn {
+        let is_same = table_name(Some(arn))? == name;
+        ensure!(is_same, "Invalid Request: SourceTableName and SourceTableArn name different tables; give only one");
+    }
+    context.check(Access::Read, name)?;
+    let wanted_us = input.restore_date_time.map(|seconds| (seconds * 1e6).round() as u64);
+    let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
+    ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
+    let table = context.catalog.read(backend, name).await?;
+    let mut windows =
+        if backend.are_tables_active().await? { windows_reaching(backend, name, wanted_us).await? } else { Vec::new() };
+    if let Some(table) = table.as_ref().filter(|_| wanted_us.is_none()) {
+        check_is_no_replacement(backend, table, &windows).await?;
+        // The latest state of a table is never that of an earlier one with its name.
+        windows.retain(|(its, _)| table.id.0 == its.table_id);
+    }
+    let has_time = |(its, until_us): &&(Window, u64)| {
+        wanted_us.map_or(!its.is_abandoned, |us| (its.from_us..=*until_us).contains(&us))
+    };
+    let doubt = |its: &Window| {
+        its.doubts
+            .iter()
+            .find(|(from_us, until_us)| wanted_us.is_some_and(|us| (*from_us..=*until_us).contains(&us)))
+            .copied()
+    };
+    let found = windows.iter().rfind(|its| has_time(its) && doubt(&its.0).is_none());
+    if let Some((from_us, _)) = windows.iter().rfind(has_time).and_then(|its| doubt(&its.0)).filter(|_| found.is_none())
+    {
+        let message = format!(
+            "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \
+             another time, or see docs/operating/FAILURES.md#wrong-clocks",
+            label(from_us / 1000)
+        );
+        return Err(error("InvalidRestoreTimeException", message));
+    }
+    let Some((window, until_us)) = found else {
+        let ranges = windows
+            .iter()
+            .map(|(its, until_us)| format!("{}Z to {}Z", label(its.from_us / 1000), label(until_us / 1000)));
+        return Err(match (Vec::from_iter(ranges).join(", "), table) {
+            (none, None) if none.is_empty() => no_table(name),
+            (none, Some(_)) if none.is_empty() => error(
+                "PointInTimeRecoveryUnavailableException",
+                format!(
+                    "the archive has nothing of the table {name}: nothing was created; switch its recovery on with \
+                     UpdateContinuousBackups, and wait until DescribeContinuousBackups shows its times"
+                ),
+            ),
+            (ranges, _) => error(
+                "InvalidRestoreTimeException",
+                format!("the archive lacks this time: nothing was created; {name} can be restored from {ranges}"),
+            ),
+        });
+    };
+    let (source, time_us) = (RestoreSource::Span(window.span), wanted_us.unwrap_or(*until_us));
+    let restore = Restore { table: name.to_owned(), source, time_us, is_done: false, failure: None };
+    create(context, target, define(&window.template, window.encryption.clone(), overrides, restore)?).await
+}
+
+/// The operator creates a declared table again as soon as it is deleted. Its user wants the one before it.
+async fn check_is_no_replacement(backend: &dyn Backend, table: &Table, windows: &[(Window, u64)]) -> Result<()> {
+    let earlier = windows.iter().rfind(|(its, _)| its.table_id != table.id.0 && !its.is_abandoned);
+    let Some((_, until_us)) = earlier else { return Ok(()) };
+    if archive::count(backend, table.id).await?.items > 0 {
+        return Ok(());
+    }
+    let message = format!(
+        "the table {} is empty, and has replaced one that was deleted: nothing was created; for the last state of the \
+         deleted one, give the RestoreDateTime {}Z",
+        table.name,
+        label(until_us / 1000)
+    );
+    Err(error("InvalidRestoreTimeException", message))
+}
+
+fn target<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
+    let name = required(input.target_table_name.as_deref(), "targetTableName")?;
+    check_name(name, "targetTableName")?;
+    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.check(access, name))?;
+    Ok(name)
+}
+
+/// The settings that a call gives its new table, under their names in `CreateTable`.
+struct Overrides {
+    members: Map<String, Json>,
+    checked: GivenSettings,
+}
+
+impl Overrides {
+    fn read(input: &Input, declared: &Declarations) -> Result<Self> {
+        let mut members = Map::new();
+        for (name, given) in [
+            ("BillingMode", &input.billing_mode_override),
+            ("ProvisionedThroughput", &input.provisioned_throughput_override),
+            ("OnDemandThroughput", &input.on_demand_throughput_override),
+            ("GlobalSecondaryIndexes", &input.global_secondary_index_override),
+            ("LocalSecondaryIndexes", &input.local_secondary_index_override),
+            ("SSESpecification", &input.sse_specification_override),
+        ] {
+            let Some(text) = given.as_ref().map(|raw| raw.get()) else { continue };
+            let value = (text.len() <= OVERRIDE_BYTES_MAX).then(|| serde_json::from_str::<Json>(text).ok()).flatten();
+            let Some(value) = value else { refuse!("the override of {name} is too large") };
+            members.insert(name.to_owned(), value);
+        }
+        let checked = GivenSettings::read(json!(members).to_string().as_bytes(), declared)?;
+        members.remove("SSESpecification");
+        Ok(Self { members, checked })
+    }
+}
+
+/// As on AWS, the new table has no TTL, no tags and no protection.
+fn define(
+    template: &str,
+    inherited: Option<Encryption>,
+    overrides: &Overrides,
+    restore: Restore,
+) -> Result<Definition> {
+    let Ok(Json::Object(mut settings)) = serde_json::from_str(template) else {
+        return Err(ApiError::strange_response());
+    };
+    for (name, value) in &overrides.members {
+        if *value == json!([]) {
+            settings.remove(name);
+        } else {
+            settings.insert(name.clone(), value.clone());
+        }
+    }
+    let mut settings = Json::Object(settings);
+    if overrides.members.get("BillingMode").is_some_and(|mode| mode == "PAY_PER_REQUEST") {
+        drop_throughput(&mut settings, overrides);
+    }
+    drop_unused_attributes(&mut settings);
+    let mut definition = template::read(&settings.to_string())?;
+    definition.billing.encryption = inherited;
+    overrides.checked.complete(&mut definition)?;
+    let (ttl_attribute, tags, deletion_protection) = Default::default();
+    Ok(Definition { ttl_attribute, tags, deletion_protection, restore: Some(restore), ..definition })
+}
+
+/// Removes the source's own provisioned throughput.
+fn drop_throughput(settings: &mut Json, overrides: &Overrides) {
+    let remove = |object: &mut Json| drop(object.as_object_mut().map(|its| its.remove("ProvisionedThroughput")));
+    if !overrides.members.contains_key("ProvisionedThroughput") {
+        remove(settings);
+    }
+    let indexes = settings
+        .get_mut("GlobalSecondaryIndexes")
+        .filter(|_| !overrides.members.contains_key("GlobalSecondaryIndexes"));
+    indexes.and_then(Json::as_array_mut).into_iter().flatten().for_each(remove);
+}
+
+fn drop_unused_attributes(settings: &mut Json) {
+    let list = |list: &Json| list.as_array().cloned().unwrap_or_default();
+    let owners =
+        [vec![settings.clone()], list(&settings["GlobalSecondaryIndexes"]), list(&settings["LocalSecondaryIndexes"])];
+    let keys = Vec::from_iter(owners.iter().flatten().flat_map(|owner| list(&owner["KeySchema"])));
+    let is_used = |attribute: &Json| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
+    settings["AttributeDefinitions"] = list(&settings["AttributeDefinitions"]).into_iter().filter(is_used).collect();
+}
+
+async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -> Result<Json> {
+    let backend = context.backend;
+    require_archiver(backend).await?;
+    backend.activate(Feature::Logs).await?;
+    let wanted = definition.clone();
+    let (table, is_new) = context.catalog.find_or_create(backend, name, definition, None).await?;
+    // A client may time out while its call waits for the archiver. Its retry then finds that call's restore under way.
+    if !is_new && !is_same_restore(&table.definition, &wanted) {
+        return Err(error("TableAlreadyExistsException", format!("Table already exists: {name}")));
+    }
+    context.used = vec![table.name.clone()];
+    Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::default(), context) }))
+}
+
+fn is_same_restore(stored: &Definition, wanted: &Definition) -> bool {
+    stored.restore == wanted.restore
+        && stored.billing.encryption == wanted.billing.encryption
+        && template::write(stored) == template::write(wanted)
+}

@@ -1,0 +1,221 @@
+//! Answers this region's replicator, and administrators.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_item::{Condition, codec::Codec};
+use dynamo_table_layer::{
+    DatabaseError,
+    backend::Feature,
+    catalog,
+    definition::Definition,
+    desk,
+    regions::{
+        Event, Global, SplitCause, Stage,
+        calls::{AgeRule, Json, LocalCall, Survey, Surveyed},
+        partitions,
+        records::{Peer, Site},
+    },
+    streams::about_now_ms,
+    tasks::TaskBackend,
+};
+use futures_util::{FutureExt, future::BoxFuture};
+
+use super::{change, link, relay, settings::SharedSettings};
+use crate::{
+    Backend, Database,
+    definition::{Catalog, Table},
+    error::{ApiError, ErrorKind, Result, ensure, refuse},
+};
+
+/// Answers this region's replicator.
+pub fn serve_local<'a>(
+    database: &'a Database,
+    backend: &'a dyn TaskBackend,
+    call: LocalCall,
+) -> BoxFuture<'a, Result<Bytes, ApiError>> {
+    Box::pin(async move {
+        let catalog = &database.catalog;
+        Ok(match call {
+            LocalCall::Survey { site, is_first } => {
+                Json(survey(catalog, backend, site.0, is_first).boxed().await?).encode()
+            }
+            LocalCall::Decide { table: (name, id), event } => {
+                decide(catalog, backend, (&name, id), &event.0).await?.is_some().encode()
+            }
+            LocalCall::Answer(Json(relay)) => relay::answer(backend, relay).await?.encode(),
+            LocalCall::Round { table, partition, round } => {
+                partitions::round(backend, table, partition, round).await?.encode()
+            }
+            LocalCall::Watch { tables, since } => database.heads.watch(backend, &tables, since).await.encode(),
+            LocalCall::Read(wanted) => partitions::read(backend, wanted).await.encode(),
+            LocalCall::Scan { table, partition, of_tombstones, after } => {
+                partitions::scan(backend, (table, partition), of_tombstones, after).await?.encode()
+            }
+            LocalCall::OutlastLocks { table, partition } => {
+                partitions::last_after_locks(backend, table, partition).await?.encode()
+            }
+            LocalCall::Inspect(inspection) => link::inspect(catalog, backend, inspection).await?,
+        })
+    })
+}
+
+pub(super) async fn decide(
+    catalog: &Catalog,
+    backend: &dyn Backend,
+    table: (&str, u64),
+    event: &Event,
+) -> Result<Option<Arc<Table>>> {
+    let edit = |its: &mut Definition| {
+        its.apply_event(event, backend);
+        Ok(())
+    };
+    change(catalog, backend, table, &edit).await
+}
+
+fn global(table: &Table) -> Option<&Global> {
+    table.definition.global.as_ref().filter(|_| !table.definition.deleting)
+}
+
+async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: bool) -> Result<Survey> {
+    backend.activate(Feature::Regions).await?;
+    let tables = catalog.read_all(backend).await?;
+    for table in &tables {
+        if !table.definition.deleting && table.definition.is_restored_into(&site.region) {
+            let split = |definition: &mut Definition| {
+                definition.split_restored(&site.region, backend);
+                Ok::<_, ApiError>(())
+            };
+            catalog.change(backend, &table.name, &split).await?;
+        }
+    }
+    let shared = Vec::from_iter(tables.into_iter().filter(|table| global(table).is_some_and(|its| !its.is_alone())));
+    if let Some((table, own)) =
+        shared.iter().find_map(|table| Some((table, global(table).filter(|its| its.region != site.region)?)))
+    {
+        refuse!(
+            "it is the region {} of the table {}, and can't become {}: nothing was changed; start the replicator under \
+             the old name",
+            own.region,
+            table.name,
+            site.region
+        );
+    }
+    let site = store(backend, site, is_first).await?;
+    let peers = super::peers(backend).await?;
+    let mut surveyed = Vec::new();
+    for table in shared {
+        let Some(table) = upkeep(catalog, backend, table, &peers).await? else { continue };
+        let Some(global) = global(&table).filter(|global| !global.is_alone()) else { continue };
+        let settings = SharedSettings::of(&table.definition);
+        surveyed.push(Surveyed {
+            name: table.name.to_string(),
+            id: table.id.0,
+            global: global.clone(),
+            template: settings.template,
+            setting_times: settings.times,
+            view: table.definition.stream().map(|stream| stream.view),
+            wants_encryption: table.definition.billing.encryption.is_some(),
+            // This node may not have heard of the loss yet.
+            awaits_acceptance: backend.awaits_acceptance() || backend.losses() < global.losses,
+            age_rule: AgeRule {
+                // The other half is for long locks, and for clocks that differ.
+                margin_us: backend.tombstone_ms() * 1000 / 2,
+                created_us: table.definition.created_ms * 1000,
+                catalog_partition: catalog::partition(backend),
+            },
+        });
+    }
+    let relays = relay::waiting(backend).await?;
+    Ok(Survey {
+        site,
+        partitions: backend.partitions().get(),
+        now_us: backend.wall_clock().us,
+        promise_us: backend.promise_us(),
+        tables: surveyed,
+        peers,
+        relays,
+    })
+}
+
+async fn store(backend: &dyn Backend, site: Site, is_first: bool) -> Result<Site> {
+    let (id, condition) = match desk::get::<Site>(backend, "").await? {
+        Some((known, _)) if is_first && known.region == site.region => return Ok(known),
+        Some((known, _)) if known.excludes(&site, about_now_ms(backend)) => return Ok(known),
+        Some((known, version)) => (known.id, Condition::Version(version)),
+        None => (backend.random(), Condition::Absent),
+    };
+    let site = Site { id, seen_ms: about_now_ms(backend), ..site };
+    if desk::put(backend, &site, condition).await? { Ok(site) } else { Err(DatabaseError::Contended.into()) }
+}
+
+/// Restarts a table after a possible loss, and opens it once all copies have arrived.
+async fn upkeep(
+    catalog: &Catalog,
+    backend: &dyn Backend,
+    table: Arc<Table>,
+    peers: &[Peer],
+) -> Result<Option<Arc<Table>>> {
+    let Some(before) = global(&table) else { return Ok(None) };
+    let mut after = table.definition.clone();
+    keep_up(&mut after, peers, backend);
+    if after.global.as_ref() == Some(before) {
+        return Ok(Some(table));
+    }
+    let edit = |definition: &mut Definition| {
+        keep_up(definition, peers, backend);
+        Ok(())
+    };
+    change(catalog, backend, (&table.name, before.membership.id), &edit).await
+}
+
+fn keep_up(definition: &mut Definition, peers: &[Peer], backend: &dyn Backend) {
+    let Some(global) = definition.global.as_mut().filter(|global| !global.is_alone()) else { return };
+    if global.losses < backend.losses() {
+        global.losses = backend.losses();
+        global.apply(&Event::Restart(None), backend.random());
+    }
+    let under = (global.membership.id, global.membership.generation().hash);
+    let has_copied =
+        |region: &str| peers.iter().any(|its| its.region == region && its.delivered_us(under, &global.region) > 0);
+    if !global.is_filled && global.others().all(|(region, _)| has_copied(region)) {
+        // Regions that were all being filled when they lost the last whole copy can't complete each other.
+        if !peers.iter().any(|peer| peer.is_filled(under)) {
+            return definition.split_off(SplitCause::Partial, backend);
+        }
+        global.is_filled = true;
+    }
+    if global.is_filled {
+        global.membership.advance(&global.region, Stage::Open);
+    }
+}
+
+/// Carries out an administrator's event for a table with other regions.
+pub async fn order(database: &Database, backend: &dyn Backend, name: &str, event: &Event) -> Result<()> {
+    let table = database.catalog.read(backend, name).await?;
+    let Some(global) = table.as_deref().and_then(global) else {
+        let message = format!(
+            "there is no table {name:.255} with several regions: nothing was changed; see `dynamo region status`"
+        );
+        return Err(ApiError::new(ErrorKind::NotFound, message));
+    };
+    if let Event::Remove(region) = event {
+        ensure!(*region != global.region, "{region} is this region: nothing was changed; remove it from another one");
+    }
+    decide(&database.catalog, backend, (name, global.membership.id), event).await?;
+    if let Event::Remove(region) = event {
+        note_removal(backend, global, region).await?;
+    }
+    Ok(())
+}
+
+/// A removed region must not create the table again, if a client deletes it here before that region returns.
+async fn note_removal(backend: &dyn Backend, global: &Global, region: &str) -> Result<()> {
+    let Some((mut peer, version)) = desk::get::<Peer>(backend, region).await? else { return Ok(()) };
+    let mut membership = global.membership.clone();
+    membership.advance(region, Stage::Left);
+    peer.note_departures(&membership, &global.region);
+    // If a heartbeat of that region comes between, its next one does the same.
+    desk::put(backend, &peer, Condition::Version(version)).await?;
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! Before a table rejoins, its region asks the others for an *offer*: the members and the settings of a whole table of
+//! that name. The question travels as a [relayed call](super::relay).
+
+use dynamo_table_layer::{
+    regions::{Global, Member, Membership, REGIONS_MAX, Stage},
+    streams::about_now_ms,
+};
+use futures_util::{FutureExt, future::join_all};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    relay::{self, Patience, Question, Reply},
+    settings::SharedSettings,
+};
+use crate::{
+    Backend,
+    definition::{Catalog, Table},
+    error::{Result, ensure, refuse},
+    parameters::{check_name, parse},
+    tables::template,
+};
+
+/// The operation of the relayed call. Its body is the name of the region that asks.
+pub(super) const OPERATION: &str = "OfferTable";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Offer {
+    pub membership: Membership,
+    pub settings: SharedSettings,
+}
+
+/// Answers another region. It learns only of a table that it has belonged to.
+pub(super) async fn make(catalog: &Catalog, backend: &dyn Backend, name: &str, to: &str) -> Result<String> {
+    check_name(name, "tableName")?;
+    let is_linked = super::site(backend).await?.is_some_and(|site| site.link(to).is_some());
+    let table = catalog.read(backend, name).await?.filter(|table| is_linked && !table.definition.deleting);
+    let definition = table.as_ref().map(|table| &table.definition);
+    let global = definition.and_then(|its| its.global.as_ref()).filter(|its| its.membership.members.contains_key(to));
+    let Some((definition, global)) = definition.zip(global) else {
+        refuse!("it has no such table that {to:.32} has belonged to");
+    };
+    ensure!(definition.split().is_none(), "its table is split too");
+    ensure!(global.is_filled, "its table is not filled");
+    ensure!(global.stage() == Stage::Open, "it is leaving the table");
+    ensure!(!backend.awaits_acceptance(), "it reports a possible loss that is not accepted");
+    let others = global.membership.present().filter(|(region, _)| *region != to);
+    ensure!(others.count() < REGIONS_MAX, "its table has {REGIONS_MAX} regions already");
+    let offer = Offer { membership: global.membership.clone(), settings: SharedSettings::of(definition) };
+    Ok(serde_json::to_string(&offer).expect("its keys are strings"))
+}
+
+/// This region's name, and the one table that it can join. `None` if it is a member of that table.
+pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str>) -> Result<Option<(String, Offer)>> {
+    let name = &table.name;
+    let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
+        refuse!("this region's replicator does not report: nothing was changed; start it");
+    };
+    let links = Vec::from_iter(site.links.iter().filter(|link| from.is_none_or(|from| from == link.region)));
+    ensure!(!links.is_empty(), "this region has no link to {:.32}: nothing was changed", from.unwrap_or("another one"));
+    let questions = links.iter().map(|link| ask(backend, table, &site.region, &link.region).boxed());
+    let answers = join_all(Vec::from_iter(questions)).await;
+
+    let mut offers = Vec::new();
+    let mut refusals = Vec::new();
+    for (link, answer) in links.iter().zip(answers) {
+        match answer {
+            Ok(offer) => offers.push((&link.region, offer)),
+            Err(error) => {
+                refusals.push(format!("{}: {}", link.region, link.problem.as_ref().unwrap_or(&error.message)))
+            }
+        }
+    }
+    offers.sort_by_key(|(_, offer)| offer.membership.generation());
+    let Some((source, offer)) = offers.pop() else {
+        refuse!(
+            "no region can fill {name} ({}): nothing was changed; mend that, or run `dynamo region keep` in the region \
+             with the best copy",
+            refusals.join("; ")
+        );
+    };
+    let is_separate = |region: &str, theirs: &Membership| {
+        theirs.id != offer.membership.id || offer.membership.stage_of(region) == Stage::Left
+    };
+    if let Some((other, _)) = offers.iter().find(|(region, its)| is_separate(region, &its.membership)) {
+        refuse!("{source} and {other} have separate tables {name}: nothing was changed; choose one with --from");
+    }
+    // The source may not have heard of this region's last rejoin yet.
+    let is_member = |own: &Global| {
+        let known = offer.membership.members.get(&site.region);
+        own.listens_to(source, &offer.membership) && known < Some(&Member { stage: Stage::Left, ..own.own() })
+    };
+    if table.definition.global.as_ref().is_some_and(is_member) {
+        return Ok(None);
+    }
+    let is_unlinked = |region: &str| region != site.region && site.link(region).is_none();
+    if let Some((region, _)) = offer.membership.present().find(|(region, _)| is_unlinked(region)) {
+        refuse!("{name} is also in {region}, and this region has no link to it: nothing was changed; add one");
+    }
+    Ok(Some((site.region.clone(), offer)))
+}
+
+async fn ask(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
+    let question = Question { table, region, operation: OPERATION, body: own.as_bytes() };
+    let offer: Offer = match relay::send(backend, question, Patience::WhileHeard).await? {
+        Reply::Answer(answer) => parse(answer.as_bytes())?,
+        Reply::Silence => refuse!("it does not answer"),
+        Reply::Refusal(error) => return Err(error),
+    };
+    ensure!(template::read(&offer.settings.template)?.keys() == table.definition.keys(), "its table has other keys");
+    Ok(offer)
+}

@@ -1,0 +1,272 @@
+//! Calls that are meant for another region. Terraform has one endpoint, and changes only the region in its signature.
+//! Without a relay it would change this region's tags, recovery or protection instead of that one's.
+//!
+//! An application that has failed over signs in the same way. So a description is always that of this cluster's table,
+//! and this cluster answers the other questions itself while that region is away. It never takes that region's changes.
+//!
+//! Nodes can't reach other regions. So a call waits at the desk until the replicator has brought its answer.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use dynamo_admission::{Access, Kind, Rights};
+use dynamo_item::Condition;
+use dynamo_table_layer::{
+    desk::{self, DeskRecord},
+    regions::{Global, records::Relay},
+    streams::about_now_ms,
+};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::Value as Json;
+
+use super::{find, offer};
+use crate::{
+    Api, Backend, Call, Operation, Setting,
+    api::Context,
+    arn::region_in_arn,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result, refuse},
+    parameters::parse,
+    tables,
+    value::text,
+};
+
+const WAIT_MS: u64 = 8000;
+/// A question does not wait for a region that has answered no heartbeat for this long.
+const SILENCE_MS: u64 = 5000;
+const PAUSE_MS: u64 = 100;
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Whether the call is about a setting that each region has by itself.
+fn is_relayed(operation: Operation, body: &[u8]) -> bool {
+    use Operation::*;
+    match operation {
+        DescribeTable
+        | TagResource
+        | UntagResource
+        | ListTagsOfResource
+        | DescribeContinuousBackups
+        | UpdateContinuousBackups => true,
+        UpdateTable => {
+            let members: BTreeMap<String, IgnoredAny> = serde_json::from_slice(body).unwrap_or_default();
+            members.keys().eq(["DeletionProtectionEnabled", "TableName"])
+        }
+        _ => false,
+    }
+}
+
+/// Refuses a change that names the table of a linked region by its ARN, and would hit this cluster's table instead.
+async fn check_arn(backend: &dyn Backend, call: &Call<'_>) -> Result<()> {
+    #[derive(Default, Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Names {
+        table_name: Option<String>,
+        resource_arn: Option<String>,
+        source_table_arn: Option<String>,
+    }
+
+    let names: Names = parse(&call.body).unwrap_or_default();
+    for arn in [names.table_name, names.resource_arn, names.source_table_arn] {
+        let Some(region) = arn.as_deref().and_then(region_in_arn) else { continue };
+        // Each ARN that this cluster hands out has the signature's region. Only a deletion is too final for a guess.
+        if region == call.setting.region && call.operation != Operation::DeleteTable {
+            continue;
+        }
+        if let Some(site) = super::site(backend).await?.filter(|site| site.link(region).is_some()) {
+            refuse!(
+                "the ARN names a table in {region}, and this cluster is {}: nothing was changed; send the call to that \
+                 region, or give only the table's name to change the one here",
+                site.region
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The answer to a call whose signature names another region of its table. `None` leaves the call to this cluster.
+pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
+    let Call { operation, body, setting, .. } = &context.call;
+    let backend = context.backend;
+    let (kind, name) = operation.preview(body);
+    if kind == Kind::Change && context.call.rights.allow(Access::Describe, name) {
+        check_arn(backend, &context.call).await?;
+    }
+    if !setting.may_relay || !is_relayed(*operation, body) || !context.call.rights.allow(Access::Describe, name) {
+        return Ok(None);
+    }
+    let table = match context.catalog.cached(name, backend.now_ms()) {
+        None if crate::parameters::check_name(name, "").is_ok() => context.catalog.read(backend, name).await?,
+        cached => cached,
+    };
+    let is_for_other = |global: &Global| global.others().any(|(region, _)| region == setting.region);
+    let Some(table) = table.filter(|table| table.definition.global.as_ref().is_some_and(is_for_other)) else {
+        return Ok(None);
+    };
+    context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
+    let region = setting.region;
+    let patience = if kind == Kind::Change { Patience::Full } else { Patience::WhileHeard };
+    let reply = send(backend, Question { table: &table, region, operation: operation.name(), body }, patience).await?;
+    context.used = vec![table.name.clone()];
+    let theirs = match reply {
+        Reply::Answer(json) => Some(json),
+        Reply::Silence if kind == Kind::Change => {
+            return Err(ApiError::unavailable(format!(
+                "the call is meant for the region {region}, which does not answer: a change may or may not have \
+                 happened there; see `dynamo region status`, or sign the call for this region"
+            )));
+        }
+        Reply::Silence => None,
+        // That region is away, or has lost the table. Any other refusal is its answer.
+        Reply::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. }) if kind != Kind::Change => {
+            None
+        }
+        Reply::Refusal(error) => return Err(error),
+    };
+    if *operation == Operation::DescribeTable {
+        return describe(context, theirs).await.map(Some);
+    }
+    Ok(theirs.map(Bytes::from))
+}
+
+/// This cluster's description, with the one setting in it that a relayed call can change.
+async fn describe(context: &mut Context<'_>, theirs: Option<String>) -> Result<Bytes> {
+    const PROTECTION: &str = "DeletionProtectionEnabled";
+    let own = Box::pin(tables::run(context)).await?;
+    let Some(theirs) = theirs else { return Ok(own) };
+    let mut description: Json = parse(&own)?;
+    description["Table"][PROTECTION] = parse::<Json>(theirs.as_bytes())?["Table"][PROTECTION].clone();
+    Ok(description.to_string().into())
+}
+
+/// How long a call waits for another region.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Patience {
+    Full,
+    /// Only while that region answers the replicator's heartbeats.
+    WhileHeard,
+}
+
+impl Patience {
+    async fn lasts(self, backend: &dyn Backend, region: &str) -> Result<bool> {
+        if self == Self::Full {
+            return Ok(true);
+        }
+        let Some(site) = super::site(backend).await? else { return Ok(false) };
+        Ok(site.link(region).is_some_and(|link| about_now_ms(backend).abs_diff(link.heard_ms) < SILENCE_MS))
+    }
+}
+
+/// A call for another region.
+pub(super) struct Question<'a> {
+    pub table: &'a Table,
+    pub region: &'a str,
+    pub operation: &'a str,
+    pub body: &'a [u8],
+}
+
+/// What has come back from another region.
+pub(super) enum Reply {
+    Answer(String),
+    /// The region has refused the call, or the link to it has failed.
+    Refusal(ApiError),
+    Silence,
+}
+
+/// Has the replicator make a call in another region. An error is this cluster's own, and says nothing about that one.
+pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, patience: Patience) -> Result<Reply> {
+    let Question { table, region, operation, body } = question;
+    if body.len() > BODY_BYTES_MAX {
+        return Err(ApiError::too_large());
+    }
+    if !patience.lasts(backend, region).await? {
+        return Ok(Reply::Silence);
+    }
+    let relay = Relay {
+        number: backend.random(),
+        asked_ms: about_now_ms(backend),
+        region: region.to_owned(),
+        table: (table.name.to_string(), table.definition.global.as_ref().map_or(0, |global| global.membership.id)),
+        operation: operation.to_owned(),
+        body: text(body).into_owned(),
+        answer: None,
+    };
+    desk::put(backend, &relay, Condition::Always).await?;
+    let reply = wait_for_reply(backend, &relay, patience).await;
+    // Otherwise the next survey removes it.
+    desk::delete(backend, &relay).await.ok();
+    reply
+}
+
+async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, patience: Patience) -> Result<Reply> {
+    let until_ms = backend.now_ms() + WAIT_MS;
+    let mut last_look = Ok(Reply::Silence);
+    while backend.now_ms() < until_ms && patience.lasts(backend, &relay.region).await? {
+        backend.sleep(PAUSE_MS).await;
+        last_look = match desk::get::<Relay>(backend, &relay.name()).await {
+            Ok(found) => match found.and_then(|(relay, _)| relay.answer) {
+                Some(Ok(json)) => return Ok(Reply::Answer(json)),
+                Some(Err((name, message))) => return Ok(Reply::Refusal(carried_error(&name, message))),
+                None => Ok(Reply::Silence),
+            },
+            // A change is on its way by now, so this error must not say that nothing was changed.
+            Err(_) => Err(ApiError::unavailable(format!(
+                "this cluster can't read the answer of the region {}: a change may or may not have happened there; try \
+                 again",
+                relay.region
+            ))),
+        };
+    }
+    last_look
+}
+
+fn carried_error(name: &str, message: String) -> ApiError {
+    use ErrorKind::*;
+    let kinds = [Validation, NotFound, TableNotFound, InUse, LimitExceeded, Throttling, AccessDenied];
+    let error = kinds.into_iter().map(|kind| ApiError::new(kind, message.clone())).find(|its| its.name() == name);
+    error.unwrap_or_else(|| ApiError::unavailable(message))
+}
+
+/// The calls for the replicator. It removes those whose callers are gone.
+pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
+    let mut waiting = Vec::new();
+    for (relay, _) in desk::list::<Relay>(backend, "").await? {
+        if about_now_ms(backend).abs_diff(relay.asked_ms) > 2 * WAIT_MS {
+            desk::delete(backend, &relay).await?;
+        } else if relay.answer.is_none() {
+            waiting.push(relay);
+        }
+    }
+    Ok(waiting)
+}
+
+/// Returns whether the caller still waits.
+pub(super) async fn answer(backend: &dyn Backend, relay: Relay) -> Result<bool> {
+    let Some((_, version)) = desk::get::<Relay>(backend, &relay.name()).await? else { return Ok(false) };
+    Ok(desk::put(backend, &relay, Condition::Version(version)).await?)
+}
+
+/// Makes another region's call here, with rights to its table alone.
+pub(super) async fn serve(
+    api: &Api,
+    backend: &dyn Backend,
+    Relay { table, operation, body, .. }: Relay,
+    note: &(dyn Fn(String) + Sync),
+) -> Result<Result<String, (String, String)>> {
+    let carried = |error: ApiError| (error.name().to_owned(), error.message);
+    if operation == offer::OPERATION {
+        return Ok(offer::make(&api.database.catalog, backend, &table.0, &body).await.map_err(carried));
+    }
+    let is_meant = |its: &&Operation| its.name() == operation && is_relayed(**its, body.as_bytes());
+    let Some(&operation) = Operation::ALL.iter().find(is_meant) else { refuse!("a link can't make this call") };
+    let run = async {
+        let found = find(&api.database.catalog, backend, &table).await?;
+        let region = super::site(backend).await?.map(|site| site.region).unwrap_or_default();
+        if operation.preview(&[]).0 == Kind::Change {
+            note(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
+        }
+        let (rights, setting) =
+            (&Rights { manage: vec![table.0.clone()], ..Rights::default() }, &Setting::of_region(&region));
+        api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
+    };
+    Ok(run.await.map(|json| text(&json).into_owned()).map_err(carried))
+}

@@ -1,0 +1,139 @@
+//! `ListStreams` and `DescribeStream`. Both read the newest state.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use dynamo_admission::Access;
+use dynamo_table_layer::{
+    catalog,
+    streams::{Phase, Shard, ShardName, ended, watermark},
+};
+use serde_json::{Value as Json, json};
+
+use super::{
+    Input, Watermark, find,
+    names::{self, Sequence, shard_id},
+};
+use crate::{
+    api::Context,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result},
+    parameters::{one_of, required, table_name, within},
+};
+
+fn limit(input: &Input) -> Result<usize> {
+    Ok(within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize)
+}
+
+pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
+    let (limit, only) = (limit(input)?, input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?);
+    let start = input.exclusive_start_stream_arn.as_deref().map(names::parse_arn).transpose()?;
+    only.iter().try_for_each(|name| context.check(Access::Describe, name))?;
+    let (all, has_table) = all_streams(context, only).await?;
+    if let Some(name) = only.filter(|_| !has_table && all.is_empty()) {
+        return Err(ApiError::new(
+            ErrorKind::NotFound,
+            format!("Requested resource not found: Table: {name} not found"),
+        ));
+    }
+    let mut shown = all.iter().filter(|(table, created_ms)| {
+        context.call.rights.allow(Access::Describe, table) && start < Some((table.as_str(), Some(*created_ms)))
+    });
+    let describe = |(table, created_ms): &(String, u64)| {
+        let arn = names::arn(context.arn_scope(), table, *created_ms);
+        json!({ "StreamArn": arn, "TableName": table, "StreamLabel": names::label(*created_ms) })
+    };
+    let streams = Vec::from_iter(shown.by_ref().take(limit).map(describe));
+    let mut answer = json!({ "Streams": streams });
+    if shown.next().is_some() {
+        answer["LastEvaluatedStreamArn"] = streams[limit - 1]["StreamArn"].clone();
+    }
+    Ok(answer.to_string().into())
+}
+
+/// Each stream's table and beginning, and whether any table was found. A stream moves from its table to the ended
+/// ones, so these are read last.
+async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTreeSet<(String, u64)>, bool)> {
+    let (backend, mut all, mut tables) = (context.backend, BTreeSet::new(), Vec::new());
+    if !backend.are_tables_active().await? {
+        return Ok((all, false));
+    }
+    if let Some(name) = only {
+        tables.extend(context.catalog.read(backend, name).await?);
+    }
+    let (mut after, mut has_more) = (String::new(), only.is_none());
+    while has_more {
+        let (entries, end) = catalog::entries(backend, &after).await?;
+        for (name, entry) in entries {
+            tables.extend(Table::open(&name, &entry).ok());
+            after = name;
+        }
+        has_more = !end;
+    }
+    for table in &tables {
+        all.extend(table.definition.streams.iter().map(|stream| (table.name.to_string(), stream.created_ms)));
+    }
+    let mut page = ended::page(backend, only, &[]).await?;
+    while let Some(after) = page.last().map(ended::Readable::sort_key) {
+        all.extend(page.into_iter().map(|ended| (ended.table, ended.stream.created_ms)));
+        page = ended::page(backend, only, &after).await?;
+    }
+    Ok((all, !tables.is_empty()))
+}
+
+pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
+    let (arn, limit) = (required(input.stream_arn.as_deref(), "streamArn")?, limit(input)?);
+    let parent = input.shard_filter.as_ref().map(|filter| {
+        required(one_of(filter.r#type.as_deref(), "shardFilter.type", &["CHILD_SHARDS"])?, "shardFilter.type")?;
+        required(filter.shard_id.clone(), "shardFilter.shardId")
+    });
+    let parent = parent.transpose()?;
+    let ended::Readable { table, keys, stream } = find(context, arn, Access::Describe, true).await?;
+    let mut shown = stream.shards.iter().filter(|shard| {
+        let is_child = parent.is_none() || shard.parent.map(shard_id) == parent;
+        is_child && input.exclusive_start_shard_id < Some(shard_id(shard.name))
+    });
+    let shards = Vec::from_iter(shown.by_ref().take(limit).map(shard));
+    let key = |((name, _), role): (&(String, String), &str)| json!({ "AttributeName": name, "KeyType": role });
+    let status = match stream.phase {
+        Phase::Enabling => "ENABLING",
+        Phase::Enabled => "ENABLED",
+        Phase::Draining | Phase::Closing => "DISABLING",
+        Phase::Ended => "DISABLED",
+    };
+    let mut description = json!({
+        "StreamArn": arn,
+        "StreamLabel": names::label(stream.created_ms),
+        "StreamStatus": status,
+        "StreamViewType": names::view_name(stream.view),
+        "CreationRequestDateTime": stream.created_ms as f64 / 1000.0,
+        "TableName": table,
+        "KeySchema": Json::from_iter(keys.iter().zip(["HASH", "RANGE"]).map(key)),
+        "Shards": shards,
+    });
+    if shown.next().is_some() {
+        description["LastEvaluatedShardId"] = shards[limit - 1]["ShardId"].clone();
+    }
+    if input.return_watermark == Some(true) {
+        context.check(Access::Read, &table)?;
+        if let Some(ends) = watermark(context.catalog, context.backend, &table, stream.id).await? {
+            let sequence = |(name, position): (ShardName, u64)| Sequence { shard: name.number, position };
+            let ends = ends.into_iter().map(sequence).collect();
+            description["Watermark"] = Watermark { label: names::label(stream.created_ms), ends }.to_string().into();
+        }
+    }
+    Ok(json!({ "StreamDescription": description }).to_string().into())
+}
+
+fn shard(shard: &Shard) -> Json {
+    let sequence = |position| Sequence { shard: shard.name.number, position }.to_string();
+    let range = json!({ "StartingSequenceNumber": sequence(0) });
+    let mut description = json!({ "ShardId": shard_id(shard.name), "SequenceNumberRange": range });
+    if let Some(end) = shard.end {
+        description["SequenceNumberRange"]["EndingSequenceNumber"] = sequence(end.last).into();
+    }
+    if let Some(parent) = shard.parent {
+        description["ParentShardId"] = shard_id(parent).into();
+    }
+    description
+}

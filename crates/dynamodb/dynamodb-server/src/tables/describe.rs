@@ -1,0 +1,232 @@
+//! The answers that describe a table.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{Action, Count, TableId};
+use dynamo_table_layer::{
+    backend::{CONCURRENCY, ResponseExt, eventual, send_all},
+    definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition},
+    streams::Phase,
+};
+use futures_util::StreamExt;
+use serde_json::{Value as Json, json};
+
+use super::{encryption, input::Throughput, settings};
+use crate::{Backend, api::Context, definition::Table, recovery, streams::names};
+
+const LIMIT_NAMES: [&str; 2] = ["MaxReadRequestUnits", "MaxWriteRequestUnits"];
+
+/// The sizes of a table and of its global indexes.
+#[derive(Default)]
+pub(crate) struct Counts {
+    by_id: BTreeMap<u64, Count>,
+    /// A partition has not answered, so the sizes are too small.
+    is_partial: bool,
+}
+
+/// The table whose size stands for the index's.
+fn counted(index: &GlobalIndexDefinition) -> Option<u64> {
+    index.serving.or(index.filling)
+}
+
+/// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
+pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
+    let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted).chain([table.id.0]));
+    let in_partition = |partition: u16| ids.iter().map(move |id| eventual(partition, TableId(*id), Action::Count));
+    let requests = backend.partitions().iter().flat_map(|each| in_partition(each.0)).collect();
+    let (mut responses, mut counts) = (send_all(backend, requests, CONCURRENCY), Counts::default());
+    while let Some((position, response)) = responses.next().await {
+        let Ok(count) = response.count() else { return Counts { is_partial: true, ..counts } };
+        let sum = counts.by_id.entry(ids[position % ids.len()]).or_default();
+        *sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };
+    }
+    counts
+}
+
+pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Json {
+    let definition = &table.definition;
+    let id = table.id.0;
+    let scope = context.arn_scope();
+    let count = counts.by_id.get(&id).copied().unwrap_or_default();
+    let arn = scope.table_arn(&table.name);
+    let status = match definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
+        _ if definition.deleting => "DELETING",
+        true => "ACTIVE",
+        false => "UPDATING",
+    };
+    let mut description = json!({
+        "TableName": *table.name,
+        "TableArn": arn,
+        "TableId": uuid(id),
+        "TableStatus": status,
+        "CreationDateTime": definition.created_ms as f64 / 1000.0,
+        "AttributeDefinitions": attributes(definition),
+        "KeySchema": key_schema(definition, definition.sort_key.as_deref()),
+        "ItemCount": count.items,
+        "TableSizeBytes": count.bytes,
+        "DeletionProtectionEnabled": definition.deletion_protection,
+    });
+    if counts.is_partial {
+        // DynamoDB has no such member, and SDKs ignore it.
+        description["CountsAreIncomplete"] = true.into();
+    }
+    if definition.billing.has_ignored_policy {
+        description["ResourcePolicyIsIgnored"] = true.into();
+    }
+    if !definition.indexes.is_empty() {
+        description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
+    }
+    if !definition.global_indexes.is_empty() {
+        let describe = |index| global_index(index, counts, &arn, definition.deleting);
+        description["GlobalSecondaryIndexes"] = definition.global_indexes.iter().map(describe).collect();
+    }
+    if let Some(shown) = encryption::describe(definition.billing.encryption.as_ref(), context) {
+        description["SSEDescription"] = shown;
+    }
+    if let Some(stream) = definition.stream() {
+        let view = names::view_name(stream.view);
+        description["StreamSpecification"] = json!({ "StreamEnabled": true, "StreamViewType": view });
+    }
+    if let Some(created_ms) = definition.latest_stream_ms() {
+        description["LatestStreamArn"] = names::arn(scope, &table.name, created_ms).into();
+        description["LatestStreamLabel"] = names::label(created_ms).into();
+    }
+    recovery::describe_restore(table, scope, &mut description);
+    crate::regions::replicas::describe(table, context, &mut description);
+    add_billing(definition, &mut description);
+    description
+}
+
+pub(crate) fn uuid(table_id: u64) -> String {
+    format!("{:08x}-0000-4000-8000-{:012x}", table_id >> 32, table_id as u32)
+}
+
+pub(super) fn attributes(definition: &Definition) -> Json {
+    definition.attributes.iter().map(|(name, kind)| json!({ "AttributeName": name, "AttributeType": kind })).collect()
+}
+
+pub(crate) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
+    elements([&definition.partition_key[..]], sort_key)
+}
+
+pub(super) fn global_key_schema(index: &GlobalIndexDefinition) -> Json {
+    elements(index.partition_key.iter().map(String::as_str), index.sort_key.iter().map(String::as_str))
+}
+
+fn elements<'a>(partition: impl IntoIterator<Item = &'a str>, sort: impl IntoIterator<Item = &'a str>) -> Json {
+    let all = partition.into_iter().map(|name| (name, "HASH")).chain(sort.into_iter().map(|name| (name, "RANGE")));
+    all.map(|(name, kind)| json!({ "AttributeName": name, "KeyType": kind })).collect()
+}
+
+pub(super) fn projection(projected: Option<&[String]>) -> Json {
+    match projected {
+        None => json!({ "ProjectionType": "ALL" }),
+        Some([]) => json!({ "ProjectionType": "KEYS_ONLY" }),
+        Some(names) => json!({ "ProjectionType": "INCLUDE", "NonKeyAttributes": names }),
+    }
+}
+
+fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
+    json!({
+        "IndexName": index.name,
+        "IndexArn": format!("{table_arn}/index/{}", index.name),
+        "KeySchema": key_schema(&table.definition, Some(&index.sort_key)),
+        "Projection": projection(index.projected.as_deref()),
+        // The store does not count the entries of a local index.
+        "ItemCount": 0,
+        "IndexSizeBytes": 0,
+    })
+}
+
+fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str, is_deleted: bool) -> Json {
+    let count = counted(index).and_then(|id| counts.by_id.get(&id).copied()).unwrap_or_default();
+    let status = match (index.serving, index.filling) {
+        _ if is_deleted => "DELETING",
+        (None, _) => "CREATING",
+        (Some(_), Some(_)) => "UPDATING",
+        (Some(_), None) => "ACTIVE",
+    };
+    let mut description = json!({
+        "IndexName": index.name,
+        "IndexArn": format!("{table_arn}/index/{}", index.name),
+        "IndexStatus": status,
+        "KeySchema": global_key_schema(index),
+        "Projection": projection(index.projected.as_deref()),
+        "ItemCount": count.items,
+        "IndexSizeBytes": count.bytes,
+    });
+    if index.filling.is_some() && !is_deleted {
+        description["Backfilling"] = true.into();
+    }
+    add_throughput(&index.billing, &mut description);
+    description
+}
+
+/// Shows an index that the call has deleted, as DynamoDB does.
+pub(super) fn add_deleted(index: &GlobalIndexDefinition, description: &mut Json) {
+    let deleted = global_index(index, &Counts::default(), description["TableArn"].as_str().unwrap_or_default(), true);
+    let others = description["GlobalSecondaryIndexes"].as_array().cloned().unwrap_or_default();
+    description["GlobalSecondaryIndexes"] = others.into_iter().chain([deleted]).collect();
+}
+
+fn add_billing(Definition { billing, created_ms, .. }: &Definition, description: &mut Json) {
+    if billing.provisioned.is_none() {
+        let since = billing.on_demand_since_ms.unwrap_or(*created_ms) as f64 / 1000.0;
+        description["BillingModeSummary"] =
+            json!({ "BillingMode": "PAY_PER_REQUEST", "LastUpdateToPayPerRequestDateTime": since });
+    }
+    if let Some(class) = &billing.class {
+        description["TableClassSummary"] = json!({ "TableClass": class });
+    }
+    add_throughput(billing, description);
+}
+
+fn add_throughput(billing: &Billing, description: &mut Json) {
+    let [read, write] = billing.provisioned.unwrap_or_default();
+    description["ProvisionedThroughput"] =
+        json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
+    // Always there, because Terraform waits for this status. The defaults are DynamoDB's.
+    let [read, write] = billing.provisioned.unwrap_or([12_000, 4_000]);
+    description["WarmThroughput"] = json!({
+        "ReadUnitsPerSecond": billing.warm[0].unwrap_or(read),
+        "WriteUnitsPerSecond": billing.warm[1].unwrap_or(write),
+        "Status": "ACTIVE",
+    });
+    for (name, units) in LIMIT_NAMES.into_iter().zip(settings::limits_in_force(billing)) {
+        if let Some(units) = units {
+            description["OnDemandThroughput"][name] = units.into();
+        }
+    }
+}
+
+/// Shows the -1 with which the call has removed a limit. DynamoDB does that only in the answer to this call.
+pub(super) fn add_removed_limits(given: &Throughput, description: &mut Json) {
+    for (name, units) in LIMIT_NAMES.into_iter().zip([given.read, given.write]) {
+        if units == Some(-1) {
+            description["OnDemandThroughput"][name] = units.into();
+        }
+    }
+}
+
+pub(super) fn time_to_live(table: &Table) -> Json {
+    let description = match &table.definition.ttl_attribute {
+        Some(name) => json!({ "TimeToLiveStatus": "ENABLED", "AttributeName": name }),
+        None => json!({ "TimeToLiveStatus": "DISABLED" }),
+    };
+    json!({ "TimeToLiveDescription": description })
+}
+
+pub(super) fn tags(table: &Table) -> Json {
+    let tags: Json = table.definition.tags.iter().map(|(key, value)| json!({ "Key": key, "Value": value })).collect();
+    json!({ "Tags": tags })
+}
+
+/// DynamoDB's default quotas. The store enforces none of them.
+pub(super) fn limits() -> Json {
+    json!({
+        "AccountMaxReadCapacityUnits": 80_000,
+        "AccountMaxWriteCapacityUnits": 80_000,
+        "TableMaxReadCapacityUnits": 40_000,
+        "TableMaxWriteCapacityUnits": 40_000,
+    })
+}

@@ -1,0 +1,246 @@
+//! The operations on tables. They always read the newest definition, never the cache.
+
+mod absent_features;
+pub(crate) mod describe;
+pub(crate) mod encryption;
+mod global;
+mod input;
+mod keys;
+mod settings;
+pub(crate) mod template;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use dynamo_admission::Access;
+use dynamo_table_layer::{
+    backend::Feature, catalog, definition::Definition, delivery::catch_up_index, desk, regions::records::Site, streams,
+};
+use futures_util::future::BoxFuture;
+use serde_json::{Value as Json, json};
+
+use self::{describe::Counts, input::Input};
+pub(crate) use self::{
+    input::is_reserved_tag,
+    settings::{TABLE_CLASSES, add_stream},
+};
+use crate::{
+    Declarations, Operation,
+    api::Context,
+    definition::Table,
+    error::{ApiError, ErrorKind, Result, ensure},
+    parameters::{all, check_name, parse, table_name, within},
+    recovery,
+    regions::{self, replicas::Wishes},
+};
+
+pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
+    let input: &Input = &parse(&context.call.body)?;
+    let answer = match context.call.operation {
+        Operation::CreateTable => create(context, input).await?,
+        Operation::DeleteTable => delete(context, input).await?,
+        Operation::ListTables => list(context, input).await?,
+        Operation::DescribeTable => {
+            let table = find(context, input, Access::Describe).await?;
+            if let Some(wait_ms) = context.delivery_ms {
+                for index in Vec::from_iter(table.definition.index_tables()) {
+                    catch_up_index(context.backend, &table, index, wait_ms).await;
+                }
+            }
+            let counts = describe::count(context.backend, &table).await;
+            let mut description = describe::table(&table, &counts, context);
+            if input.return_cluster == Some(true) {
+                let region = desk::get::<Site>(context.backend, "").await?.map(|(site, _)| site.region);
+                description["Cluster"] = json!({ "PossibleLosses": context.backend.losses(), "Region": region });
+            }
+            json!({ "Table": description })
+        }
+        Operation::UpdateTable => update(context, input).await?,
+        Operation::UpdateTimeToLive => {
+            let (enabled, attribute) = input.time_to_live()?;
+            change(context, input, &settings::time_to_live).await?;
+            json!({ "TimeToLiveSpecification": { "Enabled": enabled, "AttributeName": attribute } })
+        }
+        Operation::DescribeTimeToLive => describe::time_to_live(&*find(context, input, Access::Describe).await?),
+        Operation::TagResource => {
+            input.check_call()?;
+            change(context, input, &settings::tag).await.map(|_| json!({}))?
+        }
+        Operation::UntagResource => change(context, input, &settings::untag).await.map(|_| json!({}))?,
+        Operation::ListTagsOfResource if input.stream_arn().is_none() => {
+            describe::tags(&*find(context, input, Access::Describe).await?)
+        }
+        Operation::DescribeLimits => describe::limits(),
+        Operation::DescribeEndpoints => {
+            json!({ "Endpoints": [{ "Address": context.call.setting.host, "CachePeriodInMinutes": 1440 }] })
+        }
+        _ => absent_features::describe(context, input).await?,
+    };
+    Ok(answer.to_string().into())
+}
+
+fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> BoxFuture<'a, Result<Arc<Table>>> {
+    Box::pin(async move {
+        let name = allowed_name(context, input, access)?;
+        let table = context.catalog.read(context.backend, name).await?;
+        found(context, name, table)
+    })
+}
+
+fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> Result<&'a str> {
+    let name = input.name(context.call.operation)?;
+    context.check(access, name).map(|()| name)
+}
+
+fn found(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
+    let missing =
+        || ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found"));
+    let table = table.ok_or_else(missing)?;
+    context.used = vec![table.name.clone()];
+    Ok(table)
+}
+
+async fn change(
+    context: &mut Context<'_>,
+    input: &Input,
+    edit: &(dyn Fn(&Input, &mut Definition) -> Result<()> + Sync),
+) -> Result<Arc<Table>> {
+    let name = allowed_name(context, input, Access::Manage)?;
+    let backend = context.backend;
+    let dated = |definition: &mut Definition| regions::settings::edit(definition, backend, |its| edit(input, its));
+    let changed = context.catalog.change(backend, name, &dated).await?;
+    found(context, name, changed)
+}
+
+async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let name = table_name(input.table_name.as_deref())?;
+    context.check(Access::Manage, name)?;
+    let mut definition = define(input, context.call.setting.allow_unused_attributes)?;
+    let view = input.view()?;
+    input.check_call_in(context.declared)?;
+    settings::settle_limits(input, &mut definition)?;
+    let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
+        return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
+    };
+    context.used.push(table.name.clone());
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }))
+}
+
+/// Applies the checks of `CreateTable` to its parameters, and those of `UpdateTimeToLive` if they have its own.
+pub(crate) fn check_new(parameters: &[u8]) -> Result<Definition> {
+    let input: Input = parse(parameters)?;
+    table_name(input.table_name.as_deref()).and(input.view()).and(input.check_call())?;
+    input.time_to_live_specification.iter().try_for_each(|_| input.time_to_live().map(drop))?;
+    let mut definition = define(&input, false)?;
+    settings::settle_limits(&input, &mut definition).map(|()| definition)
+}
+
+/// Settings of `CreateTable` that come with a restore or an import.
+pub(crate) struct GivenSettings(Input);
+
+impl GivenSettings {
+    /// Applies the checks that need no other settings.
+    pub fn read(parameters: &[u8], declared: &Declarations) -> Result<Self> {
+        let input: Input = parse(parameters)?;
+        input.check_call_in(declared).map(|()| Self(input))
+    }
+
+    /// Completes a definition that was read from a template with these settings. A template has no encryption.
+    pub fn complete(&self, definition: &mut Definition) -> Result<()> {
+        if let Some(specification) = &self.0.sse_specification {
+            definition.billing.encryption = specification.wanted()?;
+        }
+        settings::settle_limits(&self.0, definition)
+    }
+}
+
+fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
+    all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
+    let mut definition = keys::define(input, allow_unused_attributes)?;
+    settings::initial(input, &mut definition).map(|()| definition)
+}
+
+async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    if let Some(mut wishes) = Wishes::read(&context.call.body, context.declared)? {
+        let backend = context.backend;
+        wishes.check(backend, &find(context, input, Access::Manage).await?).await?;
+        let table = change(context, input, &|_, definition| wishes.apply(definition, backend)).await?;
+        return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }));
+    }
+    input.check_call_in(context.declared)?;
+    let (backend, updates, view) = (context.backend, global::updates(input), input.view()?);
+    let is_plain = updates.is_empty() && view.is_none();
+    let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
+    let needs_logs = view.is_some() || updates.iter().any(|update| update.create.is_some());
+    if let Some(before) = before.as_ref().filter(|_| needs_logs) {
+        // A call that is refused must not change the ring configuration.
+        settings::update(input, &mut before.definition.clone(), backend)?;
+        backend.activate(Feature::Logs).await?;
+    }
+    let stream = if let Some(view) = view { Some(streams::prepare(backend, view).await?) } else { None };
+    let edit = |input: &Input, definition: &mut Definition| {
+        settings::update(input, definition, backend)?;
+        stream.iter().for_each(|stream| add_stream(stream, definition));
+        Ok(())
+    };
+    let mut table = change(context, input, &edit).await?;
+    // If a partition is down, background tasks finish the work.
+    if input.stream_specification.is_some() {
+        table = streams::settle(context.catalog, backend, table.clone()).await.ok().flatten().unwrap_or(table);
+    }
+    if !table.definition.retired.is_empty() {
+        context.catalog.finish_retirement(backend, &table).await.ok();
+    }
+    let mut description = describe::table(&table, &describe::count(backend, &table).await, context);
+    let deleted = updates.iter().find_map(|update| update.delete.as_ref()?.index_name.as_ref());
+    if let Some(index) =
+        before.as_ref().and_then(|its| its.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted))
+    {
+        describe::add_deleted(index, &mut description);
+    }
+    if let Some(limits) = &input.on_demand_throughput {
+        describe::add_removed_limits(limits, &mut description);
+    }
+    Ok(json!({ "TableDescription": description }))
+}
+
+async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let name = allowed_name(context, input, Access::Manage)?;
+    recovery::check_no_backup_runs(context.backend, name).await?;
+    let deleted = context.catalog.delete(context.backend, name, begin_deletion).await?;
+    let table = found(context, name, deleted)?;
+    Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }))
+}
+
+/// Returns whether the table goes at once.
+fn begin_deletion(definition: &mut Definition) -> Result<bool> {
+    ensure!(
+        !definition.deletion_protection,
+        "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first."
+    );
+    ensure!(
+        definition.billing.replica.former.is_empty(),
+        "the table still has its copy from before a rejoin, which may be the last one: nothing was deleted; let \
+         `dynamo region rejoin` save it first, after `dynamo region keep` if no other region is left"
+    );
+    Ok(!regions::replicas::leave(definition))
+}
+
+async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
+    let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
+    input.exclusive_start_table_name.iter().try_for_each(|name| check_name(name, "exclusiveStartTableName"))?;
+    let (mut names, mut after) = (Vec::new(), input.exclusive_start_table_name.clone().unwrap_or_default());
+    let mut has_more = context.backend.are_tables_active().await?;
+    while has_more && names.len() <= limit {
+        let (entries, end) = catalog::entries(context.backend, &after).await?;
+        for (name, _) in entries {
+            names.extend(context.call.rights.allow(Access::Describe, &name).then(|| name.clone()));
+            after = name;
+        }
+        has_more = !end;
+    }
+    if names.len() > limit {
+        return Ok(json!({ "TableNames": names[..limit], "LastEvaluatedTableName": names[limit - 1] }));
+    }
+    Ok(json!({ "TableNames": names }))
+}

@@ -1,0 +1,236 @@
+//! Reconciles a DynamoTrigger. It owns a DynamoAccessKey that reaches only its table, and a Deployment that runs
+//! `dynamo trigger` with that key. The status comes from the item in which that command keeps its position.
+
+use dynamo_copy_and_trigger::trigger::State;
+use dynamo_crd::{
+    DynamoAccessKey, DynamoCluster, DynamoTrigger,
+    backup::JobSettings,
+    declared::{DELIVERING, DynamoTriggerStatus, READY},
+    names,
+    status::readiness::STALLED,
+};
+use dynamo_wire::TRIGGERS_SUFFIX;
+use kube::{Resource, ResourceExt, api::PostParams};
+use serde_json::{Value, json};
+
+use super::{condition_of, gauge_of, pause_s, serving, unready, warnings};
+use crate::{
+    authority::wall_s,
+    context::{Context, id_of},
+    dependent::{
+        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, patiently, trouble, unless_stale,
+    },
+    old_release,
+    render::job::{CLIENT_DIR, Task},
+    ring::CallError,
+    status::{Trouble, time},
+    workloads::deployment::{self, Health, Reports},
+};
+
+/// The longest pause between two looks.
+const LOOK_S: u64 = 10;
+/// A record that has waited for less would change the status at each look.
+const SHOWN_S: u64 = 10;
+/// A trigger reports every two seconds, and its standby takes over after ten.
+const SILENCE_MS: u64 = 20_000;
+/// The pod's annotation with the id of its key. So a new key replaces the pod.
+const ANNOTATION_KEY: &str = "dynamo-k8s.io/access-key";
+const MISSED: &str = "RecordsMissed";
+
+/// Returns the seconds until the next look.
+pub(super) async fn tend(context: &Context, trigger: &DynamoTrigger) -> u64 {
+    let mut stored = None;
+    let outcome = patiently(advance(context, trigger, &mut stored)).await;
+    patiently(report(context, trigger, outcome, stored)).await.unwrap_or_else(|why| {
+        tracing::warn!(namespace = trigger.namespace(), trigger = trigger.name_any(), "{}", why.message);
+        LOOK_S
+    })
+}
+
+async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), Trouble> {
+    let (spec, name) = (&trigger.spec, names::trigger(&trigger.name_any()));
+    let cluster = cluster_of(context, trigger, &spec.cluster)?;
+    old_release::check_status(&cluster)?;
+    if cluster.spec.maintenance.hibernate {
+        deployment::remove(context, trigger, &name).await?;
+    }
+    serving(&cluster)?;
+    let found = read(context, trigger, &cluster).await;
+    let is_running = found.map(|found| stored.insert(found).seen_ms.saturating_add(SILENCE_MS) > wall_s() * 1000);
+    let key_id = keep_key(context, trigger, &name).await?;
+    let mut annotations = spec.pod_annotations.clone();
+    annotations.insert(ANNOTATION_KEY.to_owned(), key_id);
+    let (resources, labels) = (spec.resources.clone(), spec.pod_labels.clone());
+    let settings = JobSettings { resources, labels, annotations, ..JobSettings::default() };
+    let image = cluster.status.as_ref().and_then(|status| status.image.as_deref()).unwrap_or_default();
+    let task = Task::trigger(trigger, &settings, &cluster, image);
+    let is_running = is_running?;
+    if !is_running {
+        check_stream(context, &cluster, &spec.table).await?;
+    }
+    let reports = if is_running { Reports::Progress } else { Reports::Nothing };
+    match deployment::keep(context, &task, trigger, reports).await? {
+        Health::Working => Ok(()),
+        Health::Silent(advice) => {
+            Err(trouble("TriggerSilent", format!("it does not report, and records wait: {advice}")))
+        }
+        Health::Failed(why) => Err(trouble("TriggerFailed", format!("its pod has failed, and records wait: {why}"))),
+        Health::Starting => Err(trouble("Starting", format!("waiting for the pod of Deployment {name}"))),
+    }
+}
+
+/// Returns the id of the key, once the nodes accept it.
+async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, Trouble> {
+    let (spec, state) = (&trigger.spec, format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table));
+    let rights = json!({
+        "cluster": spec.cluster, "read": [spec.table, state], "write": [state], "manage": [state],
+        "mountPath": CLIENT_DIR,
+    });
+    let mut wanted = DynamoAccessKey::new(name, serde_json::from_value(rights).expect("that is the spec of a key"));
+    wanted.owner_references_mut().extend(trigger.controller_owner_ref(&()));
+    let (keys, loading) = (api::<DynamoAccessKey>(context, trigger), format!("waiting for DynamoAccessKey {name}"));
+    let Some(found) = context.caches.keys.get(&trigger.namespace().unwrap_or_default(), name) else {
+        unless_stale(keys.create(&PostParams::default(), &wanted).await)?;
+        return Err(trouble("Loading", loading));
+    };
+    // Tools that restore objects remove their owners.
+    let is_orphan = found.owner_references().is_empty() && found.spec.mount_path == CLIENT_DIR;
+    if !is_owned_by(&*found, trigger) && !is_orphan {
+        return Err(name_is_taken::<DynamoAccessKey>(name));
+    }
+    if is_orphan || found.spec.read != wanted.spec.read {
+        delete(context, &*found).await?;
+        return Err(trouble("Loading", loading));
+    }
+    match (found.status.as_ref().and_then(|status| status.access_key_id.clone()), find(found.conditions(), READY)) {
+        (Some(id), Some(ready)) if ready.status == "True" => Ok(id),
+        (_, Some(ready)) if ready.status == "False" => {
+            Err(trouble(&ready.reason, format!("{loading}: {}", ready.message)))
+        }
+        _ => Err(trouble("Loading", loading)),
+    }
+}
+
+/// `None` if the table does not exist.
+async fn call(
+    context: &Context,
+    cluster: &DynamoCluster,
+    operation: &str,
+    call: Value,
+) -> Result<Option<Value>, Trouble> {
+    match context.rings.last_seen(id_of(cluster)).call(operation, &call).await {
+        Err(CallError::Api(error)) if error.name == "ResourceNotFoundException" => Ok(None),
+        answer => Ok(Some(answer?)),
+    }
+}
+
+/// Without this, the pod would fail, and Kubernetes would start it again only minutes later.
+async fn check_stream(context: &Context, cluster: &DynamoCluster, table: &str) -> Result<(), Trouble> {
+    match call(context, cluster, "DescribeTable", json!({"TableName": table})).await? {
+        Some(found) if found["Table"]["StreamSpecification"]["StreamEnabled"] == true => Ok(()),
+        Some(_) => Err(trouble("NoStream", format!("the table {table} has no stream: switch one on"))),
+        None => Err(trouble("TableNotFound", format!("waiting for the table {table}, which does not exist"))),
+    }
+}
+
+/// The default state, until the command has a place in the stream.
+async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluster) -> Result<State, Trouble> {
+    let get = json!({
+        "TableName": format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table), "ConsistentRead": true,
+        "Key": State::key(&trigger.name_any()),
+    });
+    let answer = call(context, cluster, "GetItem", get).await?.unwrap_or_default();
+    let state = State::of(&answer["Item"]).map_err(|error| trouble("TriggerFailed", error.to_string()))?;
+    Ok(if state.position.is_some() { state } else { State::default() })
+}
+
+async fn report(
+    context: &Context,
+    trigger: &DynamoTrigger,
+    outcome: Result<(), Trouble>,
+    stored: Option<State>,
+) -> Result<u64, Trouble> {
+    let (generation, now_s, name) = (trigger.metadata.generation, context.clock.now_s(), trigger.name_any());
+    let conditions = Conditions { before: trigger.conditions(), generation, now_s };
+    let mut status =
+        DynamoTriggerStatus { observed_generation: generation, ..trigger.status.clone().unwrap_or_default() };
+    let delivering = match &stored {
+        Some(State { gap: Some(gap), .. }) => {
+            let accept =
+                format!("deploy/{} -- dynamo trigger {name} --table {}", names::trigger(&name), trigger.spec.table);
+            let advice = format!("make up for them from the table, and run `kubectl exec {accept} --accept-gap`");
+            Err(trouble(MISSED, format!("the handler has missed records, because {}: {advice}", gap.why)))
+        }
+        Some(State { problem, .. }) if outcome.is_ok() && !problem.is_empty() => Err(trouble("Retrying", problem)),
+        _ => outcome.clone(),
+    };
+    let condition = |kind, holds: &Result<(), Trouble>, reason, message| match holds {
+        Ok(()) => conditions.make(kind, Some(true), reason, message),
+        Err(why) => condition_of(&conditions, kind, why),
+    };
+    status.conditions = vec![
+        condition(READY, &outcome, "Running", "its pod follows the stream"),
+        condition(DELIVERING, &delivering, "Flowing", "nothing holds records up"),
+    ];
+    // Tools such as Argo CD would show a ready trigger as healthy.
+    let missed = delivering.as_ref().err().filter(|why| why.reason == MISSED);
+    let stalled = missed.map(|why| conditions.make(STALLED, Some(true), &why.reason, &why.message));
+    status.conditions.extend(stalled.or_else(|| unready(&conditions, &status.conditions[0])));
+    let mut samples = gauge_of(trigger, &trigger.spec.cluster, &status.conditions[..1]);
+    if let Some(stored) = stored {
+        let waiting_s = if stored.position.is_some() { stored.waiting_ms(wall_s() * 1000) / 1000 } else { 0 };
+        status.oldest_waiting = (waiting_s > SHOWN_S).then(|| time(stored.complete_ms / 1000));
+        status.dead_letters = Some(stored.dead_letters);
+        let namespace = trigger.namespace().unwrap_or_default();
+        let labels = [("namespace", namespace), ("cluster", trigger.spec.cluster.clone()), ("name", name)];
+        samples.set("dynamo_trigger_oldest_record_age_seconds", &labels, waiting_s as f64);
+        samples.set("dynamo_trigger_dead_letters", &labels, stored.dead_letters as f64);
+        samples.set("dynamo_trigger_missed_records", &labels, f64::from(stored.gap.is_some()));
+    }
+    context.gauges.show(trigger, samples);
+    if trigger.status.as_ref() != Some(&status) && dependent::write(context, trigger, &status).await? {
+        let mut told = warnings(&conditions, &status.conditions);
+        told.dedup();
+        context.recorder.send(trigger, told).await;
+    }
+    // A table or a stream that is declared with the trigger comes within seconds.
+    Ok(pause_s(&status.conditions).min(LOOK_S))
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::PodSpec;
+
+    use super::*;
+    use crate::render::samples;
+
+    fn pod(mut spec: Value) -> PodSpec {
+        spec["cluster"] = json!("c");
+        spec["table"] = json!("Orders");
+        spec["url"] = json!("http://mail/");
+        let trigger = DynamoTrigger::new("mail", serde_json::from_value(spec).unwrap());
+        let cluster = samples::all().remove(0).1.cluster;
+        let settings = JobSettings::default();
+        let task = Task::trigger(&trigger, &settings, &cluster, "dynamo:0.6.0");
+        task.deployment().spec.unwrap().template.spec.unwrap()
+    }
+
+    #[test]
+    fn a_key_of_the_spec_becomes_a_flag() {
+        for (spec, flag) in [
+            (json!({"parallelizationFactor": 10}), "--parallelization-factor=10"),
+            (json!({"graceSeconds": 0}), "--grace=0s"),
+            (json!({"startAfter": "2027-01-01T00:00:00.000/1,2"}), "--start-after=2027-01-01T00:00:00.000/1,2"),
+        ] {
+            let arguments = pod(spec).containers.remove(0).args.unwrap();
+            assert_eq!(arguments, ["mail", "--table=Orders", flag]);
+        }
+    }
+
+    #[test]
+    fn a_pod_gets_the_time_to_finish_its_calls() {
+        let seconds = |spec| pod(spec).termination_grace_period_seconds;
+        assert_eq!(seconds(json!({})), Some(85));
+        assert_eq!(seconds(json!({"timeoutSeconds": 900, "graceSeconds": 0})), Some(910));
+    }
+}

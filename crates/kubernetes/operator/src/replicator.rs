@@ -1,0 +1,77 @@
+//! The replicator of a cluster: a Deployment, for as long as `spec.region` is set and the cluster is awake.
+//!
+//! It stores nothing, and two at once do no harm. So a new Deployment does not wait for the pod of the old one.
+//! `status.region` is the operator's record that there may be one to remove.
+
+use dynamo_crd::{DynamoCluster, Region, names};
+use dynamo_dynamodb_server::regions::RegionStatus;
+use kube::ResourceExt;
+
+use crate::{
+    backups::restore::Record,
+    context::Context,
+    dependent::trouble,
+    observe::Seen,
+    render::job::Task,
+    status::Trouble,
+    workloads::{
+        credentials,
+        deployment::{self, Health, Reports},
+    },
+};
+
+/// Returns `status.region`, and what needs a person. `regions` is `None` if the nodes have not answered.
+pub(crate) async fn tend(
+    context: &Context,
+    cluster: &DynamoCluster,
+    seen: &Seen,
+    regions: Option<&RegionStatus>,
+) -> (Option<String>, Option<Trouble>) {
+    let (before, asked) = (cluster.status.as_ref().and_then(|status| status.region.clone()), &cluster.spec.maintenance);
+    let wanted = cluster.spec.region.as_ref();
+    if asked.pause || asked.plan_only || (wanted.is_none() && before.is_none()) {
+        return (before, None);
+    }
+    let is_silent = |regions: &RegionStatus| regions.site.as_ref().is_none_or(|site| !site.is_alive(regions.now_ms));
+    let reports = if regions.is_some_and(is_silent) { Reports::Nothing } else { Reports::Progress };
+    let tended = match wanted.filter(|_| !asked.hibernate && seen.restore != Record::Pending) {
+        Some(region) => run(context, cluster, &seen.name, region, reports).await,
+        None => stop(context, cluster).await,
+    };
+    (wanted.map(|region| region.name.clone()).or(before.filter(|_| tended.is_err())), tended.err())
+}
+
+async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), Trouble> {
+    let name = names::replicator(&cluster.name_any());
+    deployment::remove(context, cluster, &name).await?;
+    credentials::remove(context, cluster, &name).await
+}
+
+async fn run(
+    context: &Context,
+    cluster: &DynamoCluster,
+    called: &str,
+    region: &Region,
+    reports: Reports,
+) -> Result<(), Trouble> {
+    let founded = cluster.status.as_ref().filter(|status| status.ring.is_some());
+    let Some(image) = founded.and_then(|status| status.image.as_deref()) else { return Ok(()) };
+    let task = Task::replicate(region, (cluster, called), image);
+    credentials::keep(context, &task, cluster).await?;
+    match deployment::keep(context, &task, cluster, reports).await? {
+        Health::Starting | Health::Working => {}
+        Health::Silent(advice) => {
+            let message = format!("the replicator does not report, so no write reaches another region: {advice}");
+            return Err(trouble("ReplicatorSilent", message));
+        }
+        Health::Failed(why) => {
+            let message = format!("the replicator has failed, and is started again; writes wait for it: {why}");
+            return Err(trouble("ReplicatorFailed", message));
+        }
+    }
+    // The other links work without it.
+    for name in region.links.iter().filter_map(|link| link.secret_name.as_ref()) {
+        credentials::entries(context, cluster, name, &["ca.crt"]).await?;
+    }
+    Ok(())
+}

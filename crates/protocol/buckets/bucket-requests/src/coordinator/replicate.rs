@@ -1,0 +1,374 @@
+//! Replicates a write that this node coordinates (§4.5, 4.6): creates the version, sends it to the other replicas, and
+//! keeps hints for the homes that miss it.
+//!
+//! The order matters for safety. First the version gets its dot and reaches this node's operating system. Then it goes
+//! to the other replicas, while this node's own `fsync` is still running.
+//!
+//! A write keeps its version in later attempts. A second version could come back as a sibling of a value that had
+//! replaced the first. [`Resend`] says what may be sent again.
+
+use bytes::Bytes;
+use dynamo_quorum::{Candidate, Found, NotEnough, Put, PutEffect, PutEffects, PutSettings, Refusal, Resend};
+use dynamo_ring::NodeId;
+use dynamo_store::{Applied, Op, Read, StoreError};
+use dynamo_version::{Causality, Dot, Payload, Size, Timestamp, Update};
+use smallvec::SmallVec;
+
+use super::{
+    Event, Progress,
+    request::Call,
+    retry,
+    target::{Target, quorum},
+    timeline::Deed,
+    write::Next,
+};
+use crate::{
+    ClientResponse, Host, Observation, Refused, Surroundings, Waiter,
+    buckets::BucketSettings,
+    errors::{cut_short, not_enough, refusal_of_store, refused_by_store},
+    memory::when_sent,
+    preference_list::{candidates, use_reserves},
+    waiter::Written,
+};
+
+/// What the store is to make.
+pub(super) enum Minting {
+    Version(Payload),
+    /// With the key's limits.
+    Update(Box<Update>, Size),
+}
+
+impl Minting {
+    #[inline]
+    pub fn deletes(&self) -> bool {
+        match self {
+            Self::Version(payload) => matches!(payload, Payload::Tombstone),
+            Self::Update(update, _) => update.deletes(),
+        }
+    }
+}
+
+pub(super) struct Replication {
+    target: Target,
+    quorum: Put,
+    /// The epoch under which the write was last sent, and the key's homes in it.
+    epoch: u64,
+    homes: SmallVec<[NodeId; 4]>,
+    began_us: u64,
+    deletes: bool,
+    /// Empty while the stage is [`Stage::Minting`].
+    version: Version,
+    stage: Stage,
+}
+
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each write")]
+enum Stage {
+    /// The store creates the version. The writer has `seen` this causal history, up to the timestamp `latest`.
+    Minting { seen: Causality, latest: Timestamp },
+    /// The replicas get the version, for the first time or `again`.
+    Sending { again: bool },
+    /// The `last` attempt has failed. The next one waits for its time.
+    Waiting { due_us: u64, last: NotEnough },
+    /// The store reads this node's record, to be sent under `epoch`.
+    Reading { epoch: u64, last: NotEnough },
+}
+
+#[derive(Default)]
+struct Version {
+    /// The key's state with this version, and its digest.
+    set: Bytes,
+    digest: u64,
+    dot: Option<Dot>,
+    /// For the client: the number of values, and the sealed context.
+    siblings: u32,
+    context: Bytes,
+}
+
+impl Version {
+    fn state(&self) -> Found {
+        Found { encoded: self.set.clone(), digest: self.digest }
+    }
+}
+
+impl Replication {
+    /// Lets the store create the version.
+    pub fn mint<H: Host>(
+        target: Target,
+        quorum: Put,
+        candidates: &[Candidate],
+        minting: Minting,
+        (seen, latest): (Causality, Timestamp),
+        call: &mut Call<H::Caller>,
+        host: &mut H,
+    ) -> Self {
+        let (hint_for, sync) = (quorum.local_hint(), quorum.local_sync());
+        if hint_for.is_some() {
+            host.observe(Observation::FallbackCoordinates);
+        }
+        let (key, mode, context) = (target.record.clone(), target.bucket.mode, seen.clone());
+        let (epoch, wall_ms, began_us) = (host.ring().epoch(), host.wall_ms(), host.now_us());
+        let deletes = minting.deletes();
+        let op = match minting {
+            Minting::Version(payload) => {
+                Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync }
+            }
+            Minting::Update(mut update, limit) => {
+                (update.seen, update.seen_latest) = (context, latest);
+                Op::Update { key, update, limit, wall_ms, hint_for, epoch, sync }
+            }
+        };
+        call.did(Deed::Mint { hint_for }, host);
+        host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
+        let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
+        Self { target, quorum, epoch, homes: homes(candidates), began_us, deletes, version, stage }
+    }
+
+    pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
+        self.quorum.awaited()
+    }
+
+    pub fn next_time(&self) -> Option<u64> {
+        match self.stage {
+            Stage::Minting { .. } | Stage::Sending { .. } => self.quorum.next_time(),
+            Stage::Waiting { due_us, .. } => Some(due_us),
+            Stage::Reading { .. } => None,
+        }
+    }
+
+    /// `w` is the W that the client asked for.
+    pub fn step<H: Host>(&mut self, event: Event<'_>, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Next {
+        Next::Stay(match (&self.stage, event) {
+            (Stage::Minting { .. }, Event::NotStored(error)) => return not_minted(error, call, host),
+            (Stage::Minting { .. } | Stage::Sending { .. }, event) => self.count(event, call, host),
+            (&Stage::Waiting { last, .. }, Event::Time) => self.resend(last, w, call, host),
+            (Stage::Waiting { .. }, _) => Progress::Pending,
+            (&Stage::Reading { epoch, last }, event) => self.record_read(event, (epoch, last), w, call, host),
+        })
+    }
+
+    /// Tells the quorum what happened.
+    fn count<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let (effects, now) = (&mut PutEffects::new(), host.now_us());
+        match event {
+            Event::Growing { bytes, granted } => {
+                call.memory.note(&self.target.record, bytes, host);
+                granted.set(call.memory.reserve(memory_for(bytes, host), host));
+            }
+            Event::Minted(applied) => {
+                self.minted(applied, host);
+                self.quorum.start(now, effects);
+            }
+            Event::Acked { from, durable } => self.quorum.on_ack(from, durable, now, effects),
+            Event::Refused { from, refusal } => self.quorum.on_refusal(from, refusal, now, effects),
+            Event::NotStored(error) => self.quorum.on_refusal(host.me(), refusal_of_store(error), now, effects),
+            Event::Time => self.quorum.on_time(now, effects),
+            Event::State { .. } | Event::Coordinated { .. } => {}
+        }
+        self.carry_out(effects, call, host)
+    }
+
+    fn minted(&mut self, applied: &Applied, host: &mut impl Host) {
+        let Stage::Minting { seen, latest } = &mut self.stage else { return };
+        // An update gets no context. It would not cover the entries that the update has replaced.
+        let context = if self.target.bucket.data_type.is_some() {
+            Bytes::new()
+        } else {
+            if let Some(dot) = applied.dot {
+                seen.insert(dot);
+            }
+            // A write with this context needs a later timestamp than this one.
+            let latest = applied.timestamp.max(*latest);
+            let context = host.contexts().seal(self.target.bucket.stored_name(), &self.target.key, seen, latest);
+            host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
+            context.into()
+        };
+        let (set, siblings) = (applied.set.clone(), applied.values as u32);
+        self.version = Version { set, digest: applied.digest, dot: applied.dot, siblings, context };
+        self.stage = Stage::Sending { again: false };
+    }
+
+    fn carry_out<H: Host>(&mut self, effects: &mut PutEffects, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let (mut next, mut progress, mut retry) = (0, Progress::Pending, None);
+        // An effect may add further ones.
+        while let Some(&effect) = effects.get(next) {
+            next += 1;
+            match effect {
+                PutEffect::Send { to, hint_for, sync } => {
+                    if let Err(refusal) = self.send(to, hint_for, sync, call, host) {
+                        self.quorum.on_refusal(to, refusal, host.now_us(), effects);
+                    }
+                }
+                PutEffect::KeepHint { hint_for } => self.keep_hint(hint_for, call, host),
+                PutEffect::Acknowledge { acks, hinted } => {
+                    host.observe(Observation::Acknowledged { took_us: host.now_us() - self.began_us, acks, hinted });
+                    let (context, siblings) = (std::mem::take(&mut self.version.context), self.version.siblings);
+                    call.answer(Ok(ClientResponse::Written { context, siblings }), host);
+                    // A slow replica must not keep other requests waiting. The host bounds what it queues for each.
+                    call.memory.release();
+                }
+                PutEffect::Fail(error) => {
+                    // The store has the write already, or it is in the store's queue.
+                    let last = NotEnough { begun: true, ..error };
+                    if matches!(self.stage, Stage::Sending { .. }) {
+                        retry = retry::after_failure(&last, call, host).map(|due_us| (due_us, last));
+                    }
+                    if retry.is_none() {
+                        host.observe(Observation::WriteFailed(&last));
+                        call.answer(Err(not_enough(&last)), host);
+                    }
+                }
+                PutEffect::Finished => progress = Progress::Ended,
+            }
+        }
+        let Some((due_us, last)) = retry else { return progress };
+        self.stage = Stage::Waiting { due_us, last };
+        Progress::Pending
+    }
+
+    fn send<H: Host>(
+        &self,
+        to: NodeId,
+        hint_for: Option<NodeId>,
+        sync: bool,
+        call: &mut Call<H::Caller>,
+        host: &mut H,
+    ) -> Result<(), Refusal> {
+        host.observe(Observation::WriteSent { to, hint_for, sync });
+        call.did(Deed::Write { to, hint_for }, host);
+        if to != host.me() {
+            return call.send(to, self.epoch, self.target.merge_there(self.version.state(), hint_for, sync), host);
+        }
+        let op = self.target.merge_here(self.version.state(), hint_for, sync, self.epoch);
+        host.submit(op, Waiter::Write(call.attempt(), Written::new(host, sync, hint_for)));
+        Ok(())
+    }
+
+    /// Keeps a hint for `home`, which misses the write (§4.6). If this node's own record has the write, a note that
+    /// refers to it is enough. A coordinator that is no home has no such record, only its hint for another home, so it
+    /// keeps a copy. A repeated write keeps a copy too: by now the partition may have moved to other nodes. A node
+    /// never keeps a hint for itself.
+    fn keep_hint<H: Host>(&self, home: NodeId, call: &mut Call<H::Caller>, host: &mut H) {
+        if home == host.me() {
+            return;
+        }
+        let copy = self.quorum.local_hint().is_some() || matches!(self.stage, Stage::Sending { again: true });
+        host.observe(Observation::KeepsHint { home, copy });
+        call.did(Deed::KeepHint(home), host);
+        let op = match copy {
+            true => self.target.merge_here(self.version.state(), Some(home), false, self.epoch),
+            false => Op::KeepHint { target: home, key: self.target.record.clone() },
+        };
+        host.submit(op, Waiter::KeptHint(home));
+    }
+
+    /// Decides what the next attempt may send.
+    fn resend<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        let (epoch, homes) = (host.ring().epoch(), host.ring().preference_list(self.target.record.partition()));
+        match Resend::of((self.epoch, &self.homes), (epoch, &homes), host.me()) {
+            Resend::AsMade => self.send_again(last, w, call, host),
+            Resend::FromRecord => {
+                call.next_attempt();
+                let (key, mode) = (self.target.record.clone(), self.target.bucket.mode);
+                let read = Read::State { key, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
+                host.read(read, Waiter::Read(call.attempt()));
+                self.stage = Stage::Reading { epoch, last };
+                Progress::Pending
+            }
+            Resend::Nothing => {
+                let why = "this node can't tell whether the version was written over since; read the key";
+                call.fail(cut_short(&last, why), host)
+            }
+        }
+    }
+
+    fn record_read<H: Host>(
+        &mut self,
+        event: Event<'_>,
+        (epoch, last): (u64, NotEnough),
+        w: u32,
+        call: &mut Call<H::Caller>,
+        host: &mut H,
+    ) -> Progress {
+        let why = match event {
+            Event::Refused { from, .. } if from != host.me() => return Progress::Pending,
+            // What was read under one epoch must not be sent under a later one: it may have been collected since.
+            Event::State { .. } if epoch != host.ring().epoch() => match retry::after_seal(call, host) {
+                Some(due_us) => {
+                    self.stage = Stage::Waiting { due_us, last };
+                    return Progress::Pending;
+                }
+                None => "the ring has changed once more; read the key",
+            },
+            Event::State { state: Some((set, digest)), .. } if Resend::knows(&set, self.version.dot) => {
+                (self.version.set, self.version.digest) = (set, digest);
+                return self.send_again(last, w, call, host);
+            }
+            Event::Time => "this node's disk did not answer in time; read the key",
+            _ => "this node's own record does not have the version any more; read the key",
+        };
+        call.fail(cut_short(&last, why), host)
+    }
+
+    /// Sends the version to the homes of the present ring.
+    fn send_again<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
+        call.next_attempt();
+        host.observe(Observation::Resent { from_record: matches!(self.stage, Stage::Reading { .. }) });
+        let (bucket, now) = (&self.target.bucket, host.now_us());
+        let mut candidates = candidates(host, self.target.record.partition(), bucket.strict);
+        if self.deletes {
+            use_reserves(&mut candidates, &[]);
+        }
+        let quorum = put_settings(bucket, w, call.deadline_us.saturating_sub(now), host).and_then(|settings| {
+            Put::again(host.me(), &candidates, settings, last.holding, now).map_err(|error| not_enough(&error))
+        });
+        self.quorum = match quorum {
+            Ok(quorum) => quorum,
+            Err(refused) => return call.fail(cut_short(&last, &refused.message), host),
+        };
+        (self.epoch, self.homes, self.stage) =
+            (host.ring().epoch(), homes(&candidates), Stage::Sending { again: true });
+        let effects = &mut PutEffects::new();
+        self.quorum.start(now, effects);
+        self.carry_out(effects, call, host)
+    }
+}
+
+/// There is no version that could be sent to other replicas.
+fn not_minted<H: Host>(error: &StoreError, call: &mut Call<H::Caller>, host: &mut H) -> Next {
+    if matches!(error, StoreError::NoMemory) {
+        return Next::AwaitMemory;
+    }
+    if matches!(error, StoreError::Sealed { .. })
+        && let Some(due_us) = retry::after_seal(call, host)
+    {
+        return Next::BeginAgain { due_us };
+    }
+    host.observe(Observation::NotMinted);
+    Next::Stay(call.fail(refused_by_store(error), host))
+}
+
+/// The memory of a write whose state has this size.
+#[inline]
+pub(super) fn memory_for(state_bytes: usize, node: &impl Surroundings) -> usize {
+    when_sent(state_bytes, node.ring().homes().saturating_sub(1))
+}
+
+/// The quorum of an attempt that may take `deadline_us`. `w` is the W that the client asked for.
+pub(super) fn put_settings(
+    bucket: &BucketSettings,
+    w: u32,
+    deadline_us: u64,
+    node: &impl Surroundings,
+) -> Result<PutSettings, Refused> {
+    Ok(PutSettings {
+        w: quorum('W', w, bucket.w, node.ring().n())?,
+        sloppy: !bucket.strict,
+        durability: node.settings().durability,
+        replica_timeout_us: node.settings().replica_us,
+        deadline_us,
+    })
+}
+
+fn homes(candidates: &[Candidate]) -> SmallVec<[NodeId; 4]> {
+    candidates.iter().filter(|candidate| candidate.home).map(|candidate| candidate.node).collect()
+}

@@ -1,0 +1,65 @@
+//! Maintenance: what a node does in the background. It votes on the ring, takes part in ring changes, and keeps its
+//! partitions complete and equal to those of the other homes (§4.7, 4.9).
+//!
+//! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the
+//! time go in, and [`Effect`]s come out.
+//!
+//! It consists of parts that each own their state. `router` passes events between them.
+//!
+//! - [`consensus`]: votes on the ring configuration, adopts newer ones, and changes the buckets in it.
+//! - [`topology`]: join and leave.
+//! - [`repair`]: anti-entropy, the refill of an emptied disk, and the scrubber.
+//! - [`tombstones`]: collects tombstones.
+//! - `stale_disk`: rollback detection and quarantine.
+//! - [`loss`]: reports that more disks were lost than the replicas can bear.
+//!
+//! Around the parts:
+//!
+//! - [`admin`]: answers to administrators of the ring.
+//! - [`compaction`]: which of the replicas may compact its store. The node drives this machine by itself.
+//! - [`driver`]: the decisions that the node and the simulator share when they drive maintenance.
+//! - [`store`]: disk operations in the terms of `dynamo_store`.
+//! - [`message`]: what two nodes say to each other for maintenance.
+//!
+//! This crate does not handle clients' requests, hints or gossip (the driver says which nodes answer). It does not
+//! place tokens (`dynamo_ring::planner` does), and does not decide who may ask for a change.
+
+#![forbid(unsafe_code)]
+#![deny(missing_docs)]
+
+pub mod admin;
+mod cluster;
+pub mod compaction;
+pub mod consensus;
+pub mod deadlines;
+pub mod driver;
+mod effect;
+mod input;
+pub mod loss;
+pub mod message;
+mod outbox;
+pub mod repair;
+mod router;
+mod settings;
+mod stale_disk;
+pub mod store;
+pub mod tombstones;
+pub mod topology;
+
+pub use consensus::buckets::{BucketChange, BucketError, BucketResult};
+pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
+pub use input::{Situation, Trees, with_tree};
+pub use message::{Answer, Question};
+pub use repair::completeness::COMPLETE_KEY;
+pub use router::{Kept, Maintenance};
+pub use settings::{Limits, Settings};
+pub use stale_disk::{
+    nonces::NONCES_KEY,
+    quarantine::CLEAR_KEY,
+    rollback::{Found, Mark, STARTS_KEY, Started, Superseded},
+};
+pub use tombstones::CollectStatus;
+pub use topology::{
+    report::{Report, TableReport},
+    step_tracker::StepProgress,
+};

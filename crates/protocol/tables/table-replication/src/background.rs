@@ -1,0 +1,105 @@
+//! The pace of background work on items (§6.5): catching up, on both sides, and deleting what a node has given away.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use dynamo_store::tables::TableRead;
+
+use crate::node::Waiter;
+
+/// The chunks that are compared at once, and as many more if clients wait. Each takes a few MiB of memory at most.
+const CHUNKS_MAX: usize = 8;
+/// What may be moved at once.
+const BURST_BYTES: u64 = 4 << 20;
+/// A leader answers after this time, whatever its rate. Clients may have begun to wait for the follower meanwhile.
+const DELAY_MAX_US: u64 = 2_000_000;
+/// What an entry of a history counts for in the rate of background work.
+pub(crate) const TRANSITION_BYTES: usize = 8;
+
+/// Keeps one kind of work to its share of the node's background rate.
+#[derive(Default)]
+pub(crate) struct Budget {
+    /// The bytes that were moved ahead of the rate.
+    debt: u64,
+    /// The bytes that maintenance was not told of.
+    moved: u64,
+    paced_at: u64,
+}
+
+impl Budget {
+    pub fn has_room(&self) -> bool {
+        self.debt < BURST_BYTES
+    }
+
+    /// What had to go on without room is forgiven beyond a few bursts. Otherwise later work would wait for hours.
+    pub fn charge(&mut self, bytes: usize) {
+        let bytes = (bytes as u64).min(4 * BURST_BYTES - self.debt);
+        self.debt += bytes;
+        self.moved += bytes;
+    }
+
+    /// `report` takes the bytes that were moved, and returns the bytes that may be moved in a second.
+    pub fn pace(&mut self, now: u64, report: impl FnOnce(u64) -> u64) {
+        let passed = now - std::mem::replace(&mut self.paced_at, now);
+        if self.debt > 0 {
+            let rate = report(std::mem::take(&mut self.moved));
+            self.debt = self.debt.saturating_sub(rate.saturating_mul(passed) / 1_000_000);
+        }
+    }
+}
+
+/// The partitions that wait to compare their next chunk. The lowest goes first, so that few are half done.
+#[derive(Default)]
+pub(crate) struct CopyQueue {
+    /// Clients wait for these, so they are not paced.
+    urgent: BTreeSet<u16>,
+    paced: BTreeSet<u16>,
+    /// The open calls and store operations of followers that catch up.
+    pub running: usize,
+    /// Each [`HeldChunk`] is a reference to this.
+    held: Arc<()>,
+    delayed: VecDeque<DelayedRead>,
+    pub budget: Budget,
+}
+
+/// A chunk that waits in memory. It counts as running until this is dropped.
+pub(crate) struct HeldChunk {
+    _counted: Arc<()>,
+}
+
+/// What a leader has to read for a follower.
+pub(crate) struct DelayedRead {
+    pub partition: u16,
+    pub read: TableRead,
+    pub waiter: Waiter,
+    pub since: u64,
+}
+
+impl CopyQueue {
+    pub fn hold(&self) -> HeldChunk {
+        HeldChunk { _counted: self.held.clone() }
+    }
+
+    pub fn push(&mut self, partition: u16, urgent: bool) {
+        let queue = if urgent { &mut self.urgent } else { &mut self.paced };
+        queue.insert(partition);
+    }
+
+    pub fn pop(&mut self) -> Option<u16> {
+        let chunks = self.running + Arc::strong_count(&self.held) - 1;
+        if chunks < 2 * CHUNKS_MAX && !self.urgent.is_empty() {
+            return self.urgent.pop_first();
+        }
+        if chunks < CHUNKS_MAX && self.budget.has_room() { self.paced.pop_first() } else { None }
+    }
+
+    pub fn delay(&mut self, read: DelayedRead) {
+        self.delayed.push_back(read);
+    }
+
+    pub fn pop_delayed(&mut self, now: u64) -> Option<DelayedRead> {
+        self.delayed.pop_front_if(|read| self.budget.has_room() || now >= read.since + DELAY_MAX_US)
+    }
+}

@@ -1,0 +1,114 @@
+//! What [`Tables`](crate::Tables) asks its driver to do.
+
+use dynamo_item::{Ballot, Error, Response, log::Logged};
+use dynamo_ring::NodeId;
+use dynamo_store::tables::{TableOp, TableRead};
+
+use crate::message::{Answer, Question};
+
+/// What the driver has to do, in this order.
+#[derive(Debug)]
+pub enum Effect {
+    /// Send a question on the stream of its [class](Question::class), at most once. Report the result with
+    /// [`on_answer`](crate::Tables::on_answer), [`on_unsent`](crate::Tables::on_unsent) or
+    /// [`on_stream_end`](crate::Tables::on_stream_end).
+    Ask {
+        /// The peer.
+        to: NodeId,
+        /// The question's number.
+        call: u64,
+        /// The question.
+        question: Question,
+    },
+    /// Answer a peer. Each question gets one answer.
+    Answer {
+        /// The driver's number for the question.
+        place: u64,
+        /// The answer.
+        answer: Answer,
+    },
+    /// Queue an operation. Call [`on_applied`](crate::Tables::on_applied) if the operating system has it, and then
+    /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
+    Submit {
+        /// The operation's number.
+        ticket: u64,
+        /// The partition.
+        partition: u16,
+        /// The operation.
+        op: TableOp,
+    },
+    /// Read the store. Report the result with [`on_stored`](crate::Tables::on_stored).
+    Read {
+        /// The read's number.
+        ticket: u64,
+        /// The partition.
+        partition: u16,
+        /// The question.
+        read: TableRead,
+    },
+    /// Answer a client. Each request gets one reply.
+    Reply {
+        /// The driver's number for the request.
+        caller: u64,
+        /// The result.
+        result: Result<Response, Error>,
+        /// `None` if the request went to no home, or is that of a leader's task.
+        attempts: Option<Attempts>,
+    },
+    /// Wake the sender of a log.
+    Logged(Logged),
+    /// Something has happened in a partition. It is only for logs, metrics and traces.
+    Observe(u16, Event),
+}
+
+/// Which homes a request went to. It is only for logs and timelines.
+#[derive(Debug, Clone, Copy)]
+pub struct Attempts {
+    /// The first one.
+    pub first: NodeId,
+    /// The last one.
+    pub last: NodeId,
+    /// The request's age at the last attempt.
+    pub last_after_us: u64,
+    /// The number of attempts.
+    pub count: u32,
+}
+
+/// What has happened at this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Event {
+    /// It has won an election.
+    Elected(Ballot),
+    /// It has asked a home with newer items to run for leader.
+    Referred,
+    /// It has passed the leadership to another home, with no request open.
+    Transferred,
+    /// It has stopped leading.
+    SteppedDown,
+    /// As the leader, it has let a disk without a vote follow.
+    Vouched,
+    /// As a follower, it has taken so many records or deletions by a comparison.
+    Copied(usize),
+    /// It has read so many items to let itself or a follower catch up.
+    Read(u64),
+    /// As a follower, it has traced the histories, which have left so many leaves unexplained.
+    Traced(usize),
+    /// As a follower, it has held back an answer that had overtaken the leader's writes.
+    AnswerHeld,
+    /// Before it leads, it has restored so many records that a catch-up had changed.
+    Reverted(usize),
+    /// As the leader, it has handed the partition over to the homes of the next ring.
+    HandedOver,
+    /// It has deleted the items of a surrendered partition.
+    Forgot,
+    /// It has refused a forwarded write that came too late.
+    RefusedLate,
+    /// It has answered an eventually consistent read without being the leader.
+    ReadAsFollower,
+    /// It has answered an attempt of a write from the receipt of another one.
+    Deduplicated,
+    /// It has run a retry, because the write of its receipt is not known to have survived.
+    ReceiptIgnored,
+    /// It has found a damaged record.
+    Damaged,
+}

@@ -1,0 +1,120 @@
+//! Finds the partitions in which a table is empty, with one question to each node. A Scan of a small table would
+//! otherwise make a request to each partition.
+//!
+//! Each node tells what its replicas have, and what they have promised. The coordinator applies the rules for reads to
+//! that. Nothing is tried again: a partition that is in doubt is left out, and the caller reads it as usual.
+
+use std::collections::BTreeMap;
+
+use dynamo_item::{PartitionRun, Request, Response, Stamp};
+use dynamo_ring::{NodeId, Partition, Ring};
+use dynamo_store::tables::TableRead;
+
+use crate::{
+    Effect,
+    coordinator::{Coordinator, home_for_reads},
+    message::{Question, ReplicaView},
+    node::{Asked, Node, Origin, Waiter},
+};
+
+/// A search then ends with the answers that it has.
+const PATIENCE_US: u64 = 250_000;
+
+/// The searches that this node coordinates, the oldest first.
+#[derive(Default)]
+pub(crate) struct Searches(BTreeMap<u64, Search>);
+
+struct Search {
+    caller: u64,
+    began: u64,
+    run: PartitionRun,
+    /// Only the answers of this ring count. The homes of another one may be no majority of these.
+    epoch: u64,
+    /// The homes that have to confirm a leader. `None` for an eventually consistent read.
+    majority: Option<usize>,
+    awaited: usize,
+    views: Vec<ReplicaView>,
+}
+
+impl Searches {
+    pub fn in_flight(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn begin(&mut self, caller: u64, request: &Request, run: PartitionRun, ring: &Ring, node: &mut Node) {
+        let (id, table, me) = (node.fresh(), request.table, node.me());
+        let mut awaited = 1;
+        node.read(run.first, TableRead::Emptiness { table, run }, Waiter::Emptiness { run, origin: Origin::Here(id) });
+        for peer in nodes_to_ask(request.consistent, run, ring, me) {
+            if peer != me && !node.is_absent(peer) {
+                node.call(peer, run.first, Question::Emptiness { table, run }, Asked::Emptiness { search: id });
+                awaited += 1;
+            }
+        }
+        let (began, epoch, majority) = (node.now, ring.epoch(), request.consistent.then(|| ring.homes() / 2 + 1));
+        self.0.insert(id, Search { caller, began, run, epoch, majority, awaited, views: Vec::new() });
+    }
+
+    /// A node has answered with its epoch and its views, or will not answer.
+    pub fn on_answer(
+        &mut self,
+        id: u64,
+        answer: Option<(u64, Vec<ReplicaView>)>,
+        coordinator: &mut Coordinator,
+        node: &mut Node,
+    ) {
+        let Some(search) = self.0.get_mut(&id) else { return };
+        if let Some((_, mut views)) = answer.filter(|(epoch, _)| *epoch == search.epoch) {
+            search.views.append(&mut views);
+        }
+        search.awaited -= 1;
+        if search.awaited == 0 {
+            self.0.remove(&id).expect("it was just found").end(coordinator, node);
+        }
+    }
+
+    pub fn expire(&mut self, coordinator: &mut Coordinator, node: &mut Node) {
+        while let Some(oldest) = self.0.first_entry().filter(|oldest| node.now >= oldest.get().began + PATIENCE_US) {
+            oldest.remove().end(coordinator, node);
+        }
+    }
+}
+
+/// All homes for a consistent read. Otherwise those that would answer first, so that no distant zone is asked in vain.
+fn nodes_to_ask(is_consistent: bool, run: PartitionRun, ring: &Ring, me: NodeId) -> Vec<NodeId> {
+    let partitions = run.iter().map(Partition).filter(|partition| ring.partitions().contains(*partition));
+    let mut nodes = Vec::new();
+    let mut add = |node| {
+        if let Err(at) = nodes.binary_search(&node) {
+            nodes.insert(at, node);
+        }
+    };
+    for partition in partitions {
+        match is_consistent {
+            true => ring.preference_list(partition).into_iter().for_each(&mut add),
+            false => add(home_for_reads(ring, partition, me).unwrap_or(me)),
+        }
+    }
+    nodes
+}
+
+impl Search {
+    fn end(mut self, coordinator: &mut Coordinator, node: &mut Node) {
+        self.views.retain(|view| self.run.iter().contains(&view.partition));
+        self.views.sort_by_key(|view| view.partition);
+        let is_empty = |views: &&[ReplicaView]| {
+            empty_at(views, self.majority).is_some_and(|stamp| coordinator.may_show(views[0].partition, stamp))
+        };
+        let partitions = self.views.chunk_by(|one, next| one.partition == next.partition).filter(is_empty);
+        let result = Ok(Response::Empty(partitions.map(|views| views[0].partition).collect()));
+        node.effects.push_back(Effect::Reply { caller: self.caller, result, attempts: None });
+    }
+}
+
+/// The chosen write after which the table is empty, by the views of one partition's homes.
+fn empty_at(views: &[ReplicaView], majority: Option<usize>) -> Option<Stamp> {
+    let Some(majority) = majority else { return views.iter().filter_map(|view| view.empty_at).max() };
+    let stamp = views.iter().filter(|view| view.leads).filter_map(|view| view.empty_at).max()?;
+    let confirming = views.iter().filter(|view| view.promised.is_some_and(|promised| promised <= stamp.ballot));
+    (confirming.count() >= majority).then_some(stamp)
+}

@@ -1,0 +1,348 @@
+//! What nodes say to each other about tables. [`Codec`] encodes it.
+
+use bytes::Bytes;
+use dynamo_bucket_requests::Class;
+use dynamo_item::{
+    Ballot, Error, PartitionRun, Request, Response, Stamp, TableId, codec::Codec, enum_codec, struct_codec,
+};
+use dynamo_ring::NodeId;
+use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
+
+use crate::{lineage::Lineage, receipts::Receipt};
+
+/// A question to a peer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Question {
+    /// Whether the peer runs: [`Answer::WallPong`].
+    WallPing,
+    /// A client's request, for the partition's leader: [`Answer::Served`].
+    Forward {
+        /// The request.
+        request: Request,
+        /// An eventually consistent read must see the writes up to here.
+        at_least: Stamp,
+        /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
+        /// a home that is up to date should answer.
+        before: Option<Moment>,
+        /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
+        promised: Option<Ballot>,
+    },
+    /// A question to the peer's replica of a partition.
+    Replica {
+        /// The partition.
+        partition: u16,
+        /// The question.
+        ask: Ask,
+    },
+    /// Where a table is empty: [`Answer::Emptiness`].
+    Emptiness {
+        /// The table.
+        table: TableId,
+        /// Where to look.
+        run: PartitionRun,
+    },
+}
+
+/// A question between two replicas. The answer is [`Answer::Status`], unless another is named.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ask {
+    /// Whether an election could succeed. It changes nothing, so a node that is cut off disturbs no leader.
+    Poll {
+        /// The sender's ring.
+        epoch: u64,
+    },
+    /// Promise a ballot. A home refuses while its leader works, so a late candidate interrupts no write.
+    Prepare {
+        /// The ballot.
+        ballot: Ballot,
+        /// Whether the last leader has stepped down for the sender.
+        successor: bool,
+    },
+    /// Run for leader now, with a ballot above this one.
+    TakeOver(Ballot),
+    /// Whether the receiver has promised a higher ballot than the leader's.
+    Probe {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// Up to where its writes are chosen.
+        chosen: Option<u64>,
+        /// Whether clients wait for the receiver to catch up.
+        urgent: bool,
+    },
+    /// Take the leader's writes from now on, and catch up with the earlier ones.
+    Follow {
+        /// The leader's last write.
+        from: Stamp,
+        /// A quorum has confirmed the leader since the receiver's start with this nonce.
+        vouched: Option<u64>,
+        /// As in `Probe`.
+        urgent: bool,
+    },
+    /// Apply the leader's next write.
+    Append {
+        /// Its stamp.
+        stamp: Stamp,
+        /// As in `Probe`.
+        chosen: Option<u64>,
+        /// What it changed.
+        changes: Vec<Change>,
+    },
+    /// The same, for a write whose client may retry it.
+    AppendOnce {
+        /// It has the write's stamp.
+        receipt: Receipt,
+        /// As in `Probe`.
+        chosen: Option<u64>,
+        /// What it changed.
+        changes: Vec<Change>,
+    },
+    /// For a receipt: [`Answer::Recalled`].
+    Recall {
+        /// Its id.
+        id: u128,
+    },
+    /// For the leader's hash tree: [`Answer::Outline`].
+    Outline {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The root of the sender's tree.
+        root: u64,
+    },
+    /// For a page of the leader's history: [`Answer::History`].
+    History {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The wanted leaves, in ascending order.
+        leaves: Vec<u32>,
+        /// The page has what is older than this.
+        cursor: HistoryCursor,
+    },
+    /// For single records of the leader: [`Answer::Difference`].
+    Fetch {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// Their slots, in ascending order.
+        slots: Vec<Bytes>,
+    },
+    /// How the sender's items differ from the leader's: [`Answer::Difference`].
+    Compare {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The sender's items.
+        chunk: Chunk,
+    },
+    /// The sender has caught up, so the leader should probe it now.
+    CaughtUp,
+    /// Promise [`Ballot::seal`] of the epoch, unless a higher ballot than the leader's was promised.
+    Seal {
+        /// The leader's ballot.
+        ballot: Ballot,
+        /// The epoch that ends.
+        epoch: u64,
+    },
+}
+
+/// A peer's answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// The peer runs.
+    WallPong {
+        /// Its clock.
+        clock: Moment,
+        /// What it can do.
+        health: Health,
+        /// Its time since 1970. `None` while it does not believe its wall clock.
+        wall_ms: Option<u64>,
+    },
+    /// What became of a forwarded request.
+    Served(Served),
+    /// The replica's state, after it has durably done what it could.
+    Status(Status),
+    /// The leader's hash tree, and what else it has.
+    Outline {
+        /// Its leaves. `None` if the roots are equal.
+        leaves: Option<Vec<(u32, u64)>>,
+        /// The leader's last write by then.
+        at: Stamp,
+        /// Its size and its history.
+        extent: Extent,
+    },
+    /// A page of the leader's history.
+    History(HistoryPage),
+    /// The result of a comparison.
+    Difference {
+        /// What the follower has to change.
+        difference: Difference,
+        /// The leader's last write by then.
+        at: Stamp,
+    },
+    /// What the replica knows about a client's write.
+    Recalled {
+        /// Its receipt.
+        receipt: Option<Receipt>,
+        /// Which writes have survived.
+        lineage: Lineage,
+    },
+    /// What the peer's replicas know about a table.
+    Emptiness {
+        /// The peer's ring.
+        epoch: u64,
+        /// One for each replica.
+        views: Vec<ReplicaView>,
+    },
+    /// The peer can't answer this question at present.
+    Refused,
+}
+
+/// What a replica knows about a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicaView {
+    /// Its partition.
+    pub partition: u16,
+    /// Its promise, if it is a voter.
+    pub promised: Option<Ballot>,
+    /// The table is empty after this write, which is chosen. The replica has begun no later one.
+    pub empty_at: Option<Stamp>,
+    /// Whether it leads.
+    pub leads: bool,
+}
+
+/// A time on one node's monotonic clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Moment {
+    /// The start of the node to which the clock belongs.
+    pub nonce: u64,
+    /// Microseconds.
+    pub us: u64,
+}
+
+/// What a node can do for tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Health {
+    /// Everything.
+    Ready,
+    /// It starts or is about to stop. It leads only if no other home can.
+    Unwilling,
+    /// Its disk takes only deletions, or nothing. It leads only if no other home can.
+    ReadOnly,
+    /// Nothing: its disk stands still, or may be an old copy.
+    Absent,
+}
+
+/// The state of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Status {
+    /// The highest ballot that it has promised.
+    pub promised: Ballot,
+    /// The writes that it has durably, without a gap.
+    pub complete: Stamp,
+    /// Set if its disk has no vote, because it may have forgotten something: the nonce of the node's start.
+    pub blank: Option<u64>,
+    /// Whether it takes the writes of the promised ballot.
+    pub following: bool,
+    /// Whether the leader can't count on it for a write: it still compares itself, or its disk takes nothing.
+    pub catching_up: bool,
+    /// The node that it takes for a working leader.
+    pub leader: Option<NodeId>,
+}
+
+/// What a replica did with a client's request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Served {
+    /// The request is over.
+    Done {
+        /// Its result.
+        result: Result<Response, Error>,
+        /// All writes up to here are chosen.
+        chosen: Stamp,
+    },
+    /// Nothing was written, and the request may be tried again.
+    Retry {
+        /// Where to try.
+        leader: Option<NodeId>,
+        /// The error for the client, if no later attempt succeeds.
+        why: Error,
+    },
+    /// The write came too late, and was not begun. This is the receiver's clock.
+    Late(Moment),
+}
+
+// The gaps are numbers that earlier versions of the protocol have used.
+enum_codec!(Question {
+    2 => Forward { request, at_least, before, promised },
+    3 => Replica { partition, ask },
+    4 => WallPing,
+    5 => Emptiness { table, run },
+});
+enum_codec!(Ask {
+    1 => Poll { epoch },
+    2 => Prepare { ballot, successor },
+    3 => TakeOver(ballot),
+    4 => Probe { ballot, chosen, urgent },
+    5 => Follow { from, vouched, urgent },
+    6 => Append { stamp, chosen, changes },
+    8 => Compare { ballot, chunk },
+    9 => CaughtUp,
+    10 => Seal { ballot, epoch },
+    11 => Outline { ballot, root },
+    12 => History { ballot, leaves, cursor },
+    13 => Fetch { ballot, slots },
+    14 => AppendOnce { receipt, chosen, changes },
+    15 => Recall { id },
+});
+enum_codec!(Answer {
+    2 => Served(served),
+    3 => Status(status),
+    5 => Difference { difference, at },
+    6 => Refused,
+    7 => WallPong { clock, health, wall_ms },
+    8 => Outline { leaves, at, extent },
+    9 => History(page),
+    10 => Recalled { receipt, lineage },
+    11 => Emptiness { epoch, views },
+});
+enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });
+enum_codec!(Served { 1 => Done { result, chosen }, 2 => Retry { leader, why }, 3 => Late(clock) });
+struct_codec!(ReplicaView { partition, promised, empty_at, leads });
+struct_codec!(Moment { nonce, us });
+struct_codec!(Status { promised, complete, blank, following, catching_up, leader });
+
+/// The id of all table messages. No other request has it, so the refusal of a node without tables counts nowhere.
+const MESSAGE_ID: u64 = u64::MAX >> 1;
+
+impl Answer {
+    /// The message that answers the peer's question with this number.
+    pub fn to_wire(&self, call: u64) -> ReplicaReply {
+        let reply = replica_reply::Reply::Table(TableMessage { call, body: self.encode() });
+        ReplicaReply { id: MESSAGE_ID, reply: Some(reply) }
+    }
+}
+
+impl Question {
+    /// The message that asks the question. `epoch` is that of the sender's ring.
+    pub fn to_wire(&self, call: u64, epoch: u64) -> ReplicaRequest {
+        let request = replica_request::Request::Table(TableMessage { call, body: self.encode() });
+        ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
+    }
+
+    /// The stream that carries the question and its answer.
+    pub fn class(&self) -> Class {
+        match self {
+            Question::Replica { ask: Ask::Compare { .. } | Ask::History { .. } | Ask::Fetch { .. }, .. } => {
+                Class::Background
+            }
+            _ => Class::Foreground,
+        }
+    }
+}
+
+impl Served {
+    pub(crate) fn failed(error: Error) -> Served {
+        Served::Done { result: Err(error), chosen: Stamp::default() }
+    }
+
+    pub(crate) fn retry(leader: Option<NodeId>) -> Served {
+        Served::Retry { leader, why: Error::NoMajority }
+    }
+}

@@ -1,0 +1,371 @@
+//! What all partitions of a node share: the time, the peers, the open calls and store operations, and the effects.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use dynamo_bucket_requests::Class;
+use dynamo_item::{Ballot, Evaluate, IsDeletion, PartitionRun};
+use dynamo_maintenance::loss::PossibleLoss;
+use dynamo_ring::NodeId;
+use dynamo_store::tables::{Change, TableOp, TableRead};
+
+use crate::{
+    Effect, Event,
+    background::CopyQueue,
+    clocks::Clocks,
+    homes::Homes,
+    message::{Answer, Ask, Health, Moment, Question, Served},
+    peers::{Peers, SILENCE_US},
+    receipts::Receipts,
+};
+
+/// What a write counts for in a peer's backlog, besides its bytes. So the backlog also bounds the number of writes.
+const WRITE_BYTES: usize = 8 << 10;
+
+/// What does not change while a node runs.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// This node.
+    pub me: NodeId,
+    /// The incarnation of its disk.
+    pub incarnation: u64,
+    /// A random number that names this start.
+    pub nonce: u64,
+    /// The time for a whole request.
+    pub deadline_us: u64,
+    /// How long a jump of the wall clock has to last before the node believes it.
+    pub clock_jump_us: u64,
+    /// The most unfinished requests of clients.
+    pub in_flight: usize,
+    /// The memory for [receipts](crate::receipts).
+    pub receipt_bytes: usize,
+    /// Runs the programs in writes.
+    pub evaluate: Evaluate,
+    /// Tells the programs that may use a disk's reserve.
+    pub is_deletion: IsDeletion,
+}
+
+/// Whether a node is fit to lead.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Fitness {
+    /// It has started, and is not about to stop.
+    pub serving: bool,
+    /// Its disk takes writes.
+    pub writable: bool,
+    /// Its disk takes not even deletions.
+    pub exhausted: bool,
+}
+
+/// Where the result of a client's request goes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Origin {
+    /// To this node's coordinator, for its request with this number.
+    Here(u64),
+    /// To the peer that has forwarded it.
+    Peer(u64),
+}
+
+/// What waits for a peer's answer. The numbers come from [`Node::fresh`], so that a late answer counts nowhere else.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Asked {
+    Ping,
+    Forward {
+        request: u64,
+    },
+    Emptiness {
+        search: u64,
+    },
+    Vote {
+        election: u64,
+    },
+    /// A `Follow` or an `Append`.
+    Stream {
+        ballot: Ballot,
+        stream: u64,
+    },
+    Probe {
+        ballot: Ballot,
+        stream: u64,
+        round: u64,
+    },
+    Seal {
+        ballot: Ballot,
+    },
+    CatchUp {
+        session: u64,
+    },
+    Recall {
+        ballot: Ballot,
+        id: u128,
+    },
+    Nothing,
+}
+
+/// What waits for the store.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Waiter {
+    /// A candidate's own promise, or the beginning of its leadership.
+    Election {
+        election: u64,
+    },
+    /// A peer waits for the status.
+    Status {
+        place: u64,
+    },
+    /// The write's number and origin are taken out when it is applied.
+    Write {
+        ballot: Ballot,
+        unapplied: Option<(u64, Origin)>,
+    },
+    LeaderRead {
+        ballot: Ballot,
+        origin: Origin,
+        round: u64,
+    },
+    FollowerRead {
+        session: u64,
+        origin: Origin,
+    },
+    Emptiness {
+        run: PartitionRun,
+        origin: Origin,
+    },
+    /// A follower waits for the leader's tree or records.
+    Source {
+        ballot: Ballot,
+        place: u64,
+        sought: Sought,
+    },
+    Follow {
+        session: u64,
+        place: u64,
+    },
+    Append {
+        session: u64,
+        place: u64,
+    },
+    CatchUp {
+        session: u64,
+    },
+    Seal {
+        ballot: Ballot,
+    },
+    /// The read before the first step of a deletion.
+    BeforeTidy,
+    Tidy,
+    Scrub,
+}
+
+/// What a follower that catches up wants from its leader.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Sought {
+    Outline { unless_root: u64 },
+    Changes { is_paced: bool },
+}
+
+pub(crate) struct Call {
+    pub to: NodeId,
+    pub class: Class,
+    pub partition: u16,
+    pub asked: Asked,
+    pub since: u64,
+    bytes: usize,
+}
+
+pub(crate) struct Ticket {
+    pub partition: u16,
+    pub waiter: Waiter,
+    /// For an operation: when it was submitted. `None` for a read.
+    pub submitted: Option<u64>,
+}
+
+pub(crate) struct Node {
+    pub settings: Settings,
+    pub now: u64,
+    pub started_at: u64,
+    pub clocks: Clocks,
+    /// Whether the cluster has logs, so that writes get times.
+    pub has_logs: bool,
+    pub fitness: Fitness,
+    /// Whether rollback detection has found that the disk is no old copy.
+    pub verified: bool,
+    /// Whether the ring change has asked the old homes to seal.
+    pub sealing: bool,
+    /// The members that may run on old copies of their disks, for all that this node knows.
+    pub doubted: BTreeSet<NodeId>,
+    /// The peers to which a stream has ended since maintenance was last told. They may come back on other disks.
+    pub disconnected: BTreeSet<NodeId>,
+    pub loss: Option<Arc<PossibleLoss>>,
+    /// Whether a loss was ever accepted. This node may catch up with it only afterwards.
+    pub had_loss: bool,
+    /// A number that grows with each possible loss.
+    pub extent_of_losses: u64,
+    /// Whether the disk has not finished an operation for a long time.
+    stalled: bool,
+    pub peers: Peers,
+    pub copies: CopyQueue,
+    pub receipts: Receipts,
+    pub calls: BTreeMap<u64, Call>,
+    pub tickets: BTreeMap<u64, Ticket>,
+    /// The results for this node's coordinator.
+    pub served: VecDeque<(u64, Served)>,
+    pub effects: VecDeque<Effect>,
+    counter: u64,
+}
+
+impl Node {
+    pub fn new(settings: Settings, now: u64) -> Node {
+        let (fitness, verified, sealing, stalled, peers, copies) = Default::default();
+        let (calls, tickets, served, effects, counter) = Default::default();
+        Node {
+            settings,
+            now,
+            started_at: now,
+            clocks: Clocks::new(settings.clock_jump_us),
+            has_logs: false,
+            fitness,
+            verified,
+            sealing,
+            doubted: BTreeSet::new(),
+            disconnected: BTreeSet::new(),
+            loss: None,
+            had_loss: false,
+            extent_of_losses: 0,
+            stalled,
+            peers,
+            copies,
+            receipts: Receipts::new(settings.receipt_bytes),
+            calls,
+            tickets,
+            served,
+            effects,
+            counter,
+        }
+    }
+
+    pub fn me(&self) -> NodeId {
+        self.settings.me
+    }
+
+    pub fn clock(&self) -> Moment {
+        Moment { nonce: self.settings.nonce, us: self.now }
+    }
+
+    /// Whether a write has to wait for its time, because a neighbour that runs has not told its clock yet.
+    pub fn awaits_clocks(&self) -> bool {
+        let is_awaited = |node: &NodeId| !self.clocks.has_heard(*node) && !self.peers.is_down(*node);
+        self.has_logs && self.clocks.is_unsure() && self.peers.neighbours().iter().any(is_awaited)
+    }
+
+    /// A number above all earlier ones.
+    pub fn fresh(&mut self) -> u64 {
+        self.counter += 1;
+        self.counter
+    }
+
+    /// A time between `us` and twice as much, which differs between nodes and between calls.
+    pub fn jitter(&mut self, us: u64) -> u64 {
+        us + ((self.fresh() ^ self.settings.nonce).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % us
+    }
+
+    /// Whether too few of the homes have room for other writes than deletions.
+    pub fn are_most_full(&self, homes: &Homes) -> bool {
+        homes.all.iter().filter(|home| self.health(**home) != Health::ReadOnly).count() < homes.majority()
+    }
+
+    /// The health of a peer, or of this node.
+    pub fn health(&self, of: NodeId) -> Health {
+        match self.fitness {
+            _ if of != self.me() => self.peers.health(of),
+            _ if !self.verified || self.stalled => Health::Absent,
+            Fitness { writable: false, .. } => Health::ReadOnly,
+            Fitness { serving: false, .. } => Health::Unwilling,
+            _ => Health::Ready,
+        }
+    }
+
+    pub fn is_absent(&self, node: NodeId) -> bool {
+        self.health(node) == Health::Absent
+    }
+
+    pub fn watch_disk(&mut self) {
+        self.stalled = self.store_wait_us() >= SILENCE_US;
+    }
+
+    /// Whether the store is well on its way to count as stalled.
+    pub fn is_store_slow(&self) -> bool {
+        self.store_wait_us() >= SILENCE_US / 4
+    }
+
+    fn store_wait_us(&self) -> u64 {
+        let oldest = self.tickets.values().find_map(|ticket| ticket.submitted);
+        oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
+    }
+
+    pub fn call(&mut self, to: NodeId, partition: u16, question: Question, asked: Asked) {
+        let bytes = match &question {
+            Question::Replica { ask: Ask::Append { changes, .. } | Ask::AppendOnce { changes, .. }, .. } => {
+                WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>()
+            }
+            _ => 0,
+        };
+        if !matches!(asked, Asked::Ping) {
+            self.peers.on_asked(to, bytes, self.now);
+        }
+        self.copies.running += usize::from(matches!(asked, Asked::CatchUp { .. }));
+        let call = self.fresh();
+        self.calls.insert(call, Call { to, class: question.class(), partition, asked, since: self.now, bytes });
+        self.effects.push_back(Effect::Ask { to, call, question });
+    }
+
+    pub fn ask(&mut self, to: NodeId, partition: u16, ask: Ask, asked: Asked) {
+        self.call(to, partition, Question::Replica { partition, ask }, asked);
+    }
+
+    pub fn close_call(&mut self, call: u64) -> Option<Call> {
+        let call = self.calls.remove(&call)?;
+        self.peers.on_closed(call.to, call.bytes);
+        self.copies.running -= usize::from(matches!(call.asked, Asked::CatchUp { .. }));
+        Some(call)
+    }
+
+    pub fn answer(&mut self, place: u64, answer: Answer) {
+        self.effects.push_back(Effect::Answer { place, answer });
+    }
+
+    pub fn finish(&mut self, origin: Origin, served: Served) {
+        match origin {
+            Origin::Here(request) => self.served.push_back((request, served)),
+            Origin::Peer(place) => self.answer(place, Answer::Served(served)),
+        }
+    }
+
+    pub fn submit(&mut self, partition: u16, op: TableOp, waiter: Waiter) {
+        let ticket = self.open_ticket(Ticket { partition, waiter, submitted: Some(self.now) });
+        self.effects.push_back(Effect::Submit { ticket, partition, op });
+    }
+
+    pub fn read(&mut self, partition: u16, read: TableRead, waiter: Waiter) {
+        let ticket = self.open_ticket(Ticket { partition, waiter, submitted: None });
+        self.effects.push_back(Effect::Read { ticket, partition, read });
+    }
+
+    fn open_ticket(&mut self, ticket: Ticket) -> u64 {
+        self.copies.running += usize::from(matches!(ticket.waiter, Waiter::CatchUp { .. }));
+        let number = self.fresh();
+        self.tickets.insert(number, ticket);
+        number
+    }
+
+    pub fn close_ticket(&mut self, ticket: u64) -> Option<Ticket> {
+        let ticket = self.tickets.remove(&ticket)?;
+        self.copies.running -= usize::from(matches!(ticket.waiter, Waiter::CatchUp { .. }));
+        Some(ticket)
+    }
+
+    pub fn observe(&mut self, partition: u16, event: Event) {
+        self.effects.push_back(Effect::Observe(partition, event));
+    }
+}

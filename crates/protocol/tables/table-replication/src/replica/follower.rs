@@ -1,0 +1,103 @@
+//! A follower: applies the leader's writes in their order. After a gap it stops, and the leader opens a new stream.
+
+use dynamo_item::{Ballot, Stamp};
+use dynamo_ring::NodeId;
+use dynamo_store::tables::{Change, TableOp};
+
+use super::{Replica, Role, TRUST_US, catch_up::CatchUp};
+use crate::node::{Node, Waiter};
+
+pub(super) struct Follower {
+    pub leader: NodeId,
+    /// The last write that was given to the store.
+    pub received: Stamp,
+    /// The last write that is known to be chosen.
+    pub chosen: Option<Stamp>,
+    /// `None` once the follower has caught up.
+    pub catch_up: Option<CatchUp>,
+}
+
+impl Replica {
+    pub(super) fn following(&mut self, session: u64) -> Option<&mut Follower> {
+        match &mut self.role {
+            Role::Follower(follower) if session == self.session => Some(follower),
+            _ => None,
+        }
+    }
+
+    pub(super) fn stop_following(&mut self) {
+        if let Role::Follower(_) = self.role {
+            (self.role, self.caught_up) = (Role::Idle, false);
+        }
+    }
+
+    pub(super) fn hear_leader(&mut self, leader: NodeId, ballot: Ballot, chosen: Option<u64>, node: &Node) {
+        if ballot >= self.promised {
+            self.trusted = Some((leader, node.now + TRUST_US));
+        }
+        if let Some(chosen) = chosen {
+            self.lineage.note_chosen(ballot.at(chosen));
+            self.learn_chosen(ballot.at(chosen));
+        }
+    }
+
+    pub fn learn_chosen(&mut self, chosen: Stamp) {
+        if let Role::Follower(follower) = &mut self.role
+            && chosen.ballot == follower.received.ballot
+        {
+            follower.chosen = follower.chosen.max(Some(chosen));
+            self.update_readable();
+        }
+    }
+
+    pub(super) fn update_readable(&mut self) {
+        if let Role::Follower(follower) = &self.role
+            && follower.catch_up.is_none()
+        {
+            self.readable = follower.chosen.map(|chosen| chosen.min(self.durable.0.complete));
+        }
+    }
+
+    pub(super) fn on_follow(&mut self, leader: NodeId, place: u64, from: Stamp, vouched: Option<u64>, node: &mut Node) {
+        if from.ballot < self.promised {
+            return self.answer_status(place, node);
+        }
+        if !self.is_voter(node) && vouched != Some(node.settings.nonce) {
+            self.stop_following();
+            return self.answer_status(place, node);
+        }
+        self.promise(from.ballot, node);
+        self.campaign.start_over();
+        (self.session, self.readable) = (node.fresh(), None);
+        let catch_up = Some(CatchUp::default());
+        self.role = Role::Follower(Box::new(Follower { leader, received: from, chosen: None, catch_up }));
+        node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, place });
+    }
+
+    pub(super) fn on_append(&mut self, place: u64, stamp: Stamp, changes: Vec<Change>, node: &mut Node) {
+        let session = self.session;
+        match self.following(session) {
+            Some(follower) if stamp == follower.received.next() => {
+                follower.received = stamp;
+                follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
+                let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
+                let op = TableOp::Append { stamp, changes, set_aside, undo: self.needs_undo() };
+                node.submit(self.partition, op, Waiter::Append { session, place });
+                return self.use_early_answer(node);
+            }
+            Some(follower) if stamp > follower.received => self.stop_following(),
+            _ => {}
+        }
+        self.answer_status(place, node);
+    }
+
+    /// The store has finished the stream's beginning, or one of its writes.
+    pub(super) fn on_stream_stored(&mut self, session: u64, beginning: bool, done: bool, node: &mut Node) {
+        match self.following(session) {
+            None => {}
+            Some(_) if !done => self.stop_following(),
+            Some(_) if beginning => self.begin_catching_up(node),
+            Some(_) => self.update_readable(),
+        }
+    }
+}

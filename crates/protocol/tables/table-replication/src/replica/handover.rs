@@ -1,0 +1,189 @@
+//! How a leadership ends: by a transfer to another home, by a ring change, or because its support is gone.
+//!
+//! A planned end first lets the writes under way be chosen. New requests wait at their coordinators meanwhile, so no
+//! client gets an error.
+//!
+//! In a ring change the new homes follow as learners. When they have the last write, the old homes *seal*: they promise
+//! a ballot of the next epoch. No leader of this epoch can then have a write chosen, and the epoch may switch.
+
+use dynamo_item::Ballot;
+use dynamo_maintenance::TableReport;
+use dynamo_ring::NodeId;
+use dynamo_store::tables::TableOp;
+
+use super::{Replica, Role, leader::Leader, progress::Seal};
+use crate::{
+    Event,
+    message::{Answer, Ask, Health},
+    node::{Asked, Node, Waiter},
+};
+
+/// A leader that no quorum accepts for this long steps down, so that it keeps no other home from being elected.
+const UNSUPPORTED_US: u64 = 1_500_000;
+/// How long a planned end waits for the writes under way.
+const DRAIN_US: u64 = 1_000_000;
+/// A fit leader leads at least this long before it makes room for a preferred home.
+const TENURE_US: u64 = 2_000_000;
+/// How long a leader that has stepped down because of damaged records leaves elections to the other homes.
+const ABSTAIN_US: u64 = 6_000_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Transfer {
+        to: NodeId,
+        until: u64,
+    },
+    /// A replica has promised a higher ballot, and can follow only after another election.
+    Outbid {
+        until: u64,
+    },
+    /// Waits until the next homes have the last write, and have answered this round. An earlier answer is not enough:
+    /// a learner deletes its items when it hears late that an earlier change was cancelled.
+    Moving {
+        round: u64,
+    },
+    Sealing {
+        durable_here: bool,
+    },
+}
+
+impl Leader {
+    /// The home that should lead instead. For a fit leader, that is only one before it in the preference list.
+    pub fn successor(&self, unfit: bool, node: &Node) -> Option<NodeId> {
+        let mut homes = self.homes.present().take_while(|home| unfit || *home != node.me());
+        homes.find(|home| self.other(*home).is_some_and(|its| its.in_sync) && node.health(*home) == Health::Ready)
+    }
+
+    fn has_last_write(&self, replica: NodeId, node: &Node) -> bool {
+        match self.other(replica) {
+            Some(other) => other.in_sync && other.acked == Some(self.last),
+            None => replica == node.me() && self.durable == self.last,
+        }
+    }
+
+    fn can_move(&self, node: &Node) -> bool {
+        self.homes.next_homes_have(|next| next == node.me() || self.other(next).is_some_and(|its| its.in_sync))
+    }
+
+    fn has_moved(&self, round: u64, node: &Node) -> bool {
+        let answered = |next| self.other(next).is_none_or(|its| its.confirmed.0 >= round);
+        self.homes.next_homes_have(|next| answered(next) && self.has_last_write(next, node))
+    }
+
+    /// Whether too few homes have caught up with this leader, and the others could elect one among themselves.
+    fn is_in_the_way(&self, node: &Node) -> bool {
+        node.now >= self.settled_at + TENURE_US
+            && !self.has_majority(|other| other.in_sync)
+            && self.homes.is_sound_quorum(|home| self.other(home)?.vote(self.ballot))
+    }
+
+    fn ask_for_seals(&mut self, node: &mut Node) {
+        let (ballot, epoch) = (self.ballot, self.homes.epoch);
+        for other in &mut self.others {
+            if other.seal == Seal::NotAsked && self.homes.is_present(other.node) && !node.peers.is_down(other.node) {
+                other.seal = Seal::Asked;
+                node.ask(other.node, self.partition, Ask::Seal { ballot, epoch }, Asked::Seal { ballot });
+            }
+        }
+    }
+}
+
+impl Replica {
+    /// Decides whether the leadership should end.
+    pub(super) fn review_leadership(&mut self, node: &mut Node) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        leader.requests.expire(node);
+        leader.expire_recalls(node);
+        leader.overdue = leader.round;
+        if let Some(Ending::Sealing { .. }) = leader.ending {
+            return leader.ask_for_seals(node);
+        }
+        if leader.has_quorum(node, |other| other.vote(leader.ballot)) {
+            leader.supported_at = node.now;
+        }
+        if node.now >= leader.supported_at + UNSUPPORTED_US || !node.verified {
+            return self.resign(node);
+        }
+        // No home can copy a damaged record, so none may ever be able to take over.
+        if !self.damaged.is_empty() && leader.is_in_the_way(node) {
+            self.campaign.abstains_until = node.now + ABSTAIN_US;
+            return self.resign(node);
+        }
+        let mut promises = leader.others.iter().filter_map(|other| other.status).map(|status| status.promised);
+        let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.homes.epoch);
+        let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
+        let (until, moves) = (node.now + DRAIN_US, node.sealing && leader.can_move(node));
+        leader.ending = match leader.ending {
+            Some(Ending::Outbid { until }) if node.now >= until => return self.resign(node),
+            Some(Ending::Transfer { until, .. }) if node.now >= until => {
+                leader.settled_at = node.now;
+                None
+            }
+            Some(Ending::Outbid { .. } | Ending::Transfer { .. }) => leader.ending,
+            _ if outbid => Some(Ending::Outbid { until }),
+            Some(Ending::Moving { .. }) if moves => leader.ending,
+            _ if moves => {
+                leader.round += 1;
+                Some(Ending::Moving { round: leader.round })
+            }
+            _ if unfit || node.now >= leader.settled_at + TENURE_US => {
+                leader.successor(unfit, node).map(|to| Ending::Transfer { to, until })
+            }
+            _ => None,
+        };
+    }
+
+    pub(super) fn advance_ending(&mut self, node: &mut Node) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        match leader.ending.filter(|_| !leader.requests.has_writes()) {
+            Some(Ending::Transfer { to, .. }) if leader.has_last_write(to, node) => {
+                self.resign(node);
+                self.ask_to_take_over(to, node);
+                node.observe(self.partition, Event::Transferred);
+            }
+            Some(Ending::Outbid { .. }) => self.resign(node),
+            Some(Ending::Moving { round }) if leader.has_moved(round, node) => {
+                leader.ending = Some(Ending::Sealing { durable_here: false });
+                leader.ask_for_seals(node);
+                self.promised = Ballot::seal(self.homes.epoch);
+                node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Seal { ballot: leader.ballot });
+            }
+            Some(Ending::Sealing { durable_here: true })
+                if leader
+                    .has_quorum(node, |its| if let Seal::Done { voter } = its.seal { Some(voter) } else { None }) =>
+            {
+                self.handed_over = Some(self.homes.epoch);
+                self.resign(node);
+                node.observe(self.partition, Event::HandedOver);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_own_seal(&mut self, ballot: Ballot, done: bool, node: &mut Node) {
+        let Some(leader) = self.leading(ballot) else { return };
+        leader.ending = Some(Ending::Sealing { durable_here: done });
+        if done { self.lead(node) } else { self.resign(node) }
+    }
+
+    /// A home that has sealed for another leader refuses: that leader may have had more writes.
+    pub(super) fn on_seal(&mut self, place: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
+        if epoch != self.homes.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
+            return node.answer(place, Answer::Refused);
+        }
+        self.promise(Ballot::seal(epoch), node);
+        (self.sealed_for, self.trusted) = (Some(ballot), None);
+        node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Status { place });
+    }
+
+    pub fn report(&self, report: &mut TableReport, node: &Node) {
+        report.sealed |= self.is_sealed() && self.homes.is_present(node.me());
+        let handed_over = self.handed_over == Some(self.homes.epoch);
+        if handed_over {
+            report.handed_over.push(self.partition);
+        }
+        if handed_over || matches!(&self.role, Role::Leader(leader) if leader.can_move(node)) {
+            report.caught_up.push(self.partition);
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! Serves clients' requests at a replica.
+//!
+//! The leader evaluates a write against its newest items, chosen or not. It holds each answer back until everything
+//! that the answer shows is chosen. A consistent read also waits for a round that began after the request came, and so
+//! does a write that changed nothing.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp, TableId, log::Logged};
+use dynamo_ring::NodeId;
+use dynamo_store::{
+    StoreError,
+    tables::{Change, Detail, ReplicaState, TableOp, TableOutcome, TableRead},
+};
+
+use super::{Replica, Role, leader::Leader, retries::OtherAttempt};
+use crate::{
+    Effect, Event,
+    lineage::Lineage,
+    message::{Health, ReplicaView, Served},
+    node::{Node, Origin, Waiter},
+    receipts::Receipt,
+};
+
+/// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
+const BACKLOG_BUSY: usize = 16 << 20;
+
+/// The voter that has forwarded a request, and its promise after the request came. With three homes, it and the leader
+/// are a majority, so a consistent read needs no round.
+type Witness = Option<(NodeId, Ballot)>;
+
+/// The requests that a leader has begun.
+#[derive(Default)]
+pub(super) struct Requests {
+    /// The numbers of the writes that the store has neither applied nor refused yet.
+    unapplied: BTreeSet<u64>,
+    /// Consistent reads that wait for the writes before them. The client of such a write may have given up, and the
+    /// write must not appear after the read.
+    queued: VecDeque<QueuedRead>,
+    held: Vec<Held>,
+}
+
+struct QueuedRead {
+    /// The writes with lower numbers have to be applied first.
+    after: u64,
+    request: Request,
+    origin: Origin,
+    round: u64,
+}
+
+/// An answer that waits for a majority.
+struct Held {
+    origin: Origin,
+    result: Result<Response, Error>,
+    /// The last write that the result may show.
+    shows: Stamp,
+    /// 0 if it needs none.
+    round: u64,
+    wrote: bool,
+    /// The logs to which the write has appended, each with its last position.
+    logged: Vec<(TableId, u64)>,
+    since: u64,
+}
+
+impl Held {
+    fn abandon(&self, node: &mut Node) {
+        node.finish(self.origin, if self.wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+    }
+}
+
+impl Requests {
+    /// Whether a write is under way.
+    pub fn has_writes(&self) -> bool {
+        !self.unapplied.is_empty() || self.held.iter().any(|held| held.wrote)
+    }
+
+    pub fn answer(&mut self, partition: u16, chosen: Stamp, confirmed: u64, node: &mut Node) {
+        for Held { origin, result, logged, .. } in
+            self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
+        {
+            node.finish(origin, Served::Done { result, chosen });
+            for (log, last) in logged {
+                node.effects.push_back(Effect::Logged(Logged { partition, ballot: chosen.ballot, log, last }));
+            }
+        }
+    }
+
+    /// Drops the answers for which no client waits any more. Their writes stay, and are chosen later.
+    pub fn expire(&mut self, node: &mut Node) {
+        let (now, deadline_us) = (node.now, node.settings.deadline_us);
+        self.held.extract_if(.., |held| now >= held.since + deadline_us).for_each(|held| held.abandon(node));
+    }
+}
+
+/// The last write that a result may show.
+fn shown_by(result: &Result<Response, Error>, state: &ReplicaState) -> Stamp {
+    match result {
+        Ok(Response::Item(Some(item))) => item.version,
+        _ => state.applied,
+    }
+}
+
+/// Why a read or an unapplied write has no result.
+fn refusal(result: Result<&TableOutcome, &StoreError>) -> Served {
+    let why = match result {
+        Ok(TableOutcome { detail: Detail::Damaged(_), .. }) => Error::Damaged,
+        Err(StoreError::InDoubt(_)) => return Served::failed(Error::MayBeWritten),
+        Err(StoreError::Overloaded) => Error::Overloaded,
+        Err(StoreError::DiskFull | StoreError::DiskFailing(_)) => Error::DiskFull,
+        _ => Error::NoMajority,
+    };
+    Served::Retry { leader: None, why }
+}
+
+impl Leader {
+    /// A request that could not be finished is not begun, so that its client knows that nothing was written.
+    fn admit(&self, request: &Request, node: &Node) -> Result<(), Served> {
+        let later = |why| Err(Served::Retry { leader: Some(node.me()), why });
+        if self.ending.is_some() || self.chosen.is_none() || node.is_absent(node.me()) {
+            return later(Error::NoMajority);
+        }
+        if !request.is_write() {
+            let confirms = request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(true));
+            return if confirms { Ok(()) } else { later(Error::NoMajority) };
+        }
+        let has_room = |home| node.health(home) != Health::ReadOnly;
+        let takes = |home| has_room(home) || request.may_use_reserve(node.settings.is_deletion);
+        let are_most_full = node.are_most_full(&self.homes);
+        if are_most_full && !request.may_use_reserve(node.settings.is_deletion) {
+            Err(Served::failed(Error::DiskFull))
+        } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
+            later(if are_most_full { Error::DiskFull } else { Error::NoMajority })
+        } else if !self.has_majority(|other| other.in_sync && node.peers.backlog(other.node) < BACKLOG_BUSY) {
+            later(Error::Overloaded)
+        } else if node.awaits_clocks() {
+            later(Error::NoMajority)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Answers with the result of another attempt, as soon as that is chosen.
+    fn repeat(&mut self, receipt: &Receipt, origin: Origin, node: &mut Node) {
+        node.observe(self.partition, Event::Deduplicated);
+        self.requests.held.push(Held {
+            origin,
+            result: receipt.result(),
+            shows: self.ballot.at(self.last),
+            round: 0,
+            wrote: true,
+            logged: Vec::new(),
+            since: node.now,
+        });
+    }
+
+    fn begin(&mut self, request: Request, witness: Witness, origin: Origin, lineage: &Lineage, node: &mut Node) {
+        let invocation =
+            if let Action::WriteOnce { invocation, .. } = request.action { Some(invocation) } else { None };
+        match invocation.map(|invocation| self.other_attempt(invocation, lineage, node)) {
+            None | Some(OtherAttempt::None) => {}
+            Some(OtherAttempt::Undecided) => return node.finish(origin, Served::retry(Some(node.me()))),
+            Some(OtherAttempt::Wrote(receipt)) => return self.repeat(&receipt, origin, node),
+        }
+        let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
+        let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
+        let op = match request.action {
+            Action::Purge => TableOp::Purge { ballot, table },
+            action if action.is_write() => {
+                TableOp::Write { ballot, table, action, evaluate, uses_reserve, clock: node.clocks.read(node.now) }
+            }
+            _ if request.consistent => {
+                let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
+                let confirmed = self.has_majority(|other| Some(other.node) == witness);
+                self.round += u64::from(!confirmed);
+                let (after, round) = (node.fresh(), if confirmed { 0 } else { self.round });
+                self.requests.queued.push_back(QueuedRead { after, request, origin, round });
+                return self.start_reads(node);
+            }
+            _ => {
+                return node.read(
+                    self.partition,
+                    TableRead::Serve(request),
+                    Waiter::LeaderRead { ballot, origin, round: 0 },
+                );
+            }
+        };
+        let number = node.fresh();
+        self.requests.unapplied.insert(number);
+        if let Some(invocation) = invocation {
+            node.receipts.add_unapplied(number, invocation);
+        }
+        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, origin)) });
+    }
+
+    fn start_reads(&mut self, node: &mut Node) {
+        let (ballot, first) = (self.ballot, self.requests.unapplied.first().copied().unwrap_or(u64::MAX));
+        while let Some(read) = self.requests.queued.pop_front_if(|read| read.after < first) {
+            let QueuedRead { request, origin, round, .. } = read;
+            node.read(self.partition, TableRead::Serve(request), Waiter::LeaderRead { ballot, origin, round });
+        }
+    }
+
+    /// Answers all requests of a leader that steps down.
+    pub fn end(&self, node: &mut Node) {
+        self.requests.held.iter().for_each(|held| held.abandon(node));
+        self.requests.queued.iter().for_each(|read| node.finish(read.origin, Served::retry(None)));
+    }
+}
+
+impl Replica {
+    /// Whether this node leads, and too few homes have room for other writes than deletions.
+    pub fn leads_full_homes(&self, node: &Node) -> bool {
+        matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.homes))
+    }
+
+    /// `empty_at` is what the store has said in [`Detail::Empty`]. It counts only if no write is under way.
+    pub fn view(&self, empty_at: Option<Stamp>, node: &Node) -> ReplicaView {
+        let (last_begun, leads) = match &self.role {
+            Role::Leader(leader) if leader.ending.is_none() && leader.requests.unapplied.is_empty() => {
+                (Some(leader.ballot.at(leader.last)), true)
+            }
+            Role::Follower(follower) if self.is_in_touch(node) => (Some(follower.received), false),
+            _ => (None, false),
+        };
+        let is_settled = empty_at == last_begun && empty_at <= self.readable && !node.is_absent(node.me());
+        let (promised, empty_at) = (self.promise_as_voter(node), empty_at.filter(|_| is_settled));
+        ReplicaView { partition: self.partition, promised, empty_at, leads }
+    }
+
+    /// Begins a request at once, or refuses it.
+    pub fn serve(&mut self, request: Request, at_least: Stamp, witness: Witness, origin: Origin, node: &mut Node) {
+        let refused = match &mut self.role {
+            Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
+                Ok(()) => {
+                    leader.begin(request, witness, origin, &self.lineage, node);
+                    return self.lead(node);
+                }
+                Err(refused) => refused,
+            },
+            _ => Served::retry(self.leader(node)),
+        };
+        if request.is_eventual() && self.readable >= Some(at_least) && !node.is_absent(node.me()) {
+            node.read(
+                self.partition,
+                TableRead::Serve(request),
+                Waiter::FollowerRead { session: self.session, origin },
+            );
+        } else {
+            node.finish(origin, refused);
+        }
+    }
+
+    /// The store has evaluated a write, and the operating system has the result.
+    pub fn on_written(
+        &mut self,
+        ballot: Ballot,
+        (number, origin): (u64, Origin),
+        outcome: &TableOutcome,
+        node: &mut Node,
+    ) {
+        let wrote = matches!(&outcome.detail, Detail::Served { changes, .. } if !changes.is_empty());
+        let receipt = match (node.receipts.remove_unapplied(number), &outcome.detail) {
+            (Some(invocation), Detail::Served { result: Ok(response), .. }) if wrote => {
+                Receipt::new(invocation, outcome.state.applied, response)
+            }
+            _ => None,
+        };
+        // Also after it has stepped down: it may be elected again with this write.
+        if let Some(receipt) = &receipt {
+            node.receipts.keep(receipt, node.now);
+        }
+        let Some(leader) = self.leading(ballot) else {
+            return node.finish(origin, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+        };
+        assert!(leader.requests.unapplied.remove(&number), "the store applies a write once");
+        leader.start_reads(node);
+        if let Detail::Served { result, changes } = &outcome.detail {
+            if wrote {
+                leader.replicate(changes, receipt.as_ref(), node);
+                assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write under its own stamp");
+            } else {
+                leader.round += 1;
+            }
+            let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
+            let (result, logged) = (result.clone(), changes.iter().filter_map(Change::log_head).collect());
+            leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since: node.now });
+        } else {
+            node.finish(origin, refusal(Ok(outcome)));
+        }
+        if outcome.state.leading { self.lead(node) } else { self.resign(node) }
+    }
+
+    /// `unapplied` is set if the store never applied the write.
+    pub(super) fn on_write_stored(
+        &mut self,
+        ballot: Ballot,
+        unapplied: Option<(u64, Origin)>,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        if let Some((number, origin)) = unapplied {
+            node.receipts.remove_unapplied(number);
+            node.finish(origin, refusal(result.as_ref()));
+        }
+        let Some(leader) = self.leading(ballot) else { return };
+        match (result, unapplied) {
+            (Ok(TableOutcome { state, .. }), _) if state.applied.ballot == ballot => {
+                leader.durable = leader.durable.max(state.applied.sequence);
+            }
+            (Err(StoreError::Overloaded | StoreError::DiskFull), Some((number, _))) => {
+                leader.requests.unapplied.remove(&number);
+                leader.start_reads(node);
+            }
+            // The store may have a write that was not sent, or may lose one that was.
+            _ => return self.resign(node),
+        }
+        self.lead(node);
+    }
+
+    pub(super) fn on_leader_read(
+        &mut self,
+        ballot: Ballot,
+        origin: Origin,
+        round: u64,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        match (self.leading(ballot), result) {
+            (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
+                let shows = shown_by(&result, &state);
+                let (wrote, logged, since) = (false, Vec::new(), node.now);
+                leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since });
+                self.lead(node);
+            }
+            (_, result) => node.finish(origin, refusal(result.as_ref())),
+        }
+    }
+
+    /// A home answers an eventually consistent read only if it knows that everything in the answer is chosen.
+    pub(super) fn on_follower_read(
+        &mut self,
+        session: u64,
+        origin: Origin,
+        result: Result<TableOutcome, StoreError>,
+        node: &mut Node,
+    ) {
+        let served = match (self.readable.filter(|_| session == self.session), result) {
+            (Some(chosen), Ok(TableOutcome { state, detail: Detail::Served { result, .. } }))
+                if shown_by(&result, &state) <= chosen =>
+            {
+                node.observe(self.partition, Event::ReadAsFollower);
+                Served::Done { result, chosen }
+            }
+            _ => Served::retry(self.leader(node)),
+        };
+        node.finish(origin, served);
+    }
+}

@@ -1,0 +1,154 @@
+//! Merges on a disk with little room: none takes more than there is, and deleted data gives its space back.
+//!
+//! These tests count the engine's files against a pretended size. The suite `soak` has real small disks.
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use bytes::Bytes;
+use dynamo_store::{
+    Settings,
+    engine::{Allowance, Compacted, Engine, FjallEngine, FjallSettings, Pace},
+};
+use dynamo_test_long::long;
+use rand::prelude::*;
+
+use crate::support::*;
+
+/// Compacts with so much free space, and checks that it is never used up.
+fn compact_within(engine: &FjallEngine, folder: &Path, room: u64) -> Compacted {
+    until("it has flushed", || engine.stats().flushes_waiting == 0);
+    let (size, most) = (bytes_in(folder) + room, Arc::new(AtomicU64::new(0)));
+    let (folder, seen) = (folder.to_owned(), most.clone());
+    let free = move || {
+        let used = bytes_in(&folder);
+        seen.fetch_max(used, Ordering::SeqCst);
+        size.saturating_sub(used)
+    };
+    let (floor_bytes, reserve_bytes) = (MIB / 2, size);
+    let allowance = Allowance { free: Box::new(free.clone()), floor_bytes, reserve_bytes, ..Allowance::default() };
+    let compacted = engine.compact(allowance, move |_| if free() > 0 { Pace::Rest(0) } else { Pace::Stop }).unwrap();
+    assert!(most.load(Ordering::SeqCst) < size);
+    compacted
+}
+
+/// 40 MiB, written in an order that is not that of the keys.
+fn filled(engine: &FjallEngine, length: usize) -> BTreeMap<u32, Bytes> {
+    let numbers = (0..(40 * MIB) as u32 / length as u32).map(|number| number.wrapping_mul(2_654_435_761));
+    let values: Vec<_> = numbers.map(|number| (number, noise(number.into(), length))).collect();
+    // Memtables that wait for their flush become one file, which would take more room to rewrite.
+    for some in values.chunks(200) {
+        change(engine, some.iter().map(|(number, value)| (*number, Some(value.clone()))));
+        until("it has flushed", || engine.stats().flushes_waiting == 0);
+    }
+    values.into_iter().collect()
+}
+
+fn delete_two_of_five(engine: &FjallEngine, model: &mut BTreeMap<u32, Bytes>) {
+    change(engine, model.extract_if(.., |number, _| number % 5 < 2).map(|(number, _)| (number, None)));
+}
+
+#[long]
+#[test]
+fn large_values_give_their_space_back_a_few_files_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let mut model = filled(&engine, 5_000);
+    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    delete_two_of_five(&engine, &mut model);
+    assert_eq!(compact_within(&engine, dir.path(), 5 * MIB), Compacted::Fully);
+    assert!(bytes_in(dir.path()) < 28 * MIB, "{}", bytes_in(dir.path()));
+    engine.reopen().unwrap();
+    assert_holds(&engine, &model);
+}
+
+#[long]
+#[test]
+fn small_values_give_their_space_back_in_steps() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let mut model = filled(&engine, 2_000);
+    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    let before = bytes_in(dir.path());
+    change(&engine, model.iter().step_by(20).map(|(number, value)| (*number, Some(value.clone()))));
+    let Compacted::Partly { needs_bytes } = compact_within(&engine, dir.path(), 10 * MIB) else { panic!("no room") };
+    assert!(needs_bytes > 39 * MIB, "all values are in one file");
+    // These steps write smaller files.
+    assert_eq!(compact_within(&engine, dir.path(), 60 * MIB), Compacted::Fully);
+    assert!(bytes_in(dir.path()) < before + MIB);
+
+    delete_two_of_five(&engine, &mut model);
+    // A step takes at least one block of markers, and these short keys fill only a few.
+    assert_eq!(compact_within(&engine, dir.path(), 12 * MIB), Compacted::Fully);
+    assert!(bytes_in(dir.path()) < 27 * MIB, "{}", bytes_in(dir.path()));
+    engine.reopen().unwrap();
+    assert_holds(&engine, &model);
+}
+
+#[long]
+#[test]
+fn a_lid_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
+    let value = noise(0, 100_000);
+    change(&engine, (0..2_600).map(|number| (number, Some(value.clone()))));
+    engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
+    drop(engine);
+    let engine = FjallEngine::open(FjallSettings { memtable_bytes: MIB, ..FjallSettings::new(dir.path()) }).unwrap();
+    assert!(engine.needs().merge_bytes > 240 * MIB);
+    until("the lid is on", || engine.keep_merges_small(10 * MIB).is_ok() && engine.needs().merge_bytes < MIB);
+    let mut large = Vec::new();
+    files(dir.path(), &mut large);
+    large.retain(|file| file.extension().is_none() && file.metadata().is_ok_and(|file| file.len() > 50 * MIB));
+    // These are more memtables than level 0 takes.
+    for first in 0..30 {
+        let flushes = engine.files().flushes;
+        change(&engine, (first..2_600).step_by(200).map(|number| (number, Some(value.clone()))));
+        until("it is flushed", || engine.files().flushes > flushes && engine.stats().flushes_waiting == 0);
+    }
+    assert!(large.len() >= 3 && large.iter().all(|file| file.exists()), "{large:?}");
+}
+
+#[long]
+#[test]
+fn overwritten_large_values_give_their_space_back_without_a_turn() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), Settings { memtable_bytes: MIB, ..small() });
+    let mut random = StdRng::seed_from_u64(1);
+    // 40 MiB are live. Nearly all files have some of that, so they stay unless they are rewritten.
+    let mut turns = 0..;
+    let mut overwrite = |count| {
+        let write = |turn| submit(&store, set(key(&random.random_range(0..2_000).to_string()), turn, 20 << 10));
+        let told: Vec<_> = turns.by_ref().take(count).map(write).collect();
+        told.iter().for_each(|told| drop(end_of(told).1.unwrap()));
+    };
+    (0..200).for_each(|_| overwrite(50));
+    let blobs = dir.path().join("engine/keyspaces/2/blobs");
+    // A value counts as dead only after a merge, and fjall begins one only after a flush.
+    until("stale files are rewritten", || {
+        overwrite(1);
+        bytes_in(&blobs) < 110 * MIB
+    });
+    assert_eq!(store.compaction().completed, 0);
+}
+
+fn share_of_blob_files_that_fjall_rewrites(folder: &Path) -> f32 {
+    let database = fjall::Database::builder(folder).open().unwrap();
+    let keyspace = database.keyspace("large-values", || unreachable!("it exists")).unwrap();
+    keyspace.config.kv_separation_opts.as_ref().unwrap().age_cutoff
+}
+
+#[test]
+fn fjall_rewrites_no_blob_files_for_us() {
+    let dir = tempfile::tempdir().unwrap();
+    for _ in 0..2 {
+        busy_engine(dir.path()).close();
+        assert!(share_of_blob_files_that_fjall_rewrites(dir.path()) < 1e-9);
+    }
+}

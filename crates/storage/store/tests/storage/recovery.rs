@@ -1,0 +1,411 @@
+//! Acknowledged writes are still there after a kill -9 of real processes at random moments, and after damage to files.
+//!
+//! The killed processes run this test binary with `DYNAMO_STORAGE_CHILD` set.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{BufRead, BufReader},
+    path::{Path, PathBuf},
+    process::Stdio,
+    sync::mpsc::{SyncSender, sync_channel},
+};
+
+use dynamo_store::{
+    Completion, DIRECTORY_FORMAT, DataDir, Durability, Op, Outcome, Settings, Store, StoreError, disk_probe,
+};
+use dynamo_test_long::long;
+use dynamo_test_support::{
+    chance::{Chance, seed},
+    processes::{order, this_test},
+};
+use proptest::prelude::*;
+
+use crate::support::*;
+
+fn settings(durability: Durability) -> Settings {
+    // With small memtables, flushes, table writes and journal maintenance happen during the test.
+    Settings { durability, memtable_bytes: 1 << 20, ..small() }
+}
+
+fn durability(name: &str) -> Durability {
+    match name {
+        "fsync" => Durability::Fsync,
+        "one-fsync" => Durability::OneFsync,
+        _ => Durability::Interval { ms: 50 },
+    }
+}
+
+/// The value of the n-th key. Its content can be checked. A third are so large that a converted store keeps them apart.
+fn value(n: u64) -> String {
+    format!("{n}:{}", "abcdefgh".repeat((n * 37 % 768) as usize))
+}
+
+struct Print(u64, SyncSender<()>);
+
+impl Completion for Print {
+    fn done(self, result: Result<Outcome, StoreError>) {
+        result.unwrap();
+        println!("\nack {}", self.0);
+        let _ = self.1.send(());
+    }
+}
+
+/// Runs in the process that is killed.
+fn child_writes_until_killed(order: &str) {
+    let mut words = order.splitn(3, ' ');
+    let mode = durability(words.next().unwrap());
+    let from: u64 = words.next().unwrap().parse().unwrap();
+    let path = PathBuf::from(words.next().unwrap());
+    let probe = disk_probe(&path);
+    let (store, opened) =
+        Store::<Print>::open_with_probe(DataDir::take(&path).unwrap(), settings(mode), ME, probe).unwrap();
+    assert!(!opened.lost_tail);
+    let (free, slots) = sync_channel(32);
+    (0..32).for_each(|_| free.send(()).unwrap());
+    for n in from.. {
+        slots.recv().unwrap();
+        let Op::Write { key, context, context_ts, payload, mode, wall_ms, hint_for, epoch, .. } =
+            put(key(&n.to_string()), &value(n))
+        else {
+            unreachable!()
+        };
+        let op = Op::Write { key, context, context_ts, payload, mode, wall_ms, hint_for, epoch, sync: n % 3 == 0 };
+        assert!(store.submit(op, Print(n, free.clone())).is_ok());
+    }
+}
+
+/// Runs a child until it has acknowledged `count` writes, and kills it. Adds all writes that it acknowledged.
+fn write_and_kill(path: &Path, durability: &str, from: u64, count: usize, acknowledged: &mut BTreeSet<u64>) {
+    let mut child =
+        this_test(format!("{durability} {from} {}", path.display())).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    let mut seen = 0;
+    dynamo_test_support::processes::in_time(child.id(), || {
+        for line in lines {
+            let Some(n) = line.unwrap().strip_prefix("ack ").map(|n| n.parse().unwrap()) else { continue };
+            acknowledged.insert(n);
+            seen += 1;
+            if seen == count {
+                child.kill().unwrap();
+            }
+        }
+    });
+    assert!(seen >= count, "the child ended by itself after {seen} writes");
+    child.wait().unwrap();
+}
+
+fn kill_at_random_moments(name: &str) {
+    if let Some(order) = order() {
+        return child_writes_until_killed(&order);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let mut acknowledged = BTreeSet::new();
+    let mut chance = Chance(seed());
+    for _ in 0..3 {
+        let from = acknowledged.last().map_or(0, |last| last + 1_000);
+        let count = 1 + chance.index(2_499);
+        write_and_kill(dir.path(), name, from, count, &mut acknowledged);
+        let (store, opened) = open(dir.path(), settings(durability(name)));
+        assert!(!opened.lost_tail, "{opened:?}");
+        assert!(!opened.clean);
+        for &n in &acknowledged {
+            assert_eq!(stored(&store, &n.to_string()), [value(n)], "{name}: acknowledged and then killed");
+        }
+        assert!(store.counters().keys() >= acknowledged.len() as u64);
+    }
+}
+
+#[long]
+#[test]
+fn kill_9_loses_nothing_acknowledged_with_fsync() {
+    kill_at_random_moments("fsync");
+}
+
+#[test]
+fn kill_9_loses_nothing_acknowledged_with_one_fsync() {
+    kill_at_random_moments("one-fsync");
+}
+
+#[long]
+#[test]
+fn kill_9_loses_nothing_acknowledged_with_interval() {
+    kill_at_random_moments("interval");
+}
+
+#[test]
+fn a_first_opening_that_was_cut_short_can_be_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir_all(dir.path().join("engine/keyspaces/0")).unwrap();
+    fs::write(dir.path().join("engine/0.jnl"), b"").unwrap();
+    fs::write(dir.path().join("HIGHWATER"), b"").unwrap();
+    fs::write(dir.path().join("FORMAT"), format!("dynamo storage {DIRECTORY_FORMAT}\n")).unwrap();
+    let (store, opened) = open(dir.path(), small());
+    assert!(opened.new && !opened.lost_tail);
+    applied(&store, put(key("a"), "1"));
+}
+
+/// A copy of the data directory after `count` acknowledged writes, while the store is still open.
+fn image(count: u64) -> tempfile::TempDir {
+    let (dir, copied) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (store, _) = open(dir.path(), settings(Durability::Fsync));
+    for n in 0..count {
+        applied(&store, put(key(&n.to_string()), &value(n)));
+    }
+    copy(dir.path(), copied.path());
+    // Leaves out the 64 MiB of zeroes behind the journal's data, which would make each copy slow.
+    let journal = journal(copied.path());
+    let bytes = written(&journal);
+    fs::write(journal, bytes).unwrap();
+    copied
+}
+
+fn journal(dir: &Path) -> PathBuf {
+    let mut all = Vec::new();
+    files(&dir.join("engine"), &mut all);
+    all.retain(|path| path.extension().is_some_and(|extension| extension == "jnl"));
+    all.sort_by_key(|path| path.file_stem().unwrap().to_str().unwrap().parse::<u64>().unwrap());
+    all.pop().unwrap()
+}
+
+/// The journal's bytes up to the last one that was written. The rest is zeroes.
+fn written(journal: &Path) -> Vec<u8> {
+    let mut bytes = fs::read(journal).unwrap();
+    let end = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    bytes.truncate(end);
+    bytes
+}
+
+#[derive(Debug, PartialEq)]
+enum Found {
+    /// The store opened without a complaint, and every record is there.
+    All,
+    /// The store reported a loss when it was opened.
+    Told,
+    /// The store could not be opened, and the error names the directory.
+    Refused,
+    /// A read found the damage and reported it.
+    ReadFailed,
+}
+
+/// Opens a damaged directory. Panics if anything is silently missing or wrong.
+fn examine(dir: &Path, count: u64) -> Found {
+    let opened = DataDir::take(dir)
+        .and_then(|held| Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty));
+    let (store, opened) = match opened {
+        Ok(opened) => opened,
+        Err(error) => {
+            assert!(error.to_string().contains(dir.to_str().unwrap()), "{error}");
+            return Found::Refused;
+        }
+    };
+    let mut failed = false;
+    for n in 0..count {
+        match store.read_now(&question(key(&n.to_string()), &[])) {
+            Ok(Outcome::State(Some(state))) => assert_eq!(values(&state), [value(n)], "a record that nobody wrote"),
+            Ok(Outcome::State(None)) => assert!(opened.lost_tail, "record {n} is silently missing: {opened:?}"),
+            Ok(other) => panic!("{other:?}"),
+            Err(_) => failed = true,
+        }
+    }
+    match (opened.lost_tail, failed) {
+        (true, _) => Found::Told,
+        (false, true) => Found::ReadFailed,
+        (false, false) => Found::All,
+    }
+}
+
+#[long]
+#[test]
+fn a_journal_cut_inside_what_was_synced_is_noticed() {
+    let image = image(40);
+    let bytes = written(&journal(image.path()));
+    let mut chance = Chance(seed());
+    for _ in 0..12 {
+        let dir = tempfile::tempdir().unwrap();
+        copy(image.path(), dir.path());
+        let cut = chance.index(bytes.len() - 1);
+        fs::write(journal(dir.path()), &bytes[..cut]).unwrap();
+        assert_ne!(examine(dir.path(), 40), Found::All, "cut at {cut} of {}", bytes.len());
+    }
+}
+
+#[long]
+#[test]
+fn an_unfinished_end_after_what_was_synced_costs_nothing() {
+    let image = image(40);
+    let bytes = written(&journal(image.path()));
+    // The beginning of a batch that was never finished: the journal's first bytes again, with zeroes in the middle.
+    let mut torn = bytes[..bytes.len() / 2].to_vec();
+    torn[20..40].fill(0);
+    for tail in [&b""[..], &b"\x01"[..], &torn[..], &[0xAB; 300], &[0; 100]] {
+        let dir = tempfile::tempdir().unwrap();
+        copy(image.path(), dir.path());
+        fs::write(journal(dir.path()), [&bytes[..], tail].concat()).unwrap();
+        assert_eq!(examine(dir.path(), 40), Found::All, "after a tail of {} bytes", tail.len());
+        assert_eq!(examine(dir.path(), 40), Found::All, "and it stays so");
+    }
+}
+
+#[long]
+#[test]
+fn a_cut_file_of_any_kind_is_noticed_or_harmless() {
+    let image = image(1_200);
+    let mut all = Vec::new();
+    files(image.path(), &mut all);
+    for kind in ["1/tables", "2/tables", "2/blobs"] {
+        assert!(all.iter().any(|path| path.to_str().unwrap().contains(kind)), "there are no {kind} to cut");
+    }
+    for path in all {
+        let name = path.strip_prefix(image.path()).unwrap();
+        if fs::metadata(&path).unwrap().len() == 0 {
+            continue;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        copy(image.path(), dir.path());
+        let length = fs::metadata(&path).unwrap().len();
+        let keep = if name.extension().is_some_and(|extension| extension == "jnl") {
+            written(&path).len() as u64 / 2
+        } else {
+            length / 2
+        };
+        fs::OpenOptions::new().write(true).open(dir.path().join(name)).unwrap().set_len(keep).unwrap();
+        let found = examine(dir.path(), 1_200);
+        println!("{}: {found:?}", name.display());
+        // Some files are not needed any more, such as an old manifest. Cutting them does no harm, as `examine` has
+        // checked.
+        let counts = ["tables", "blobs", ".jnl"].iter().any(|kind| name.to_str().unwrap().contains(kind));
+        assert!(!counts || found != Found::All, "{} was cut from {length} to {keep} bytes", name.display());
+    }
+}
+
+#[long]
+#[test]
+fn a_file_that_is_missing_is_noticed() {
+    let image = image(1_200);
+    let mut all = Vec::new();
+    files(image.path(), &mut all);
+    for path in all {
+        let name = path.strip_prefix(image.path()).unwrap();
+        if name.file_name().is_some_and(|name| name.eq_ignore_ascii_case("lock")) {
+            continue;
+        }
+        let dir = tempfile::tempdir().unwrap();
+        copy(image.path(), dir.path());
+        fs::remove_file(dir.path().join(name)).unwrap();
+        let found = examine(dir.path(), 1_200);
+        println!("without {}: {found:?}", name.display());
+    }
+}
+
+/// The records are flushed and the large values are not. The store's last commit is then there, without its value.
+#[test]
+fn a_cut_journal_is_noticed_if_only_the_large_values_needed_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path(), small());
+    let old = applied(&store, put(key("large"), &"a".repeat(5_000)));
+    let before = written(&journal(dir.path()));
+    let context = set_of(&(old.set, old.digest)).causality().clone();
+    applied(&store, put_over(key("large"), &"b".repeat(5_000), context));
+    drop(store);
+    let cut = journal(dir.path());
+    {
+        let database = fjall::Database::builder(dir.path().join("engine")).open().unwrap();
+        database.keyspace("records", Default::default).unwrap().rotate_memtable_and_wait().unwrap();
+    }
+    fs::write(cut, before).unwrap();
+    let refused = Store::<Tell>::open(DataDir::take(dir.path()).unwrap(), small(), ME).map(|_| ()).unwrap_err();
+    assert!(refused.to_string().contains("the large values have 1 batches and their keys 2"), "{refused}");
+}
+
+#[long]
+#[test]
+fn a_missing_tree_of_large_values_is_noticed() {
+    let image = image(1_200);
+    fs::remove_dir_all(image.path().join("engine/keyspaces/2")).unwrap();
+    assert_eq!(examine(image.path(), 1_200), Found::Refused);
+    fs::remove_file(image.path().join("engine/large-values")).unwrap();
+    assert_eq!(examine(image.path(), 1_200), Found::Refused, "an empty one does not take its place");
+}
+
+#[long]
+#[test]
+fn a_damaged_large_value_is_a_damaged_record_that_can_be_mended() {
+    let image = image(1_200);
+    let blobs = fs::read_dir(image.path().join("engine/keyspaces/2/blobs")).unwrap();
+    let blobs = blobs.map(|file| file.unwrap().path()).min().unwrap();
+    let mut bytes = fs::read(&blobs).unwrap();
+    bytes[100] ^= 1;
+    fs::write(blobs, bytes).unwrap();
+    let (store, _) = open(image.path(), small());
+    let read = |n: u64| store.read_now(&question(key(&n.to_string()), &[]));
+    let failed: Vec<_> = (0..1_200).filter_map(|n| read(n).err().map(|error| (n, error))).collect();
+    let [(n, StoreError::Corrupt { record: Some(damaged), .. })] = &failed[..] else { panic!("{failed:?}") };
+    run(&store, Op::Mend { key: damaged.clone() }).unwrap();
+    applied(&store, put(damaged.clone(), &value(*n)));
+    assert_eq!(stored(&store, &n.to_string()), [value(*n)]);
+}
+
+/// This is the state after an incomplete copy.
+#[long]
+#[test]
+fn nothing_is_deleted_of_a_tree_that_lacks_its_manifest_where_the_high_water_file_is_missing_too() {
+    for tree in ["engine/keyspaces/1", "engine/keyspaces/2"] {
+        let image = image(1_200);
+        let tree = image.path().join(tree);
+        fs::remove_file(image.path().join("HIGHWATER")).unwrap();
+        fs::remove_file(tree.join("current")).unwrap();
+        let mut left = Vec::new();
+        files(&tree, &mut left);
+        assert_eq!(examine(image.path(), 1_200), Found::Refused);
+        assert!(!left.is_empty() && left.iter().all(|file| file.exists()), "{left:?}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(24))]
+
+    /// Flipped bits anywhere in the journal never lose or change records without an error.
+    #[long]
+    #[test]
+    fn flipped_bits_in_the_journal_are_noticed(flips in prop::collection::vec((0.0..1.0f64, 0u8..8), 1..3)) {
+        static IMAGE: std::sync::OnceLock<tempfile::TempDir> = std::sync::OnceLock::new();
+        let image = IMAGE.get_or_init(|| image(30));
+        let dir = tempfile::tempdir().unwrap();
+        copy(image.path(), dir.path());
+        let mut bytes = written(&journal(dir.path()));
+        for (place, bit) in flips {
+            let at = (bytes.len() as f64 * place) as usize;
+            bytes[at] ^= 1 << bit;
+        }
+        fs::write(journal(dir.path()), &bytes).unwrap();
+        examine(dir.path(), 30);
+    }
+}
+
+#[long]
+#[test]
+fn a_loss_is_told_at_each_opening_until_the_node_says_that_it_knows() {
+    let image = image(40);
+    let bytes = written(&journal(image.path()));
+    fs::write(journal(image.path()), &bytes[..bytes.len() / 2]).unwrap();
+    let open = || {
+        let held = DataDir::take(image.path()).unwrap();
+        Store::<Tell>::open_with_probe(held, settings(Durability::Fsync), ME, plenty).unwrap()
+    };
+    // The store is closed in order each time. The process may end before it has reacted to the loss.
+    for _ in 0..2 {
+        let (store, opened) = open();
+        assert!(opened.lost_tail, "{opened:?}");
+        run(&store, put(key("later"), "v")).unwrap();
+        store.close();
+    }
+    let (store, opened) = open();
+    assert!(opened.lost_tail);
+    store.loss_is_known().unwrap();
+    run(&store, put(key("later"), "w")).unwrap();
+    store.close();
+    let (store, opened) = open();
+    assert!(!opened.lost_tail && opened.clean, "{opened:?}");
+    store.close();
+}

@@ -1,0 +1,155 @@
+//! Replays pieces for several tables at once, and keeps the last value of each item.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use dynamo_item::{Key, TableId};
+use dynamo_table_layer::archive::{Archived, Break, Replay};
+use dynamo_wire::v1::Record;
+use futures_util::stream::{self, BoxStream};
+
+use super::{
+    Archive, Ending,
+    contents::{Contents, Reach},
+    format::{Base, PieceName, Span},
+    pieces::Reader,
+};
+use crate::{
+    Error,
+    error::Result,
+    restore::{Change, ChangeLog},
+};
+
+/// What to replay of one table.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub span: Span,
+    pub base: Base,
+    pub time_us: u64,
+}
+
+/// Some sources, and the pieces that they need.
+#[derive(Clone, Default)]
+pub(super) struct Changes {
+    pub sources: Vec<Source>,
+    pieces: BTreeSet<PieceName>,
+}
+
+/// One pass over [`Changes`].
+pub(super) struct Pass<'a> {
+    archive: &'a Archive,
+    sources: &'a [Source],
+    replays: Vec<Replay>,
+    reader: Reader<'a>,
+    /// The end of each error.
+    advice: String,
+}
+
+impl Changes {
+    pub fn add(&mut self, contents: &Contents, &Reach { span, base, until_us, .. }: &Reach<'_>, time_us: u64) {
+        let (time_us, pieces) = (time_us.min(until_us), contents.pieces_from(span, base.first_piece));
+        self.pieces.extend(pieces);
+        self.sources.push(Source { span: span.clone(), base: base.clone(), time_us });
+    }
+
+    /// About how many pieces a pass reads.
+    pub fn pieces(&self) -> u64 {
+        let time_us = self.sources.iter().map(|source| source.time_us).max().unwrap_or(0);
+        self.pieces.iter().position(|name| name.until_us >= time_us).map_or(self.pieces.len(), |last| last + 1) as u64
+    }
+
+    pub fn pass<'a>(&'a self, archive: &'a Archive, advice: &str) -> Pass<'a> {
+        let begin = |Source { span, base, time_us }: &Source| {
+            Replay::new(TableId(span.id), &base.positions, base.from_us, *time_us)
+        };
+        let reader = Reader::new(archive, self.pieces.iter().copied().collect());
+        let replays = self.sources.iter().map(begin).collect();
+        Pass { archive, sources: &self.sources, replays, reader, advice: advice.to_owned() }
+    }
+}
+
+impl Pass<'_> {
+    pub fn is_complete(&self) -> bool {
+        self.replays.iter().all(Replay::is_complete)
+    }
+
+    /// Reads one piece, and shows each of its changes with the place of its source.
+    pub async fn step(&mut self, mut take: impl FnMut(usize, &Archived) + Send) -> Result<()> {
+        let inner = &self.archive.inner;
+        let advice = &self.advice;
+        let Some((name, piece)) = self.reader.next().await? else {
+            return Err(Error::Damaged(format!("the pieces in {} end before the time: {advice}", inner.location)));
+        };
+        let piece = piece.map_err(|flaw| inner.unusable(&name.object(), flaw, advice))?;
+        let begun = self.replays.iter_mut().zip(self.sources).enumerate();
+        for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_piece) {
+            let changes = replay.take(&piece).map_err(|why| {
+                let (url, table) = (inner.url(&name.object()), &source.span.table);
+                Error::Damaged(match why {
+                    Break::Gap => format!("changes of {table} are missing before {url}: {advice}"),
+                    Break::Rollback => {
+                        format!("{} before {url}, so {table} mixes two histories: {advice}", Ending::Rollback)
+                    }
+                })
+            })?;
+            changes.into_iter().for_each(|change| take(at, change));
+        }
+        Ok(())
+    }
+}
+
+/// [`Changes`] as a restore reads them. Each piece gives one batch.
+pub(super) struct Log {
+    pub archive: Archive,
+    pub changes: Changes,
+}
+
+impl ChangeLog for Log {
+    fn batches(&self) -> u64 {
+        self.changes.pieces()
+    }
+
+    fn read(&self, outcome: &'static str) -> BoxStream<'_, Result<Vec<Change>>> {
+        let advice = format!("{outcome}; choose a time before the damage, or after the next daily backup");
+        Box::pin(stream::try_unfold(self.changes.pass(&self.archive, &advice), |mut pass| async move {
+            if pass.is_complete() {
+                return Ok(None);
+            }
+            let mut batch = Vec::new();
+            pass.step(|target, change| {
+                batch.push(Change { target, record: record_of(change.key.clone(), change.value.clone()) });
+            })
+            .await?;
+            Ok(Some((batch, pass)))
+        }))
+    }
+}
+
+/// A record without a value is a deletion.
+fn record_of(key: Key, value: Option<Bytes>) -> Record {
+    Record { key: key.partition_key, sort_key: key.sort_key, values: Vec::from_iter(value), ..Record::default() }
+}
+
+/// The last value of each item of one table.
+#[derive(Default)]
+pub(super) struct Batch {
+    values: BTreeMap<Key, Option<Bytes>>,
+    pub bytes: usize,
+}
+
+impl Batch {
+    pub fn add(&mut self, change: &Archived) {
+        // Copies, because a small change would keep its whole piece in memory.
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        let key = Key { partition_key: copy(&change.key.partition_key), sort_key: copy(&change.key.sort_key) };
+        self.bytes += change.bytes();
+        if let Some(value) = self.values.insert(key, change.value.as_ref().map(copy)) {
+            self.bytes -= Archived { value, ..change.clone() }.bytes();
+        }
+    }
+
+    /// A record without a value is a deletion.
+    pub fn into_records(self) -> Vec<Record> {
+        self.values.into_iter().map(|(key, value)| record_of(key, value)).collect()
+    }
+}

@@ -1,0 +1,314 @@
+//! What an archive holds, and to which times that lets its tables be restored. No piece is read for this.
+
+use std::{collections::BTreeSet, fmt, ops::Range};
+
+use dynamo_item::{
+    clock::{AGREE_US, AHEAD_US},
+    log::archive::{Doubt, OPEN},
+};
+use dynamo_table_layer::archive::desk::Window;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::{
+    Archive, Ending,
+    format::{BASE, Base, PieceName, SPANS, Span},
+    history::{self, History},
+    microseconds,
+    pieces::Listing,
+    timestamp,
+};
+use crate::{
+    Listed, State,
+    error::Result,
+    format::Flaw,
+    tasks::{SMALL, concurrently},
+};
+
+#[derive(Default)]
+pub(super) struct Contents {
+    /// In the order in which they began.
+    pub spans: Vec<Span>,
+    /// The objects of those that can't be read.
+    pub unreadable: Vec<(String, Flaw)>,
+    /// The ids of those whose objects do not name their history.
+    pub unnumbered: Vec<u64>,
+    pub pieces: Listing,
+    pub backups: Vec<Listed>,
+    /// The IDs of those without known damage.
+    pub good: BTreeSet<String>,
+}
+
+/// The times that one base, or several in a row, lead to.
+#[derive(Clone, Copy)]
+pub(super) struct Reach<'a> {
+    pub span: &'a Span,
+    /// The first of them.
+    pub base: &'a Base,
+    pub until_us: u64,
+    /// Why it ends there. `None` while the archiver goes on.
+    pub ending: Option<Ending>,
+}
+
+/// The times to which a table can be restored without a gap.
+#[derive(Debug, Clone, Serialize)]
+pub struct Period {
+    /// The table's name.
+    pub table: String,
+    /// The number of its history.
+    pub history: u32,
+    /// Its cluster.
+    pub cluster: String,
+    /// The first whole second.
+    pub from: Timestamp,
+    /// The last one.
+    pub until: Timestamp,
+    /// Why it ends there. `None` while the archiver goes on.
+    pub ending: Option<Ending>,
+    /// A restore to one of these times is refused.
+    pub doubts: Vec<Doubted>,
+}
+
+/// Times at which the clocks were wrong, or did not agree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Doubted {
+    /// `None` if nothing shows when that began.
+    pub from: Option<Timestamp>,
+    /// `None` if it has not ended in this history.
+    pub until: Option<Timestamp>,
+}
+
+impl Doubted {
+    pub(super) fn of((from_us, until_us): Doubt) -> Self {
+        let until = (until_us != OPEN).then(|| timestamp(until_us.saturating_add(999_999)));
+        Self { from: (from_us > 0).then(|| timestamp(from_us)), until }
+    }
+}
+
+impl fmt::Display for Doubted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.from, self.until) {
+            (Some(from), Some(until)) => write!(f, "from {from:.0} to {until:.0}"),
+            (Some(from), None) => write!(f, "from {from:.0} on"),
+            (None, Some(until)) => write!(f, "up to {until:.0}"),
+            (None, None) => f.write_str("for an unknown time"),
+        }
+    }
+}
+
+/// What `list` shows of an archive.
+#[derive(Debug, Clone, Default)]
+pub struct ArchiveListing {
+    /// By history, table and time.
+    pub periods: Vec<Period>,
+    /// The backups that calls of the DynamoDB API have made.
+    pub backups: Vec<Listed>,
+    /// The size of all pieces.
+    pub piece_bytes: u64,
+    /// Sentences for the user.
+    pub warnings: Vec<String>,
+}
+
+impl Archive {
+    /// An empty listing if the location has no archive.
+    pub async fn list(&self) -> Result<ArchiveListing> {
+        let contents = self.contents().await?.judged_at(Timestamp::now());
+        let unreadable = contents.unreadable.iter().map(|(object, flaw)| format!("{} {flaw}", self.inner.url(object)));
+        let damaged = contents.backups.iter().filter_map(|its| Some(format!("{}: {}", its.id, its.problem.as_ref()?)));
+        let missing = if contents.spans.is_empty() { Vec::new() } else { self.inner.missing().await? };
+        let missing = missing.iter().map(|its| format!("{} is missing", self.inner.url(&its.object)));
+        let warnings = unreadable.chain(damaged).chain(missing).collect();
+        let mut periods = Vec::from_iter(contents.spans.iter().flat_map(|span| contents.periods(span)));
+        periods
+            .sort_by(|one, other| (one.history, &one.table, one.from).cmp(&(other.history, &other.table, other.from)));
+        let backups = contents.backups.into_iter().filter(|backup| !backup.id.starts_with(BASE)).collect();
+        Ok(ArchiveListing { periods, backups, piece_bytes: contents.pieces.bytes, warnings })
+    }
+
+    pub(super) async fn contents(&self) -> Result<Contents> {
+        let mut contents = Contents::default();
+        if !self.exists().await? {
+            return Ok(contents);
+        }
+        // The pieces first, because a span is written before its first piece, and before the first one without it.
+        contents.pieces = self.list_pieces().await?;
+        (contents.spans, contents.unreadable) = self.spans().await?;
+        contents.unnumbered = history::number(&mut contents.spans);
+        history::end_spans(&mut contents.spans);
+        contents.backups = self.inner.list().await?;
+        contents.good =
+            contents.backups.iter().filter(|its| its.state == State::Good).map(|its| its.id.clone()).collect();
+        Ok(contents)
+    }
+
+    /// As in [`Contents`]: the spans, and the objects that can't be read.
+    pub(super) async fn spans(&self) -> Result<(Vec<Span>, Vec<(String, Flaw)>)> {
+        let objects = self.inner.location.list(SPANS).await?;
+        let objects =
+            Vec::from_iter(objects.into_iter().map(|object| object.name).filter(|name| Span::is_object(name)));
+        let read = |name: String| async move { Ok((self.inner.get(&name).await?, name)) };
+        let (mut spans, mut unreadable) = (Vec::new(), Vec::new());
+        for (content, name) in concurrently(SMALL, objects.into_iter().map(read)).await? {
+            match content.as_deref().map(Span::decode) {
+                Some(Ok(span)) => spans.push(span),
+                Some(Err(flaw)) => unreadable.push((name, flaw)),
+                None => {}
+            }
+        }
+        spans.sort_by_key(|span| (span.first_piece, span.end_piece(), span.history, span.id));
+        Ok((spans, unreadable))
+    }
+}
+
+impl Contents {
+    pub fn histories(&self) -> Vec<History> {
+        history::of(&self.spans)
+    }
+
+    fn pieces_in(&self, numbers: Range<u64>) -> &[PieceName] {
+        let rest = &self.pieces.names[self.pieces.names.partition_point(|name| name.last < numbers.start)..];
+        &rest[..rest.partition_point(|name| name.number < numbers.end)]
+    }
+
+    /// The pieces of a span from a number on, up to the first one that is missing.
+    pub fn pieces_from(&self, span: &Span, first: u64) -> &[PieceName] {
+        let (rest, mut next) = (self.pieces_in(first..span.end_piece()), first);
+        let mut follows = |name: &&PieceName| {
+            let follows = name.number <= next;
+            next = next.max(name.last + 1);
+            follows
+        };
+        &rest[..rest.iter().take_while(&mut follows).count()]
+    }
+
+    /// Whether no piece of a span is missing from a number on.
+    fn is_whole_from(&self, span: &Span, first: u64) -> bool {
+        self.pieces_from(span, first).len() == self.pieces_in(first..span.end_piece()).len()
+    }
+
+    /// The newest base of a span, if it is good and no later piece is missing.
+    pub fn usable_base<'a>(&self, span: &'a Span) -> Option<&'a Base> {
+        span.bases.last().filter(|base| self.good.contains(&base.backup) && self.is_whole_from(span, base.first_piece))
+    }
+
+    /// These pieces have all changes of their spans up to this time. 0 if there is none.
+    pub fn until_us_of(&self, numbers: Range<u64>) -> u64 {
+        // A lock may keep a round below the one before it, but not for long.
+        self.pieces_in(numbers).iter().rev().take(1000).map(|name| name.until_us).max().unwrap_or(0)
+    }
+
+    /// The same for the newest history.
+    pub fn until_us(&self) -> u64 {
+        self.histories().pop().map_or(0, |newest| self.until_us_of(newest.pieces))
+    }
+
+    /// The time by which to prune. It stands still while no archiver runs, and for a day after a leap of more than a
+    /// day. So neither a long outage nor wrong clocks empty the archive, even if all of them are wrong.
+    pub fn lived_until_us(&self) -> u64 {
+        const DAY_US: u64 = 24 * 3600 * 1_000_000;
+        let (until_us, mut next_us) = (self.until_us(), self.until_us());
+        for name in self.pieces.names.iter().rev().filter(|name| name.until_us > 0) {
+            if next_us + DAY_US < until_us {
+                break;
+            } else if name.until_us + DAY_US < next_us {
+                return name.until_us;
+            }
+            next_us = name.first_us();
+        }
+        until_us
+    }
+
+    /// The number of the next piece.
+    pub fn next_piece(&self) -> u64 {
+        let numbers = self.spans.iter().map(|span| span.end.map_or(span.first_piece, |end| end.piece));
+        numbers.chain(self.pieces.names.last().map(|name| name.last + 1)).max().unwrap_or(0)
+    }
+
+    /// The doubt of a history whose time has come to `clock_us`, which is ahead by `ahead_us`. The clocks went wrong in
+    /// a leap of at least that length. It begins with the last such leap, or else with the history.
+    pub fn doubt_of_lead(&self, history: &History, clock_us: u64, ahead_us: u64) -> Doubt {
+        let mut next_us = clock_us;
+        let mut rounds = self.pieces_in(history.pieces.clone()).iter().rev().filter(|name| name.until_us > 0);
+        let is_before_leap = |name: &&PieceName| {
+            std::mem::replace(&mut next_us, name.first_us()) >= name.until_us + ahead_us.saturating_sub(AGREE_US)
+        };
+        (rounds.find(is_before_leap).map_or(0, |name| name.until_us + 1), OPEN)
+    }
+
+    /// Doubts the histories whose time is ahead of this machine's clock. The archiver may never have seen that.
+    pub fn judged_at(mut self, now: Timestamp) -> Self {
+        for history in self.histories().into_iter().filter(|history| history.ending != Some(Ending::Clock)) {
+            let until_us = self.until_us_of(history.pieces.clone());
+            let ahead_us = until_us.saturating_sub(microseconds(now));
+            if ahead_us > AHEAD_US {
+                let doubt = self.doubt_of_lead(&history, until_us, ahead_us);
+                let spans = self.spans.iter_mut().filter(|span| span.history == history.number);
+                spans.for_each(|span| span.add_doubts([doubt]));
+            }
+        }
+        self
+    }
+
+    /// How far each good base of a span reaches.
+    pub fn reaches<'a>(&self, span: &'a Span) -> Vec<Reach<'a>> {
+        let reach = |base: &'a Base| {
+            let pieces = self.pieces_from(span, base.first_piece);
+            let next = pieces.last().map_or(base.first_piece, |name| name.last + 1);
+            let is_whole = next >= span.end_piece().min(self.next_piece());
+            let ending = if is_whole { span.end.map(|end| end.reason) } else { Some(Ending::Damage) };
+            Reach { span, base, until_us: pieces.iter().map(|name| name.until_us).max().unwrap_or(0), ending }
+        };
+        span.bases.iter().filter(|base| self.good.contains(&base.backup)).map(reach).collect()
+    }
+
+    /// The same, with those joined that overlap, and without the empty ones.
+    pub fn joined<'a>(&self, span: &'a Span) -> Vec<Reach<'a>> {
+        let mut joined: Vec<Reach<'_>> = Vec::new();
+        for reach in self.reaches(span).into_iter().filter(|reach| reach.base.from_us <= reach.until_us) {
+            match joined.last_mut().filter(|last| reach.base.from_us <= last.until_us) {
+                Some(last) => (last.until_us, last.ending) = (reach.until_us, reach.ending),
+                None => joined.push(reach),
+            }
+        }
+        joined
+    }
+
+    pub fn periods(&self, span: &Span) -> Vec<Period> {
+        const SECOND_US: u64 = 1_000_000;
+        let period = |Reach { base, until_us, ending, .. }: Reach<'_>| Period {
+            table: span.table.clone(),
+            history: span.history,
+            cluster: span.cluster.clone(),
+            from: timestamp(base.from_us.next_multiple_of(SECOND_US)),
+            until: timestamp(until_us / SECOND_US * SECOND_US),
+            ending,
+            doubts: span
+                .doubts
+                .iter()
+                .filter(|its| its.0 <= until_us && base.from_us <= its.1)
+                .copied()
+                .map(Doubted::of)
+                .collect(),
+        };
+        let joined = self.joined(span).into_iter().filter(|_| !span.is_for_backup);
+        joined.map(period).filter(|period| period.from <= period.until).collect()
+    }
+
+    /// For the API's calls.
+    pub fn windows(&self) -> Vec<Window> {
+        let last_abandoned = self.histories().into_iter().rfind(History::is_abandoned).map_or(0, |its| its.number);
+        let window = |Reach { span, base, until_us, ending }: Reach<'_>| Window {
+            table: span.table.clone(),
+            table_id: span.table_id,
+            template: span.definition.clone(),
+            span: span.id,
+            from_us: base.from_us,
+            until_us: ending.map(|_| until_us),
+            history: span.history,
+            is_abandoned: span.history <= last_abandoned,
+            doubts: span.doubts.clone(),
+            encryption: span.encryption.clone(),
+        };
+        self.spans.iter().filter(|span| !span.is_for_backup).flat_map(|span| self.joined(span)).map(window).collect()
+    }
+}

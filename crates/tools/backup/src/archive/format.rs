@@ -1,0 +1,272 @@
+//! The objects that the archive has besides its backups. Each begins with the line `dynamo-backup 1 LENGTH SHA256`.
+//! A span that release 0.3.0 would misread has the version 3.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use dynamo_item::{codec::Codec, log::archive::Doubt};
+use dynamo_table_layer::{
+    archive::{Mark, Piece},
+    definition::Encryption,
+};
+use serde::{Deserialize, Serialize};
+
+use super::microseconds;
+use crate::{
+    Summary,
+    cluster::ClusterIdentity,
+    format::{
+        Flaw, MAGIC, VERSION, VERSION_WITH_HISTORIES, first_line_up_to,
+        frame::{compress, decompress, sha256},
+    },
+};
+
+pub const SPANS: &str = "spans";
+pub const PIECES: &str = "pieces";
+/// The beginning of the IDs of the backups that the archiver makes by itself.
+pub const BASE: &str = "base-";
+
+/// An unbroken part of one table's changes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Span {
+    /// The number of its cursors in the table's logs.
+    pub id: u64,
+    /// The number of its [history](super::history). Release 0.3.0 has written none.
+    #[serde(default)]
+    pub history: u32,
+    pub cluster: String,
+    /// As in a backup's summary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    pub partitions: u32,
+    /// The cluster's count of possible losses when it began.
+    pub losses: u64,
+    pub table: String,
+    pub table_id: u64,
+    pub table_created_ms: u64,
+    /// The table's last definition.
+    pub definition: String,
+    /// How far back it has to reach.
+    pub keep_seconds: u64,
+    pub first_piece: u64,
+    /// The oldest first. Those whose backups are gone do not count.
+    pub bases: Vec<Base>,
+    pub end: Option<End>,
+    /// In order, and apart from each other.
+    #[serde(default)]
+    pub doubts: Vec<Doubt>,
+    /// The table has no recovery, and the span serves only a backup that the API has ordered.
+    #[serde(default)]
+    pub is_for_backup: bool,
+    /// The table's last setting, which is no part of the definition.
+    #[serde(default)]
+    pub encryption: Option<Encryption>,
+}
+
+/// A backup from which a replay can begin.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Base {
+    pub backup: String,
+    /// The piece that follows `positions`. Both are from before the backup began.
+    pub first_piece: u64,
+    pub positions: Mark,
+    /// The backup has no change with a later time.
+    pub from_us: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct End {
+    /// The first piece without the span.
+    pub piece: u64,
+    pub reason: Ending,
+}
+
+/// Why the archive has stopped following a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ending {
+    /// The table was deleted.
+    Deleted,
+    /// Its recovery was switched off.
+    SwitchedOff,
+    /// The cluster has dropped changes that the archiver had not fetched.
+    Overflow,
+    /// The cluster has reported a possible loss.
+    Loss,
+    /// Another cluster has taken the location over.
+    OtherCluster,
+    /// The cluster has gone back to older disks.
+    Rollback,
+    /// The cluster's time has gone back.
+    Clock,
+    /// A piece or a backup is missing or damaged. No span is stored with this.
+    Damage,
+}
+
+impl Ending {
+    /// Whether all spans end with it, and the next one begins a new history.
+    pub(super) fn ends_history(self) -> bool {
+        matches!(self, Self::Loss | Self::OtherCluster | Self::Rollback | Self::Clock)
+    }
+}
+
+impl std::fmt::Display for Ending {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Deleted => "the table was deleted",
+            Self::SwitchedOff => "recovery was switched off",
+            Self::Overflow => "the archiver or its storage was away for too long",
+            Self::Loss => "the cluster reported a possible loss",
+            Self::OtherCluster => "another cluster took over",
+            Self::Rollback => "the cluster went back to older disks",
+            Self::Clock => "the cluster's time went back",
+            Self::Damage => "a piece of the archive is missing",
+        })
+    }
+}
+
+/// Two archivers may have written the same number. Then either piece continues the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PieceName {
+    pub number: u64,
+    /// The same, unless it is a bundle of the pieces up to this number.
+    pub last: u64,
+    /// See [`Piece::until_us`].
+    pub until_us: u64,
+    /// A random number.
+    pub run: u64,
+    pub bundle: Option<Bundle>,
+}
+
+/// What the name of a bundle says in addition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Bundle {
+    /// The time of its first round.
+    pub from_us: u64,
+    /// The size of its changes.
+    pub plain_bytes: u64,
+}
+
+fn seal(version: u32, body: &[u8]) -> Bytes {
+    [format!("{MAGIC} {version} {} {}\n", body.len(), sha256(body)).as_bytes(), body].concat().into()
+}
+
+fn unseal(object: &[u8]) -> Result<&[u8], Flaw> {
+    let (words, offset) = first_line_up_to(object, VERSION_WITH_HISTORIES)?;
+    let [_, checksum] = words[..] else { return Err(Flaw::Malformed) };
+    object.get(offset..).filter(|body| sha256(body) == checksum).ok_or(Flaw::Checksum)
+}
+
+impl Span {
+    pub(super) fn identity(&self) -> ClusterIdentity {
+        ClusterIdentity { name: self.cluster.clone(), id: self.cluster_id.clone() }
+    }
+
+    pub fn object(&self) -> String {
+        format!("{SPANS}/{:016x}.span", self.id)
+    }
+
+    pub fn is_object(object: &str) -> bool {
+        let stem = object.strip_prefix(SPANS).and_then(|rest| rest.strip_prefix('/')?.strip_suffix(".span"));
+        stem.is_some_and(|stem| stem.len() == 16 && u64::from_str_radix(stem, 16).is_ok())
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let has_new_end = self.end.is_some_and(|end| matches!(end.reason, Ending::Rollback | Ending::Clock));
+        let is_new = self.history > 1 || !self.doubts.is_empty() || has_new_end;
+        let version = if is_new { VERSION_WITH_HISTORIES } else { VERSION };
+        seal(version, (serde_json::to_string(self).expect("a span is JSON") + "\n").as_bytes())
+    }
+
+    pub fn decode(object: &[u8]) -> Result<Self, Flaw> {
+        serde_json::from_slice(unseal(object)?).map_err(|_| Flaw::Malformed)
+    }
+
+    /// The first piece that does not have it.
+    pub fn end_piece(&self) -> u64 {
+        self.end.map_or(u64::MAX, |end| end.piece)
+    }
+
+    pub fn was_deleted(&self) -> bool {
+        self.end.is_some_and(|end| end.reason == Ending::Deleted)
+    }
+
+    /// Whether a backup has a later table of the same name, about which this span says nothing.
+    pub fn has_successor_in(&self, backup: &Summary) -> bool {
+        let is_other_table = |id| id != self.table_id || backup.identity() != self.identity();
+        let mut of_name = backup.datasets.iter().filter(|dataset| dataset.name == self.table);
+        microseconds(backup.started) / 1000 >= self.table_created_ms
+            && of_name.any(|dataset| dataset.table_id().is_some_and(is_other_table))
+    }
+
+    pub fn pieces(&self) -> Range<u64> {
+        self.first_piece..self.end_piece()
+    }
+
+    pub fn doubt_at(&self, time_us: u64) -> Option<Doubt> {
+        self.doubts.iter().copied().find(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us))
+    }
+
+    /// Joins those that overlap.
+    pub fn add_doubts(&mut self, more: impl IntoIterator<Item = Doubt>) {
+        self.doubts.extend(more);
+        self.doubts.sort_unstable();
+        self.doubts.dedup_by(|next, before| {
+            let overlaps = next.0 <= before.1;
+            before.1 = if overlaps { before.1.max(next.1) } else { before.1 };
+            overlaps
+        });
+    }
+}
+
+impl PieceName {
+    pub fn new(number: u64, until_us: u64) -> Self {
+        Self { number, last: number, until_us, run: rand::random(), bundle: None }
+    }
+
+    /// The time of its first round.
+    pub fn first_us(self) -> u64 {
+        self.bundle.map_or(self.until_us, |bundle| bundle.from_us)
+    }
+
+    /// Whether it is a bundle that has all of another name.
+    pub fn contains(self, other: Self) -> bool {
+        self.bundle.is_some() && self != other && self.number <= other.number && other.last <= self.last
+    }
+
+    pub fn object(self) -> String {
+        let Self { number, last, until_us, run, bundle } = self;
+        match bundle {
+            None => format!("{PIECES}/{number:012}-{until_us}-{run:016x}.piece"),
+            Some(Bundle { from_us, plain_bytes }) => {
+                format!("{PIECES}/{number:012}-{until_us}-{run:016x}-{last}-{from_us}-{plain_bytes}.bundle")
+            }
+        }
+    }
+
+    pub fn parse(object: &str) -> Option<Self> {
+        let (stem, _) = object.strip_prefix(PIECES)?.strip_prefix('/')?.split_once('.')?;
+        let words = Vec::from_iter(stem.split('-'));
+        let (&[number, until_us, run], more) = words.split_first_chunk()?;
+        let (number, until_us, run) =
+            (number.parse().ok()?, until_us.parse().ok()?, u64::from_str_radix(run, 16).ok()?);
+        let (last, bundle) = match more.iter().map(|word| word.parse().ok()).collect::<Option<Vec<u64>>>()?[..] {
+            [last, from_us, plain_bytes] => (last, Some(Bundle { from_us, plain_bytes })),
+            _ => (number, None),
+        };
+        Some(Self { number, last, until_us, run, bundle }).filter(|name| name.object() == object && number <= last)
+    }
+
+    /// The body is the number, the plain length as a `u32`, and the compressed piece.
+    pub fn pack(self, piece: &Piece) -> Bytes {
+        let plain = piece.encode();
+        seal(VERSION, &[&(self.number, plain.len() as u32).encode()[..], &compress(&plain)].concat())
+    }
+
+    pub fn unpack(self, object: &[u8]) -> Result<Piece, Flaw> {
+        let (head, packed) = unseal(object)?.split_at_checked(12).ok_or(Flaw::Malformed)?;
+        let (number, plain_bytes) = <(u64, u32)>::decode(Bytes::copy_from_slice(head)).ok_or(Flaw::Malformed)?;
+        let piece = Piece::decode(decompress(packed, plain_bytes as usize)?.into());
+        piece.filter(|piece| (number, piece.until_us) == (self.number, self.until_us)).ok_or(Flaw::Malformed)
+    }
+}

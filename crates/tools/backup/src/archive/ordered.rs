@@ -1,0 +1,132 @@
+//! Makes the backup that a `CreateBackup` has ordered: a base, with the changes up to the time of the call.
+//!
+//! A table without recovery gets a span for this. Its first base is later than the call, and so is the backup's time.
+
+use std::ops::Range;
+
+use dynamo_table_layer::archive::desk::OrderedBackup;
+use dynamo_wire::v1::Record;
+
+use super::{
+    Archive,
+    changes::{Batch, Changes, Source},
+    contents::{Contents, Doubted},
+    format::PieceName,
+    pieces::Reader,
+    timestamp,
+};
+use crate::{
+    Error, Summary,
+    create::Amendments,
+    error::{Result, refuse},
+    format::segment::{position_of, width},
+};
+
+/// As on AWS, a backup has no write from so long after its call.
+const LATE_US: u64 = 60_000_000;
+/// The changes that it holds in memory. It reads the pieces once for each so many.
+pub(super) const MEMORY_BYTES: usize = 128 << 20;
+const ADVICE: &str = "no backup was made; make another one";
+
+/// An order whose time the archive has reached.
+pub(super) struct Ready {
+    pub id: String,
+    asked_us: u64,
+    /// With one source.
+    changes: Changes,
+    /// The span's pieces from its beginning to the backup's time.
+    pieces: Vec<PieceName>,
+}
+
+impl Ready {
+    /// `None` while the order has to wait for a round or a base.
+    pub fn find(contents: &Contents, order: &OrderedBackup) -> Option<Ready> {
+        let (asked_us, newest) = (order.created_ms * 1000, contents.histories().pop()?);
+        let spans =
+            contents.spans.iter().filter(|span| span.table_id == order.table_id && span.history == newest.number);
+        let mut reaches = Vec::from_iter(spans.flat_map(|span| contents.reaches(span)));
+        reaches.retain(|reach| reach.base.from_us <= reach.until_us);
+        let exact = reaches.iter().rfind(|reach| reach.base.from_us <= asked_us && asked_us <= reach.until_us);
+        let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > asked_us))?;
+        let mut changes = Changes::default();
+        changes.add(contents, reach, asked_us.max(reach.base.from_us));
+        let pieces = contents.pieces_from(reach.span, reach.span.first_piece).to_vec();
+        Some(Ready { id: order.id.clone(), asked_us, changes, pieces })
+    }
+
+    fn source(&self) -> &Source {
+        &self.changes.sources[0]
+    }
+}
+
+struct Replayed<'a> {
+    archive: &'a Archive,
+    ready: &'a Ready,
+}
+
+#[async_trait::async_trait]
+impl Amendments for Replayed<'_> {
+    async fn records(&self, partitions: Range<u32>) -> Result<Option<Vec<Record>>> {
+        let (mut pass, mut batch) = (self.ready.changes.pass(self.archive, ADVICE), Batch::default());
+        let width = width(self.ready.source().span.partitions);
+        let is_meant = |key: &[u8]| partitions.contains(&((position_of(key) / width) as u32));
+        while !pass.is_complete() {
+            pass.step(|_, change| {
+                if is_meant(&change.key.partition_key) {
+                    batch.add(change);
+                }
+            })
+            .await?;
+            if batch.bytes > MEMORY_BYTES && partitions.len() > 1 {
+                return Ok(None);
+            }
+        }
+        Ok(Some(batch.into_records()))
+    }
+}
+
+impl Archive {
+    /// The backup's `started` is the time of its state.
+    pub(super) async fn make_ordered(&self, ready: &Ready) -> Result<Summary> {
+        let Source { span, base, time_us } = ready.source();
+        if let Some(doubt) = span.doubt_at(*time_us).map(Doubted::of) {
+            refuse!(
+                Incomplete,
+                "the cluster's clocks were wrong or did not agree {doubt}, so the state at the call is unknown; \
+                 correct them and try again, or use `dynamo backup create`"
+            );
+        }
+        if self.has_changed_late(ready).await? {
+            refuse!(
+                Incomplete,
+                "the archiver could read the table only by {:.0}, and it may have changed over a minute after the \
+                 call; switch its recovery on with UpdateContinuousBackups, so that a backup has the state at its call",
+                timestamp(*time_us)
+            );
+        }
+        let (time, replayed) = (timestamp(*time_us), Replayed { archive: self, ready });
+        self.inner.amend(&base.backup, span.table_id, (&ready.id, time), &replayed).await
+    }
+
+    pub(super) async fn has_changed_late(&self, ready: &Ready) -> Result<bool> {
+        let (Source { span, time_us, .. }, limit_us) = (ready.source(), ready.asked_us + LATE_US);
+        if *time_us <= limit_us {
+            return Ok(false);
+        }
+        // The logs have no change from before the span's first round.
+        if ready.pieces.iter().map(|name| name.first_us()).find(|us| *us > 0).is_none_or(|us| us > limit_us) {
+            return Ok(true);
+        }
+        let mut reader = Reader::new(self, ready.pieces.clone());
+        while let Some((name, piece)) = reader.next().await? {
+            let piece = piece.map_err(|flaw| self.inner.unusable(&name.object(), flaw, ADVICE))?;
+            let runs = piece.spans.iter().filter(|its| its.span.0 == span.id).flat_map(|its| &its.runs);
+            if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
+                return Ok(true);
+            } else if piece.until_us >= *time_us {
+                return Ok(false);
+            }
+        }
+        Err(Error::Damaged(format!("a piece in {} is missing: {ADVICE}", self.inner.location)))
+    }
+}

@@ -1,0 +1,199 @@
+//! Reads pieces in their order, and joins old ones into *bundles*.
+//!
+//! A round adds a piece even if no table has changed. With bundles, an archive has about one object for each day and
+//! each few MiB of changes, besides the pieces of the last two hours.
+
+use std::collections::BTreeSet;
+
+use dynamo_item::{clock::AHEAD_US, codec::Codec};
+use dynamo_table_layer::archive::Piece;
+use futures_util::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
+
+use super::{
+    Archive,
+    contents::Contents,
+    format::{Bundle, PIECES, PieceName},
+};
+use crate::{
+    error::Result,
+    format::Flaw,
+    tasks::{SMALL, compute},
+};
+
+const HOUR_US: u64 = 3600 * 1_000_000;
+const DAY_US: u64 = 24 * HOUR_US;
+/// A bundle of this plain size takes no more pieces. Nor is a piece bundled that has a quarter of it when compressed.
+const FULL_BYTES: u64 = 8 << 20;
+/// One upkeep reads so many at most, because backups wait for it.
+const JOINED_MAX: usize = 20_000;
+
+/// The pieces of an archive, without those that a bundle has.
+#[derive(Default)]
+pub(super) struct Listing {
+    /// In order.
+    pub names: Vec<PieceName>,
+    /// Those that are not worth joining.
+    pub large: BTreeSet<PieceName>,
+    /// Those that are in a bundle, and not deleted yet.
+    pub bundled: Vec<PieceName>,
+    pub bytes: u64,
+}
+
+type Read = (PieceName, Result<Result<Piece, Flaw>>);
+
+/// Goes on in a bundle when that has replaced the next piece.
+pub(super) struct Reader<'a> {
+    archive: &'a Archive,
+    /// Those that it was asked for.
+    wanted: Vec<PieceName>,
+    reads: BoxStream<'a, Read>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(archive: &'a Archive, wanted: Vec<PieceName>) -> Self {
+        Self { archive, reads: archive.read_all(wanted.clone()), wanted }
+    }
+
+    pub async fn next(&mut self) -> Result<Option<(PieceName, Result<Piece, Flaw>)>> {
+        loop {
+            let Some((name, piece)) = self.reads.next().await else { return Ok(None) };
+            let piece = piece?;
+            if piece != Err(Flaw::Missing) {
+                return Ok(Some((name, piece)));
+            }
+            let mut names = self.archive.list_pieces().await?.names;
+            let is_wanted = |its: &PieceName| {
+                let first = self.wanted.get(self.wanted.partition_point(|wanted| wanted.last < its.number));
+                its.last >= name.number && first.is_some_and(|wanted| wanted.number <= its.last)
+            };
+            names.retain(is_wanted);
+            if !names.first().is_some_and(|first| first.contains(name)) {
+                return Ok(Some((name, piece)));
+            }
+            self.reads = self.archive.read_all(names);
+        }
+    }
+}
+
+impl Archive {
+    fn read_all(&self, names: Vec<PieceName>) -> BoxStream<'_, Read> {
+        let read = move |name: PieceName| async move {
+            let piece = async {
+                let content = self.inner.get(&name.object()).await?;
+                Ok(compute(move || name.unpack(&content.ok_or(Flaw::Missing)?)).await)
+            };
+            (name, piece.await)
+        };
+        stream::iter(names).map(read).buffered(SMALL / 2).boxed()
+    }
+
+    pub(super) async fn list_pieces(&self) -> Result<Listing> {
+        let (mut listing, objects) = (Listing::default(), self.inner.location.list(PIECES).await?);
+        let mut found =
+            Vec::from_iter(objects.iter().filter_map(|its| Some((PieceName::parse(&its.name)?, its.bytes))));
+        // A bundle comes before the pieces that it has.
+        found.sort_unstable_by_key(|(name, _)| (name.number, std::cmp::Reverse((name.last, name.bundle.is_some()))));
+        let mut bundle: Option<PieceName> = None;
+        for (name, bytes) in found {
+            listing.bytes += bytes;
+            if bundle.is_some_and(|bundle| bundle.contains(name)) {
+                listing.bundled.push(name);
+                continue;
+            }
+            bundle = name.bundle.map(|_| name).or(bundle);
+            listing.names.push(name);
+            if name.bundle.map_or(4 * bytes, |its| its.plain_bytes) >= FULL_BYTES {
+                listing.large.insert(name);
+            }
+        }
+        listing.names.sort_unstable();
+        Ok(listing)
+    }
+
+    /// Joins the pieces that are over an hour old: by the day if that is over, and otherwise by the hour.
+    pub(super) async fn bundle(&self, contents: &Contents) -> Result<()> {
+        let mut left = JOINED_MAX;
+        for group in groups(contents) {
+            if left == 0 {
+                break;
+            }
+            left = left.saturating_sub(group.len());
+            self.bundle_group(group).await?;
+        }
+        let listing = self.list_pieces().await?;
+        self.inner.delete_all(&Vec::from_iter(listing.bundled.iter().map(|name| name.object()))).await
+    }
+
+    async fn bundle_group(&self, group: &[PieceName]) -> Result<()> {
+        let mut reads = self.read_all(group.to_vec());
+        let (mut names, mut joined, mut bytes) = (Vec::new(), Piece::default(), 0);
+        for same in group.chunk_by(|one, next| next.number <= one.last).collect::<Vec<_>>() {
+            let mut pieces = Vec::new();
+            for (_, piece) in reads.by_ref().take(same.len()).collect::<Vec<_>>().await {
+                pieces.extend(piece?.ok());
+            }
+            // A damaged piece stays as it is, for `verify` to report.
+            let is_whole = pieces.len() == same.len();
+            if is_whole {
+                let runs = pieces.iter().flat_map(|piece| &piece.spans).flat_map(|span| &span.runs);
+                bytes += runs.map(|run| run.encode().len() as u64).sum::<u64>();
+                joined = pieces.into_iter().fold(joined, Piece::join);
+                names.extend(same);
+            }
+            if !is_whole || bytes >= FULL_BYTES || same.last() == group.last() {
+                self.store_bundle(&std::mem::take(&mut names), std::mem::take(&mut joined), bytes).await?;
+                bytes = 0;
+            }
+        }
+        Ok(())
+    }
+
+    async fn store_bundle(&self, names: &[PieceName], piece: Piece, plain_bytes: u64) -> Result<()> {
+        let (Some(first), Some(last)) = (names.first(), names.iter().map(|name| name.last).max()) else {
+            return Ok(());
+        };
+        if first.last == last && (first.bundle.is_some() || plain_bytes < FULL_BYTES) {
+            return Ok(());
+        }
+        let from_us = names.iter().map(|name| name.first_us()).find(|us| *us > 0).unwrap_or(0);
+        let bundle = Some(Bundle { from_us, plain_bytes });
+        let name = PieceName { number: first.number, last, until_us: piece.until_us, run: rand::random(), bundle };
+        self.inner.put(&name.object(), compute(move || name.pack(&piece)).await).await
+    }
+}
+
+/// The runs of pieces to join. None crosses a missing piece, a leap of the time, a base, or either end of a span. So
+/// the names still show which times can be restored, and `prune` can delete by the base.
+fn groups(contents: &Contents) -> Vec<&[PieceName]> {
+    let borders = contents
+        .spans
+        .iter()
+        .flat_map(|span| span.bases.iter().map(|base| base.first_piece).chain([span.first_piece, span.end_piece()]));
+    let (borders, names) = (BTreeSet::from_iter(borders), &contents.pieces.names);
+    let (old_us, newest) = (contents.until_us().saturating_sub(HOUR_US), contents.histories().pop());
+    let is_old =
+        |name: &PieceName| name.until_us < old_us || newest.as_ref().is_some_and(|its| name.last < its.pieces.start);
+    let old = names.iter().take_while(|name| is_old(name)).count().min(names.len().saturating_sub(1));
+    let period = |us: u64| if us / DAY_US < old_us / DAY_US { us / DAY_US * DAY_US } else { us / HOUR_US * HOUR_US };
+    let (mut groups, mut start, mut time_us) = (Vec::new(), 0, names.first().map_or(0, |name| name.until_us));
+    for at in 1..=old {
+        let (before, name) = (names[at - 1], names[at]);
+        // Two pieces with one number stay together. One in the middle of a round has no time.
+        let is_repeat = name.number <= before.last;
+        let leaps = name.until_us > 0
+            && (name.first_us().abs_diff(time_us) >= AHEAD_US / 2 || period(name.until_us) != period(time_us));
+        let is_large = [before, name].iter().any(|its| contents.pieces.large.contains(its));
+        if !is_repeat
+            && (at == old || name.number > before.last + 1 || borders.contains(&name.number) || leaps || is_large)
+        {
+            groups.push(&names[start..at]);
+            start = at;
+        }
+        time_us = if name.until_us > 0 { name.until_us } else { time_us };
+    }
+    groups.retain(|group| group.first().zip(group.last()).is_some_and(|(first, last)| first.last < last.number));
+    groups
+}

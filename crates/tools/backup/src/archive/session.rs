@@ -1,0 +1,531 @@
+//! A session of the archiver: follows the tables' logs, stores a piece after each round, and starts the
+//! [jobs](super::jobs). It ends with any failure.
+
+use std::{collections::VecDeque, time::Duration};
+
+use dynamo_client::Records;
+use dynamo_dynamodb_server::recovery::{Done, OrderedTable, Orders, Report};
+use dynamo_item::{TableId, clock::AHEAD_US, codec::Codec, log::archive::OPEN};
+use dynamo_table_layer::archive::{
+    ClockReport, Collect, Collected, Collector, Piece, Round, SpanEnd,
+    desk::{BackupStage, OrderedBackup},
+};
+use dynamo_wire::v1::{ArchiveRequest, archive_request::Call};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
+
+use super::{
+    Archive, Archiver, Ending,
+    archiver::{RETRY, TICK},
+    contents::{Contents, Doubted},
+    format::{Base, End, PieceName, Span},
+    history::History,
+    jobs::{Finished, Lane, NewBase, Worker, size_in},
+    ordered::Ready,
+    timestamp,
+    transfers::Transfers,
+};
+use crate::{
+    Error, Refusal,
+    cluster::{ClusterIdentity, bad_answer},
+    error::Result,
+    tasks::compute,
+};
+
+/// What each table adds to the time between two reports.
+const TICK_PER_TABLE: Duration = Duration::from_millis(4);
+/// The time between two reports while a job runs, so that a short one is soon followed by the next step.
+const TICK_WORKING: Duration = Duration::from_millis(200);
+const PRUNE_EVERY: Duration = Duration::from_secs(3600);
+/// The partitions that it asks at once. Each answer has a few MiB at most.
+const CALLS: usize = 16;
+/// A round stores a piece as soon as it holds this much.
+const PIECE_BYTES: usize = 16 << 20;
+/// So many rounds follow each other without a pause while a new span can't have its base yet.
+const QUICK_ROUNDS: u32 = 5;
+
+async fn collect(cluster: Records, request: Collect, archived_us: u64) -> Result<(u16, (Collected, ClockReport))> {
+    let call = ArchiveRequest { call: Some(Call::Collect(request.encode())), archived_us };
+    let response = cluster.archive(call, Some(request.partition)).await?;
+    let answer = Collected::decode(response.answer).filter(|answer| answer.logs.len() == request.logs.len());
+    let report =
+        if response.clock.is_empty() { Some(ClockReport::default()) } else { ClockReport::decode(response.clock) };
+    Ok((request.partition, answer.zip(report).ok_or_else(|| bad_answer("unreadable changes"))?))
+}
+
+fn is_wanted(backup: &OrderedBackup) -> bool {
+    backup.stage == BackupStage::Creating
+}
+
+fn replaced(other: &str) -> Error {
+    Error::Busy(format!(
+        "{other} has taken the location over: this archiver stops, and what it has stored stays; give this cluster \
+         another location"
+    ))
+}
+
+pub(super) struct Session<'a> {
+    archiver: &'a Archiver,
+    worker: Worker,
+    cluster: ClusterIdentity,
+    partitions: u32,
+    contents: Contents,
+    collector: Collector,
+    /// Whether its reports count as signs of life. After a failure they do so only once it has got through a step.
+    /// Otherwise an archiver that can read its location, and not write to it, would seem to work.
+    is_working: bool,
+    /// What the next report has to say.
+    are_windows_new: bool,
+    done: Vec<Done>,
+    failed: Vec<(String, String)>,
+    /// For backups, and for restores.
+    lanes: [Lane; 2],
+    transfers: Transfers<'a>,
+    new_base: Option<NewBase>,
+    round_at: Instant,
+    quick_rounds: u32,
+    prune_at: Instant,
+}
+
+impl<'a> Session<'a> {
+    pub async fn new(
+        archiver: &'a Archiver,
+        archive: &Archive,
+        cluster: ClusterIdentity,
+        partitions: u32,
+    ) -> Result<Self> {
+        let (contents, (done, failed, lanes, new_base)) = (archive.contents().await?, Default::default());
+        Ok(Session {
+            worker: Worker { archive: archive.clone(), cluster: archiver.cluster.clone() },
+            archiver,
+            cluster,
+            partitions,
+            collector: Collector::new(partitions, contents.until_us()),
+            contents,
+            is_working: !archiver.has_failed,
+            are_windows_new: true,
+            transfers: Transfers::new(archiver, archive.clone()),
+            done,
+            failed,
+            lanes,
+            new_base,
+            round_at: Instant::now(),
+            quick_rounds: QUICK_ROUNDS,
+            prune_at: Instant::now() + RETRY,
+        })
+    }
+
+    pub async fn run(mut self, stop: &mut watch::Receiver<bool>) -> Result<()> {
+        self.resume().await?;
+        while !*stop.borrow() {
+            let until = self.step().await?;
+            self.is_working = true;
+            tokio::select! {
+                () = sleep_until(until) => {}
+                Ok(()) = stop.changed() => {}
+            }
+        }
+        // No write that was acknowledged before a round has a later time than that round's clock.
+        let mut needed_us = None;
+        while self.live().next().is_some() && needed_us.is_none_or(|us| self.contents.until_us() < us) {
+            self.report().await?;
+            let clock_us = self.round().await?;
+            needed_us = needed_us.or(Some(clock_us));
+            sleep(TICK_WORKING / 2).await;
+        }
+        self.is_working = true;
+        self.report().await.map(drop)
+    }
+
+    fn tell(&self, sentence: String) {
+        (self.archiver.options.tell)(sentence);
+    }
+
+    fn live(&self) -> impl Iterator<Item = &Span> {
+        self.contents.spans.iter().filter(|span| span.end.is_none())
+    }
+
+    /// The history that new spans join, unless they begin a new one.
+    fn history(&self) -> Option<History> {
+        self.contents.histories().pop().filter(|newest| newest.cluster == self.cluster && newest.ending.is_none())
+    }
+
+    async fn resume(&mut self) -> Result<()> {
+        // `prune` could change the numbers that only follow from the other spans.
+        for id in std::mem::take(&mut self.contents.unnumbered) {
+            let span = self.contents.spans.iter().find(|span| span.id == id).expect("it was read");
+            self.worker.archive.write_span(span).await?;
+        }
+        let Some(newest) = self.contents.histories().pop() else { return Ok(()) };
+        if newest.cluster != self.cluster && self.archiver.replaces.as_ref() != Some(&newest.cluster) {
+            return Err(replaced(&format!("the cluster {}", newest.cluster)));
+        }
+        let is_other = newest.cluster != self.cluster || self.live().any(|span| span.partitions != self.partitions);
+        if let Some(reason) = is_other.then_some(Ending::OtherCluster).or(newest.ending) {
+            return self.fork(reason).await;
+        }
+        for span in self.contents.spans.iter().filter(|span| span.end.is_none()) {
+            self.collector.follow(TableId(span.id), TableId(span.table_id), span.losses, false);
+        }
+        Ok(())
+    }
+
+    /// Ends the newest history. The next span begins a new one.
+    async fn fork(&mut self, reason: Ending) -> Result<()> {
+        for id in Vec::from_iter(self.live().map(|span| span.id)) {
+            self.end(id, reason).await?;
+        }
+        self.collector.fork();
+        Ok(())
+    }
+
+    /// Returns when the next step is due.
+    async fn step(&mut self) -> Result<Instant> {
+        self.reap();
+        let orders = self.report().await?;
+        // All pieces are stored, and this archiver was still the cluster's afterwards.
+        self.collector.confirm();
+        self.follow(&orders).await?;
+        self.start_jobs(&orders);
+        self.transfers.follow(&orders, &self.contents);
+        if !self.collector.is_idle() && Instant::now() >= self.round_at {
+            self.round_at = Instant::now() + self.archiver.options.every;
+            return self.round().await.map(|_| Instant::now());
+        }
+        let tick = if orders.backups.is_empty() && self.transfers.are_idle() && self.lanes.iter().all(Lane::is_free) {
+            TICK
+        } else {
+            TICK_WORKING
+        };
+        let tick_at = Instant::now() + tick + TICK_PER_TABLE * orders.tables.len() as u32;
+        Ok(if self.collector.is_idle() { tick_at } else { tick_at.min(self.round_at) })
+    }
+
+    async fn report(&mut self) -> Result<Orders> {
+        let (done, failed) = (std::mem::take(&mut self.done), std::mem::take(&mut self.failed));
+        let mut report = Report { is_loaded: self.is_working, done, failed, ..self.archiver.report.clone() };
+        report.state.until_us = Some(self.contents.until_us()).filter(|us| *us > 0 && self.live().next().is_some());
+        report.transfers = self.transfers.states();
+        if self.is_working && std::mem::take(&mut self.are_windows_new) {
+            report.windows = Some(self.contents.windows());
+        }
+        self.archiver.send(&report).await
+    }
+
+    /// Stores a new or changed span.
+    async fn save(&mut self, span: Span) -> Result<()> {
+        self.worker.archive.write_span(&span).await?;
+        match self.contents.spans.iter_mut().find(|its| its.id == span.id) {
+            Some(known) => *known = span,
+            None => self.contents.spans.push(span),
+        }
+        self.are_windows_new = true;
+        Ok(())
+    }
+
+    /// The next piece will not have the span.
+    async fn end(&mut self, id: u64, reason: Ending) -> Result<()> {
+        let Some(span) = self.live().find(|span| span.id == id).cloned() else { return Ok(()) };
+        if !span.is_for_backup {
+            self.tell(format!("history {} of the table {} ends here, because {reason}", span.history, span.table));
+        }
+        self.collector.leave(TableId(id));
+        self.save(Span { end: Some(End { piece: self.contents.next_piece(), reason }), ..span }).await
+    }
+
+    /// Begins and ends spans as the tables want it. A deleted table's span ends when its logs are read.
+    async fn follow(&mut self, orders: &Orders) -> Result<()> {
+        if self.history().is_some_and(|history| orders.losses > history.losses) {
+            self.fork(Ending::Loss).await?;
+        }
+        let options = &self.archiver.options;
+        for table in orders.tables.iter().filter(|table| table.restore.is_none()) {
+            let asked_seconds = table.recovery_days.map(|days| u64::from(days) * 24 * 3600);
+            let keep_seconds = asked_seconds.or(options.all_tables.then_some(options.keep.as_secs()));
+            let has_order = orders.backups.iter().any(|its| its.table_id == table.id && is_wanted(its));
+            let known = self.live().find(|span| span.table_id == table.id).cloned();
+            let mut span = match &known {
+                None if keep_seconds.is_none() && !has_order => continue,
+                Some(span) if keep_seconds.is_none() && !has_order => {
+                    self.end(span.id, Ending::SwitchedOff).await?;
+                    continue;
+                }
+                Some(span) => span.clone(),
+                None => self.begin(table, orders.losses),
+            };
+            span.is_for_backup &= keep_seconds.is_none();
+            span.keep_seconds = keep_seconds.unwrap_or(span.keep_seconds);
+            (span.definition, span.encryption) = (table.template.clone(), table.encryption.clone());
+            if known.as_ref() != Some(&span) {
+                self.save(span).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, table: &OrderedTable, losses: u64) -> Span {
+        let next = self.contents.histories().pop().map_or(1, |newest| newest.number + 1);
+        let (history, losses) = self.history().map_or((next, losses), |history| (history.number, history.losses));
+        let id = TableId::of_span(rand::random());
+        self.collector.follow(id, TableId(table.id), losses, true);
+        (self.round_at, self.quick_rounds) = (Instant::now(), QUICK_ROUNDS);
+        Span {
+            id: id.0,
+            history,
+            cluster: self.cluster.name.clone(),
+            cluster_id: self.cluster.id.clone(),
+            partitions: self.partitions,
+            losses,
+            table: table.name.clone(),
+            table_id: table.id,
+            table_created_ms: table.created_ms,
+            first_piece: self.contents.next_piece(),
+            is_for_backup: true,
+            ..Span::default()
+        }
+    }
+
+    /// Another cluster's archiver ends all spans when it takes the location over. In an emptied location, no restore
+    /// could use further pieces.
+    async fn check_is_not_replaced(&self) -> Result<()> {
+        let Some(own) = self.live().next() else { return Ok(()) };
+        let Some(stored) = self.worker.archive.inner.get(&own.object()).await? else {
+            let message = format!(
+                "{} has lost the archive of the table {}: this archiver stops, and the cluster has its data; find out \
+                 what deletes objects there, and then make a backup and start the archiver again",
+                self.worker.archive.outer.location, own.table
+            );
+            return Err(Error::Refused(Refusal::NoRepository, message));
+        };
+        let end = Span::decode(&stored).ok().and_then(|span| span.end);
+        if end.is_some_and(|end| end.reason == Ending::OtherCluster) {
+            Err(replaced("another cluster"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The spans must have the doubts of a round before its piece makes their times restorable.
+    async fn save_doubts(&mut self, round: &Round) -> Result<()> {
+        let history = self.history().filter(|_| round.ahead_us > 0);
+        let lead = history.map(|history| self.contents.doubt_of_lead(&history, round.clock_us, round.ahead_us));
+        let mut newest = None;
+        for mut span in Vec::from_iter(self.live().cloned()) {
+            let (before, begun_us) =
+                (span.doubts.clone(), span.bases.first().map_or(round.piece.until_us, |its| its.from_us));
+            // The partitions report an open doubt again, or its end.
+            let open = span.doubts.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
+            let has_ended = !round.piece.spans.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
+            let open = open.map(|from_us| (from_us, if has_ended { round.clock_us } else { OPEN }));
+            let doubts = round.doubts.iter().copied().chain(open).chain(lead);
+            span.add_doubts(doubts.filter(|(_, until_us)| *until_us >= begun_us));
+            if span.doubts != before {
+                newest = span.doubts.last().copied().or(newest);
+                self.save(span).await?;
+            }
+        }
+        if let Some(doubt) = newest.map(Doubted::of) {
+            self.tell(format!(
+                "the clocks are in doubt {doubt}: a restore to such a time is refused; see `dynamo status`"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the round's clock.
+    async fn round(&mut self) -> Result<u64> {
+        self.check_is_not_replaced().await?;
+        let (mut waiting, mut calls) =
+            (VecDeque::from_iter((0..self.partitions).map(|it| it as u16)), FuturesUnordered::new());
+        loop {
+            while let Some(partition) = waiting.pop_front_if(|_| calls.len() < CALLS) {
+                let (request, archived_us) = (self.collector.request(partition), self.collector.archived_us());
+                calls.push(collect(self.worker.cluster.clone(), request, archived_us));
+            }
+            let Some((partition, collected)) = calls.next().await.transpose()? else { break };
+            if !self.collector.on_collected(partition, collected) {
+                waiting.push_back(partition);
+            }
+            if self.collector.bytes() >= PIECE_BYTES {
+                let piece = self.collector.take_piece();
+                self.store(piece).await?;
+            }
+        }
+        let round = self.collector.end_round();
+        self.save_doubts(&round).await?;
+        let Round { piece, clock_us, ended, .. } = round;
+        let reason = |why| match why {
+            SpanEnd::Deleted => Ending::Deleted,
+            SpanEnd::Overflow => Ending::Overflow,
+            SpanEnd::Loss => Ending::Loss,
+            SpanEnd::Rollback => Ending::Rollback,
+            SpanEnd::Clock => Ending::Clock,
+        };
+        let (inside, outside): (Vec<_>, Vec<_>) =
+            ended.into_iter().partition(|(span, _)| piece.spans.iter().any(|its| its.span == *span));
+        for (span, why) in outside {
+            self.end(span.0, reason(why)).await?;
+        }
+        if !piece.spans.is_empty() {
+            self.store(piece).await?;
+        }
+        if let Some(base) = self.new_base.take() {
+            self.add_base(base, clock_us).await?;
+        }
+        for (span, why) in inside {
+            self.end(span.0, reason(why)).await?;
+        }
+        if self.quick_rounds > 0 && self.live().any(|span| self.collector.mark(TableId(span.id)).is_none()) {
+            (self.round_at, self.quick_rounds) = (Instant::now(), self.quick_rounds - 1);
+        }
+        Ok(clock_us)
+    }
+
+    async fn store(&mut self, piece: Piece) -> Result<()> {
+        let name = PieceName::new(self.contents.next_piece(), piece.until_us);
+        self.worker.archive.inner.put(&name.object(), compute(move || name.pack(&piece)).await).await?;
+        let until_us = self.contents.until_us();
+        let opens = |base: &Base| until_us < base.from_us && base.from_us <= name.until_us;
+        let opens_window = self.live().filter_map(|span| span.bases.last()).any(opens);
+        self.are_windows_new |= opens_window;
+        self.contents.pieces.names.push(name);
+        Ok(())
+    }
+
+    async fn add_base(&mut self, NewBase { backup, first_piece, marks }: NewBase, from_us: u64) -> Result<()> {
+        self.contents.good.insert(backup.id.clone());
+        for (id, positions) in marks {
+            let found = self.live().find(|span| span.id == id && size_in(&backup, span.table_id).is_some());
+            let Some(mut span) = found.cloned() else { continue };
+            if self.contents.reaches(&span).is_empty() && !span.is_for_backup {
+                self.tell(format!(
+                    "the table {} can be restored from {:.0} on",
+                    span.table,
+                    timestamp(from_us + 999_999)
+                ));
+            }
+            span.bases.retain(|base| {
+                self.contents.good.contains(&base.backup)
+                    || self.contents.backups.iter().any(|its| its.id == base.backup)
+            });
+            span.bases.push(Base { backup: backup.id.clone(), first_piece, positions, from_us });
+            self.save(span).await?;
+        }
+        // Only the next round reaches the base's time.
+        self.round_at = Instant::now();
+        Ok(())
+    }
+
+    fn reap(&mut self) {
+        for result in self.lanes.each_mut().map(Lane::reap).into_iter().flatten() {
+            match result {
+                Ok(Finished::Base(base)) => (self.new_base, self.round_at) = (Some(base), Instant::now()),
+                Ok(Finished::Order(done)) => {
+                    self.tell(match &done {
+                        Done::Restore { table, failure: None, .. } => format!("the table {table} is restored"),
+                        Done::Restore { table, failure: Some(why), .. } => {
+                            format!("the table {table} is not restored: {why}")
+                        }
+                        Done::Backup { id, .. } | Done::NoBackup(id) => format!("the backup {id} is finished"),
+                    });
+                    if matches!(done, Done::Restore { failure: Some(_), .. }) {
+                        // It may have met damage, which the listing after a pruning shows.
+                        self.prune_at = Instant::now();
+                    }
+                    self.done.push(done);
+                }
+                Ok(Finished::Failed(id, why)) => {
+                    self.tell(format!("the backup {id} has failed: {why}"));
+                    self.failed.push((id, why));
+                    self.prune_at = Instant::now();
+                }
+                Ok(Finished::Pruned(found, removed)) => {
+                    self.on_pruned(*found);
+                    match removed {
+                        Ok(removed) => self.done.extend(removed.into_iter().map(Done::NoBackup)),
+                        Err(error) => self.tell_of_failed_job(&error),
+                    }
+                }
+                Err(error) => self.tell_of_failed_job(&error),
+            }
+        }
+    }
+
+    fn tell_of_failed_job(&self, error: &Error) {
+        self.tell(format!("{error}. The archiver goes on, and tries that again"));
+    }
+
+    /// Forgets what is gone. The listing is older than the last pieces and spans.
+    fn on_pruned(&mut self, found: Contents) {
+        let whole = Vec::from_iter(self.live().filter(|span| self.contents.usable_base(span).is_some()).cloned());
+        let (own, last) = (&mut self.contents, found.pieces.names.last().map(|name| name.last));
+        let newer = std::mem::replace(&mut own.pieces, found.pieces).names.into_iter();
+        own.pieces.names.extend(newer.filter(|name| Some(name.number) > last));
+        own.spans.retain(|span| span.end.is_none() || found.spans.iter().any(|its| its.id == span.id));
+        (own.backups, own.good, self.are_windows_new) = (found.backups, found.good, true);
+        for span in whole.iter().filter(|span| self.contents.usable_base(span).is_none()) {
+            self.tell(format!(
+                "the archive of the table {} has lost objects, so it has a gap until a new backup has ended: find out \
+                 what deletes objects there, and run `dynamo backup verify`",
+                span.table
+            ));
+        }
+    }
+
+    fn start_jobs(&mut self, orders: &Orders) {
+        let restores = orders.tables.iter().filter_map(|table| Some((table, table.restore.as_ref()?)));
+        let restores =
+            Vec::from_iter(restores.filter(|(_, restore)| restore.failure.is_none() && restore.import().is_none()));
+        if self.lanes[1].is_free() && !restores.is_empty() {
+            // By chance, so that one that keeps failing does not hold up the others.
+            let (table, restore) = restores[rand::random_range(0..restores.len())];
+            self.lanes[1].start(self.worker.clone().restore(table.clone(), restore.clone()));
+        }
+        if !self.lanes[0].is_free() || self.new_base.is_some() && !self.collector.is_idle() {
+            return;
+        }
+        let (wanted, unwanted): (Vec<_>, Vec<_>) = orders.backups.iter().partition(|backup| is_wanted(backup));
+        let ready = wanted.iter().find_map(|order| Ready::find(&self.contents, order));
+        for order in wanted.iter().filter(|_| ready.is_none()) {
+            let has_span = self.live().any(|span| span.table_id == order.table_id);
+            if !has_span || order.created_ms > orders.now_ms + AHEAD_US / 1000 {
+                let why = if has_span { "the cluster's time has gone back" } else { "its table was deleted first" };
+                self.failed.push((order.id.clone(), why.to_owned()));
+            } else if order.created_ms <= orders.now_ms && order.created_ms * 1000 > self.contents.until_us() {
+                self.round_at = self.round_at.min(Instant::now() + TICK_WORKING / 2);
+            }
+        }
+        let (worker, due) = (self.worker.clone(), self.due_for_base(orders));
+        if let Some(ready) = ready.filter(|_| due.iter().all(|(_, (id, _))| self.has_base(*id))) {
+            self.lanes[0].start(worker.ordered_backup(ready));
+        } else if !due.is_empty() {
+            let (tables, marks) = due.into_iter().unzip();
+            self.lanes[0].start(worker.base(tables, self.contents.next_piece(), marks));
+        } else if wanted.is_empty() && (!unwanted.is_empty() || Instant::now() >= self.prune_at) {
+            self.prune_at = Instant::now() + PRUNE_EVERY.min(self.archiver.options.base_every);
+            let unwanted = unwanted.into_iter().map(|backup| backup.id.clone()).collect();
+            self.lanes[0].start(worker.prune(timestamp(orders.now_ms * 1000), unwanted));
+        }
+    }
+
+    fn has_base(&self, span: u64) -> bool {
+        self.live().any(|its| its.id == span && !its.bases.is_empty())
+    }
+
+    /// The tables that need a backup, each with its span and mark. Those that would need one soon come along.
+    fn due_for_base(&self, orders: &Orders) -> Vec<(String, (u64, Vec<u64>))> {
+        let every_us = self.archiver.options.base_every.as_micros() as u64;
+        let age_us = |span: &Span| {
+            let base = self.contents.usable_base(span);
+            base.map_or(u64::MAX, |base| (orders.now_ms * 1000).saturating_sub(base.from_us))
+        };
+        let listed = self.live().filter(|span| orders.tables.iter().any(|table| table.id == span.table_id));
+        let ready = Vec::from_iter(listed.filter_map(|span| Some((span, self.collector.mark(TableId(span.id))?))));
+        let is_due = ready.iter().any(|(span, _)| age_us(span) >= every_us);
+        let chosen = ready.into_iter().filter(|(span, _)| is_due && age_us(span) >= every_us / 2);
+        chosen.map(|(span, mark)| (span.table.clone(), (span.id, mark))).collect()
+    }
+}

@@ -1,0 +1,167 @@
+//! Verifies and prunes an archive. Both need no cluster, and may run beside the archiver.
+
+use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
+
+use dynamo_item::TableId;
+use dynamo_table_layer::archive::{Break, Replay};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::{
+    Archive, Ending,
+    contents::Contents,
+    format::{BASE, Span},
+    microseconds,
+    pieces::Reader,
+    timestamp,
+};
+use crate::{
+    AffectedKey, Damage, Phase, PruneOptions, Pruned, State, Summary, Verified, error::Result, format::Flaw,
+    progress::Meter,
+};
+
+/// A base that no span names stays this long, because the archiver may be about to name it.
+const ORPHAN_US: u64 = 24 * 3600 * 1_000_000;
+
+/// What `prune` did in an archive.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct ArchivePruned {
+    /// The number of deleted pieces.
+    pub pieces: u64,
+    /// Its backups.
+    pub backups: Pruned,
+}
+
+impl Archive {
+    /// Reads all backups and pieces back, and checks that no span lacks a change. Adds the findings to `verified`.
+    pub async fn verify(&self, affected: &(dyn Fn(AffectedKey) + Sync), verified: &mut Verified) -> Result<()> {
+        let (archive, contents) =
+            (Archive { inner: self.inner.with_new_counters(), ..self.clone() }, self.contents().await?);
+        let has_base = contents.backups.iter().any(|backup| backup.state != State::Unfinished);
+        let own = if has_base { self.inner.verify(None, affected).await? } else { self.inner.verify_ledger().await? };
+        let inside = |damage: Damage| Damage { object: format!("archive/{}", damage.object), ..damage };
+        verified.damage.extend(own.damage.into_iter().map(inside));
+        verified.backups.extend(own.backups);
+        verified.warnings.extend(own.warnings);
+        (verified.parts, verified.read_bytes) = (verified.parts + own.parts, verified.read_bytes + own.read_bytes);
+        let mut note = |object: &str, problem: String| {
+            let (backup, object) = ("archive".to_owned(), format!("archive/{object}"));
+            verified.damage.push(Damage { backup, object, problem, keys: 0, named: false, lost: true });
+        };
+        contents.unreadable.iter().for_each(|(object, flaw)| note(object, flaw.to_string()));
+        for reach in contents.spans.iter().flat_map(|span| contents.joined(span)) {
+            if reach.ending == Some(Ending::Damage) {
+                note(
+                    &reach.span.object(),
+                    format!("lacks pieces of {} after {:.0}", reach.span.table, timestamp(reach.until_us)),
+                );
+            }
+        }
+        archive.verify_pieces(&contents, &mut note).await?;
+        verified.pieces = contents.pieces.names.len() as u64;
+        verified.read_bytes += archive.inner.read_bytes.load(Relaxed);
+        Ok(())
+    }
+
+    /// Replays each span from each of its bases on, as a restore would.
+    async fn verify_pieces(&self, contents: &Contents, note: &mut (dyn FnMut(&str, String) + Send)) -> Result<()> {
+        let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.pieces.names.len() as u64);
+        let mut replays: Vec<(&Span, Option<Replay>)> = contents.spans.iter().map(|span| (span, None)).collect();
+        let (mut pieces, mut next) = (Reader::new(self, contents.pieces.names.clone()), 0);
+        while let Some((name, piece)) = pieces.next().await? {
+            meter.add(1, 0, 0);
+            for (span, replay) in &mut replays {
+                // A hole is reported once, and not again as a gap.
+                replay.take_if(|_| name.number > next || piece.is_err());
+                if let Some(base) =
+                    span.bases.iter().find(|base| base.first_piece == name.number).filter(|_| replay.is_none())
+                {
+                    *replay =
+                        piece.is_ok().then(|| Replay::new(TableId(span.id), &base.positions, base.from_us, u64::MAX));
+                }
+                if let (Some(its), Ok(piece)) = (replay.as_mut(), &piece)
+                    && let Err(why) = its.take(piece)
+                {
+                    let why = if why == Break::Rollback { format!(": {}", Ending::Rollback) } else { String::new() };
+                    note(&name.object(), format!("does not follow the pieces before it for {}{why}", span.table));
+                    *replay = None;
+                }
+            }
+            next = name.last + 1;
+            match piece {
+                // `prune` has deleted it since the listing.
+                Ok(_) | Err(Flaw::Missing) => {}
+                Err(flaw) => note(&name.object(), flaw.to_string()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes what no table needs for its period of recovery.
+    pub async fn prune(&self, options: &PruneOptions) -> Result<ArchivePruned> {
+        self.prune_at(options, Timestamp::now(), &[]).await
+    }
+
+    /// Also removes these backups of the API.
+    pub(super) async fn prune_at(
+        &self,
+        options: &PruneOptions,
+        now: Timestamp,
+        unwanted: &[String],
+    ) -> Result<ArchivePruned> {
+        let contents = self.contents().await?;
+        if let Some((object, flaw)) = contents.unreadable.first() {
+            let advice = "nothing of the archive was deleted; put the object back from a copy, or delete it";
+            return Err(self.inner.unusable(object, *flaw, advice));
+        }
+        let now_us = microseconds(now).min(contents.lived_until_us());
+        let needed = BTreeSet::from_iter(contents.spans.iter().flat_map(|span| needed_bases(&contents, span, now_us)));
+        let named = BTreeSet::from_iter(contents.spans.iter().flat_map(|span| &span.bases).map(|base| &base.backup));
+        let reason = |(Summary { id, finished, .. }, _): &(Summary, State)| {
+            let is_new = !named.contains(id) && microseconds(*finished) + ORPHAN_US > now_us;
+            match id.starts_with(BASE) {
+                true => (needed.contains(id) || is_new).then(|| "a table's period of recovery".to_owned()),
+                false => (!unwanted.contains(id)).then(|| "only DeleteBackup removes it".to_owned()),
+            }
+        };
+        let mut pruned = ArchivePruned::default();
+        if contents.backups.is_empty() {
+            return Ok(pruned);
+        }
+        pruned.backups = self.inner.prune_by(options, &|backups, _| backups.iter().map(reason).collect()).await?;
+
+        // A base that a restore is reading keeps its pieces too.
+        let stays = |id: &String| pruned.backups.kept.iter().any(|kept| kept.id == *id);
+        let (mut ranges, mut objects) = (Vec::new(), Vec::new());
+        for span in &contents.spans {
+            match span.bases.iter().find(|base| stays(&base.backup)) {
+                None if span.end.is_some() => objects.push(span.object()),
+                first => ranges.push(first.map_or(span.first_piece, |base| base.first_piece)..span.end_piece()),
+            }
+        }
+        // The last piece stays, so that its number is not used again.
+        let older = contents.pieces.names.split_last().map_or(&[][..], |(_, older)| older);
+        let unused =
+            older.iter().filter(|name| !ranges.iter().any(|range| range.start <= name.last && name.number < range.end));
+        let unused = Vec::from_iter(unused.map(|name| name.object()));
+        if !options.dry_run && pruned.backups.problem.is_none() {
+            self.inner.delete_all(&objects).await?;
+            self.inner.delete_all(&unused).await?;
+        }
+        pruned.pieces = if pruned.backups.problem.is_none() { unused.len() as u64 } else { 0 };
+        Ok(pruned)
+    }
+}
+
+/// The newest good base from before the span's period, and all later ones. None if the span ended before its period.
+fn needed_bases<'a>(contents: &Contents, span: &'a Span, now_us: u64) -> Vec<&'a String> {
+    let from_us = now_us.saturating_sub(span.keep_seconds.saturating_mul(1_000_000));
+    let reaches = contents.reaches(span);
+    let is_old = !reaches.is_empty() && reaches.iter().all(|reach| reach.until_us < from_us);
+    if span.end.is_some() && (is_old || span.is_for_backup) {
+        return Vec::new();
+    }
+    let first = reaches.iter().rfind(|reach| reach.base.from_us <= from_us).map_or(0, |reach| reach.base.from_us);
+    let is_listed = |id: &String| contents.backups.iter().any(|backup| backup.id == *id);
+    span.bases.iter().filter(|base| base.from_us >= first && is_listed(&base.backup)).map(|base| &base.backup).collect()
+}

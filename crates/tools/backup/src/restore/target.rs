@@ -1,0 +1,193 @@
+//! The datasets that a restore writes to, and the checks that they can take the backup.
+
+use dynamo_dynamodb_server::portable::{ItemFormat, without_ttl};
+use dynamo_wire::v1::{Dataset, DescribeDatasetsResponse, NodeStatus, Record};
+use jiff::Timestamp;
+use serde_json::Value as Json;
+
+use crate::{
+    Counts, DatasetPlan, DatasetSummary, Label, RestoreOptions, Settings, Summary,
+    dataset::{enumerate, item_format},
+    error::{Result, mebibytes, refuse},
+};
+
+#[derive(Clone)]
+pub(super) struct Target {
+    pub source: DatasetSummary,
+    /// As it is in the cluster, or as it is to be created.
+    pub dataset: Dataset,
+    pub exists: bool,
+}
+
+impl Target {
+    pub fn all(
+        backup: &Summary,
+        cluster: &DescribeDatasetsResponse,
+        options: &RestoreOptions,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<Self>> {
+        let sources = Vec::from_iter(backup.datasets.iter().filter(|own| options.selection.includes(&own.label())));
+        if options.rename.is_some() && sources.len() != 1 {
+            let has = enumerate(&backup.labels());
+            refuse!(
+                BadOption,
+                "--as needs exactly one --bucket or --table: nothing was restored; the backup has {has}"
+            );
+        }
+        let mut targets = Vec::new();
+        for source in sources {
+            let wanted = wanted(source, options)?;
+            let label = wanted.label();
+            if cluster.closed.iter().any(|dataset| Label::of(dataset) == label) {
+                refuse!(
+                    Conflict,
+                    "this region has closed the {label}: nothing was restored; see `dynamo region status`, or restore \
+                     it under another name with --as"
+                );
+            }
+            let existing = cluster.datasets.iter().find(|dataset| Label::of(dataset) == label);
+            if let Some(existing) = existing {
+                warnings.extend(check_fit(&wanted, existing)?);
+            } else if wanted.name == source.name && !source.regions().is_empty() {
+                warnings.push(format!(
+                    "the {label} was a global table in {}, and is restored without its other regions: if one of them \
+                     still has it, run `dynamo region rejoin` before clients use it",
+                    source.regions().join(", ")
+                ));
+            }
+            let dataset = existing.cloned().unwrap_or_else(|| wanted.to_dataset());
+            if options.no_ttl && Expiry::of(&dataset).is_some() {
+                refuse!(
+                    Conflict,
+                    "the {label} exists with TTL switched on, and --no-ttl applies only to new tables: nothing was \
+                     restored; switch its TTL off, or restore under another name with --as"
+                );
+            }
+            targets.push(Self { source: source.clone(), dataset, exists: existing.is_some() });
+        }
+        Ok(targets)
+    }
+
+    pub fn plan(&self, counts: Counts) -> DatasetPlan {
+        let (source, target) = (self.source.label(), Label::of(&self.dataset));
+        DatasetPlan { source, target, exists: self.exists, expires: Expiry::of(&self.dataset).is_some(), counts }
+    }
+}
+
+/// The dataset as the restore would create it.
+fn wanted(source: &DatasetSummary, options: &RestoreOptions) -> Result<DatasetSummary> {
+    let mut wanted = source.clone();
+    if let Some(name) = &options.rename {
+        let (shortest, longest) = if source.label().dynamodb { (3, 255) } else { (1, 64) };
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        if !is_plain || !(shortest..=longest).contains(&name.len()) {
+            refuse!(BadOption, "--as {name:?} is invalid: use {shortest} to {longest} characters of a-z A-Z 0-9 . _ -");
+        }
+        wanted.name = name.clone();
+    }
+    // A copy is made to rescue items, and TTL would delete the old ones within seconds. A table under its own name
+    // takes the place of its source, whose clients rely on TTL.
+    let drops_ttl = options.no_ttl || wanted.name != source.name;
+    if let Settings::DynamoDb { definition, .. } = &mut wanted.settings {
+        match without_ttl(definition) {
+            Ok(changed) if drops_ttl => *definition = changed,
+            Ok(_) => {}
+            Err(error) => refuse!(
+                NewerFormat,
+                "the definition of the {} can't be read ({}): nothing was restored; upgrade this program",
+                source.label(),
+                error.message()
+            ),
+        }
+    }
+    Ok(wanted)
+}
+
+/// Refuses another mode or other keys, and warns of other settings.
+fn check_fit(wanted: &DatasetSummary, existing: &Dataset) -> Result<Option<String>> {
+    let (label, dataset) = (wanted.label(), wanted.to_dataset());
+    let (ours, theirs) = (shape(&dataset), shape(existing));
+    let formats = item_format(&dataset).zip(item_format(existing));
+    if !formats.map_or(ours == theirs, |(a, b)| a.is_compatible(&b)) {
+        refuse!(
+            Conflict,
+            "the {label} has {theirs} in the cluster, but {ours} in the backup: nothing was restored; restore it under \
+             another name with --as, or delete it first"
+        );
+    }
+    let definitions = dataset.dynamodb_table().zip(existing.dynamodb_table());
+    let differs = definitions.map_or(dataset != *existing, |(a, b)| a.definition != b.definition);
+    Ok(differs.then(|| format!("the {label} keeps its settings, which differ from those in the backup")))
+}
+
+/// What a dataset has to share with the backup, in words.
+fn shape(dataset: &Dataset) -> String {
+    match item_format(dataset) {
+        Some(format) => format!("the key {}", format.show_schema()),
+        None => format!("the mode {}", dataset.bucket().map_or("of a newer release", |bucket| bucket.mode_name())),
+    }
+}
+
+/// What the cluster has to accept.
+#[derive(Default)]
+pub(super) struct Needs {
+    /// The size of the keys that the cluster lacks, with their values.
+    pub bytes: u64,
+    /// The longest key and the largest value for a bucket. DynamoDB tables have fixed limits.
+    pub key_bytes: u64,
+    pub value_bytes: u64,
+}
+
+impl Needs {
+    pub fn check(&self, cluster: &DescribeDatasetsResponse, nodes: &[NodeStatus]) -> Result<()> {
+        let sizes =
+            [("key", self.key_bytes, cluster.key_bytes_max), ("value", self.value_bytes, cluster.value_bytes_max)];
+        if let Some((what, bytes, limit)) = sizes.into_iter().find(|(_, bytes, limit)| bytes > limit) {
+            refuse!(
+                Conflict,
+                "the backup has a {what} of {bytes} bytes, and the cluster accepts {limit}: nothing was restored; \
+                 raise limits.{what}_bytes at all nodes"
+            );
+        }
+        let share = (self.bytes * u64::from(cluster.replicas) / nodes.len().max(1) as u64).min(self.bytes);
+        // A node that has not told its free space yet shows 0.
+        let mut known = nodes.iter().filter(|node| node.disk_free_bytes > 0 || node.disk == "full");
+        if let Some(NodeStatus { name, disk_free_bytes, .. }) = known.find(|node| node.disk_free_bytes < share) {
+            refuse!(
+                NoSpace,
+                "the restore needs about {} on each node, and the disk of {name} has {} free: nothing was restored; \
+                 enlarge the disks, add nodes, or restore fewer buckets",
+                mebibytes(share),
+                mebibytes(*disk_free_bytes)
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Tells the items that a table with TTL may have deleted.
+pub(super) struct Expiry {
+    format: ItemFormat,
+    attribute: String,
+}
+
+impl Expiry {
+    /// The nodes' clocks may be so far ahead of this one.
+    const SKEW_S: i64 = 60;
+
+    pub fn of(dataset: &Dataset) -> Option<Self> {
+        let definition: Json = serde_json::from_str(&dataset.dynamodb_table()?.definition).ok()?;
+        let attribute = definition["TimeToLiveSpecification"]["AttributeName"].as_str()?.to_owned();
+        Some(Self { format: item_format(dataset)?, attribute })
+    }
+
+    pub fn has_passed(&self, record: &Record) -> bool {
+        self.time_s(record).is_some_and(|time_s| time_s <= (Timestamp::now().as_second() + Self::SKEW_S) as f64)
+    }
+
+    fn time_s(&self, record: &Record) -> Option<f64> {
+        let mut json = Vec::new();
+        self.format.to_json(record.values.first()?, &mut json).ok()?;
+        serde_json::from_slice::<Json>(&json).ok()?["Item"][&self.attribute]["N"].as_str()?.parse().ok()
+    }
+}

@@ -1,0 +1,255 @@
+//! Turns lines into records for one bucket or table, and notices whether the input is whole, and whether it
+//! repeats a key.
+
+use std::collections::BTreeSet;
+
+use dynamo_dynamodb_server::portable::ItemFormat;
+use dynamo_terminal::progress::counted;
+use dynamo_wire::{DataType, v1::Record};
+use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
+
+use super::{
+    Import, Winner,
+    source::{Batches, Place, Source},
+    target::Target,
+};
+use crate::{
+    Name, data_type, header,
+    input::Text,
+    keeps_siblings,
+    line::{self, Line},
+};
+
+/// A record, a line that needs no write, or what is wrong with the line.
+pub type Decoded = Result<Option<Entry>, String>;
+
+/// The record of a line.
+pub struct Entry {
+    pub record: Record,
+    /// An earlier line has the same key.
+    pub is_repeat: bool,
+}
+
+pub struct Decoder<'a> {
+    import: &'a Import,
+    target: &'a Target,
+    /// An export with a manifest has each key once.
+    is_full_export: bool,
+    /// 96 bits of each key's hash. Among a billion keys, two have the same with a chance below 1 in 10^11.
+    keys: BTreeSet<[u8; 12]>,
+    /// The first line that repeats a key, for a message.
+    first_repeat: Option<String>,
+    /// The items that a global index leaves out: how many, and the first one's fault.
+    misfits: Option<(u64, String)>,
+    digest: u64,
+    /// Several exports may follow each other.
+    headers: u64,
+    ends: u64,
+    /// The sum of the last lines' counts.
+    announced: u64,
+    good: u64,
+    bad: u64,
+}
+
+impl<'a> Decoder<'a> {
+    pub fn new(import: &'a Import, source: &Source, target: &'a Target) -> Self {
+        let (is_full_export, keys) = (source.manifest.is_some(), BTreeSet::new());
+        Self {
+            import,
+            target,
+            is_full_export,
+            keys,
+            first_repeat: None,
+            misfits: None,
+            digest: 0,
+            headers: 0,
+            ends: 0,
+            announced: 0,
+            good: 0,
+            bad: 0,
+        }
+    }
+
+    /// Fails if the following lines must not be imported either.
+    pub fn decode(&mut self, place: &Place, text: Text) -> Result<Decoded, String> {
+        self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
+        match place.table.as_ref().map(|table| Name::Table(table.to_string())) {
+            None if self.import.is_one_of_several => return Ok(text.and(Err("it does not name its table".to_owned()))),
+            Some(own) if own != self.target.name && self.import.is_one_of_several => return Ok(Ok(None)),
+            Some(own) if own != self.target.name && place.has_other_tables => {
+                return Err(format!(
+                    "{place}: the request writes to several tables: give it as a file, without --table"
+                ));
+            }
+            own => own.iter().try_for_each(|own| self.check_name(own)).map_err(|why| format!("{place}: {why}"))?,
+        }
+        let record = match text.and_then(|text| self.read(&text)) {
+            Ok(Line::Header(header)) => {
+                let own = header::read(&header).and_then(|dataset| self.check_name(&Name::of(&dataset)));
+                self.headers += 1;
+                return own.map(|()| Ok(None)).map_err(|why| format!("{place}: {why}"));
+            }
+            Ok(Line::End { keys }) => {
+                (self.ends, self.announced) = (self.ends + 1, self.announced.saturating_add(keys));
+                return Ok(Ok(None));
+            }
+            Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
+            Ok(Line::Key { data_type: own, .. }) if own != data_type(&self.target.dataset) => {
+                let held = |its: Option<DataType>| its.map_or("plain value".to_owned(), |its| its.to_string());
+                let (own, name, other) = (held(own), &self.target.name, held(data_type(&self.target.dataset)));
+                Err(format!("it is a {own}, and the {name} holds {other}s: name a bucket for {own}s with --bucket"))
+            }
+            Ok(Line::Key { record, bucket, .. }) => self.check(&record, bucket).map(|()| Some(record)),
+            Ok(Line::Item) => {
+                Err("a bucket takes only items of the two attributes \"key\" and \"value\": use --table".to_owned())
+            }
+            Err(problem) => Err(problem),
+        };
+        *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
+        match record {
+            Ok(Some(record)) => {
+                self.note_misfit(place, &record);
+                Ok(Ok(Some(Entry { is_repeat: self.note_key(place, &record)?, record })))
+            }
+            other => Ok(other.map(|_| None)),
+        }
+    }
+
+    /// Returns whether an earlier line has this key. Fails if that proves the table's key wrong.
+    fn note_key(&mut self, place: &Place, record: &Record) -> Result<bool, String> {
+        let hash = xxh3_128(&[&record.key.len().to_le_bytes()[..], &record.key, &record.sort_key].concat());
+        if self.keys.insert(*hash.to_le_bytes().first_chunk().expect("the hash has 16 bytes")) {
+            return Ok(false);
+        }
+        let first = self
+            .first_repeat
+            .get_or_insert_with(|| format!("{place} repeats the key {}", self.target.show_key(record)));
+        if self.is_full_export {
+            let advice = self.target.key_advice().unwrap_or("Import it with --table and --sort-key".to_owned());
+            return Err(format!(
+                "{first}. A full export has each key once, so items would replace each other. {advice}"
+            ));
+        }
+        Ok(true)
+    }
+
+    fn note_misfit(&mut self, place: &Place, record: &Record) {
+        if let Some(fault) = self.target.format.as_ref().and_then(|format| format.misfit(record.values.first()?)) {
+            self.misfits.get_or_insert_with(|| (0, format!("{place}: {}", fault.message()))).0 += 1;
+        }
+    }
+
+    /// What to tell the user about lines that are imported all the same. `repeated` lines had an earlier line's key.
+    pub fn warnings(&self, repeated: u64) -> impl Iterator<Item = String> {
+        let misfits = self.misfits.as_ref().map(|(items, first)| {
+            let items = counted(*items, "item");
+            format!("warning: a global index leaves out {items} of the input, because a key does not fit it: {first}")
+        });
+        self.repeat_warning(repeated).into_iter().chain(misfits)
+    }
+
+    fn repeat_warning(&self, lines: u64) -> Option<String> {
+        let (first, lines) = (self.first_repeat.as_ref()?, counted(lines, "line"));
+        let stays = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
+        let advice = self
+            .target
+            .key_advice()
+            .map(|advice| format!(". If these are different items, the key is wrong. {advice}"));
+        Some(format!(
+            "warning: {lines} had the key of an earlier line, and only the {stays} line of a key counts: {first}{}",
+            advice.unwrap_or_default()
+        ))
+    }
+
+    /// Returns an item as [`Line::Key`] if the target can take it.
+    fn read(&self, text: &[u8]) -> Result<Line, String> {
+        // Files that were joined with `cat` have byte order marks in the middle.
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let line_of = |record| Line::Key { record, bucket: None, data_type: None };
+        match self.target.format.as_ref().map(|format| format.from_json(text)) {
+            Some(Ok((dynamo_item::Key { partition_key: key, sort_key }, item))) => {
+                Ok(line_of(Record { key, sort_key, values: vec![item], ..Record::default() }))
+            }
+            Some(Err(_)) if line::is_foreign(text) => {
+                let key = self.target.format.as_ref().map(ItemFormat::show_schema).unwrap_or_default();
+                Err(format!("it is no item of this table, whose key is {key}"))
+            }
+            Some(Err(error)) => match Line::read(text)? {
+                Line::Item => Err(line::without_line(error.message())),
+                Line::Key { .. } => Err("it is a key of a bucket, and no item: use --bucket".to_owned()),
+                other => Ok(other),
+            },
+            None => match Line::read(text)? {
+                Line::Item => Ok(line::read_pair(text).map_or(Line::Item, line_of)),
+                other => Ok(other),
+            },
+        }
+    }
+
+    fn check_name(&self, own: &Name) -> Result<(), String> {
+        let target = &self.target.name;
+        if self.import.name.is_some() || own == target {
+            return Ok(());
+        }
+        let flag = target.parts().0;
+        Err(format!("it belongs to the {own}, not the {target}: import them one by one, or merge them with --{flag}"))
+    }
+
+    fn check(&self, record: &Record, bucket: Option<String>) -> Result<(), String> {
+        let Target { name, dataset, format: None, key_bytes_max, value_bytes_max, .. } = self.target else {
+            let format = self.target.format.as_ref().filter(|_| self.import.refuses_misfits);
+            return format
+                .and_then(|format| format.misfit(record.values.first()?))
+                .map_or(Ok(()), |fault| Err(fault.message().to_owned()));
+        };
+        let (key, value) = (record.key.len() as u64, record.values.iter().map(|value| value.len() as u64).max());
+        if !(1..=*key_bytes_max).contains(&key) {
+            return Err(format!("the key has {key} bytes, and the cluster takes 1 to {key_bytes_max}"));
+        }
+        // A merged set or map may be larger, and the node decides.
+        if let Some(value) = value.filter(|value| value > value_bytes_max && data_type(dataset).is_none()) {
+            return Err(format!(
+                "a value has {value} bytes, and the cluster's limits.value_bytes is {value_bytes_max}"
+            ));
+        }
+        if record.values.len() > 1 && !keeps_siblings(dataset) {
+            let (key, count) = (self.target.show_key(record), record.values.len());
+            return Err(format!(
+                "the key {key} has {count} siblings, and the {name} keeps only one value: merge them, or use a bucket \
+                 of mode siblings"
+            ));
+        }
+        bucket.map_or(Ok(()), |bucket| self.check_name(&Name::Bucket(bucket)))
+    }
+
+    /// Whether any line was a valid record.
+    pub fn has_understood(&self) -> bool {
+        self.good > 0
+    }
+
+    /// A hash of all lines so far.
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    /// After the last line: fails if the input is known to lack records.
+    pub fn check_whole(&self, input: &str, batches: &Batches) -> Result<(), String> {
+        if self.headers > self.ends {
+            return Err(format!("{input} is cut short, because the export's last line {{\"end\": ...}} is missing"));
+        }
+        let found = self.good + self.bad;
+        if found < self.announced {
+            return Err(format!(
+                "{input} has {}, but the export had {}. If you have filtered it, remove its first and last line too",
+                counted(found, "key"),
+                counted(self.announced, "key")
+            ));
+        }
+        match &batches.gap {
+            Some(gap) => {
+                Err(format!("{input} {gap}. If you want only these items, pass it through `jq -c '.Items[]'`"))
+            }
+            None => Ok(()),
+        }
+    }
+}

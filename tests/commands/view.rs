@@ -38,10 +38,10 @@ fn the_ring_its_nodes_and_those_who_left_are_in_one_confirmed_answer() {
         assert!(seen.change.is_none());
         let members: Vec<&str> = seen.nodes.iter().filter(|node| node.member).map(|node| node.name.as_str()).collect();
         assert_eq!(members, ["node-1", "node-2", "node-3"]);
-        // With three members and N = 3, every member is a home of each partition.
-        let mut homes: Vec<Vec<u32>> = seen.homes.iter().map(|homes| homes.nodes.clone()).collect();
-        homes.iter_mut().for_each(|homes| homes.sort());
-        assert!(!homes.is_empty() && homes.iter().all(|homes| *homes == [0, 1, 2]), "{homes:?}");
+        // With three members and N = 3, every member is a replica of each partition.
+        let mut replicas: Vec<Vec<u32>> = seen.homes.iter().map(|replicas| replicas.nodes.clone()).collect();
+        replicas.iter_mut().for_each(|replicas| replicas.sort());
+        assert!(!replicas.is_empty() && replicas.iter().all(|replicas| *replicas == [0, 1, 2]), "{replicas:?}");
         let gone: Vec<(&str, u64)> = seen.gone.iter().map(|gone| (gone.name.as_str(), gone.incarnation)).collect();
         assert_eq!(gone, [("node-4", left)]);
         assert_eq!(seen.gone[0].id, NodeId::initial("ours", "node-4").to_string());

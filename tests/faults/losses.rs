@@ -159,8 +159,8 @@ fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joi
     nodes.launch_with("node-4", &[]);
     let lost = until_reported(&nodes, &["node-4"])["partitions"].take();
     for place in places {
-        let was_home = place["preference_list"].as_array().unwrap().iter().any(|home| home["id"] == "node-4");
-        assert_eq!(lost.as_array().unwrap().contains(&place["partition"]), was_home, "{place} {lost}");
+        let was_replica = place["preference_list"].as_array().unwrap().iter().any(|replica| replica["id"] == "node-4");
+        assert_eq!(lost.as_array().unwrap().contains(&place["partition"]), was_replica, "{place} {lost}");
     }
     nodes.until("node-4 starts empty", || nodes.life("node-4") > life && nodes.is_ready("node-4"));
     let kept = nodes.data_dir("node-4").join(format!("store.forgotten-{life}"));
@@ -189,7 +189,7 @@ fn roll_back() -> Nodes {
     nodes.until("the two serve", || nodes.run(&["export", "--bucket", "ledger"]).status.success());
     until_caught_up(&nodes);
     assert_eq!(counts(&nodes), [1, 1], "neither has the items");
-    // The home with the highest ballot wins. Further elections lift the ballots of these two above those of node-1.
+    // The replica with the highest ballot wins. Further elections lift the ballots of these two above those of node-1.
     for _ in 0..3 {
         nodes.signal("node-3", Signal::STOP);
         let leaderless = || http::gauge(&nodes.http_address("node-2"), "dynamo_table_partitions_leaderless");

@@ -8,7 +8,7 @@ mod disks_first_start;
 mod founders_gone;
 mod handing_over;
 mod losses;
-mod no_home_left;
+mod no_replica_left;
 mod old_disks;
 mod retired;
 mod ring_changes;

@@ -14,7 +14,7 @@ use dynamo_test_support::processes::Signal;
 /// A write to a node that stands still waits for the client's whole timeout.
 const SHORT: Duration = Duration::from_secs(3);
 
-/// Items that are written once, so that a home gets them only by catching up. Each value is its key.
+/// Items that are written once, so that a replica gets them only by catching up. Each value is its key.
 fn resting() -> impl Iterator<Item = bytes::Bytes> {
     (0..300).map(|number| format!("resting-{number}").into())
 }

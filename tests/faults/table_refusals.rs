@@ -35,7 +35,7 @@ fn a_minority_serves_only_eventual_reads_and_buffered_durability_changes_nothing
     assert_eq!(run("put k --add 1").stdout, b"1\n");
 
     nodes.kill("node-3");
-    // With two homes left, node-1 has each acknowledged write.
+    // With two replicas left, node-1 has each acknowledged write.
     nodes.until("two nodes go on", || run("put k 1").status.success() && run("get k").status.success());
     nodes.kill("node-2");
     refused(&run("get k"), 3, NO_MAJORITY);
@@ -46,7 +46,7 @@ fn a_minority_serves_only_eventual_reads_and_buffered_durability_changes_nothing
 }
 
 #[test]
-fn with_one_replica_an_item_is_away_while_its_home_is() {
+fn with_one_replica_an_item_is_away_while_its_replica_is() {
     let flag = "cluster.replication=1";
     let nodes = start_with_replicas(2, flag);
     assert_eq!(ok(&nodes, "put k --add 1"), "1");

@@ -55,7 +55,7 @@ fn the_cart_stays_writable_while_nodes_are_down_and_no_item_is_lost() {
 }
 
 #[test]
-fn a_strict_bucket_says_at_once_when_its_homes_are_down_and_a_sloppy_one_goes_on() {
+fn a_strict_bucket_says_at_once_when_its_replicas_are_down_and_a_sloppy_one_goes_on() {
     let cluster = Cluster::start(5, &["--zones", "3"]);
     cluster.ok(&["bucket", "create", "strict", "--strict", "-r", "3", "-w", "3"]);
     cluster.kill("node-4");

@@ -24,7 +24,7 @@ pub fn items(pairs: &[(&str, &str)]) -> Items {
 
 /// An unpacked fixture. All programs get a clock that goes on from the end of its recording.
 pub struct Recording {
-    /// The fixture is in this user's home.
+    /// The fixture is in this user's replica.
     pub user: User,
     /// The content of `recorded.json`.
     pub noted: Value,

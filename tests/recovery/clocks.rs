@@ -185,12 +185,12 @@ fn a_minority_of_the_nodes_dates_its_writes_rightly() {
     drop(archiver);
     // The catalog has this partition key.
     let catalog = site.nodes.json(&["ring", "--key", "tables"]).unwrap();
-    let homes = [0, 1].map(|at| catalog["preference_list"][at]["id"].as_str().unwrap());
+    let replicas = [0, 1].map(|at| catalog["preference_list"][at]["id"].as_str().unwrap());
     site.kill_all();
     let stopped = Timestamp::now();
 
-    // Two homes of the catalog's partition can serve it, and some of the items.
-    homes.iter().for_each(|name| site.nodes.launch_with(name, &[]));
+    // Two replicas of the catalog's partition can serve it, and some of the items.
+    replicas.iter().for_each(|name| site.nodes.launch_with(name, &[]));
     let api = site.api();
     let delete = |key: String| {
         let deletion = json!({ "TableName": "orders", "Key": { "k": { "S": key } } });

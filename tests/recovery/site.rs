@@ -33,7 +33,7 @@ pub fn item(key: &str, number: i64) -> Value {
 
 pub struct Site {
     pub nodes: Nodes,
-    home: User,
+    replica: User,
 }
 
 impl Site {
@@ -43,17 +43,17 @@ impl Site {
 
     /// Another cluster of the same user.
     pub fn beside(&self, name: &str, nodes: usize) -> Self {
-        Self::put_down(name, nodes, self.home.clone()).started()
+        Self::put_down(name, nodes, self.replica.clone()).started()
     }
 
-    pub fn put_down(name: &str, nodes: usize, home: User) -> Self {
+    pub fn put_down(name: &str, nodes: usize, replica: User) -> Self {
         let settings = json!({ "dynamodb": patient_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
         let mut nodes = Nodes::put_down_with(nodes, &settings);
         nodes.replace_with(name);
         if let [only] = &nodes.names()[..] {
             nodes.set_variables(only, &[("DYNAMO_NODE__CLUSTER__REPLICATION", "1".to_owned())]);
         }
-        Self { nodes, home }
+        Self { nodes, replica }
     }
 
     pub fn started(self) -> Self {
@@ -63,7 +63,7 @@ impl Site {
 
     pub fn user(&self) -> User {
         let endpoints = Vec::from_iter(self.nodes.running().iter().map(|name| self.nodes.endpoint(name)));
-        self.home.with("DYNAMO_ENDPOINT", &endpoints.join(","))
+        self.replica.with("DYNAMO_ENDPOINT", &endpoints.join(","))
     }
 
     pub fn api(&self) -> Api {
@@ -132,7 +132,7 @@ impl Site {
     }
 
     pub fn periods(&self) -> Vec<Value> {
-        serde_json::from_value(self.home.json("backup list b")["archive"]["periods"].take()).unwrap()
+        serde_json::from_value(self.replica.json("backup list b")["archive"]["periods"].take()).unwrap()
     }
 
     /// Waits until each table of the cluster can be restored to a second that has not begun yet, and returns that.

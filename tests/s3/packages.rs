@@ -68,7 +68,7 @@ fn every_acknowledged_record_survives_kills_and_reaches_a_cluster_of_another_sha
     let user = User::new().at(&cluster).with_s3(&proxy.url);
     let records = write_records(&user.path("packages.jsonl"));
     user.ok("load packages.jsonl --key-field id --concurrency 256");
-    // One home lacks these when the backup begins.
+    // One replica lacks these when the backup begins.
     cluster.kill("node-2");
     user.write("late.jsonl", (0..500).map(|key| format!("{{\"id\":\"late-{key}\"}}\n")).collect::<String>());
     user.ok("load late.jsonl --key-field id");

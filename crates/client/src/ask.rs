@@ -86,7 +86,7 @@ impl Shared {
     /// The same, but the home with this place in the key's preference list comes first.
     pub(crate) async fn ask_from(
         self: &Arc<Self>,
-        home: usize,
+        replica: usize,
         key: &[u8],
         request: Request,
         until: Instant,
@@ -99,7 +99,7 @@ impl Shared {
         }
         loop {
             let mut asked = Vec::new();
-            while let Some(address) = self.next(home, key, &asked) {
+            while let Some(address) = self.next(replica, key, &asked) {
                 let failed = match self.ask_one(&address, request.clone(), until, tries.count).await {
                     Ok(response) => {
                         self.nodes.answered(&address);
@@ -156,10 +156,10 @@ impl Shared {
 
     /// The node to ask next: the key's home in the client's zone, its homes in the order of preference, then the
     /// fallbacks, then the endpoints. Nodes that have just failed come last.
-    fn next(&self, home: usize, key: &[u8], asked: &[Arc<str>]) -> Option<Arc<str>> {
+    fn next(&self, replica: usize, key: &[u8], asked: &[Arc<str>]) -> Option<Arc<str>> {
         let map = self.map();
-        let near = || map.home_in(self.zone.get()?, key);
-        let first = || near().or_else(|| (home > 0).then(|| map.walk(key).nth(home)).flatten());
+        let near = || map.replica_in(self.zone.get()?, key);
+        let first = || near().or_else(|| (replica > 0).then(|| map.walk(key).nth(replica)).flatten());
         let walk = (self.config.routing == Routing::Coordinator).then(|| first().into_iter().chain(map.walk(key)));
         let mut avoided = None;
         for address in walk.into_iter().flatten().chain(&self.endpoints) {

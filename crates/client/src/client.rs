@@ -99,14 +99,14 @@ impl Client {
         self.get_until(bucket, key.into(), r, self.shared.deadline()).await
     }
 
-    pub(crate) fn home_for_reads(&self) -> usize {
-        if self.spreads_gets { chance() as usize % self.shared.map().ring.homes() } else { 0 }
+    pub(crate) fn replica_for_reads(&self) -> usize {
+        if self.spreads_gets { chance() as usize % self.shared.map().ring.replicas() } else { 0 }
     }
 
     async fn get_until(&self, bucket: &str, key: Bytes, r: Option<u32>, until: Instant) -> Result<Found, Error> {
         check_quorum('R', r)?;
         let request = Request::Get(GetRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) });
-        match self.shared.ask_from(self.home_for_reads(), &key, request, until).await? {
+        match self.shared.ask_from(self.replica_for_reads(), &key, request, until).await? {
             Response::Get(get) => Ok(Found { values: get.values, context: get.context }),
             other => unreachable!("a session tells {other:?} from the answer to a get"),
         }

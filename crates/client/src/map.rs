@@ -84,10 +84,10 @@ impl Map {
     }
 
     /// The known address of a key's first home in a zone.
-    pub(crate) fn home_in(&self, zone: &str, key: &[u8]) -> Option<&Arc<str>> {
+    pub(crate) fn replica_in(&self, zone: &str, key: &[u8]) -> Option<&Arc<str>> {
         let walk = self.ring.walk_ids(self.ring.partitions().partition_of(Position::of(key)));
-        let mut homes = walk[..self.ring.homes()].iter().map(|index| usize::from(*index));
-        let near = homes.find(|index| self.ring.members()[*index].zone == zone)?;
+        let mut replicas = walk[..self.ring.replicas()].iter().map(|index| usize::from(*index));
+        let near = replicas.find(|index| self.ring.members()[*index].zone == zone)?;
         Some(&self.addresses[near]).filter(|address| !address.is_empty())
     }
 

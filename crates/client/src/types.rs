@@ -82,7 +82,7 @@ impl Client {
         check_quorum('R', r)?;
         let key = key.into();
         let request = Request::Fetch(FetchRequest { bucket: bucket.to_owned(), key: key.clone(), r: r.unwrap_or(0) });
-        match self.shared.ask_from(self.home_for_reads(), &key, request, self.shared.deadline()).await? {
+        match self.shared.ask_from(self.replica_for_reads(), &key, request, self.shared.deadline()).await? {
             Response::Fetch(response) => fetched(*response),
             other => unreachable!("a session tells {other:?} from the answer to a fetch"),
         }

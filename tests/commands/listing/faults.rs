@@ -54,7 +54,7 @@ fn a_listing_returns_each_key_once_although_all_nodes_crash_and_the_ring_changes
 
     // Without these two the first partition can be listed, but not all. So no listing can get to its end.
     let ring = Ring::decode(&with_client(&nodes, async |client| client.describe_ring().await.unwrap()).ring).unwrap();
-    nodes.kill(&ring.members().iter().find(|member| !ring.is_home(Partition(0), member.id)).unwrap().name);
+    nodes.kill(&ring.members().iter().find(|member| !ring.is_replica(Partition(0), member.id)).unwrap().name);
     nodes.kill("node-2");
     let listings = MODES.map(|mode| Paused::start(&nodes, mode));
     let impatient = run(&nodes, "list --bucket siblings --patience 0 -o json");

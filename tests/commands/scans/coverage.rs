@@ -24,14 +24,14 @@ const HOUR_MS: u64 = 3_600_000;
 async fn writes_that_only_fallbacks_hold_are_in_a_scan() {
     let nodes = Nodes::start_with(5, &json!({ "handoff": { "bytes_per_s": 1024, "window": 1 } }));
     let (client, default) = (connect(&nodes).await, bucket("default"));
-    let homes: Vec<String> = client.ring().walk(Partition(0)).take(3).map(|home| home.name.clone()).collect();
-    homes.iter().for_each(|home| nodes.kill(home));
+    let replicas: Vec<String> = client.ring().walk(Partition(0)).take(3).map(|home| home.name.clone()).collect();
+    replicas.iter().for_each(|home| nodes.kill(home));
     let written = in_first_partition(&client, 40, 100_000);
     store(&client.records(), &default, &written).await;
-    homes.iter().for_each(|home| nodes.restart(home));
+    replicas.iter().for_each(|home| nodes.restart(home));
 
     assert!(scan_all(&client.records(), &default).await == contents(&written));
-    for home in &homes {
+    for home in &replicas {
         let status = connect_to(&nodes, home).await.status().await.unwrap();
         let keys = status.nodes.iter().find(|node| node.name == *home).unwrap().keys;
         assert!(keys < 40, "{home} has got all keys meanwhile, so the test shows nothing");

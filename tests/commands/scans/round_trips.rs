@@ -93,7 +93,7 @@ async fn many_records_and_siblings_beyond_the_size_of_a_message_get_through_both
     let mut written = numbered(5000, "v");
     written[7].values = (0..6).map(|byte| Bytes::from(vec![byte; 1 << 20])).collect();
     store(&records, &default, &written).await;
-    // One of the nodes is no home of the key, and gets all siblings from a peer.
+    // One of the nodes is no replica of the key, and gets all siblings from a peer.
     for name in nodes.names() {
         assert!(scan_all(&connect_to(&nodes, &name).await.records(), &default).await == contents(&written));
     }

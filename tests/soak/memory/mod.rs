@@ -24,7 +24,7 @@ use self::{
 };
 
 const LIMIT_BYTES: u64 = 1 << 30;
-/// One more than the homes of a key, so that nodes forward writes and keep hints.
+/// One more than the replicas of a key, so that nodes forward writes and keep hints.
 const NODES: usize = 4;
 /// The kinds of requests in an ordinary round.
 const KINDS_AT_ONCE: usize = 3;

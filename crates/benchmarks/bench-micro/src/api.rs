@@ -1,4 +1,4 @@
-//! Calls of the DynamoDB API, from their signed request to their answer, through three [`Homes`].
+//! Calls of the DynamoDB API, from their signed request to their answer, through three [`Replicas`].
 
 use std::{future::ready, time::Duration};
 
@@ -16,17 +16,17 @@ use http::request::Parts;
 use parking_lot::Mutex;
 
 use crate::{
-    homes::{self, Homes, START_US},
     parts::VALUE_BYTES,
+    replicas::{self, Replicas, START_US},
 };
 
 /// A request as an SDK sends it.
 pub type SignedCall = (Parts, Bytes);
 
-/// The API of the first home, with one table.
+/// The API of the first replica, with one table.
 pub struct Table {
     /// Where the items are.
-    pub homes: Mutex<Homes>,
+    pub replicas: Mutex<Replicas>,
     api: Api,
     secret: Secret,
     rights: Rights,
@@ -39,13 +39,13 @@ fn key(number: u64) -> String {
 impl Table {
     /// Creates a table with this many items of 1 KiB.
     pub fn with_items(items: u64) -> Table {
-        let (homes, api) = Default::default();
-        let table = Table { homes, api, secret: Secret::new("secret".into()), rights: Rights::all() };
+        let (replicas, api) = Default::default();
+        let table = Table { replicas, api, secret: Secret::new("secret".into()), rights: Rights::all() };
         let definition = r#""BillingMode":"PAY_PER_REQUEST","KeySchema":[{"AttributeName":"p","KeyType":"HASH"}],
             "AttributeDefinitions":[{"AttributeName":"p","AttributeType":"S"}]"#;
         table.call(&table.signed("CreateTable", definition));
         (0..items).for_each(|number| drop(table.call(&table.put_item(number, 'a'))));
-        table.homes.lock().wait(1_500_000);
+        table.replicas.lock().wait(1_500_000);
         table
     }
 
@@ -89,7 +89,7 @@ impl Table {
 
 impl Backend for Table {
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
-        Box::pin(ready(self.homes.lock().request(request)))
+        Box::pin(ready(self.replicas.lock().request(request)))
     }
 
     fn activate(&self, _: Feature) -> BoxFuture<'_, Result<(), DatabaseError>> {
@@ -101,7 +101,7 @@ impl Backend for Table {
     }
 
     fn partitions(&self) -> PartitionCount {
-        homes::partitions()
+        replicas::partitions()
     }
 
     fn losses(&self) -> u64 {
@@ -113,15 +113,15 @@ impl Backend for Table {
     }
 
     fn sleep(&self, ms: u64) -> BoxFuture<'_, ()> {
-        Box::pin(async move { self.homes.lock().wait(ms * 1000) })
+        Box::pin(async move { self.replicas.lock().wait(ms * 1000) })
     }
 
     fn now_ms(&self) -> u64 {
-        self.homes.lock().now / 1000
+        self.replicas.lock().now / 1000
     }
 
     fn wall_clock(&self) -> WallClock {
-        WallClock::certain(START_US + self.homes.lock().now)
+        WallClock::certain(START_US + self.replicas.lock().now)
     }
 
     fn is_full(&self, _: u16) -> bool {
@@ -133,6 +133,6 @@ impl Backend for Table {
     }
 
     fn random(&self) -> u64 {
-        self.homes.lock().requests
+        self.replicas.lock().requests
     }
 }

@@ -10,6 +10,6 @@
 #![forbid(unsafe_code)]
 
 pub mod api;
-pub mod homes;
 pub mod parts;
+pub mod replicas;
 pub mod request;

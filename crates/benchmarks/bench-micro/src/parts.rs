@@ -43,7 +43,7 @@ pub fn value(number: u64) -> Bytes {
     Bytes::from((0..VALUE_BYTES).map(|at| (number as usize * 31 + at * 7) as u8).collect::<Vec<u8>>())
 }
 
-/// Finds a key's partition and homes (§4.2, 4.3). Each request begins with this.
+/// Finds a key's partition and replicas (§4.2, 4.3). Each request begins with this.
 pub fn look_up(ring: &Ring, key: &[u8]) -> (Partition, SmallVec<[NodeId; 8]>) {
     let partition = ring.partitions().partition_of(Position::of(key));
     (partition, ring.preference_list(partition))

@@ -6,8 +6,8 @@ use dynamo_bench_micro::{api::Table, parts::*, request::Cluster};
 #[test]
 fn what_is_measured_does_what_it_says() {
     let (ring, wanted) = (ring(), key(7));
-    let (partition, homes) = look_up(&ring, &wanted);
-    assert_eq!((homes.len(), partition), (3, record_key(&wanted).partition()));
+    let (partition, replicas) = look_up(&ring, &wanted);
+    assert_eq!((replicas.len(), partition), (3, record_key(&wanted).partition()));
     let (mine, theirs) = (siblings(3, 2), siblings(2, 5));
     assert_eq!((mine.siblings().len(), theirs.siblings().len()), (3, 2));
     assert_eq!(merge(&mine, &theirs).siblings().len(), 3, "two have gone on, the third has not");
@@ -37,9 +37,9 @@ fn a_put_item_is_got_and_a_scan_asks_only_the_partitions_with_items() {
     let table = Table::with_items(10);
     let answer = |call| String::from_utf8(table.call(&call).into()).unwrap();
     for is_consistent in [false, true] {
-        let before = table.homes.lock().requests;
+        let before = table.replicas.lock().requests;
         assert!(answer(table.scan(is_consistent)).contains(r#""Count":10"#));
-        assert!(table.homes.lock().requests - before <= 23);
+        assert!(table.replicas.lock().requests - before <= 23);
     }
     answer(table.put_item(3, 'b'));
     assert!(answer(table.get_item(3)).contains(&"b".repeat(VALUE_BYTES)));

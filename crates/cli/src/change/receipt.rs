@@ -48,7 +48,7 @@ pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Fa
 
 /// The receipt as text.
 pub fn text(receipt: &ReceiptResponse) -> String {
-    let ReceiptResponse { node, epoch, tokens, homes, leftovers, hints, missing, .. } = receipt;
+    let ReceiptResponse { node, epoch, tokens, homes: replicas, leftovers, hints, missing, .. } = receipt;
     if receipt.complete && receipt.by_register {
         return format!(
             "{node} may be switched off for good: it does not answer, but at epoch {epoch} it is no member, and the \
@@ -68,7 +68,7 @@ pub fn text(receipt: &ReceiptResponse) -> String {
          of {}, \
          and holds {} for others.{missing}",
         counted(*tokens, "token"),
-        counted(*homes, "partition"),
+        counted(*replicas, "partition"),
         counted(*leftovers, "partition"),
         if *hints == 1 { "1 hint".to_owned() } else { format!("{hints} hints") },
     )

@@ -172,8 +172,8 @@ impl Command {
 
     async fn measure_staleness(&self) -> Result<(), Failure> {
         let (client, bucket) = (self.endpoint.cluster.connect().await?, self.bucket.bucket.clone());
-        // A table always writes to a majority, and reads from one home or consistently.
-        let (n, is_table) = (client.ring().homes() as u32, client.describe_bucket(&bucket).await?.is_table());
+        // A table always writes to a majority, and reads from one replica or consistently.
+        let (n, is_table) = (client.ring().replicas() as u32, client.describe_bucket(&bucket).await?.is_table());
         let (reads, writes) = if is_table { (1..=n.min(2), n / 2 + 1..=n / 2 + 1) } else { (1..=n, 1..=n) };
         if self.r > Some(n) || self.w > Some(*writes.end()) {
             return Err(Failure::usage(format!("this bucket allows an R up to {n}, and a W up to {}", writes.end())));

@@ -29,10 +29,10 @@ fn text(explanation: &Explanation) -> String {
         let (ms, role) = (format!("{:.2}", event.at_us as f64 / 1000.0), role(explanation, event).unwrap_or_default());
         vec![ms, event.node.clone(), role.to_owned(), event.note.clone()]
     };
-    let Explanation { node, partition, homes, events, .. } = explanation;
+    let Explanation { node, partition, homes: replicas, events, .. } = explanation;
     let mut table = output::table(&["MS", "NODE", "AS", "EVENT"], &["MS"], events.iter().map(row).collect());
-    let (homes, table) = (homes.join(", "), output::trimmed(table.force_no_tty()));
-    format!("The request went to {node}. Partition {partition} has the homes {homes}.\n{table}")
+    let (replica_nodes, table) = (replicas.join(", "), output::trimmed(table.force_no_tty()));
+    format!("The request went to {node}. Partition {partition} has the homes {replica_nodes}.\n{table}")
 }
 
 fn document(explanation: &Explanation) -> Value {
@@ -40,7 +40,7 @@ fn document(explanation: &Explanation) -> Value {
         let (node, role) = (Some(&event.node).filter(|name| !name.is_empty()), role(explanation, event));
         json!({ "at_us": event.at_us, "kind": event.kind, "node": node, "role": role, "note": event.note })
     };
-    let Explanation { node, partition, homes, events, .. } = explanation;
+    let Explanation { node, partition, homes: replicas, events, .. } = explanation;
     let events: Value = events.iter().map(event).collect();
-    json!({ "node": node, "partition": partition, "homes": homes, "events": events })
+    json!({ "node": node, "partition": partition, "homes": replicas, "events": events })
 }

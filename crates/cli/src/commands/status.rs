@@ -80,13 +80,13 @@ impl Command {
     }
 }
 
-/// The number of partitions in which at least half of the homes are down. An unknown home may well be up.
+/// The number of partitions in which at least half of the replicas are down. An unknown replica may well be up.
 pub fn without_majority(ring: &Ring, status: &v1::StatusResponse) -> usize {
     let runs = status.nodes.iter().filter(|node| node.state != "down");
     let running = BTreeSet::from_iter(runs.map(|node| &node.name));
-    let homes_up =
-        |partition| ring.walk(partition).take(ring.homes()).filter(|home| running.contains(&home.name)).count();
-    ring.partitions().iter().filter(|partition| 2 * homes_up(*partition) <= ring.homes()).count()
+    let replicas_up =
+        |partition| ring.walk(partition).take(ring.replicas()).filter(|home| running.contains(&home.name)).count();
+    ring.partitions().iter().filter(|partition| 2 * replicas_up(*partition) <= ring.replicas()).count()
 }
 
 /// Asks each node for its own figures. Those of the asked node are as old as the last round of gossip. Its view of the

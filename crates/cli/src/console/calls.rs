@@ -225,8 +225,9 @@ async fn cluster(client: &Client, epoch: Option<u64>) -> Result<Value, Failure> 
     if epoch != Some(status.ring_epoch) {
         let ring = present_ring(client).await?;
         let members = Value::from_iter(ring.members().iter().map(|its| json!({ "id": its.name, "zone": its.zone })));
-        let homes = Vec::from_iter(ring.partitions().iter().map(|partition| &ring.walk_ids(partition)[..ring.homes()]));
-        document["ring"] = json!({ "epoch": ring.epoch(), "members": members, "homes": homes });
+        let replicas =
+            Vec::from_iter(ring.partitions().iter().map(|partition| &ring.walk_ids(partition)[..ring.replicas()]));
+        document["ring"] = json!({ "epoch": ring.epoch(), "members": members, "homes": replicas });
     }
     Ok(document)
 }
@@ -251,13 +252,13 @@ async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> R
     }
 }
 
-/// The homes are there even if the read fails, because they show why.
+/// The replicas are there even if the read fails, because they show why.
 async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure> {
     let (found, ring, status) =
         tokio::join!(typed::read(client, bucket, &key, None), present_ring(client), client.status());
     let (ring, nodes) = (ring?, status?.nodes);
     let partition = ring.partitions().partition_of(Position::of(&key));
-    let homes = Value::from_iter(ring.walk(partition).take(ring.homes()).map(|home| {
+    let replicas = Value::from_iter(ring.walk(partition).take(ring.replicas()).map(|home| {
         let state = nodes.iter().find(|node| node.name == home.name).map_or("unknown", |node| &node.state);
         json!({ "id": home.name, "zone": home.zone, "state": state })
     }));
@@ -266,7 +267,7 @@ async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure
         Ok(Content::Typed(fetched)) => dynamo_json::fetched(&key, bucket, &fetched),
         Err(error) => json!({ "values": [], "problem": error.to_string() }),
     };
-    (document["partition"], document["homes"]) = (partition.0.into(), homes);
+    (document["partition"], document["homes"]) = (partition.0.into(), replicas);
     Ok(document)
 }
 

@@ -6,7 +6,7 @@ use dynamo_wire::v1::session_request::Request;
 use crate::support::{Cluster, asked_until, bytes, get, put};
 
 #[tokio::test]
-async fn every_request_goes_to_the_first_home_of_its_key() {
+async fn every_request_goes_to_the_first_replica_of_its_key() {
     let cluster = Cluster::start(5).await;
     let client = cluster.client().await;
     for number in 0..40 {
@@ -22,7 +22,7 @@ async fn every_request_goes_to_the_first_home_of_its_key() {
 }
 
 #[tokio::test]
-async fn spread_gets_go_to_all_homes_and_to_no_other_node() {
+async fn spread_gets_go_to_all_replicas_and_to_no_other_node() {
     let cluster = Cluster::start(5).await;
     let client = cluster.client().await.spreading_gets();
     for _ in 0..100 {
@@ -89,7 +89,7 @@ async fn with_server_routing_the_next_endpoint_takes_over_for_one_that_is_lost()
 }
 
 #[tokio::test]
-async fn requests_for_a_home_that_is_down_go_to_the_next_of_the_preference_list() {
+async fn requests_for_a_replica_that_is_down_go_to_the_next_of_the_preference_list() {
     let cluster = Cluster::start(5).await;
     cluster.nodes[1].die().await;
     let client = cluster.client().await;
@@ -101,7 +101,7 @@ async fn requests_for_a_home_that_is_down_go_to_the_next_of_the_preference_list(
 }
 
 #[tokio::test]
-async fn a_home_that_dies_under_a_client_is_replaced_and_gets_its_requests_again_when_it_is_back() {
+async fn a_replica_that_dies_under_a_client_is_replaced_and_gets_its_requests_again_when_it_is_back() {
     let cluster = Cluster::start(5).await;
     let client = cluster.client().await;
     let key = cluster.key_of(2);
@@ -115,19 +115,19 @@ async fn a_home_that_dies_under_a_client_is_replaced_and_gets_its_requests_again
 
     cluster.nodes[2].come_back();
     asked_until("the home is asked", || get(&client, &key), || cluster.nodes[2].asked() > 1).await;
-    let (home, others) = (cluster.nodes[2].asked(), cluster.asked());
+    let (replica, others) = (cluster.nodes[2].asked(), cluster.asked());
     put(&client, &key).await.unwrap();
-    assert_eq!((cluster.nodes[2].asked(), cluster.asked()), (home + 1, others + 1));
+    assert_eq!((cluster.nodes[2].asked(), cluster.asked()), (replica + 1, others + 1));
 }
 
 #[tokio::test]
-async fn nodes_that_stand_in_are_asked_when_all_homes_are_down() {
+async fn nodes_that_stand_in_are_asked_when_all_replicas_are_down() {
     let cluster = Cluster::start(5).await;
     let client = cluster.client().await;
     let key = cluster.key_of(0);
     let walk = cluster.walk(&key);
-    for home in &walk[..3] {
-        home.die().await;
+    for replica in &walk[..3] {
+        replica.die().await;
     }
     put(&client, &key).await.unwrap();
     get(&client, &key).await.unwrap();

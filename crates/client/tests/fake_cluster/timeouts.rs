@@ -60,9 +60,9 @@ async fn a_read_leaves_a_silent_node_for_the_next() {
 async fn a_slow_read_stays_with_a_node_that_answers_others() {
     let cluster = Cluster::start(3).await;
     let client = connected(&cluster).await;
-    let home = cluster.walk("k")[0];
+    let replica = cluster.walk("k")[0];
     let read = Request::Get(GetRequest { key: "k".into(), ..GetRequest::default() });
-    home.does_once(Reply::Late(4 * SILENCE, normal(&read)));
+    replica.does_once(Reply::Late(4 * SILENCE, normal(&read)));
     let others = async {
         for _ in 0..12 {
             tokio::time::sleep(SILENCE / 4).await;
@@ -72,7 +72,7 @@ async fn a_slow_read_stays_with_a_node_that_answers_others() {
     let clock = Clock::stop();
     let ((found, ()), _) = clock.pass(async { tokio::join!(get(&client, "k"), others) }).await;
     assert_eq!(found.unwrap().values, ["k"]);
-    assert_eq!((home.asked(), cluster.asked()), (13, 13));
+    assert_eq!((replica.asked(), cluster.asked()), (13, 13));
 }
 
 #[tokio::test]

@@ -17,12 +17,12 @@ async fn a_write_whose_session_breaks_after_it_was_sent_is_told_to_be_unclear_an
     for breaks in [Reply::Cut, Reply::HangUp, Reply::Babble] {
         let cluster = Cluster::start(3).await;
         let client = cluster.client().await;
-        let home = cluster.walk("k")[0];
-        home.does(move |_| breaks.clone());
+        let replica = cluster.walk("k")[0];
+        replica.does(move |_| breaks.clone());
         assert_unclear(&put(&client, "k").await.unwrap_err());
-        assert_eq!((home.asked(), cluster.asked()), (1, 1));
+        assert_eq!((replica.asked(), cluster.asked()), (1, 1));
 
-        home.does(|request| Reply::Say(normal(request)));
+        replica.does(|request| Reply::Say(normal(request)));
         put(&client, "k").await.unwrap();
         assert_eq!(cluster.asked(), 2);
     }
@@ -32,12 +32,12 @@ async fn a_write_whose_session_breaks_after_it_was_sent_is_told_to_be_unclear_an
 async fn a_write_whose_session_ends_in_good_order_without_an_answer_was_not_begun_and_is_done_elsewhere() {
     let cluster = Cluster::start(3).await;
     let client = cluster.client().await;
-    let home = cluster.walk("k")[0];
-    home.does(|_| Reply::End);
+    let replica = cluster.walk("k")[0];
+    replica.does(|_| Reply::End);
     put(&client, "k").await.unwrap();
-    assert_eq!((home.asked(), cluster.asked()), (1, 2));
+    assert_eq!((replica.asked(), cluster.asked()), (1, 2));
     // The client has closed the session, too, so the node does not have to wait.
-    until("the session is closed", || home.state.broken_off.load(Ordering::Relaxed) == 1).await;
+    until("the session is closed", || replica.state.broken_off.load(Ordering::Relaxed) == 1).await;
 }
 
 #[tokio::test]

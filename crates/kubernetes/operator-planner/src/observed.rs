@@ -181,7 +181,7 @@ pub struct RingView {
     /// The members and their weights.
     pub members: BTreeMap<PodId, u32>,
     /// The distinct preference lists.
-    pub homes: BTreeSet<Vec<PodId>>,
+    pub replicas: BTreeSet<Vec<PodId>>,
     /// The ring change that is under way.
     pub change: Option<ChangeView>,
     /// Nodes that are no members any more, but may still hold data for others.
@@ -192,9 +192,9 @@ pub struct RingView {
     pub behind: BTreeSet<PodId>,
     /// What is known of each node, whether it is a member or not.
     pub nodes: BTreeMap<PodId, NodeView>,
-    /// The largest R or W of the buckets. So many homes of each range have to answer.
+    /// The largest R or W of the buckets. So many replicas of each range have to answer.
     pub quorum: u32,
-    /// The largest max(R, N - R + 1) of the buckets. So many complete homes together have every acknowledged write.
+    /// The largest max(R, N - R + 1) of the buckets. So many complete replicas together have every acknowledged write.
     pub sources: u32,
     /// The possible loss that the nodes report.
     pub loss: Option<LossView>,

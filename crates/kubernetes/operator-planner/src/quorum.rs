@@ -20,16 +20,16 @@ pub fn serves(observed: &Observed, pod: &PodId) -> bool {
     whole && observed.pods.get(pod).is_some_and(|pod| pod.ready && !pod.deleting)
 }
 
-/// How many of a range's homes have to serve. If a bucket needs every replica, one home may still be away, because
-/// otherwise no node could ever restart. Each restart then interrupts that bucket.
-fn needed(ring: &RingView, homes: usize) -> usize {
-    (ring.quorum as usize).min(homes.saturating_sub(1))
+/// How many of a range's replicas have to serve. If a bucket needs every replica, one replica may still be away,
+/// because otherwise no node could ever restart. Each restart then interrupts that bucket.
+fn needed(ring: &RingView, replicas: usize) -> usize {
+    (ring.quorum as usize).min(replicas.saturating_sub(1))
 }
 
 /// Whether every range keeps its quorum while these nodes are away.
 pub fn keeps(ring: &RingView, absent: &BTreeSet<PodId>) -> bool {
-    let serving = |homes: &Vec<PodId>| homes.iter().filter(|pod| !absent.contains(*pod)).count();
-    ring.homes.iter().all(|homes| serving(homes) >= needed(ring, homes.len()))
+    let serving = |replicas: &Vec<PodId>| replicas.iter().filter(|pod| !absent.contains(*pod)).count();
+    ring.replicas.iter().all(|replicas| serving(replicas) >= needed(ring, replicas.len()))
 }
 
 /// The members that do not serve, if the ring would lose its majority with the disk of this node. An empty disk has no
@@ -43,14 +43,14 @@ pub fn lacking_voters(observed: &Observed, ring: &RingView, pod: &PodId) -> Opti
     if votes && 2 * voters <= ring.members.len() { Some(absent.into_iter().collect()) } else { None }
 }
 
-/// Whether the other replicas have every acknowledged write of the ranges that a node is a home of: enough of the
-/// other homes are up and complete.
+/// Whether the other replicas have every acknowledged write of the ranges that a node is a replica of: enough of the
+/// other replicas are up and complete.
 pub fn has_sources_without(ring: &RingView, pod: &PodId) -> bool {
     let whole =
         |other: &&PodId| *other != pod && ring.nodes.get(*other).is_some_and(|node| node.up && node.refilling == 0);
-    let homes = ring.homes.iter().filter(|homes| homes.contains(pod));
-    homes.map(|homes| (homes.len(), homes.iter().filter(whole).count())).all(|(all, whole)| {
-        // If a range has fewer homes than that, all others have to be complete, and there has to be at least one.
+    let replicas = ring.replicas.iter().filter(|replicas| replicas.contains(pod));
+    replicas.map(|replicas| (replicas.len(), replicas.iter().filter(whole).count())).all(|(all, whole)| {
+        // If a range has fewer replicas than that, all others have to be complete, and there has to be at least one.
         whole >= (ring.sources as usize).min(all.saturating_sub(1)).max(1)
     })
 }

@@ -96,7 +96,8 @@ fn check(observed: &Observed, ring: &RingView, pod: &PodId) -> Result<(), Why> {
     let goes = |pod: &PodId| observed.claims.get(pod).is_some_and(|claim| claim.deleting);
     // Do not give up a healthy disk while another disk with the same data is being deleted.
     let stays = !goes(pod) && ring.nodes.get(pod).is_some_and(|node| node.up);
-    let beside_another = stays && ring.homes.iter().any(|homes| homes.contains(pod) && homes.iter().any(goes));
+    let beside_another =
+        stays && ring.replicas.iter().any(|replicas| replicas.contains(pod) && replicas.iter().any(goes));
     if beside_another || !quorum::has_sources_without(ring, pod) {
         return Err(Why::OnlyCopies { pod: pod.clone() });
     }
@@ -111,8 +112,8 @@ fn check(observed: &Observed, ring: &RingView, pod: &PodId) -> Result<(), Why> {
     }
 }
 
-/// Checks that the ring does not need this disk at the moment. A node that joins is no home yet, so no range relies
-/// on its disk. But while the change goes on, it may become a home a moment later. A node that hands over may have
+/// Checks that the ring does not need this disk at the moment. A node that joins is no replica yet, so no range relies
+/// on its disk. But while the change goes on, it may become a replica a moment later. A node that hands over may have
 /// the only copy of a hint, so it is waited for as long as it answers.
 fn may_start_anew(ring: &RingView, pod: &PodId) -> Result<(), Why> {
     if ring.leavers.contains(pod) && ring.nodes.get(pod).is_some_and(|node| node.up) {

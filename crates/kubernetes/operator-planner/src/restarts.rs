@@ -199,10 +199,10 @@ fn first(ring: &RingView, absent: &BTreeSet<PodId>, outdated: &[Vec<&PodId>]) ->
 }
 
 /// Picks the largest set of pods that the ring can do without. It tries each zone as the start, and adds pods of the
-/// other zones as long as every range keeps its quorum. If a range has only one home, each restart interrupts that
+/// other zones as long as every range keeps its quorum. If a range has only one replica, each restart interrupts that
 /// range, so the pods restart one at a time.
 fn largest(ring: &RingView, absent: &BTreeSet<PodId>, outdated: &[Vec<&PodId>]) -> BTreeSet<PodId> {
-    if ring.homes.iter().any(|homes| homes.len() == 1) {
+    if ring.replicas.iter().any(|replicas| replicas.len() == 1) {
         return first(ring, absent, outdated);
     }
     let mut best = BTreeSet::new();

@@ -11,7 +11,7 @@ use crate::{
 
 /// The reason of `Degraded` if nodes do not serve and no person has to do anything.
 pub const NODES_ABSENT: &str = "NodesAbsent";
-/// The reason of `Available=False` if too few homes of a range can serve.
+/// The reason of `Available=False` if too few replicas of a range can serve.
 pub const QUORUM_LOST: &str = "QuorumLost";
 
 /// The reason of `DataSafe` if a member is down or being filled.

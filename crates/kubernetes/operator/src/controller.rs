@@ -386,7 +386,7 @@ mod tests {
         let ring = RingView {
             members: [(pod.clone(), 1)].into(),
             nodes: [(pod.clone(), node)].into(),
-            homes: [[pod.clone()].into()].into(),
+            replicas: [[pod.clone()].into()].into(),
             confirmed: true,
             quorum: 1,
             ..RingView::default()

@@ -71,9 +71,9 @@ impl Buckets {
         self.table.load().all().cloned().collect()
     }
 
-    /// See [`BucketTable::homes_needed`].
-    pub fn homes_needed(&self, n: u8) -> usize {
-        self.with(|table, complete| table.homes_needed(n, complete))
+    /// See [`BucketTable::replicas_needed`].
+    pub fn replicas_needed(&self, n: u8) -> usize {
+        self.with(|table, complete| table.replicas_needed(n, complete))
     }
 
     /// See [`BucketTable::quorum`].

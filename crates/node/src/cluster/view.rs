@@ -157,7 +157,7 @@ pub struct Cluster {
     view: ArcSwap<View>,
     /// Identifies the ring of the current view. The links send it to peers.
     pub mark: Arc<RingMark>,
-    /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
+    /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a replica.
     whole: ArcSwap<Vec<bool>>,
     in_doubt: AtomicBool,
 }

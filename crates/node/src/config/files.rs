@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tilde_is_the_home_folder_unless_a_folder_is_named_so() {
+    fn a_tilde_is_the_replica_folder_unless_a_folder_is_named_so() {
         let home = tempfile::tempdir().unwrap();
         let mut config = Config::default();
         assert!(config.expand_home(Some(home.path())).is_empty());

@@ -103,8 +103,8 @@ impl InsightService {
             }
             Err(refused) => explanation::Result::Failure(failure(refused)),
         });
-        let (node, homes) = (self.name(self.node.cluster.me), homes(view.ring(), partition));
-        Response::new(Explanation { result, node, partition, homes, events })
+        let (node, replicas) = (self.name(self.node.cluster.me), replica_nodes(view.ring(), partition));
+        Response::new(Explanation { result, node, partition, homes: replicas, events })
     }
 }
 
@@ -116,9 +116,14 @@ fn checked_duration(request: &HotKeysRequest) -> Result<Duration, Status> {
     Err(status(Refused::new(ErrorCode::InvalidArgument, why)))
 }
 
-fn homes(ring: &Ring, partition: u32) -> Vec<String> {
+fn replica_nodes(ring: &Ring, partition: u32) -> Vec<String> {
     let partition = u16::try_from(partition).ok().map(Partition).filter(|its| ring.partitions().contains(*its));
-    partition.into_iter().flat_map(|its| ring.walk(its)).take(ring.homes()).map(|home| home.name.clone()).collect()
+    partition
+        .into_iter()
+        .flat_map(|its| ring.walk(its))
+        .take(ring.replicas())
+        .map(|replica| replica.name.clone())
+        .collect()
 }
 
 fn why_missing(status: &Status) -> String {
@@ -156,7 +161,7 @@ impl Insight for InsightService {
         let (view, rights) = (self.node.cluster.view(), &ticket.visitor().caller.rights);
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
-            key.homes = homes(view.ring(), key.partition);
+            key.homes = replica_nodes(view.ring(), key.partition);
             let is_shown = if key.dynamodb { reads_tables } else { rights.have(Right::List) };
             if !is_shown {
                 key.key = Bytes::new();

@@ -13,7 +13,7 @@ use dynamo_store::{
 
 use crate::{
     config::{Config, DurabilityKind, EngineKind},
-    lifecycle::identity::{Home, Identity},
+    lifecycle::identity::{DataDirectory, Identity},
     store::LocalStore,
     system::{clock::Clock, files_open::FilesOpen},
 };
@@ -88,18 +88,23 @@ pub async fn open_store(
 
 /// Whether the disk's incarnation begins with this start. It does on a new disk, and on one whose store is gone or has
 /// lost durable writes: then the disk gets a new incarnation.
-pub fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Opened) -> anyhow::Result<bool> {
-    let first = home.identity.boot == 1;
+pub fn is_born(
+    config: &Config,
+    directory: &mut DataDirectory,
+    store: &LocalStore,
+    found: &Opened,
+) -> anyhow::Result<bool> {
+    let first = directory.identity.boot == 1;
     if config.storage.engine == EngineKind::Memory {
         return Ok(first);
     }
     let gone = found.new && !first;
     if found.lost_tail || gone {
-        home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+        directory.begin_incarnation(Clock::wall_ms(), (0, 0))?;
         store.loss_is_known().context("the loss of durable writes can't be noted")?;
     }
     if gone {
-        let life = home.identity.incarnation;
+        let life = directory.identity.incarnation;
         tracing::warn!(
             target: "dynamo_node::server",
             life,
@@ -110,7 +115,7 @@ pub fn is_born(config: &Config, home: &mut Home, store: &LocalStore, found: &Ope
             target: "dynamo_node::server",
             found = found.commit,
             expected = found.high_water,
-            life = home.identity.incarnation,
+            life = directory.identity.incarnation,
             "this disk has lost writes that were durable: it goes on as a new disk in place of the old one; what it \
              lacks is fetched from the replicas, and strict reads are refused here until then; check the disk"
         );

@@ -69,7 +69,7 @@ impl Drain {
     }
 
     /// The number of hints that can be delivered: those for nodes that are up, and for nodes that have left the ring,
-    /// whose keys have other homes now.
+    /// whose keys have other replicas now.
     fn deliverable(&self) -> u64 {
         let view = self.node.cluster.view();
         let held = self.node.store.counters().hints_by_target();

@@ -53,14 +53,14 @@ impl Identity {
 
 /// A data directory. This process has it for itself until this value is dropped.
 #[derive(Debug)]
-pub struct Home {
+pub struct DataDirectory {
     /// The node that it belongs to.
     pub identity: Identity,
     dir: PathBuf,
     _lock: File,
 }
 
-impl Home {
+impl DataDirectory {
     /// Begins a new incarnation of the disk, durably. This is needed when the disk lacks some of its former data: what
     /// it promised or wrote in the old incarnation then no longer counts as this node's own. `after` is the highest
     /// incarnation and boot number that are known of the disk.
@@ -227,7 +227,7 @@ pub enum IdentityError {
 ///
 /// # Errors
 /// The directory belongs to another node, is in use, or can't be used. Nothing in it was changed.
-pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> Result<Home, IdentityError> {
+pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> Result<DataDirectory, IdentityError> {
     let failed = |error| IdentityError::Io { dir: dir.display().to_string(), error };
     fs::create_dir_all(dir).map_err(failed)?;
     let lock = lock(dir)?;
@@ -257,7 +257,7 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
     let next = identity.boot.checked_add(1).filter(|next| identity.incarnation.checked_add(*next).is_some());
     identity.boot = next.ok_or_else(|| damaged("its generation is at the maximum".into()))?;
     write(&path, &identity).map_err(failed)?;
-    Ok(Home { identity, dir: dir.to_owned(), _lock: lock })
+    Ok(DataDirectory { identity, dir: dir.to_owned(), _lock: lock })
 }
 
 /// Locks the directory itself. A lock file would change a directory that may belong to another program.
@@ -306,7 +306,7 @@ mod tests {
     use super::*;
 
     fn open_as(dir: &Path, name: &str) -> Result<Identity, IdentityError> {
-        open(dir, "c", name, NodeId::initial("c", name), 7).map(|home| home.identity)
+        open(dir, "c", name, NodeId::initial("c", name), 7).map(|directory| directory.identity)
     }
 
     #[test]
@@ -320,12 +320,12 @@ mod tests {
     #[test]
     fn a_new_incarnation_is_above_all_that_is_known_and_outlives_the_process() {
         let dir = tempfile::tempdir().unwrap();
-        let mut home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
-        home.begin_incarnation(5, (0, 0)).unwrap();
-        assert_eq!((home.identity.incarnation, home.identity.boot), (8, 1));
-        home.begin_incarnation(5, (40, 9)).unwrap();
-        assert_eq!((home.identity.incarnation, home.identity.boot), (41, 9));
-        drop(home);
+        let mut directory = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
+        directory.begin_incarnation(5, (0, 0)).unwrap();
+        assert_eq!((directory.identity.incarnation, directory.identity.boot), (8, 1));
+        directory.begin_incarnation(5, (40, 9)).unwrap();
+        assert_eq!((directory.identity.incarnation, directory.identity.boot), (41, 9));
+        drop(directory);
         let again = open_as(dir.path(), "a").unwrap();
         assert_eq!((again.incarnation, again.boot), (41, 10), "and a start is counted as ever");
     }
@@ -333,14 +333,14 @@ mod tests {
     #[test]
     fn a_store_that_is_discarded_is_gone_with_what_an_earlier_crash_left_of_one() {
         let dir = tempfile::tempdir().unwrap();
-        let home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
-        home.discard_store().unwrap();
+        let directory = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
+        directory.discard_store().unwrap();
         for _ in 0..2 {
             for name in [STORE, DISCARDED] {
                 fs::create_dir_all(dir.path().join(name).join("engine")).unwrap();
                 fs::write(dir.path().join(name).join("engine/file"), "x").unwrap();
             }
-            home.discard_store().unwrap();
+            directory.discard_store().unwrap();
         }
         let left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!(left, [FILE]);
@@ -354,20 +354,23 @@ mod tests {
             fs::create_dir_all(file.parent().unwrap()).unwrap();
             fs::write(&file, "x").unwrap();
         };
-        let mut home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
+        let mut directory = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
         keep();
         for retired in [0, 6] {
-            assert_eq!(home.retire(retired, 99).unwrap(), None);
-            assert!(file.exists() && home.identity.incarnation == 7);
+            assert_eq!(directory.retire(retired, 99).unwrap(), None);
+            assert!(file.exists() && directory.identity.incarnation == 7);
         }
-        assert_eq!(home.retire(7, 5).unwrap(), Some(7));
-        assert!(!file.exists() && home.identity.incarnation == 8, "above the retired one, whatever the clock says");
+        assert_eq!(directory.retire(7, 5).unwrap(), Some(7));
+        assert!(
+            !file.exists() && directory.identity.incarnation == 8,
+            "above the retired one, whatever the clock says"
+        );
         keep();
-        assert_eq!(home.retire(7, 99).unwrap(), None);
+        assert_eq!(directory.retire(7, 99).unwrap(), None);
         assert!(file.exists());
         // The clock was set back, or the disk is new. The incarnation is above the retired one all the same.
-        assert_eq!(home.retire(500, 99).unwrap(), Some(8));
-        drop(home);
+        assert_eq!(directory.retire(500, 99).unwrap(), Some(8));
+        drop(directory);
         assert_eq!(open_as(dir.path(), "a").unwrap().incarnation, 501);
     }
 
@@ -380,15 +383,15 @@ mod tests {
         fs::create_dir_all(&store).unwrap();
         // The store had been moved away, and half of it was deleted.
         fs::rename(&store, &aside).unwrap();
-        let mut home = again();
-        assert_eq!((home.retire(7, 9).unwrap(), home.identity.incarnation), (Some(7), 9));
+        let mut directory = again();
+        assert_eq!((directory.retire(7, 9).unwrap(), directory.identity.incarnation), (Some(7), 9));
         assert!(!store.exists() && !aside.exists());
         // A disk that can't be emptied keeps its incarnation.
-        drop(home);
+        drop(directory);
         fs::write(&aside, "no folder").unwrap();
-        let mut home = again();
-        assert!(home.retire(50, 60).is_err());
-        assert_eq!(home.identity.incarnation, 9);
+        let mut directory = again();
+        assert!(directory.retire(50, 60).is_err());
+        assert_eq!(directory.identity.incarnation, 9);
     }
 
     #[test]
@@ -402,15 +405,15 @@ mod tests {
     #[test]
     fn a_directory_in_use_is_refused_and_its_boot_not_counted() {
         let dir = tempfile::tempdir().unwrap();
-        let home = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
+        let directory = open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
         let before = fs::read(dir.path().join(FILE)).unwrap();
         for name in ["a", "b"] {
             let error = open_as(dir.path(), name).unwrap_err();
             assert!(matches!(error, IdentityError::InUse { .. }), "{error}");
         }
         assert_eq!(fs::read(dir.path().join(FILE)).unwrap(), before);
-        let boot = home.identity.boot;
-        drop(home);
+        let boot = directory.identity.boot;
+        drop(directory);
         assert_eq!(open_as(dir.path(), "a").unwrap().boot, boot + 1);
     }
 

@@ -97,43 +97,43 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
     let listeners = Listeners { client, peer, http, dynamodb };
     let id = config.cluster.node_id(&me.name);
     // Locks the data directory until the node has stopped.
-    let mut home =
+    let mut directory =
         identity::open(&config.node.data_dir, config.cluster.founding_name(), &me.name, id, Clock::wall_ms())?;
-    for folder in [home.store(), config.node.data_dir.join(crate::losses::GIVEN_UP_FOLDER)] {
+    for folder in [directory.store(), config.node.data_dir.join(crate::losses::GIVEN_UP_FOLDER)] {
         // A volume may belong to another user, or have no permissions. The node works there all the same.
         if let Err(error) = dynamo_process::privacy::close_folder(&folder) {
             tracing::warn!(folder = %folder.display(), %error, "other users can read this folder: close it with chmod");
         }
     }
     if config.storage.engine == EngineKind::Memory {
-        home.identity = home.identity.after_amnesia();
+        directory.identity = directory.identity.after_amnesia();
     }
     let secured = tls::open(&config, &mut stop).await?;
     // The temporary incarnation of this start. The top bit is set, which no incarnation of a disk has.
     let temporary_incarnation = rand::random::<u64>() | 1 << 63;
-    let left = home.retire(config.retired(), Clock::wall_ms()).context("emptying a disk that left its cluster")?;
-    home.remove_discarded().context("removing what is left of a store that was discarded")?;
-    note_new_store(&config.node.data_dir, &home.store())?;
-    let (store, found) = open_store(&config, home.store(), id, temporary_incarnation).await?;
+    let left = directory.retire(config.retired(), Clock::wall_ms()).context("emptying a disk that left its cluster")?;
+    directory.remove_discarded().context("removing what is left of a store that was discarded")?;
+    note_new_store(&config.node.data_dir, &directory.store())?;
+    let (store, found) = open_store(&config, directory.store(), id, temporary_incarnation).await?;
     let store = Arc::new(store);
-    let born = left.is_some() || is_born(&config, &mut home, &store, &found)?;
-    let start = started(&config, &home.identity, &found);
+    let born = left.is_some() || is_born(&config, &mut directory, &store, &found)?;
+    let start = started(&config, &directory.identity, &found);
     let metrics = Metrics::install();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
     let (founded_ms, wall_ms) = (config.cluster.founded_ms, Clock::wall_ms());
     let replaces = founded_ms != 0 && start.incarnation > founded_ms;
     let start = Start { started: start, temporary_incarnation, born, empty: found.new, replaces, wall_ms };
-    let mut node = Assembly::assemble(&config, &me, (id, &home.identity), store.clone(), start, tls)?;
+    let mut node = Assembly::assemble(&config, &me, (id, &directory.identity), store.clone(), start, tls)?;
     node.signer = secured.and_then(|(_, signer)| signer);
     let outcome = node.serve(&config, listeners, metrics, stop).await;
     tokio::task::spawn_blocking(move || store.close()).await.context("closing the store")?;
     match outcome? {
         Verdict::Superseded(superseded) => {
-            home.begin_incarnation(Clock::wall_ms(), (superseded.newest_incarnation, superseded.mark.boot))?;
+            directory.begin_incarnation(Clock::wall_ms(), (superseded.newest_incarnation, superseded.mark.boot))?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
-                life = home.identity.incarnation,
+                life = directory.identity.incarnation,
                 "{superseded}: it may have forgotten what it acknowledged and promised, so it goes on as a new disk in \
                  place of the old one; what it lacks is fetched from the replicas, and strict reads are refused here \
                  until then; if another process runs on the newer copy, stop one of them"
@@ -141,12 +141,12 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
             Ok(Ended::AsAnOldCopy)
         }
         Verdict::Outlived => {
-            home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
-            home.discard_store().context("emptying a disk that is older than the last tombstone collection")?;
+            directory.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+            directory.discard_store().context("emptying a disk that is older than the last tombstone collection")?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
-                life = home.identity.incarnation,
+                life = directory.identity.incarnation,
                 "tombstones were collected since this disk was written, so it could bring back deleted keys: it was \
                  emptied, and goes on as a new disk in place of the old one; all that it had, and more, is fetched \
                  from the replicas, and strict reads are refused here until then"
@@ -154,12 +154,12 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
             Ok(Ended::AsAnOldCopy)
         }
         Verdict::Forgotten => {
-            let kept = home.set_store_aside().context("setting aside the store of a forgotten ring change")?;
-            home.begin_incarnation(Clock::wall_ms(), (0, 0))?;
+            let kept = directory.set_store_aside().context("setting aside the store of a forgotten ring change")?;
+            directory.begin_incarnation(Clock::wall_ms(), (0, 0))?;
             tracing::error!(
                 target: "dynamo_node::server",
                 node = me.name,
-                life = home.identity.incarnation,
+                life = directory.identity.incarnation,
                 "the members have lost most of their disks, and went on without this node: it starts empty, and can \
                  join again; `dynamo status` shows whether writes may be lost; its old store stays in {} until you \
                  delete it",

@@ -61,7 +61,7 @@ pub struct MaintenanceStatus {
     pub votes: bool,
     /// The progress of the current step of a ring change, as far as this node has asked.
     pub progress: Option<StepProgress>,
-    /// The number of surrendered partitions: this node still has their records, and is no longer a home of them.
+    /// The number of surrendered partitions: this node still has their records, and is no longer a replica of them.
     pub surrendered: usize,
     /// The number of partitions that other nodes are filling on this node, after its disk was emptied.
     pub refilling: usize,

@@ -214,7 +214,7 @@ impl MaintenanceTask {
             self.answered(id, None);
         }
         let reachable = self.reachable();
-        let needed = self.node.buckets.homes_needed(self.node.cluster.view().ring().n());
+        let needed = self.node.buckets.replicas_needed(self.node.cluster.view().ring().n());
         let durable = self.node.store.counters().synced();
         self.drive(|maintenance, at, effects| {
             maintenance.on_durable(durable);
@@ -420,7 +420,7 @@ fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &
     let is_strained = tables.is_store_slow || node.store.are_merges_late();
     membership.set_strained(is_strained);
     metrics::gauge!("dynamo_store_strained").set(u8::from(is_strained));
-    // The operator restarts the next node only when no home is behind.
+    // The operator restarts the next node only when no replica is behind.
     membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(tables.behind) as u32);
 }
 

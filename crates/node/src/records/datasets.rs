@@ -168,7 +168,7 @@ impl NodeRecords {
         let answered = join_all(members.iter().map(|member| self.learn_buckets_from(member.id))).await;
         let silent = members.iter().zip(answered).filter(|(_, answered)| !answered);
         let mut silent: Vec<&str> = silent.map(|(member, _)| member.name.as_str()).collect();
-        let tolerated = if coverage == Coverage::AllNodes { 0 } else { ring.homes() / 2 };
+        let tolerated = if coverage == Coverage::AllNodes { 0 } else { ring.replicas() / 2 };
         if silent.is_empty() || silent.len() <= tolerated && self.node.buckets.are_complete() {
             return Ok(());
         }

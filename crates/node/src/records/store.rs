@@ -39,7 +39,7 @@ use crate::{
 pub(super) const RECORDS_MAX: usize = 1000;
 /// Records that have not begun after this time are refused, so that the caller gets an answer before it gives up.
 const CALL_TIME: Duration = Duration::from_secs(30);
-/// A bucket's group with fewer records is not worth a question to each home.
+/// A bucket's group with fewer records is not worth a question to each replica.
 const SHARED_READ_MIN: usize = 8;
 /// Clients may write meanwhile, so an older answer is not used.
 const SHARED_READ_TIME: Duration = Duration::from_millis(500);
@@ -89,7 +89,7 @@ struct Placed {
     /// Its place in the call.
     number: usize,
     partition: u16,
-    /// Where the homes of a bucket store it.
+    /// Where the replicas of a bucket store it.
     stored_as: Option<RecordKey>,
     record: Record,
 }
@@ -179,7 +179,7 @@ impl NodeRecords {
         numbers.into_iter().zip(results).collect()
     }
 
-    /// For each record, whether its key is vacant. Empty if the homes were not asked.
+    /// For each record, whether its key is vacant. Empty if the replicas were not asked.
     async fn find_vacant(&self, group: &Group) -> Vec<bool> {
         let keys: Option<Vec<_>> = group.records.iter().map(|placed| placed.stored_as.clone()).collect();
         let keys = keys.filter(|keys| keys.len() >= SHARED_READ_MIN);
@@ -310,8 +310,8 @@ fn check_batch(records: &[Record]) -> Result<(), Refused> {
 }
 
 fn result_to_wire(result: StoreResult) -> store_response::Result {
-    // The dataset existed when the call began. A home may not have heard of it yet, so the caller should try again. If
-    // it was deleted, that call fails as a whole.
+    // The dataset existed when the call began. A replica may not have heard of it yet, so the caller should try again.
+    // If it was deleted, that call fails as a whole.
     let passing = |refused: Refused| match refused.code {
         ErrorCode::UnknownBucket => Refused::new(ErrorCode::NotReady, refused.message),
         _ => refused,

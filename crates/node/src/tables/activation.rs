@@ -32,7 +32,7 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: F
         return Ok(());
     }
     feature.switch_on_patiently(node, membership).await?;
-    // The first elections need all homes. The caller waits for them, because it may stop a node next.
+    // The first elections need all replicas. The caller waits for them, because it may stop a node next.
     let (partitions, until) = (node.cluster.view().ring().partitions(), Instant::now() + PATIENCE);
     for partition in partitions.iter() {
         let count =

@@ -48,12 +48,12 @@ impl Trip {
         }
     }
 
-    /// The home that has taken most of the time. That may be a leader that has waited for its followers.
+    /// The replica that has taken most of the time. That may be a leader that has waited for its followers.
     fn late(&self) -> Option<NodeId> {
         self.attempts.map(|its| if its.last_after_us > self.took_us / 2 { its.first } else { its.last })
     }
 
-    /// It shows only the hop to a home.
+    /// It shows only the hop to a replica.
     pub fn timeline(&self, has_succeeded: bool, node: &LocalNode) -> Vec<TimelineEvent> {
         let mut events = Vec::new();
         let mut add = |at_us, kind: &str, about: Option<NodeId>, note: &str| {

@@ -36,13 +36,13 @@ pub struct NodeMetrics {
     pub siblings_read: Counter,
     /// Writes that a fallback took, with a hint.
     pub hinted: Counter,
-    /// Hints that this node kept for a home because no fallback could.
+    /// Hints that this node kept for a replica because no fallback could.
     pub hints_kept: Counter,
-    /// Hints that this node could not keep. The home misses the write until a read repairs it.
+    /// Hints that this node could not keep. The replica misses the write until a read repairs it.
     pub hints_lost: Counter,
-    /// Hints that were delivered to their home and deleted here.
+    /// Hints that were delivered to their replica and deleted here.
     pub hints_delivered: Counter,
-    /// Writes that were forwarded to a home replica.
+    /// Writes that were forwarded to a replica.
     pub forwarded: Counter,
     /// Engine operations that failed.
     pub engine_errors: Counter,

@@ -53,7 +53,7 @@ impl BucketScan {
         Ok(Self { page: Page::new(request, is_cursor, limits, node)?, buckets, round: None, bytes_read: 0 })
     }
 
-    /// About how many bytes one home has read for the page so far.
+    /// About how many bytes one replica has read for the page so far.
     pub fn bytes_read(&self) -> usize {
         self.bytes_read
     }

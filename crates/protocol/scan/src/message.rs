@@ -19,18 +19,18 @@ pub struct Question {
 pub enum Wanted {
     /// The partitions for which the node is a holder: [`Answer::Holds`].
     Survey,
-    /// The node's hints and, if it is no home, its records.
+    /// The node's hints and, if it is no replica, its records.
     Held(Range),
-    /// A home's records.
+    /// A replica's records.
     States(Range),
-    /// A home's keys and digests.
+    /// A replica's keys and digests.
     Digests {
         /// Which.
         range: Range,
-        /// A home whose hash tree has this root answers [`Answer::Same`] instead.
+        /// A replica whose hash tree has this root answers [`Answer::Same`] instead.
         unless_root: Option<u64>,
     },
-    /// Some of a home's records, by their keys in ascending order.
+    /// Some of a replica's records, by their keys in ascending order.
     Fetch(Vec<Bytes>),
 }
 
@@ -52,11 +52,11 @@ pub struct Range {
 /// What a node answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The partitions for which the node has hints, or has records and is no home.
+    /// The partitions for which the node has hints, or has records and is no replica.
     Holds(Vec<u16>),
     /// What it has read.
     Found(Found),
-    /// It is a complete home, and its hash tree has the root that the question names.
+    /// It is a complete replica, and its hash tree has the root that the question names.
     Same,
     /// Its ring has this epoch, which is not that of the question.
     OtherEpoch(u64),

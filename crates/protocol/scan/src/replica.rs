@@ -49,7 +49,7 @@ pub fn serve(question: Question, node: &impl Surroundings, disk: &impl Partition
             return Served::Answer(Answer::Holds(ring.partitions().iter().map(|partition| partition.0).collect()));
         }
         Wanted::Survey => Read::Hinted,
-        Wanted::Held(range) => read_range(range, !ring.is_home(partition, node.me()), true),
+        Wanted::Held(range) => read_range(range, !ring.is_replica(partition, node.me()), true),
         Wanted::Digests { unless_root, .. }
             if *unless_root == Some(root) && was_complete && is_complete(&question, node, disk) =>
         {
@@ -64,7 +64,7 @@ pub fn serve(question: Question, node: &impl Surroundings, disk: &impl Partition
     Served::Read(read, Reading { question: Box::new(question), root, was_complete })
 }
 
-/// Whether the node has all that the question expects of it. Behind a fence, other homes may take newer writes.
+/// Whether the node has all that the question expects of it. Behind a fence, other replicas may take newer writes.
 fn is_complete(question: &Question, node: &impl Surroundings, disk: &impl PartitionFacts) -> bool {
     let partition = Partition(question.partition);
     let as_holder = matches!(question.wanted, Wanted::Survey | Wanted::Held(_));
@@ -128,7 +128,7 @@ fn selects(range: &Range, key: &RecordKey) -> bool {
 }
 
 fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> Answer {
-    let has_records = |partition| !node.ring().is_home(partition, node.me()) && disk.root(partition) != 0;
+    let has_records = |partition| !node.ring().is_replica(partition, node.me()) && disk.root(partition) != 0;
     let held = node.ring().partitions().iter().filter(|one| hinted.held.contains(one) || has_records(*one));
     Answer::Holds(held.map(|partition| partition.0).collect())
 }

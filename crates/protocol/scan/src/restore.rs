@@ -179,8 +179,8 @@ fn check_typed(values: &[Bytes], data_type: DataType) -> Result<(), Refused> {
 fn widest_read(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> u32 {
     let ring = node.ring();
     let walk = ring.walk_ids(ring.partitions().partition_of(Position::of(key)));
-    let replicas = if bucket.strict { &walk[..ring.homes()] } else { walk };
+    let replicas = if bucket.strict { &walk[..ring.replicas()] } else { walk };
     let is_up = |index: &&u16| matches!(node.member(usize::from(**index)).standing, Standing::Up | Standing::ReadOnly);
-    let up = replicas.iter().filter(is_up).take(ring.homes()).count() as u32;
+    let up = replicas.iter().filter(is_up).take(ring.replicas()).count() as u32;
     if up > u32::from(bucket.r.unwrap_or(ring.n() / 2 + 1)) { up } else { 0 }
 }

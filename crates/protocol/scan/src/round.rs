@@ -1,7 +1,7 @@
 //! A round reads one range of keys, in one epoch, from all nodes that may have a copy.
 //!
-//! The order of its stages matters for safety. A holder deletes its copy once a home has it. So a round that read the
-//! homes before the holders could miss a write at both.
+//! The order of its stages matters for safety. A holder deletes its copy once a replica has it. So a round that read
+//! the replicas before the holders could miss a write at both.
 
 use std::{collections::BTreeSet, mem::take};
 
@@ -25,7 +25,7 @@ pub(crate) struct Round {
     pub merge: Merge,
     /// Nodes that may have a write that `merge` lacks.
     pub missing: BTreeSet<NodeId>,
-    /// Whether a home has sent its records.
+    /// Whether a replica has sent its records.
     pub has_states: bool,
     /// Whether some node has a newer ring.
     pub outdated: bool,
@@ -36,18 +36,18 @@ pub(crate) struct Round {
     /// The nodes that are still to be asked, for each stage.
     unsurveyed: Vec<NodeId>,
     holders: Vec<NodeId>,
-    homes: Vec<NodeId>,
+    replicas: Vec<NodeId>,
     listed: Vec<(NodeId, Vec<Entry>)>,
-    /// A home with this root has nothing that `merge` lacks.
+    /// A replica with this root has nothing that `merge` lacks.
     root: Option<u64>,
 }
 
 impl Round {
     pub fn new(partition: u16, range: Range, needed: Needed, survey: &Survey, node: &impl Surroundings) -> Self {
         let ring = node.ring();
-        let mut homes = ring.preference_list(Partition(partition)).to_vec();
-        // Values come from the first home, and this node's own need not travel.
-        homes.sort_by_key(|home| *home != node.me());
+        let mut replicas = ring.preference_list(Partition(partition)).to_vec();
+        // Values come from the first replica, and this node's own need not travel.
+        replicas.sort_by_key(|replica| *replica != node.me());
         let nodes = |holds: Option<bool>| -> Vec<NodeId> {
             let all = ring.members().iter().map(|member| &member.id).chain(node.ring_config().leavers()).copied();
             all.filter(|id| needed.holders && survey.holds(*id, partition) == holds).collect()
@@ -64,7 +64,7 @@ impl Round {
             asked_us: 0,
             unsurveyed: nodes(None),
             holders: nodes(Some(true)),
-            homes,
+            replicas,
             listed: Vec::new(),
             root: None,
         };
@@ -79,7 +79,7 @@ impl Round {
             let index = node.ring().members().iter().position(|member| member.id == id);
             id != node.me() && index.is_some_and(|index| node.member(index).standing == Standing::Down)
         };
-        let all = self.unsurveyed.iter().chain(&self.holders).chain(&self.homes).copied();
+        let all = self.unsurveyed.iter().chain(&self.holders).chain(&self.replicas).copied();
         let mut skipped: BTreeSet<NodeId> = all.filter(|id| resting(*id) || down(*id)).collect();
         if skipped.len() > needed.missing_max {
             skipped.retain(|id| needed.best_effort && (resting(*id) || !node.is_connected(*id, Class::Background)));
@@ -89,7 +89,7 @@ impl Round {
 
     fn give_up(&mut self, node: NodeId) {
         self.missing.insert(node);
-        for nodes in [&mut self.unsurveyed, &mut self.holders, &mut self.homes] {
+        for nodes in [&mut self.unsurveyed, &mut self.holders, &mut self.replicas] {
             nodes.retain(|other| *other != node);
         }
     }
@@ -109,25 +109,25 @@ impl Round {
         } else if !self.holders.is_empty() {
             let bytes = range.bytes.min(twice / self.holders.len() as u32);
             Some((Stage::Held, take(&mut self.holders), Wanted::Held(Range { bytes, ..range })))
-        } else if self.homes.is_empty() {
+        } else if self.replicas.is_empty() {
             self.next_fetch()
         } else if !self.has_states {
-            Some((Stage::States, vec![self.homes.remove(0)], Wanted::States(range)))
+            Some((Stage::States, vec![self.replicas.remove(0)], Wanted::States(range)))
         } else {
-            // A home with a few more records than the first one should not shorten the range.
+            // A replica with a few more records than the first one should not shorten the range.
             let wanted = Wanted::Digests { range: Range { bytes: twice, ..range }, unless_root: self.root };
-            Some((Stage::Digests, take(&mut self.homes), wanted))
+            Some((Stage::Digests, take(&mut self.replicas), wanted))
         }
     }
 
-    /// Fetches from one home at a time, so a state that several homes have travels once.
+    /// Fetches from one replica at a time, so a state that several replicas have travels once.
     fn next_fetch(&mut self) -> Option<(Stage, Vec<NodeId>, Wanted)> {
         loop {
-            let (home, entries) = self.listed.pop()?;
+            let (replica, entries) = self.listed.pop()?;
             let lacking = entries.into_iter().filter(|entry| self.merge.lacks(entry));
             let keys: Vec<_> = lacking.map(|entry| entry.key).collect();
             if !keys.is_empty() {
-                return Some((Stage::Fetch, vec![home], Wanted::Fetch(keys)));
+                return Some((Stage::Fetch, vec![replica], Wanted::Fetch(keys)));
             }
         }
     }

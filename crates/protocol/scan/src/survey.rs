@@ -1,7 +1,7 @@
 //! What a coordinator remembers between the pages of a scan: which nodes are holders, and which kept it waiting.
 //!
-//! A *holder* of a partition has hints for it, or has its records and is no home. Within an epoch such copies only
-//! move to homes. So a node that holds nothing after a scan has begun never gets the last copy of an earlier write.
+//! A *holder* of a partition has hints for it, or has its records and is no replica. Within an epoch such copies only
+//! move to replicas. So a node that holds nothing after a scan has begun never gets the last copy of an earlier write.
 
 use std::collections::{BTreeMap, VecDeque};
 

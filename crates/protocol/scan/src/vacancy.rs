@@ -1,8 +1,8 @@
-//! Finds out with one question to each home which of many keys have no record at all, not even a tombstone.
+//! Finds out with one question to each replica which of many keys have no record at all, not even a tombstone.
 //!
-//! A [`Restore`](crate::Restore) first reads its key from all replicas, which costs a third of its time. If all homes
-//! lack the key, that read would find nothing, and can be left out. Backups and exports have their keys in the order of
-//! the homes' disks, so one short range covers many of them.
+//! A [`Restore`](crate::Restore) first reads its key from all replicas, which costs a third of its time. If all
+//! replicas lack the key, that read would find nothing, and can be left out. Backups and exports have their keys in the
+//! order of the replicas' disks, so one short range covers many of them.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{Standing, Surroundings, buckets::BucketSettings};
@@ -11,29 +11,29 @@ use dynamo_store::RecordKey;
 
 use crate::{Answer, Question, Range, Wanted};
 
-/// A home reads no more than this, if the range has other records.
+/// A replica reads no more than this, if the range has other records.
 const READ_BYTES: u32 = 32 << 10;
 
-/// Keys of one bucket and partition, while their homes are asked.
+/// Keys of one bucket and partition, while their replicas are asked.
 #[derive(Debug)]
 pub struct Vacancy {
     keys: Vec<Bytes>,
-    homes: usize,
+    replicas: usize,
 }
 
-/// Where the homes store a key. Neighbours in this order suit one [`Vacancy`].
+/// Where the replicas store a key. Neighbours in this order suit one [`Vacancy`].
 pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -> Option<RecordKey> {
     let partition = node.ring().partitions().partition_of(Position::of(key));
     RecordKey::new(partition, bucket.stored_name().as_bytes(), key, None).ok()
 }
 
 impl Vacancy {
-    /// Returns the questions to ask. `None` if a home is not up, because other nodes may then have its records.
+    /// Returns the questions to ask. `None` if a replica is not up, because other nodes may then have its records.
     pub fn new(keys: &[RecordKey], node: &impl Surroundings) -> Option<(Self, Vec<(NodeId, Question)>)> {
         let (ring, first, last) = (node.ring(), keys.iter().min()?, keys.iter().max()?);
         let partition @ Partition(number) = first.partition();
         let is_up = |index: &u16| node.member(usize::from(*index)).standing == Standing::Up;
-        if last.partition() != partition || !ring.walk_ids(partition)[..ring.homes()].iter().all(is_up) {
+        if last.partition() != partition || !ring.walk_ids(partition)[..ring.replicas()].iter().all(is_up) {
             return None;
         }
         let range = Range {
@@ -46,12 +46,12 @@ impl Vacancy {
         let wanted = Wanted::Digests { range, unless_root: None };
         let question = Question { epoch: ring.epoch(), partition: number, wanted };
         let questions: Vec<_> =
-            ring.preference_list(partition).into_iter().map(|home| (home, question.clone())).collect();
+            ring.preference_list(partition).into_iter().map(|replica| (replica, question.clone())).collect();
         let keys = keys.iter().map(|key| key.as_bytes().clone()).collect();
-        Some((Self { keys, homes: questions.len() }, questions))
+        Some((Self { keys, replicas: questions.len() }, questions))
     }
 
-    /// For each key, whether all homes are known to lack it. `answers` has `None` for a call that has failed.
+    /// For each key, whether all replicas are known to lack it. `answers` has `None` for a call that has failed.
     pub fn vacant(self, answers: &[(NodeId, Option<Answer>)]) -> Vec<bool> {
         let lacks = |key: &Bytes, answer: &Option<Answer>| match answer {
             Some(Answer::Found(found)) => {
@@ -60,7 +60,7 @@ impl Vacancy {
             }
             _ => false,
         };
-        let all_lack = |key| answers.iter().filter(|(_, answer)| lacks(key, answer)).count() == self.homes;
+        let all_lack = |key| answers.iter().filter(|(_, answer)| lacks(key, answer)).count() == self.replicas;
         self.keys.iter().map(all_lack).collect()
     }
 }

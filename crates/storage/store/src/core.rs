@@ -350,7 +350,7 @@ impl Core {
         self.live.trees.with(partition, read)
     }
 
-    /// The lowest epoch for which this node still takes requests as a home of the partition. 0 at first.
+    /// The lowest epoch for which this node still takes requests as a replica of the partition. 0 at first.
     pub fn fence(&self, partition: Partition) -> u64 {
         self.live.fences.of(partition)
     }

@@ -70,7 +70,8 @@ pub enum StoreError {
         /// The lowest epoch that is accepted.
         fence: u64,
     },
-    /// The partition's fence is not the epoch that was named, so this node may be its home again. Nothing was removed.
+    /// The partition's fence is not the epoch that was named, so this node may be its replica again. Nothing was
+    /// removed.
     #[error("the partition is not given up here at the epoch named (its fence is {fence}): nothing was removed")]
     Serving {
         /// The lowest epoch that is accepted for the partition.

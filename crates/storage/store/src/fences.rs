@@ -1,6 +1,6 @@
-//! Fences (§4.9): for each partition, the lowest ring epoch for which this node still takes requests as a home.
+//! Fences (§4.9): for each partition, the lowest ring epoch for which this node still takes requests as a replica.
 //!
-//! When a partition moves, there must be a moment after which an old home accepts nothing more for it. Raising the
+//! When a partition moves, there must be a moment after which an old replica accepts nothing more for it. Raising the
 //! fence is that moment. It is an operation in the same queue as the writes, so no write is checked before it and
 //! applied after it. The fence is stored in the batch that raises it, and is never lowered.
 //!

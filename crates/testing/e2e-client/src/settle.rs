@@ -1,5 +1,5 @@
-//! Reads everything back when all faults are over: each key through each node, with all of its homes, until all nodes
-//! give the same answers.
+//! Reads everything back when all faults are over: each key through each node, with all of its replicas, until all
+//! nodes give the same answers.
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -74,31 +74,31 @@ pub async fn settle(config: &Config, past: &Past, at: &Path, within: Duration) -
 struct Node {
     name: String,
     client: Client,
-    homes: u32,
+    replicas: u32,
 }
 
 /// All members of the ring.
 async fn nodes_of(config: &Config) -> anyhow::Result<Vec<Node>> {
     let ring = Client::connect(config.clone()).await?.describe_ring().await?;
     let members = ring.members.iter();
-    let homes = ring.replicas.min(ring.members.len() as u32);
+    let replicas = ring.replicas.min(ring.members.len() as u32);
     let mut nodes = Vec::new();
     for member in members {
         let only =
             Config { endpoints: vec![member.client_address.clone()], routing: Routing::Server, ..config.clone() };
         let client = Client::connect(only).await.with_context(|| member.name.clone())?;
-        nodes.push(Node { name: member.name.clone(), client, homes });
+        nodes.push(Node { name: member.name.clone(), client, replicas });
     }
     Ok(nodes)
 }
 
 impl Node {
-    /// Reads these keys with all of their homes, in this order.
+    /// Reads these keys with all of their replicas, in this order.
     async fn read(&self, past: &Past, keys: &[u16]) -> Vec<(u16, Told)> {
         let read = |key: u16| {
             let (bucket, name): (&str, Bytes) = (&past.buckets[past.bucket_of(key)].0, name(&past.run, key));
             async move {
-                let found = self.client.get(bucket, name, Some(self.homes)).await;
+                let found = self.client.get(bucket, name, Some(self.replicas)).await;
                 (key, found.map(|found| told(&found.values)).map_err(|error| error.message))
             }
         };

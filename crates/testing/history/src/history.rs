@@ -67,14 +67,14 @@ pub struct Minted {
     pub at_us: u64,
 }
 
-/// A tombstone that homes may remove from now on.
+/// A tombstone that replicas may remove from now on.
 #[derive(Debug, Clone, Copy)]
 pub struct Collected {
     /// The delete's timestamp.
     pub timestamp: Timestamp,
     /// The delete's dot.
     pub dot: Dot,
-    /// When the first home was asked to remove it.
+    /// When the first replica was asked to remove it.
     pub at_us: u64,
 }
 
@@ -85,7 +85,7 @@ pub enum Promise {
     None,
     /// The write succeeds: W nodes can be reached, and have been for a while.
     Succeeds,
-    /// The write is refused at once: it is strict, and its homes have been out of reach for a while.
+    /// The write is refused at once: it is strict, and its replicas have been out of reach for a while.
     FailsAtOnce,
 }
 
@@ -150,7 +150,7 @@ pub struct History {
     pub failed_reads: u32,
     /// Tombstones that were confirmed for collection, by key.
     pub collected: BTreeMap<u16, Vec<Collected>>,
-    /// With `one-fsync`: when a power failure first took a home's unsynced copy of a write.
+    /// With `one-fsync`: when a power failure first took a replica's unsynced copy of a write.
     pub lost_copies: BTreeMap<WriteId, u64>,
 }
 
@@ -163,7 +163,7 @@ pub fn value_of(write: WriteId, bytes: u32) -> Bytes {
 }
 
 impl History {
-    /// Whether fewer than W homes may have the write at this time. It has to survive, but a strict read may miss it.
+    /// Whether fewer than W replicas may have the write at this time. It has to survive, but a strict read may miss it.
     pub fn has_lost_a_copy(&self, write: WriteId, at_us: u64) -> bool {
         self.lost_copies.get(&write).is_some_and(|lost_us| *lost_us <= at_us)
     }
@@ -191,7 +191,7 @@ impl History {
         record.minted = Some(Minted { at_us: before, ..minted });
     }
 
-    /// Records that a home is asked to remove a tombstone.
+    /// Records that a replica is asked to remove a tombstone.
     pub fn collects(&mut self, key: u16, collected: Collected) {
         let known = self.collected.entry(key).or_default();
         if !known.iter().any(|known| known.dot == collected.dot) {

@@ -14,7 +14,7 @@ pub struct Bucket {
     /// W. None means a majority.
     #[serde(default)]
     pub w: Option<u8>,
-    /// Whether only homes count towards R and W.
+    /// Whether only replicas count towards R and W.
     pub strict: bool,
 }
 

@@ -10,7 +10,7 @@ pub enum Bad {
     NoReceipt,
     /// A ring change is finished as soon as it has begun.
     ChangesAreDone,
-    /// A range needs none of its homes. So any number of them may restart at once.
+    /// A range needs none of its replicas. So any number of them may restart at once.
     NoQuorum,
 }
 

@@ -31,11 +31,14 @@ impl<S: Store> World<S> {
             return;
         }
         let fell = |other: &PodId| self.fell.get(other).is_some_and(|since| self.now < since + GRACE_S);
-        for homes in self.nodes.homes().iter().filter(|homes| homes.contains(pod)) {
-            let serving = homes.iter().filter(|home| *home != pod && (self.nodes.serves(home) || fell(home))).count();
-            let needed = (self.nodes.quorum() as usize).min(homes.len() - 1);
+        for replicas in self.nodes.replicas().iter().filter(|replicas| replicas.contains(pod)) {
+            let serving = replicas
+                .iter()
+                .filter(|replica| *replica != pod && (self.nodes.serves(replica) || fell(replica)))
+                .count();
+            let needed = (self.nodes.quorum() as usize).min(replicas.len() - 1);
             if serving < needed {
-                self.fail(Harm::Disruption, &format!("{pod} is stopped, and of {homes:?} only {serving} serve"));
+                self.fail(Harm::Disruption, &format!("{pod} is stopped, and of {replicas:?} only {serving} serve"));
             }
         }
     }
@@ -48,15 +51,17 @@ impl<S: Store> World<S> {
     }
 
     /// Checks a disk that is deleted: everything that its node is responsible for must be elsewhere. A joining node
-    /// is no home yet, and thus responsible for nothing.
+    /// is no replica yet, and thus responsible for nothing.
     pub fn judge_deletion(&self, pod: &PodId) {
         if self.nodes.hands_over(pod) && self.nodes.is_up(pod) {
             self.fail(Harm::Departure, &format!("the disk of {pod} is deleted, and it hands over"));
         }
         self.judge_lost_vote(pod);
-        for (partition, homes) in self.nodes.homes().iter().enumerate().filter(|(_, homes)| homes.contains(pod)) {
-            let others = homes.iter().filter(|home| *home != pod && self.disk_has(home, partition)).count();
-            if others < (self.nodes.sources() as usize).min(homes.len() - 1).max(1) {
+        for (partition, replicas) in
+            self.nodes.replicas().iter().enumerate().filter(|(_, replicas)| replicas.contains(pod))
+        {
+            let others = replicas.iter().filter(|replica| *replica != pod && self.disk_has(replica, partition)).count();
+            if others < (self.nodes.sources() as usize).min(replicas.len() - 1).max(1) {
                 let what = format!("the disk of {pod} is deleted, and only {others} others have partition {partition}");
                 self.fail(Harm::Departure, &what);
             }
@@ -88,10 +93,10 @@ impl<S: Store> World<S> {
 
     /// Checks that each partition is complete on at least one disk.
     pub fn judge_data(&self) {
-        for (partition, homes) in self.nodes.homes().iter().enumerate() {
-            let started = homes.iter().any(|pod| self.nodes.has_run(pod));
-            if started && !homes.iter().any(|pod| self.disk_has(pod, partition)) {
-                self.fail(Harm::Departure, &format!("nobody of {homes:?} has partition {partition}"));
+        for (partition, replicas) in self.nodes.replicas().iter().enumerate() {
+            let started = replicas.iter().any(|pod| self.nodes.has_run(pod));
+            if started && !replicas.iter().any(|pod| self.disk_has(pod, partition)) {
+                self.fail(Harm::Departure, &format!("nobody of {replicas:?} has partition {partition}"));
             }
         }
     }

@@ -22,8 +22,8 @@ pub struct Nodes {
     pub epoch: u64,
     /// The members, with their weights.
     pub members: BTreeMap<PodId, u32>,
-    /// The homes of each partition.
-    pub homes: Vec<Vec<PodId>>,
+    /// The replicas of each partition.
+    pub replicas: Vec<Vec<PodId>>,
     /// The ring change that is under way.
     pub change: Option<Change>,
     /// The nodes that hand over, and the time at which they are done if they are up.
@@ -58,7 +58,7 @@ pub struct Change {
     pub leaves: BTreeSet<PodId>,
     pub removes: BTreeSet<PodId>,
     pub after: BTreeMap<PodId, u32>,
-    pub homes_after: Vec<Vec<PodId>>,
+    pub replicas_after: Vec<Vec<PodId>>,
     pub left: u64,
     pub cancelled: bool,
 }
@@ -74,8 +74,8 @@ fn ring_of(n: u32, members: &BTreeMap<PodId, u32>) -> Vec<Vec<PodId>> {
     let ring = Ring::bootstrap(n as u8, PartitionCount::try_from(32).unwrap(), list).expect("members that make a ring");
     let named: BTreeMap<NodeId, &PodId> =
         members.keys().map(|pod| (NodeId::initial("c", &pod.to_string()), pod)).collect();
-    let homes = |partition| ring.preference_list(partition).iter().map(|id| named[id].clone()).collect();
-    ring.partitions().iter().map(homes).collect()
+    let replicas = |partition| ring.preference_list(partition).iter().map(|id| named[id].clone()).collect();
+    ring.partitions().iter().map(replicas).collect()
 }
 
 impl Nodes {
@@ -91,7 +91,7 @@ impl Nodes {
 
     /// Founds the ring. The founders are complete from the start, because there is no data yet.
     pub fn found(&mut self, members: BTreeMap<PodId, u32>) {
-        self.homes = ring_of(self.n, &members);
+        self.replicas = ring_of(self.n, &members);
         (self.members, self.version, self.epoch) = (members, 1, 1);
     }
 
@@ -106,8 +106,8 @@ impl Nodes {
     }
 
     fn lacks(&self, pod: &PodId) -> usize {
-        let homes = self.homes.iter().enumerate().filter(|(_, homes)| homes.contains(pod));
-        homes.filter(|(partition, _)| !self.has_whole(pod, *partition)).count()
+        let replicas = self.replicas.iter().enumerate().filter(|(_, replicas)| replicas.contains(pod));
+        replicas.filter(|(partition, _)| !self.has_whole(pod, *partition)).count()
     }
 
     /// Whether the node serves requests.
@@ -121,8 +121,9 @@ impl Nodes {
         if new {
             self.incarnations += 1;
             let first = self.members.contains_key(pod) && !self.down_since.contains_key(pod);
-            let home = |(partition, homes): (usize, &Vec<PodId>)| homes.contains(pod).then_some(partition);
-            let whole = if first { self.homes.iter().enumerate().filter_map(home).collect() } else { BTreeSet::new() };
+            let replica = |(partition, replicas): (usize, &Vec<PodId>)| replicas.contains(pod).then_some(partition);
+            let whole =
+                if first { self.replicas.iter().enumerate().filter_map(replica).collect() } else { BTreeSet::new() };
             self.disks.insert(disk.clone(), Disk { incarnation: self.incarnations, whole });
         }
         let incarnation = self.disks[disk].incarnation;
@@ -163,17 +164,17 @@ impl Nodes {
         }
     }
 
-    /// Whether enough other homes of a partition are up and complete.
+    /// Whether enough other replicas of a partition are up and complete.
     fn has_sources(&self, partition: usize, without: &PodId) -> bool {
-        let homes = &self.homes[partition];
-        let others = homes.iter().filter(|pod| *pod != without && self.has_whole(pod, partition)).count();
-        others >= (self.sources() as usize).min(homes.len().saturating_sub(1)).max(1)
+        let replicas = &self.replicas[partition];
+        let others = replicas.iter().filter(|pod| *pod != without && self.has_whole(pod, partition)).count();
+        others >= (self.sources() as usize).min(replicas.len().saturating_sub(1)).max(1)
     }
 
     fn fill(&mut self, chance: &mut Chance) {
         let mut filled = Vec::new();
-        for (partition, homes) in self.homes.iter().enumerate() {
-            for pod in homes.iter().filter(|pod| self.is_up(pod) && !self.has_whole(pod, partition)) {
+        for (partition, replicas) in self.replicas.iter().enumerate() {
+            for pod in replicas.iter().filter(|pod| self.is_up(pod) && !self.has_whole(pod, partition)) {
                 if self.has_sources(partition, pod) && chance.percent(40) {
                     filled.push((self.up[pod].clone(), partition));
                 }
@@ -196,13 +197,13 @@ impl Nodes {
         if let Some(pod) = moving.find(|pod| !self.is_up(pod)) {
             return Err(format!("{pod} is down"));
         }
-        for (partition, homes) in self.homes.iter().enumerate() {
-            let mut gained = change.homes_after[partition].iter().filter(|pod| !homes.contains(pod));
+        for (partition, replicas) in self.replicas.iter().enumerate() {
+            let mut gained = change.replicas_after[partition].iter().filter(|pod| !replicas.contains(pod));
             if let Some(pod) = gained.find(|pod| !self.is_up(pod)).filter(|_| !change.cancelled) {
                 return Err(format!("{pod} is to have partition {partition}, and is down"));
             }
-            let whole = homes.iter().filter(|pod| self.has_whole(pod, partition)).count();
-            if whole < (self.sources() as usize).min(homes.len()) && !(self.n == 2 && whole > 0) {
+            let whole = replicas.iter().filter(|pod| self.has_whole(pod, partition)).count();
+            if whole < (self.sources() as usize).min(replicas.len()) && !(self.n == 2 && whole > 0) {
                 return Err(format!("too few whole homes of {partition}"));
             }
         }
@@ -228,9 +229,9 @@ impl Nodes {
         self.switch_epoch(&change, now);
     }
 
-    /// Switches to the new ring. Every new home has all of its data by then.
+    /// Switches to the new ring. Every new replica has all of its data by then.
     fn switch_epoch(&mut self, change: &Change, now: u64) {
-        let old = std::mem::replace(&mut self.homes, change.homes_after.clone());
+        let old = std::mem::replace(&mut self.replicas, change.replicas_after.clone());
         for pod in self.members.keys().filter(|pod| !change.after.contains_key(*pod)) {
             self.gone.extend(self.last_incarnation.get(pod).map(|incarnation| (pod.clone(), *incarnation)));
             if !change.removes.contains(pod) {
@@ -238,8 +239,8 @@ impl Nodes {
             }
         }
         self.members = change.after.clone();
-        for (partition, homes) in self.homes.iter().enumerate() {
-            for pod in homes.iter().filter(|pod| !old[partition].contains(pod)) {
+        for (partition, replicas) in self.replicas.iter().enumerate() {
+            for pod in replicas.iter().filter(|pod| !old[partition].contains(pod)) {
                 if let Some(disk) = self.up.get(pod) {
                     self.disks.get_mut(disk).expect("it is there").whole.insert(partition);
                 }
@@ -271,8 +272,8 @@ impl Nodes {
                 Edit::Leave { pod } => return Err(format!("{pod} is down")),
                 Edit::Remove { pod } if self.leavers.remove(pod).is_some() => self.version += 1,
                 Edit::Remove { pod } => {
-                    let mut homes = self.homes.iter().enumerate().filter(|(_, homes)| homes.contains(pod));
-                    if self.is_up(pod) || homes.any(|(partition, _)| !self.has_sources(partition, pod)) {
+                    let mut replicas = self.replicas.iter().enumerate().filter(|(_, replicas)| replicas.contains(pod));
+                    if self.is_up(pod) || replicas.any(|(partition, _)| !self.has_sources(partition, pod)) {
                         return Err(format!("{pod} is alive, or the only copy"));
                     }
                     removes.insert(pod.clone());
@@ -291,8 +292,8 @@ impl Nodes {
         }
         self.version += 1;
         let (id, left) = (self.version, 3 + chance.below(20));
-        let homes_after = ring_of(self.n, &after);
-        self.change = Some(Change { id, joins, leaves, removes, after, homes_after, left, cancelled: false });
+        let replicas_after = ring_of(self.n, &after);
+        self.change = Some(Change { id, joins, leaves, removes, after, replicas_after, left, cancelled: false });
         Ok(())
     }
 
@@ -358,7 +359,7 @@ impl Nodes {
             epoch: self.epoch,
             confirmed: self.majority(),
             members: self.members.clone(),
-            homes: self.homes.iter().cloned().collect(),
+            replicas: self.replicas.iter().cloned().collect(),
             change,
             leavers: self.leavers.keys().cloned().collect(),
             gone: self.last_gone(),
@@ -419,8 +420,8 @@ impl Store for Nodes {
         Nodes::sources(self)
     }
 
-    fn homes(&self) -> &[Vec<PodId>] {
-        &self.homes
+    fn replicas(&self) -> &[Vec<PodId>] {
+        &self.replicas
     }
 
     fn members(&self) -> Vec<PodId> {

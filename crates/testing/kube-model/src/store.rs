@@ -94,8 +94,8 @@ pub trait Store {
     /// The largest max(R, N - R + 1) of the buckets.
     fn sources(&self) -> u32;
 
-    /// The true homes of each partition.
-    fn homes(&self) -> &[Vec<PodId>];
+    /// The true replicas of each partition.
+    fn replicas(&self) -> &[Vec<PodId>];
 
     /// The true members of the ring, lowest first.
     fn members(&self) -> Vec<PodId>;

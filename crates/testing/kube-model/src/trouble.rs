@@ -68,7 +68,8 @@ impl<S: Store> World<S> {
 
     /// Whether a disk may be lost now: every partition is complete everywhere, and no other disk is being given up.
     pub fn may_lose_a_disk(&self, pod: &PodId) -> bool {
-        let has_all = |(partition, homes): (usize, &Vec<PodId>)| homes.iter().all(|pod| self.disk_has(pod, partition));
+        let has_all =
+            |(partition, replicas): (usize, &Vec<PodId>)| replicas.iter().all(|pod| self.disk_has(pod, partition));
         let enough = self.nodes.sources() < self.wanted.n;
         let claim = self.kube.claims.get(pod).is_some_and(|claim| !claim.deleting && claim.host.is_some());
         let quiet = self.kube.slot.current.is_none() && self.kube.claims.values().all(|claim| !claim.deleting);
@@ -80,7 +81,7 @@ impl<S: Store> World<S> {
             && quiet
             && host.is_some_and(|host| pinned(&host) == 1)
             && self.no_machine_is_gone()
-            && self.nodes.homes().iter().enumerate().all(has_all)
+            && self.nodes.replicas().iter().enumerate().all(has_all)
     }
 
     fn no_machine_is_gone(&self) -> bool {

@@ -29,7 +29,7 @@ pub enum CoveragePlan {
     Acknowledged,
     /// All that may have a copy.
     AllNodes,
-    /// At least one home.
+    /// At least one replica.
     BestEffort,
 }
 

@@ -299,7 +299,7 @@ impl Client {
     }
 }
 
-/// The node for a try. The first try goes to the planned node or to a home, and further tries to the next nodes.
+/// The node for a try. The first try goes to the planned node or to a replica, and further tries to the next nodes.
 fn node_of(current: &Current, kernel: &Kernel) -> u8 {
     let nodes = kernel.shape.nodes();
     match current.op.via {

@@ -22,10 +22,10 @@ pub enum KnownBad {
     IdentityReused,
     /// The context of a put covers everything that the coordinator has, instead of what the writer has read.
     ContextTooWide,
-    /// Old homes report that they have sealed, but still serve requests of the old ring. So the epoch switches without
-    /// seals.
+    /// Old replicas report that they have sealed, but still serve requests of the old ring. So the epoch switches
+    /// without seals.
     TurnWithoutSeals,
-    /// Old homes count as sources of a step even if they are not complete.
+    /// Old replicas count as sources of a step even if they are not complete.
     SourcesNotWhole,
     /// The hash trees lack some keys.
     TreesMissKeys,
@@ -38,7 +38,7 @@ pub enum KnownBad {
     NoReceipt,
     /// An operator treats a ring change as done once it has begun.
     PodsBeforeTheRing,
-    /// An operator restarts several homes of a partition at once.
+    /// An operator restarts several replicas of a partition at once.
     RestartsWithoutQuorum,
     /// Nodes report no loss.
     LossUnreported,
@@ -129,13 +129,13 @@ pub enum BadTypes {
 /// A missing rule of backups or restores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BadBackup {
-    /// A scan reads one home only.
-    OneHome,
+    /// A scan reads one replica only.
+    OneReplica,
     /// A scan reads no holders.
     HintsIgnored,
-    /// A scan reads the homes before the holders.
-    HomesFirst,
-    /// A home that is being filled counts as one that has answered.
+    /// A scan reads the replicas before the holders.
+    ReplicasFirst,
+    /// A replica that is being filled counts as one that has answered.
     IncompleteCounted,
     /// Nodes leave deleted keys out of their answers.
     TombstonesIgnored,
@@ -150,10 +150,10 @@ pub enum BadBackup {
 /// A missing rule of tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BadTable {
-    /// A home confirms writes of a ballot below its promise.
+    /// A replica confirms writes of a ballot below its promise.
     PromiseBroken,
-    /// A candidate also counts homes that have more writes than it has.
-    AnyHomeLeads,
+    /// A candidate also counts replicas that have more writes than it has.
+    AnyReplicaLeads,
     /// A follower keeps its own record if that is newer than the leader's.
     HigherStampWins,
     /// A leader answers reads before a majority has its items.
@@ -162,7 +162,7 @@ pub enum BadTable {
     LeaderAlone,
     /// A consistent read shows a write that is not chosen yet.
     UnchosenRead,
-    /// A leader answers consistent reads although the homes have promised a higher ballot.
+    /// A leader answers consistent reads although the replicas have promised a higher ballot.
     UnconfirmedRead,
     /// An eventually consistent read shows a write that is not chosen yet.
     DirtyRead,
@@ -170,7 +170,7 @@ pub enum BadTable {
     EmptyDiskVotes,
     /// A disk that was rolled back keeps its vote.
     OldDiskVotes,
-    /// The epoch switches before the new homes have the items and the old ones have sealed.
+    /// The epoch switches before the new replicas have the items and the old ones have sealed.
     NoHandover,
     /// A follower keeps the items that its leader does not have.
     CopyKeepsDeleted,
@@ -182,13 +182,13 @@ pub enum BadTable {
     UnknownCalledRefused,
     /// A coordinator repeats a write of unknown outcome.
     UnknownRetried,
-    /// A home runs for leader although the others follow a working one.
+    /// A replica runs for leader although the others follow a working one.
     CandidatesDuel,
     /// Promises and writes are confirmed before the disk has synced them.
     NotSynced,
-    /// A home does not keep the items that it gives up.
+    /// A replica does not keep the items that it gives up.
     NotSetAside,
-    /// A home that is elected while it catches up leads with what it has copied so far.
+    /// A replica that is elected while it catches up leads with what it has copied so far.
     NoUndo,
     /// A follower uses an answer that has overtaken the leader's writes.
     CopiesFromTheFuture,
@@ -282,7 +282,7 @@ impl KnownBad {
         (Self::PodsBeforeTheRing, "pods-before-the-ring"),
         (Self::RestartsWithoutQuorum, "restarts-without-quorum"),
         (Self::Table(BadTable::PromiseBroken), "table-promise-broken"),
-        (Self::Table(BadTable::AnyHomeLeads), "table-any-home-leads"),
+        (Self::Table(BadTable::AnyReplicaLeads), "table-any-home-leads"),
         (Self::Table(BadTable::HigherStampWins), "table-higher-stamp-wins"),
         (Self::Table(BadTable::ServesTooEarly), "table-serves-too-early"),
         (Self::Table(BadTable::LeaderAlone), "table-leader-alone"),
@@ -339,9 +339,9 @@ impl KnownBad {
         (Self::NoTurns, "no-turns"),
         (Self::LossUnreported, "loss-unreported"),
         (Self::FirstDisksCounted, "loss-first-disks-counted"),
-        (Self::Backup(BadBackup::OneHome), "backup-one-home"),
+        (Self::Backup(BadBackup::OneReplica), "backup-one-home"),
         (Self::Backup(BadBackup::HintsIgnored), "backup-hints-ignored"),
-        (Self::Backup(BadBackup::HomesFirst), "backup-homes-first"),
+        (Self::Backup(BadBackup::ReplicasFirst), "backup-homes-first"),
         (Self::Backup(BadBackup::IncompleteCounted), "backup-incomplete-counted"),
         (Self::Backup(BadBackup::TombstonesIgnored), "backup-tombstones-ignored"),
         (Self::Backup(BadBackup::EventualTable), "backup-eventual-table"),

@@ -138,7 +138,7 @@ pub struct PlannedOp {
     pub key: u16,
     /// The kind of operation.
     pub what: OpKind,
-    /// The first node that is asked. None: a home, as a client does that knows the ring.
+    /// The first node that is asked. None: a replica, as a client does that knows the ring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub via: Option<u8>,
 }

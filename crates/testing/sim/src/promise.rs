@@ -21,10 +21,10 @@ pub fn promise_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Promise {
     }
     let Some(clique) = clique_of(kernel, node) else { return Promise::None };
     let (bucket, view, partition) = (shape.bucket_of(key), kernel.newest(), shape.partition(key));
-    let (walk, homes) = (view.walk(partition), view.homes(partition));
+    let (walk, replicas) = (view.walk(partition), view.replicas(partition));
     let reached = |nodes: &[u8]| nodes.iter().filter(|one| clique.contains(*one)).count();
     let (w, outsider) = (usize::from(bucket.w), !walk.contains(&node));
-    match (bucket.strict, reached(homes) >= w) {
+    match (bucket.strict, reached(replicas) >= w) {
         (true, true) => Promise::Succeeds,
         (true, false) => Promise::FailsAtOnce,
         (false, _) if reached(walk) + usize::from(outsider) >= w => Promise::Succeeds,

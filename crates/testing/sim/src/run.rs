@@ -133,7 +133,7 @@ fn count_excuses(terms: &Terms, history: &mut History, endings: &[Ending]) {
     }
 }
 
-/// The merged records of a key's homes.
+/// The merged records of a key's replicas.
 fn joined(world: &World, key: u16) -> SiblingSet {
     let mut joined = SiblingSet::new();
     for set in world.replicas(key).into_iter().filter_map(|replica| replica.set) {

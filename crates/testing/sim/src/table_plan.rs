@@ -21,7 +21,8 @@ pub struct TablePlan {
 pub enum Retries {
     /// All attempts together are one operation.
     Once,
-    /// The homes may have forgotten an attempt, which then counts too. An answer still shows a write that has happened.
+    /// The replicas may have forgotten an attempt, which then counts too. An answer still shows a write that has
+    /// happened.
     AtLeastOnce,
 }
 

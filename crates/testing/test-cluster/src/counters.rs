@@ -104,7 +104,7 @@ impl Counter {
     }
 }
 
-/// Two clients for each counter. One sends to the key's homes, and the other through any node.
+/// Two clients for each counter. One sends to the key's replicas, and the other through any node.
 pub struct Counters {
     runtime: Runtime,
     counters: Vec<Arc<Counter>>,

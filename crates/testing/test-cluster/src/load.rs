@@ -93,7 +93,7 @@ impl Load {
         history
     }
 
-    /// Stops the clients. Once the ring is settled and all homes are complete, reads everything that was written.
+    /// Stops the clients. Once the ring is settled and all replicas are complete, reads everything that was written.
     /// There must be no violation.
     pub fn end(self, nodes: &Nodes) {
         let history = self.stop();

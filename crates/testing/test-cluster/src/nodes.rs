@@ -94,7 +94,7 @@ impl Nodes {
         let names = self.names();
         names.iter().for_each(|name| self.launch(name));
         names.iter().for_each(|name| self.until_ready(name));
-        // Only after the homes have compared their empty disks do they know that nothing is missing.
+        // Only after the replicas have compared their empty disks do they know that nothing is missing.
         self.until_settled();
     }
 

@@ -14,7 +14,7 @@ pub fn create(nodes: &Nodes) {
     until_caught_up(nodes);
 }
 
-/// Waits until each partition has a leader, and each running home has all its items.
+/// Waits until each partition has a leader, and each running replica has all its items.
 pub fn until_caught_up(nodes: &Nodes) {
     nodes.until("all homes have caught up", || {
         nodes.running().iter().all(|name| {

@@ -1,4 +1,4 @@
-//! Runs `dynamo` as a user would, but with an empty home and none of this machine's AWS settings, certificates or
+//! Runs `dynamo` as a user would, but with an empty replica and none of this machine's AWS settings, certificates or
 //! proxies.
 
 use std::{
@@ -23,7 +23,7 @@ use crate::{
 pub const KEY: &str = "dummy-key";
 pub const SECRET: &str = "dummy-secret/+1";
 
-/// A home, which is also the working directory, and an environment. Clones share the home.
+/// A replica, which is also the working directory, and an environment. Clones share the replica.
 #[derive(Clone)]
 pub struct User {
     home: Arc<TempDir>,

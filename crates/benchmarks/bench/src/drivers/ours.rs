@@ -1,6 +1,6 @@
 //! This project's store, through its client library.
 //!
-//! By default, the library sends each request to a home of the key, with one session for each node. For comparison,
+//! By default, the library sends each request to a replica of the key, with one session for each node. For comparison,
 //! requests can go to all nodes in turn, as a load balancer does that does not know the ring (§6.4).
 //!
 //! A put sends the newest context that was seen of its key, as the paper's clients do (§4.1), so it replaces the
@@ -153,11 +153,11 @@ impl Ours {
         Ok(self.client().put(Put { context, ..Put::new(self.bucket.name(), key(number).to_vec(), value) }).await?)
     }
 
-    /// Reads from all three homes, and waits for all of them.
+    /// Reads from all three replicas, and waits for all of them.
     ///
     /// # Errors
     /// Those of the client library.
-    pub async fn all_homes(&self, number: u64) -> Result<()> {
+    pub async fn all_replicas(&self, number: u64) -> Result<()> {
         self.client().get(self.bucket.name(), key(number).to_vec(), Some(3)).await?;
         Ok(())
     }

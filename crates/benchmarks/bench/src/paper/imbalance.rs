@@ -1,5 +1,5 @@
 //! Computes how many nodes are out of balance for a number of requests (§6.2, figure 6). Requests are drawn by the
-//! popularity of keys. Each counts once at each home of its key. The ring is one of the crate `ring`.
+//! popularity of keys. Each counts once at each replica of its key. The ring is one of the crate `ring`.
 
 use dynamo_ring::{Position, Ring};
 
@@ -31,7 +31,7 @@ impl<'a> Asked<'a> {
         for _ in 0..requests {
             let partition = self.partitions[self.popularity.next(draws) as usize];
             let walk = self.ring.walk_ids(dynamo_ring::Partition(partition));
-            walk[..self.ring.homes()].iter().for_each(|node| loads[usize::from(*node)] += 1);
+            walk[..self.ring.replicas()].iter().for_each(|node| loads[usize::from(*node)] += 1);
         }
         loads
     }
@@ -50,7 +50,7 @@ mod tests {
     use crate::paper::strategies::ring;
 
     #[test]
-    fn each_request_is_one_at_each_of_its_homes() {
+    fn each_request_is_one_at_each_of_its_replicas() {
         let (ring, popularity) = (ring(10, 64, 3).unwrap(), Popularity::new(500, 0.8));
         let partitions = partitions(&ring, 500);
         let loads = Asked::new(&ring, &popularity, &partitions).loads(&mut Draws::new(1), 1000);

@@ -18,13 +18,13 @@ pub const RING: u128 = 1 << 64;
 /// The number of zones for our layout. A cluster needs them to survive the loss of one.
 const ZONES: usize = 3;
 
-/// A range of keys that have the same homes.
+/// A range of keys that have the same replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
     /// The size of the range, as a part of [`RING`].
     pub width: u128,
     /// The nodes that store it, in order of preference.
-    pub homes: Vec<u16>,
+    pub replicas: Vec<u16>,
 }
 
 /// Which node stores which keys.
@@ -38,11 +38,11 @@ pub struct Layout {
 
 impl Layout {
     /// The mean load divided by the largest, if all keys are equally popular and each request counts once at each
-    /// home.
+    /// replica.
     pub fn efficiency(&self) -> f64 {
         let mut loads = vec![0u128; usize::from(self.nodes)];
         for range in &self.ranges {
-            range.homes.iter().for_each(|node| loads[usize::from(*node)] += range.width);
+            range.replicas.iter().for_each(|node| loads[usize::from(*node)] += range.width);
         }
         let (sum, most) = (loads.iter().sum::<u128>(), loads.iter().copied().max().unwrap_or(0));
         sum as f64 / f64::from(self.nodes) / most as f64
@@ -60,18 +60,18 @@ pub fn by_token(draws: &mut Draws, nodes: u16, tokens: u32, n: usize) -> Layout 
         1 => RING,
         _ => u128::from(ring[at].0.wrapping_sub(before(at))),
     };
-    let ranges = (0..ring.len()).map(|at| Range { width: width(at), homes: met(&ring, at, n) });
+    let ranges = (0..ring.len()).map(|at| Range { width: width(at), replicas: met(&ring, at, n) });
     Layout { nodes, ranges: ranges.collect() }
 }
 
 /// Strategy 2: the first N nodes from the end of an equal partition on store it.
 pub fn by_token_equal_parts(draws: &mut Draws, nodes: u16, tokens: u32, partitions: u32, n: usize) -> Layout {
     let ring = random_tokens(draws, nodes, tokens);
-    let homes = |partition: u32| {
+    let replicas = |partition: u32| {
         let end = (boundary(partition + 1, partitions) % RING) as u64;
         met(&ring, ring.partition_point(|token| token.0 < end) % ring.len(), n)
     };
-    Layout { nodes, ranges: equal(partitions, homes) }
+    Layout { nodes, ranges: equal(partitions, replicas) }
 }
 
 /// Strategy 3 as in the paper: each node has Q/S tokens at random places.
@@ -89,11 +89,11 @@ pub fn shuffled(draws: &mut Draws, nodes: u16, partitions: u32, n: usize) -> Lay
 /// A ring with these numbers is not possible.
 pub fn ours(nodes: u16, partitions: u32, n: u8) -> Result<Layout> {
     let ring = ring(nodes, partitions, n)?;
-    let homes = |partition: u32| {
+    let replicas = |partition: u32| {
         let walk = ring.walk_ids(dynamo_ring::Partition(partition as u16));
-        walk[..ring.homes()].to_vec()
+        walk[..ring.replicas()].to_vec()
     };
-    Ok(Layout { nodes, ranges: equal(partitions, homes) })
+    Ok(Layout { nodes, ranges: equal(partitions, replicas) })
 }
 
 /// The first ring of this many nodes with equal weights, in three zones.
@@ -120,16 +120,16 @@ fn random_tokens(draws: &mut Draws, nodes: u16, tokens: u32) -> Vec<Token> {
 
 /// The first N nodes clockwise from a token, beginning with its own. All nodes if there are fewer.
 fn met(ring: &[Token], from: usize, n: usize) -> Vec<u16> {
-    let mut homes = Vec::with_capacity(n);
+    let mut replicas = Vec::with_capacity(n);
     for (_, node) in ring[from..].iter().chain(&ring[..from]) {
-        if !homes.contains(node) {
-            homes.push(*node);
+        if !replicas.contains(node) {
+            replicas.push(*node);
         }
-        if homes.len() == n {
+        if replicas.len() == n {
             break;
         }
     }
-    homes
+    replicas
 }
 
 /// The position where a partition begins.
@@ -137,9 +137,9 @@ fn boundary(partition: u32, partitions: u32) -> u128 {
     u128::from(partition) * RING / u128::from(partitions)
 }
 
-fn equal(partitions: u32, homes: impl Fn(u32) -> Vec<u16>) -> Vec<Range> {
+fn equal(partitions: u32, replicas: impl Fn(u32) -> Vec<u16>) -> Vec<Range> {
     let width = |partition| boundary(partition + 1, partitions) - boundary(partition, partitions);
-    (0..partitions).map(|partition| Range { width: width(partition), homes: homes(partition) }).collect()
+    (0..partitions).map(|partition| Range { width: width(partition), replicas: replicas(partition) }).collect()
 }
 
 #[cfg(test)]
@@ -163,15 +163,15 @@ mod tests {
     }
 
     #[test]
-    fn every_key_has_n_homes_none_of_them_twice_and_all_of_the_ring_is_covered() {
+    fn every_key_has_n_replicas_none_of_them_twice_and_all_of_the_ring_is_covered() {
         for layout in (0..20).flat_map(layouts) {
             assert_eq!(layout.ranges.iter().map(|range| range.width).sum::<u128>(), RING);
-            for Range { homes, .. } in &layout.ranges {
-                let mut distinct = homes.clone();
+            for Range { replicas, .. } in &layout.ranges {
+                let mut distinct = replicas.clone();
                 distinct.sort_unstable();
                 distinct.dedup();
-                assert_eq!((homes.len(), distinct.len()), (N, N), "{homes:?}");
-                assert!(homes.iter().all(|node| *node < layout.nodes));
+                assert_eq!((replicas.len(), distinct.len()), (N, N), "{replicas:?}");
+                assert!(replicas.iter().all(|node| *node < layout.nodes));
             }
         }
     }
@@ -198,7 +198,7 @@ mod tests {
         let mut draws = Draws::new(9);
         for layout in [shuffled(&mut draws, 30, 480, N), ours(30, 1024, N as u8).unwrap()] {
             let mut owned = vec![0; 30];
-            layout.ranges.iter().for_each(|range| owned[usize::from(range.homes[0])] += 1);
+            layout.ranges.iter().for_each(|range| owned[usize::from(range.replicas[0])] += 1);
             let (least, most) = (owned.iter().min().unwrap(), owned.iter().max().unwrap());
             assert!(most - least <= 1, "{owned:?}");
         }
@@ -207,15 +207,15 @@ mod tests {
     #[test]
     fn one_token_is_the_whole_ring_and_fewer_nodes_than_n_store_all_of_it() {
         let layout = by_token(&mut Draws::new(1), 1, 1, N);
-        assert_eq!(layout.ranges, [Range { width: RING, homes: vec![0] }]);
+        assert_eq!(layout.ranges, [Range { width: RING, replicas: vec![0] }]);
         let layout = by_token(&mut Draws::new(1), 2, 5, N);
-        assert!(layout.ranges.iter().all(|range| range.homes.len() == 2));
+        assert!(layout.ranges.iter().all(|range| range.replicas.len() == 2));
         assert_eq!(layout.efficiency(), 1.0);
     }
 
     #[test]
     fn efficiency_is_the_mean_load_over_the_largest() {
-        let range = |parts: u128, homes: &[u16]| Range { width: RING / 8 * parts, homes: homes.to_vec() };
+        let range = |parts: u128, replicas: &[u16]| Range { width: RING / 8 * parts, replicas: replicas.to_vec() };
         let layout = Layout { nodes: 4, ranges: vec![range(4, &[0, 1]), range(3, &[0, 2]), range(1, &[2, 1])] };
         // The loads are 7, 5, 4 and 0 eighths. Their sum is 16.
         assert_eq!(layout.efficiency(), 4.0 / 7.0);

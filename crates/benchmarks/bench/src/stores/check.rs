@@ -62,7 +62,7 @@ fn chosen(ledger: &Ledger, sample: u64) -> Vec<u64> {
     draw::sample((0..ledger.keys()).filter(|key| ledger.has(*key)).collect(), sample)
 }
 
-/// Reads each key from all of its homes.
+/// Reads each key from all of its replicas.
 ///
 /// # Errors
 /// As for [`check`].
@@ -72,7 +72,7 @@ pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
         let driver = driver.clone();
         clients.spawn(async move {
             for key in (client..keys).step_by(CLIENTS as usize) {
-                insist(|| driver.all_homes(key)).await.with_context(|| unreadable(key))?;
+                insist(|| driver.all_replicas(key)).await.with_context(|| unreadable(key))?;
             }
             anyhow::Ok(())
         });

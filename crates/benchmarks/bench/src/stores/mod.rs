@@ -205,7 +205,7 @@ impl Store {
         Ok(Arc::new(Asking { driver, ledger, values, load }))
     }
 
-    /// Brings a store into the state that it has after a long run, by reading each key from each home. This is only
+    /// Brings a store into the state that it has after a long run, by reading each key from each replica. This is only
     /// for our stores, because they are started again for each run.
     ///
     /// # Errors

@@ -33,7 +33,7 @@ use crate::{
     tables::seed::{SeedFlags, Seeds},
 };
 
-/// How long to wait until the homes of a new cluster are complete. The nodes serve requests in any case.
+/// How long to wait until the replicas of a new cluster are complete. The nodes serve requests in any case.
 const FOUNDED_WITHIN: Duration = Duration::from_secs(15);
 
 const EXAMPLES: &str = "\
@@ -316,8 +316,8 @@ async fn seed(seeds: &Seeds, supervisor: &Supervisor, layout: &Layout) -> Result
     fs::write(&mark, "").map_err(|error| Failure::file(format!("can't write {}", mark.display()), &error))
 }
 
-/// Waits until the homes of a new cluster have compared their empty disks. Before that, the nodes do not know that no
-/// data was ever lost, and a node that dies could not be removed from the ring.
+/// Waits until the replicas of a new cluster have compared their empty disks. Before that, the nodes do not know that
+/// no data was ever lost, and a node that dies could not be removed from the ring.
 async fn founded(supervisor: &Supervisor, layout: &Layout) {
     let endpoints = supervisor.rows().into_iter().map(|row| row.endpoint);
     let looking = async {

@@ -140,10 +140,10 @@ fn key_document(key: &[u8], ring: &Ring, described: &v1::DescribeRingResponse) -
             })
         })
         .collect();
-    let (homes, fallbacks) = nodes.split_at(ring.homes().min(nodes.len()));
+    let (replicas, fallbacks) = nodes.split_at(ring.replicas().min(nodes.len()));
     json!({
         "key": output::bytes_to_json(key), "position": format!("{:032x}", position.0), "partition": partition.0,
-        "preference_list": homes, "fallbacks": fallbacks,
+        "preference_list": replicas, "fallbacks": fallbacks,
     })
 }
 
@@ -153,7 +153,7 @@ mod tests {
     use dynamo_ring::{Member, NodeId, PartitionCount};
 
     #[test]
-    fn a_key_shows_its_homes_first_and_every_other_node_once() {
+    fn a_key_shows_its_replicas_first_and_every_other_node_once() {
         let members = ["a", "b", "c", "d", "e"].map(|name| Member {
             id: NodeId::initial("test", name),
             name: name.into(),
@@ -163,10 +163,10 @@ mod tests {
         let partitions = PartitionCount::try_from(64).unwrap();
         let ring = Ring::bootstrap(3, partitions, members.to_vec()).unwrap();
         let document = key_document(b"cart:alice", &ring, &v1::DescribeRingResponse::default());
-        let (homes, fallbacks) = (&document["preference_list"], &document["fallbacks"]);
-        assert_eq!((homes.as_array().unwrap().len(), fallbacks.as_array().unwrap().len()), (3, 2));
+        let (replicas, fallbacks) = (&document["preference_list"], &document["fallbacks"]);
+        assert_eq!((replicas.as_array().unwrap().len(), fallbacks.as_array().unwrap().len()), (3, 2));
         let partition = partitions.partition_of(Position::of(b"cart:alice"));
-        assert_eq!(homes[0]["id"], ring.walk(partition).next().unwrap().name.as_str());
+        assert_eq!(replicas[0]["id"], ring.walk(partition).next().unwrap().name.as_str());
         assert_eq!(document["partition"], partition.0);
     }
 }

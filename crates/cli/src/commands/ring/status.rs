@@ -91,8 +91,8 @@ fn text(progress: &ProgressResponse) -> String {
         lines.push(format!("{partitions} to be handed over and dropped, by nodes that are no home any more."));
     }
     if progress.refilling > 0 {
-        let homes = counted(progress.refilling, "home");
-        lines.push(format!("{homes} to be filled, of nodes that came with an empty disk."));
+        let replicas = counted(progress.refilling, "home");
+        lines.push(format!("{replicas} to be filled, of nodes that came with an empty disk."));
     }
     if !progress.collecting_waits_for.is_empty() {
         let waited_for = progress.collecting_waits_for.join(", ");

@@ -32,7 +32,7 @@ fn pod(zone: &str, ordinal: u32) -> PodId {
     PodId::new(&format!("c-{zone}"), ordinal)
 }
 
-/// A settled cluster with `each` nodes in each of three zones. The three nodes with the same number are the homes of
+/// A settled cluster with `each` nodes in each of three zones. The three nodes with the same number are the replicas of
 /// one range.
 fn settled(each: u32) -> Observed {
     let mut observed = Observed {
@@ -67,7 +67,7 @@ fn settled(each: u32) -> Observed {
             observed.pods.insert(id.clone(), running(&id));
         }
     }
-    ring.homes = (0..each).map(|ordinal| ["a", "b", "c"].map(|zone| pod(zone, ordinal)).into()).collect();
+    ring.replicas = (0..each).map(|ordinal| ["a", "b", "c"].map(|zone| pod(zone, ordinal)).into()).collect();
     observed.ring = Some(ring);
     observed
 }
@@ -153,7 +153,7 @@ fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
         let receipt = ReceiptView { complete: true, incarnation: 1, missing: vec![] };
         observed.receipts.insert(pod(zone, 1), receipt);
     }
-    ring(&mut observed).homes.pop_last();
+    ring(&mut observed).replicas.pop_last();
     let clear = planned(&spec, &observed);
     assert!(matches!(slot_taken(&clear), Some(Work::Shrink { pods }) if pods.len() == 3), "{clear:?}");
     ring(&mut observed).confirmed = false;
@@ -260,7 +260,7 @@ fn a_restart_lowers_the_partition_only_over_its_own_pods_and_deletes_once_that_i
     let plan = in_slot(&spec, &mut observed, work.clone());
     let deleted = Action::DeletePod { pod: id.clone(), uid: format!("uid of {id}"), under: 7 };
     assert_eq!(plan.actions.iter().filter(|action| action.disrupts()).collect::<Vec<_>>(), [&deleted]);
-    // Another home fails. The controller must not continue by itself either.
+    // Another replica fails. The controller must not continue by itself either.
     down(&mut observed, &pod("a", 1));
     let plan = in_slot(&spec, &mut observed, work);
     assert!(plan.actions.contains(&Action::ParkPartition { set: "c-b".to_owned(), version: "1".to_owned() }));
@@ -274,7 +274,7 @@ fn only_copies() -> (Wanted, Observed) {
     observed.sets.values_mut().for_each(|set| set.template = "two".to_owned());
     let ring = ring(&mut observed);
     (ring.quorum, ring.sources) = (1, 1);
-    ring.homes = ["a", "b", "c"].map(|zone| vec![pod(zone, 0)]).into();
+    ring.replicas = ["a", "b", "c"].map(|zone| vec![pod(zone, 0)]).into();
     (spec, observed)
 }
 
@@ -338,7 +338,7 @@ fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
     let view = ring(&mut observed);
     view.members = pods.iter().map(|pod| (pod.clone(), 1)).collect();
     view.nodes = pods.iter().map(|pod| (pod.clone(), node.clone())).collect();
-    view.homes = [pods.to_vec()].into();
+    view.replicas = [pods.to_vec()].into();
     pods[1..].iter().for_each(|pod| down(&mut observed, pod));
     observed.claims.get_mut(&pods[2]).unwrap().deleting = true;
     let again = |action: &Action| matches!(action, Action::DeleteSet { orphan: true, .. });
@@ -473,7 +473,7 @@ fn who_joins_gets_an_empty_disk_only_while_the_change_does_not_go_on() {
     assert!(matches!(&work, Work::Replace { pod, .. } if *pod == id), "{work:?}");
     let deletes = |plan: &Plan| plan.actions.iter().any(|action| matches!(action, Action::DeleteClaim { .. }));
     assert!(deletes(&in_slot(&spec, &mut observed, work.clone())));
-    // The change goes on after all, so the node may be a home a moment later.
+    // The change goes on after all, so the node may be a replica a moment later.
     ring(&mut observed).change.as_mut().unwrap().blocked_by.clear();
     let plan = in_slot(&spec, &mut observed, work);
     assert!(

@@ -273,7 +273,7 @@ fn a_node_is_drained_at_its_own_number() {
     world.stays_settled();
 }
 
-/// Four nodes, and `c-a-1` stays down. Each partition has two homes in the other zones.
+/// Four nodes, and `c-a-1` stays down. Each partition has two replicas in the other zones.
 fn with_a_node_down() -> (World, PodId) {
     let mut world = settled(4);
     let down = PodId::new("c-a", 1);

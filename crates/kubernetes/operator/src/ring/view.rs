@@ -54,7 +54,7 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
         ring.nodes.insert(pod, node_view(node));
     }
     for list in &response.homes {
-        ring.homes.insert(homes(response, &list.nodes, &names)?);
+        ring.replicas.insert(replicas(response, &list.nodes, &names)?);
     }
     for gone in &response.gone {
         if let Some(pod) = names.pod(&gone.id, &gone.name) {
@@ -82,13 +82,13 @@ impl Names {
     }
 }
 
-fn homes(response: &ViewResponse, indexes: &[u32], names: &Names) -> Result<Vec<PodId>, StrangerError> {
-    let home = |index: &u32| {
+fn replicas(response: &ViewResponse, indexes: &[u32], names: &Names) -> Result<Vec<PodId>, StrangerError> {
+    let replica = |index: &u32| {
         let node = response.nodes.get(*index as usize);
         let pod = node.and_then(|node| names.pod(&node.id, &node.name));
         pod.ok_or_else(|| StrangerError(node.map_or_else(|| index.to_string(), |node| node.name.clone())))
     };
-    indexes.iter().map(home).collect()
+    indexes.iter().map(replica).collect()
 }
 
 fn node_view(node: &ViewNode) -> NodeView {
@@ -141,12 +141,12 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_told_by_their_pods_and_homes_by_their_order() {
+    fn nodes_are_told_by_their_pods_and_replicas_by_their_order() {
         let mut answer = response(vec![node("c-a-0", "up"), node("c-b-0", "suspect")]);
         answer.homes = vec![PreferenceList { nodes: vec![1, 0] }];
         let ring = ring_view(&answer, &BTreeSet::new()).unwrap();
         assert_eq!((ring.version, ring.confirmed, ring.members.len()), (7, true, 2));
-        assert_eq!(ring.homes, BTreeSet::from([vec![pod("c-b-0"), pod("c-a-0")]]));
+        assert_eq!(ring.replicas, BTreeSet::from([vec![pod("c-b-0"), pod("c-a-0")]]));
         assert!(ring.nodes[&pod("c-a-0")].up && !ring.nodes[&pod("c-b-0")].up, "some do not reach it");
     }
 

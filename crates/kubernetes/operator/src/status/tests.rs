@@ -56,7 +56,7 @@ fn given() -> Given {
         let image = Some("dynamo-k8s/node:0.1.0".to_owned());
         nodes.insert(pod(zone), NodeFacts { tokens: 85, disk_used_percent: Some(41), image, ..NodeFacts::default() });
     }
-    ring.homes = [["a", "b", "c"].map(pod).into()].into();
+    ring.replicas = [["a", "b", "c"].map(pod).into()].into();
     observed.ring = Some(ring);
     let place = |name: &str| ZonePlace {
         name: name.to_owned(),

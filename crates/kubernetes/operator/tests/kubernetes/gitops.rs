@@ -31,10 +31,10 @@ const SYNC_OPTIONS: &str = "argocd.argoproj.io/sync-options";
 impl World {
     /// Installs or upgrades a release, and waits for it. The error is what helm printed.
     async fn helm(&self, release: &str, chart: &Path, more: &[&str]) -> Result<(), String> {
-        let home = tempfile::tempdir().unwrap();
+        let replica = tempfile::tempdir().unwrap();
         let mut helm = Command::new(tools::kubernetes("helm"));
         helm.args(["upgrade", "--install", "--wait", "--namespace", self.namespace(), release]).arg(chart).args(more);
-        helm.env("KUBECONFIG", self.plane.kubeconfig(ADMIN, Some("system:masters"))).env("HOME", home.path());
+        helm.env("KUBECONFIG", self.plane.kubeconfig(ADMIN, Some("system:masters"))).env("HOME", replica.path());
         helm.env_remove("XDG_CACHE_HOME");
         let output = spawn_blocking(move || helm.output().unwrap()).await.unwrap();
         if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }

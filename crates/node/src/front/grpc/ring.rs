@@ -93,7 +93,7 @@ impl RingService {
 
     fn held<'a>(&self, ring_config: &'a RingConfig, known: &'a [Known], meant: (bool, bool)) -> Edits<'a> {
         let (allow_fewer, accept_loss) = meant;
-        let needed = self.node.buckets.homes_needed(ring_config.ring().n());
+        let needed = self.node.buckets.replicas_needed(ring_config.ring().n());
         let tokens_at_once = edits::tokens_at_once(ring_config.ring());
         let mismatch = if ring_config.buckets().is_some() {
             protocol_version::mismatch_with_agreed_buckets
@@ -208,7 +208,7 @@ fn edits_of(asked: Vec<RingEdit>) -> Result<Vec<Edit>, Status> {
 fn bytes_moved(ring: &Ring, replicas: usize, known: &[Known]) -> u64 {
     let stored: u64 =
         known.iter().filter(|known| ring.member(known.info.id).is_some()).map(|known| known.info.load.bytes).sum();
-    let held = ring.partitions().get() as usize * ring.homes();
+    let held = ring.partitions().get() as usize * ring.replicas();
     (u128::from(stored) * replicas as u128 / held.max(1) as u128) as u64
 }
 
@@ -255,8 +255,8 @@ fn loads(ring: &Ring) -> BTreeMap<NodeId, Load> {
         ring.members().iter().zip(fair).map(|(member, fair)| (member.id, load(fair))).collect();
     for partition in ring.partitions().iter() {
         loads.entry(ring.owner(partition).id).or_default().tokens += 1;
-        for home in ring.preference_list(partition) {
-            loads.entry(home).or_default().replicas += 1;
+        for replica in ring.preference_list(partition) {
+            loads.entry(replica).or_default().replicas += 1;
         }
     }
     loads
@@ -396,7 +396,7 @@ impl RingAdmin for RingService {
             confirmed: looked.is_ok(),
             unconfirmed: looked.err().unwrap_or_default(),
             quorum: buckets.quorum(n) as u32,
-            sources: buckets.homes_needed(n) as u32,
+            sources: buckets.replicas_needed(n) as u32,
             possible_loss: self.node.losses.possible(),
             ..view.response()
         }))
@@ -422,13 +422,14 @@ impl RingAdmin for RingService {
             receipt.missing.extend(looked.err().map(unconfirmed));
         }
         let complete = receipt.is_complete();
-        let Receipt { tokens, homes, surrendered: leftovers, hints, incarnation, left, by_register, missing } = receipt;
+        let Receipt { tokens, replicas, surrendered: leftovers, hints, incarnation, left, by_register, missing } =
+            receipt;
         Ok(Response::new(ReceiptResponse {
             node: name,
             complete,
             epoch: status.ring_config.ring().epoch(),
             tokens: tokens as u32,
-            homes: homes as u32,
+            homes: replicas as u32,
             leftovers,
             hints,
             missing,

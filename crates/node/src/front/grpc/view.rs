@@ -35,9 +35,9 @@ impl View<'_> {
         let mut nodes: Vec<(NodeId, ViewNode)> = told.ids().into_iter().map(|id| (id, self.node(id))).collect();
         nodes.sort_by(|(one_id, one), (other_id, other)| (&one.name, one_id).cmp(&(&other.name, other_id)));
         let index: BTreeMap<NodeId, u32> = nodes.iter().map(|(id, _)| *id).zip(0..).collect();
-        let homes = told.homes().into_iter().map(|homes| homes.iter().map(|id| index[id]).collect());
-        let mut homes: Vec<Vec<u32>> = homes.collect();
-        homes.sort();
+        let replicas = told.replicas().into_iter().map(|replicas| replicas.iter().map(|id| index[id]).collect());
+        let mut replica_nodes: Vec<Vec<u32>> = replicas.collect();
+        replica_nodes.sort();
         let gone = |(id, incarnation): (NodeId, u64)| GoneLife {
             id: id.to_string(),
             name: told.name(id).unwrap_or_default(),
@@ -49,7 +49,7 @@ impl View<'_> {
             n: ring.n().into(),
             partitions: ring.partitions().get(),
             leftovers: leftovers(ring, self.known),
-            homes: homes.into_iter().map(|nodes| PreferenceList { nodes }).collect(),
+            homes: replica_nodes.into_iter().map(|nodes| PreferenceList { nodes }).collect(),
             change: told.moves().map(|moves| self.change(&moves)),
             gone: told.last_gone().into_iter().map(gone).collect(),
             nodes: nodes.into_iter().map(|(_, node)| node).collect(),
@@ -111,8 +111,8 @@ impl View<'_> {
     }
 }
 
-/// The number of partitions that have a member as their first home. All partitions have the same size (§6.2, strategy
-/// 3).
+/// The number of partitions that have a member as their first replica. All partitions have the same size (§6.2,
+/// strategy 3).
 fn tokens(ring: &Ring, id: NodeId) -> u32 {
     let Some(index) = ring.members().iter().position(|member| member.id == id) else { return 0 };
     ring.owners().iter().filter(|owner| usize::from(**owner) == index).count() as u32

@@ -150,7 +150,7 @@ fn check_plain(bucket: &BucketSettings, request: ClientRequest, host: &NodeHost<
             unreachable!("a peer's write goes straight to the coordinator")
         }
     };
-    let majority = host.ring().homes() / 2 + 1;
+    let majority = host.ring().replicas() / 2 + 1;
     if w as usize > majority {
         return Err(invalid(format!(
             "W = {w} is more than the majority of {majority} for which a table waits: nothing was written; leave W out"

@@ -135,7 +135,7 @@ async fn who_left_and_does_not_answer_may_be_given_up() {
 #[tokio::test]
 async fn what_a_member_coordinates_while_it_leaves_is_answered() {
     let b = free();
-    let node = One::start_with_homes(&b, 1);
+    let node = One::start_with_replicas(&b, 1);
     let other = Other::start(node.id("b"), b).await;
     let kv = KvClient::new(channel(&node.client).await);
     let mut puts = Vec::new();
@@ -207,7 +207,7 @@ async fn what_a_node_coordinates_while_it_stops_is_answered_and_what_is_not_answ
 #[tokio::test]
 async fn a_write_that_its_coordinator_took_leave_of_is_written_elsewhere() {
     let b = free();
-    let node = One::start_with_homes(&b, 1);
+    let node = One::start_with_replicas(&b, 1);
     let other = Other::start(node.id("b"), b).await;
     other.coordinated.send_replace(true);
     other.leaves.store(1, Ordering::Relaxed);
@@ -224,9 +224,9 @@ async fn a_write_that_its_coordinator_took_leave_of_is_written_elsewhere() {
 
 /// The node's peers do not know yet that its disk is full, and no other node may keep the key.
 #[tokio::test]
-async fn where_the_only_home_says_that_its_disk_is_full_nothing_was_written() {
+async fn where_the_only_replica_says_that_its_disk_is_full_nothing_was_written() {
     let b = free();
-    let node = One::start_with_homes(&b, 1);
+    let node = One::start_with_replicas(&b, 1);
     let other = Other::start(node.id("b"), b).await;
     other.full.store(true, Ordering::Relaxed);
     // The peer has no vote, so the test plays the register too.
@@ -258,7 +258,7 @@ async fn where_the_only_home_says_that_its_disk_is_full_nothing_was_written() {
     let code = refusal.metadata().get(CODE_METADATA).unwrap();
     assert_eq!(code, ErrorCode::NotEnoughReplicas.as_str_name(), "{refusal:?}");
     assert!(refusal.message().contains("nothing was written; make room on the full disks"), "{refusal:?}");
-    // In a bucket where another node may keep the write for the home, it does.
+    // In a bucket where another node may keep the write for the replica, it does.
     for key in ["1", "2", "3", "4", "5", "6", "7", "8"] {
         kv.put(put(key)).await.unwrap();
     }

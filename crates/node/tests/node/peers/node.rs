@@ -62,12 +62,12 @@ impl One {
 
     /// Starts the node with "b" at this address.
     pub fn start_with(b: &str) -> One {
-        One::start_with_homes(b, 2)
+        One::start_with_replicas(b, 2)
     }
 
-    /// The same, with this many homes for each key.
-    pub fn start_with_homes(b: &str, homes: usize) -> One {
-        let replication = format!("cluster.replication={homes}");
+    /// The same, with this many replicas for each key.
+    pub fn start_with_replicas(b: &str, replicas: usize) -> One {
+        let replication = format!("cluster.replication={replicas}");
         let dir = tempfile::tempdir().unwrap();
         let (peer, client) = (free(), free());
         let members = format!(

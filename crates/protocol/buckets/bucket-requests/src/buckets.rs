@@ -24,7 +24,7 @@ pub struct BucketSettings {
     pub r: Option<u8>,
     /// How many replicas a write waits for. `None`: a majority of N.
     pub w: Option<u8>,
-    /// Whether only home replicas count.
+    /// Whether only replicas count.
     pub strict: bool,
     /// Whether it is a table. This crate then refuses its requests, and `mode` has no meaning.
     pub table: bool,
@@ -206,9 +206,9 @@ impl BucketTable {
         self.by_name.values()
     }
 
-    /// How many old homes of a partition have to give all their data before a ring change goes on: max(R, N - R + 1),
-    /// the largest over all buckets.
-    pub fn homes_needed(&self, n: u8, complete: bool) -> usize {
+    /// How many old replicas of a partition have to give all their data before a ring change goes on: max(R, N - R +
+    /// 1), the largest over all buckets.
+    pub fn replicas_needed(&self, n: u8, complete: bool) -> usize {
         let majority = n / 2 + 1;
         let of_bucket = |r: u8| usize::from(r.max(n.saturating_sub(r) + 1));
         if !complete {
@@ -219,7 +219,7 @@ impl BucketTable {
         largest.unwrap_or(0).max(of_bucket(majority))
     }
 
-    /// How many homes of a key have to answer so that every bucket can be read and written: the largest R or W.
+    /// How many replicas of a key have to answer so that every bucket can be read and written: the largest R or W.
     pub fn quorum(&self, n: u8, complete: bool) -> usize {
         let majority = n / 2 + 1;
         if !complete {

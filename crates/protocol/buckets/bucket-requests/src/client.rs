@@ -18,7 +18,7 @@ pub enum ClientRequest {
     Put(PutRequest),
     /// Write a tombstone.
     Delete(DeleteRequest),
-    /// A put or delete that a peer forwarded, because it is no home replica of the key.
+    /// A put or delete that a peer forwarded, because it is no replica of the key.
     Forwarded(ForwardedPut),
     /// Read a set, a map or a counter.
     Fetch(FetchRequest),

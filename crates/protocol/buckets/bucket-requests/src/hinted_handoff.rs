@@ -1,7 +1,7 @@
-//! Hinted handoff (§4.6): delivers the writes that this node keeps for homes that missed them.
+//! Hinted handoff (§4.6): delivers the writes that this node keeps for replicas that missed them.
 //!
 //! [`Handoff`] reads hints, sends them over the background stream, and deletes each one after the receiver has
-//! confirmed it. Each *target*, the home that hints are kept for, has one [`Delivery`] for its window, rate and
+//! confirmed it. Each *target*, the replica that hints are kept for, has one [`Delivery`] for its window, rate and
 //! backoff.
 //!
 //! This module does not create hints. The coordinator of a write does.
@@ -53,7 +53,7 @@ pub enum Operation {
 /// A hint that waits for its confirmation.
 struct Sent {
     target: NodeId,
-    /// The target, or a home that replaces it.
+    /// The target, or a replica that replaces it.
     to: NodeId,
     record: RecordKey,
     digest: u64,
@@ -160,7 +160,8 @@ impl Handoff {
         }
     }
 
-    /// A hint belongs to a key, not to a node for ever. So hints for a node that has left the ring go to other homes.
+    /// A hint belongs to a key, not to a node for ever. So hints for a node that has left the ring go to other
+    /// replicas.
     fn can_deliver(&self, target: NodeId, node: &impl Surroundings) -> bool {
         self.reachable.contains(&target) || node.ring().member(target).is_none()
     }
@@ -329,12 +330,12 @@ impl Handoff {
     }
 }
 
-/// The node that gets a hint. This is the target, if it is still a home of the key. Otherwise it is another home that
-/// can be reached, and this node first if it is one. The remaining homes get the write by comparing.
+/// The node that gets a hint. This is the target, if it is still a replica of the key. Otherwise it is another replica
+/// that can be reached, and this node first if it is one. The remaining replicas get the write by comparing.
 fn receiver(target: NodeId, record: &RecordKey, node: &impl Surroundings) -> Option<NodeId> {
-    let homes = node.ring().preference_list(record.partition());
-    let preferred = [target, node.me()].into_iter().find(|one| homes.contains(one));
-    preferred.or_else(|| homes.iter().copied().find(|home| node.is_connected(*home, Class::Background)))
+    let replicas = node.ring().preference_list(record.partition());
+    let preferred = [target, node.me()].into_iter().find(|one| replicas.contains(one));
+    preferred.or_else(|| replicas.iter().copied().find(|replica| node.is_connected(*replica, Class::Background)))
 }
 
 fn refusal_of(refusal: dynamo_quorum::Refusal) -> Refusal {

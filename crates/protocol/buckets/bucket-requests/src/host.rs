@@ -49,7 +49,7 @@ pub trait Surroundings {
     fn get_p95_us(&self) -> Option<u64>;
     /// Looks up a bucket, by [`BucketTable::get`](crate::buckets::BucketTable::get).
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused>;
-    /// Whether this node has every write of the partition that it ever acknowledged as a home.
+    /// Whether this node has every write of the partition that it ever acknowledged as a replica.
     fn is_complete(&self, partition: Partition) -> bool;
     /// Whether this node's records may be older than the last collection of tombstones.
     fn is_quarantined(&self) -> bool;
@@ -144,7 +144,7 @@ pub enum Notice {
     NewerRing(NodeId),
     /// This peer has an older ring. Maintenance sends it the present one.
     OlderRing(NodeId),
-    /// This record is damaged. Maintenance fetches it from the other homes.
+    /// This record is damaged. Maintenance fetches it from the other replicas.
     Damaged(RecordKey),
     /// The disk takes no writes. The host marks this node as read-only, so that the next write is forwarded at once.
     ReadOnly,

@@ -17,14 +17,14 @@ pub enum Observation<'a> {
     Found { bucket: &'a BucketSettings, key: &'a [u8], set: &'a SiblingSet, values: usize, context_bytes: usize },
     /// A get asks one more replica, because the others are slow.
     Hedged,
-    /// A get sends the merged state to a stale home.
+    /// A get sends the merged state to a stale replica.
     Repair { to: NodeId },
     /// A get has failed.
     GetFailed(&'a NotEnough),
 
-    /// A write is forwarded to a home.
+    /// A write is forwarded to a replica.
     Forwarded,
-    /// A home has written nothing of a forwarded write, so another node gets it.
+    /// A replica has written nothing of a forwarded write, so another node gets it.
     ForwardRefused,
     /// A fallback coordinates a write.
     FallbackCoordinates,
@@ -37,7 +37,7 @@ pub enum Observation<'a> {
     /// A write is sent to a replica, which may be this node.
     WriteSent { to: NodeId, hint_for: Option<NodeId>, sync: bool },
     /// The coordinator keeps a hint itself: a `copy` of the write, or else a note that refers to its own record.
-    KeepsHint { home: NodeId, copy: bool },
+    KeepsHint { replica: NodeId, copy: bool },
     /// Such a hint was `stored`, or could not be.
     KeptHint { stored: bool },
     /// A write is acknowledged. `acks` nodes have it, `hinted` of them as a hint.

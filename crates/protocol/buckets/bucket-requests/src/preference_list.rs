@@ -1,4 +1,4 @@
-//! Chooses the nodes that a request may ask: the homes of its key, and the fallbacks of a sloppy quorum (§4.3, 4.6).
+//! Chooses the nodes that a request may ask: the replicas of its key, and the fallbacks of a sloppy quorum (§4.3, 4.6).
 
 use dynamo_quorum::{Candidate, NodeState};
 use dynamo_ring::{NodeId, Partition};
@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use crate::{Class, Host, Observation, PeerStatus, Standing};
 
-/// The nodes for a request: the homes first, then the fallbacks.
+/// The nodes for a request: the replicas first, then the fallbacks.
 pub(crate) type Candidates = SmallVec<[Candidate; 8]>;
 
 /// The latency of a node that is only asked for want of others.
@@ -22,11 +22,12 @@ pub(crate) const LAST_RESORT_US: u32 = u32::MAX;
 /// request would have to be refused otherwise, all nodes with an open stream are asked.
 pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: bool) -> Candidates {
     let ring = host.ring();
-    let (walk, homes) = (ring.walk_ids(partition), usize::from(ring.n()));
+    let (walk, replicas) = (ring.walk_ids(partition), usize::from(ring.n()));
     let standings = || walk.iter().map(|index| host.member(usize::from(*index)).standing);
-    let ask_suspects = strict || standings().filter(|standing| *standing == Standing::Up).take(homes).count() < homes;
+    let ask_suspects =
+        strict || standings().filter(|standing| *standing == Standing::Up).take(replicas).count() < replicas;
     let alive = |standing: &Standing| matches!(standing, Standing::Up | Standing::Suspect);
-    let (counted, majority) = (if strict { homes } else { walk.len() }, homes / 2 + 1);
+    let (counted, majority) = (if strict { replicas } else { walk.len() }, replicas / 2 + 1);
     let ask_all = standings().take(counted).filter(alive).take(majority).count() < majority;
     let mut asks_down_node = false;
     let candidate = |(place, index): (usize, &u16)| {
@@ -42,15 +43,16 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
             }
             Standing::Suspect | Standing::Down => (NodeState::Down, LAST_RESORT_US),
         };
-        Candidate { node, home: place < homes, state, latency_us }
+        Candidate { node, replica: place < replicas, state, latency_us }
     };
     let mut candidates: Candidates = walk.iter().enumerate().map(candidate).collect();
-    // A home in another zone that has not answered yet must not pass for the quickest.
-    let (me, is_untried) = (host.me(), |its: &Candidate| its.home && its.latency_us == 0 && its.node != host.me());
+    // A replica in another zone that has not answered yet must not pass for the quickest.
+    let (me, is_untried) = (host.me(), |its: &Candidate| its.replica && its.latency_us == 0 && its.node != host.me());
     if candidates.iter().any(is_untried)
-        && !candidates.iter().any(|its| its.home && its.node == me)
-        && let Some(near) =
-            candidates.iter().find(|its| its.home && its.latency_us != LAST_RESORT_US && ring.share_zone(its.node, me))
+        && !candidates.iter().any(|its| its.replica && its.node == me)
+        && let Some(near) = candidates
+            .iter()
+            .find(|its| its.replica && its.latency_us != LAST_RESORT_US && ring.share_zone(its.node, me))
     {
         let latency_us = near.latency_us + 1;
         let far = candidates.iter_mut().filter(|its| is_untried(its) && !ring.share_zone(its.node, me));

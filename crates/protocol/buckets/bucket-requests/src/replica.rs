@@ -31,8 +31,8 @@ pub enum Rejection {
     BeforeCollection,
     /// This node's ring is older than that of the request.
     Behind,
-    /// This node is no home of the key.
-    NoHome,
+    /// This node is no replica of the key.
+    NoReplica,
     /// This node may lack writes that it once acknowledged, and the read is strict.
     Incomplete,
 }
@@ -79,7 +79,7 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, ho
     host.reply(place, ReplicaReply { id, reply: Some(Reply::Refusal(refusal)) });
 }
 
-/// Returns the record to write, and the home for which it is a hint.
+/// Returns the record to write, and the replica for which it is a hint.
 fn check_write(
     from: NodeId,
     epoch: u64,
@@ -90,10 +90,10 @@ fn check_write(
     check_member(from, node)?;
     let key = record(&write.bucket, &write.key, node)?;
     if write.hint_for.is_empty() {
-        return check_home(&key, epoch, node).map(|()| (key, None));
+        return check_replica(&key, epoch, node).map(|()| (key, None));
     }
-    let home = write.hint_for[..].try_into().map_err(|_| Rejection::Invalid("hint_for is no node id".to_owned()))?;
-    Ok((key, Some(NodeId(u128::from_be_bytes(home)))))
+    let replica = write.hint_for[..].try_into().map_err(|_| Rejection::Invalid("hint_for is no node id".to_owned()))?;
+    Ok((key, Some(NodeId(u128::from_be_bytes(replica)))))
 }
 
 fn check_read(from: NodeId, epoch: u64, read: &ReplicaRead, node: &impl Surroundings) -> Result<Read, Rejection> {
@@ -101,13 +101,13 @@ fn check_read(from: NodeId, epoch: u64, read: &ReplicaRead, node: &impl Surround
     if epoch < node.ring_config().last_barrier().epoch {
         return Err(Rejection::BeforeCollection);
     }
-    // A node that has left and does not know it counts its own copy as that of a home.
+    // A node that has left and does not know it counts its own copy as that of a replica.
     if epoch < node.ring().epoch() {
         check_member(from, node)?;
     }
     let key = record(&read.bucket, &read.key, node)?;
     if read.strict {
-        check_home(&key, epoch, node)?;
+        check_replica(&key, epoch, node)?;
     }
     let mode = node.bucket(&read.bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
     read_of(key, mode, read.strict.then_some(epoch), read.digest, node)
@@ -126,8 +126,8 @@ pub(crate) fn read_of(
     if strict_epoch.is_some() && !node.is_complete(partition) {
         return Err(Rejection::Incomplete);
     }
-    // A fallback answers from its hints for all homes.
-    let hints = match ring.is_home(partition, node.me()) {
+    // A fallback answers from its hints for all replicas.
+    let hints = match ring.is_replica(partition, node.me()) {
         true => SmallVec::new(),
         false => ring.preference_list(partition).iter().copied().collect(),
     };
@@ -143,11 +143,11 @@ fn check_member(from: NodeId, node: &impl Surroundings) -> Result<(), Rejection>
 }
 
 /// The store checks whether it still accepts the request's epoch: only there is the fence ordered with the operations.
-fn check_home(key: &RecordKey, epoch: u64, node: &impl Surroundings) -> Result<(), Rejection> {
+fn check_replica(key: &RecordKey, epoch: u64, node: &impl Surroundings) -> Result<(), Rejection> {
     if epoch > node.ring().epoch() {
         return Err(Rejection::Behind);
     }
-    if node.ring().is_home(key.partition(), node.me()) { Ok(()) } else { Err(Rejection::NoHome) }
+    if node.ring().is_replica(key.partition(), node.me()) { Ok(()) } else { Err(Rejection::NoReplica) }
 }
 
 fn record(bucket: &str, key: &Bytes, node: &impl Surroundings) -> Result<RecordKey, Rejection> {
@@ -193,7 +193,7 @@ impl Rejection {
                 (Reason::Sealed, format!("something was collected in epoch {barrier}: ask under the present ring"))
             }
             Self::Behind => (Reason::Behind, format!("{epochs}: it is fetching the newer one")),
-            Self::NoHome => {
+            Self::NoReplica => {
                 (Reason::Sealed, format!("this node is no home of the key in epoch {own}: ask under the present ring"))
             }
             Self::Incomplete => (

@@ -28,7 +28,7 @@ pub enum Waiter<P> {
     Read(Attempt),
     /// A peer waits for the reply to its request with this number.
     Peer(P, u64, Written),
-    /// The coordinator keeps a hint for this home.
+    /// The coordinator keeps a hint for this replica.
     KeptHint(NodeId),
     /// Read repair updates this node's own copy.
     Repair,
@@ -41,7 +41,7 @@ pub enum Waiter<P> {
 pub struct Written {
     /// The write is on stable storage.
     durable: bool,
-    /// The write is a hint for this home.
+    /// The write is a hint for this replica.
     hint_for: Option<NodeId>,
 }
 
@@ -94,9 +94,9 @@ impl<P> Waiter<P> {
                 }
                 host.reply(place, ReplicaReply { id, reply: Some(replica::reply_of(result, written.durable)) });
             }
-            Self::KeptHint(home) => {
+            Self::KeptHint(replica) => {
                 host.observe(Observation::KeptHint { stored: result.is_ok() });
-                hint_stored(Some(home), host);
+                hint_stored(Some(replica), host);
             }
             Self::Repair => {
                 if let Err(error) = &result {
@@ -125,9 +125,9 @@ pub(crate) fn own_state(result: Result<Outcome, StoreError>, host: &mut impl Hos
 
 /// Handoff hears of a hint even after an error: a hint that was committed but not synced is kept, and has to be
 /// delivered.
-fn hint_stored(home: Option<NodeId>, host: &mut impl Host) {
-    if let Some(home) = home {
-        host.notify(Notice::Handoff(hinted_handoff::Event::Stored(home)));
+fn hint_stored(replica: Option<NodeId>, host: &mut impl Host) {
+    if let Some(replica_node) = replica {
+        host.notify(Notice::Handoff(hinted_handoff::Event::Stored(replica_node)));
     }
 }
 

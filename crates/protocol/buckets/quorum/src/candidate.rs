@@ -16,16 +16,16 @@ pub enum NodeState {
     ReadOnly,
 }
 
-/// One node of the walk. A request gets the whole walk, in its order, with homes first. A second mention of a node is
-/// ignored.
+/// One node of the walk. A request gets the whole walk, in its order, with replicas first. A second mention of a node
+/// is ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Candidate {
     /// The node.
     pub node: NodeId,
-    /// Whether it is a home of the key (§4.3). Otherwise it is a fallback (§4.6).
-    pub home: bool,
+    /// Whether it is a replica of the key (§4.3). Otherwise it is a fallback (§4.6).
+    pub replica: bool,
     /// What it can do.
     pub state: NodeState,
-    /// How fast it answered lately, in microseconds. Reads ask the fastest homes first.
+    /// How fast it answered lately, in microseconds. Reads ask the fastest replicas first.
     pub latency_us: u32,
 }

@@ -21,7 +21,7 @@ pub enum Refusal {
     Invalid,
     /// It is shutting down.
     Stopping,
-    /// It is a home, but may lack writes that it once acknowledged: its disk was emptied, or is an old copy, and is
+    /// It is a replica, but may lack writes that it once acknowledged: its disk was emptied, or is an old copy, and is
     /// being filled. Until that is done its answers do not count in a strict read.
     Refilling,
     /// Its disk reported an error. The node may have carried out the request all the same.
@@ -78,19 +78,19 @@ pub enum Operation {
 pub struct NotEnough {
     /// Read or write.
     pub operation: Operation,
-    /// Whether only home replicas counted.
+    /// Whether only replicas counted.
     pub strict: bool,
     /// R or W.
     pub needed: u8,
     /// Distinct nodes that answered, or whose acknowledgements count. This is not less than `needed` if `lacks_durable`
-    /// is set, or if a read waited in vain for a home while fallbacks had answered.
+    /// is set, or if a read waited in vain for a replica while fallbacks had answered.
     pub acked: u8,
     /// For a write: nodes known to have it, including those that do not count. 0 for a read.
     pub holding: u8,
-    /// Home replicas of the key.
-    pub homes: u8,
+    /// Replicas of the key.
+    pub replicas: u8,
     /// How many of these could be asked when the request began.
-    pub homes_alive: u8,
+    pub replicas_alive: u8,
     /// For a write: there are enough acknowledgements, but none is durable and one has to be (§6.1).
     pub lacks_durable: bool,
     /// Whether any replica was asked. If not, nothing was changed anywhere. If a write has begun and failed, replicas
@@ -104,7 +104,7 @@ pub struct NotEnough {
 
 impl fmt::Display for NotEnough {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { needed, acked, homes, homes_alive, .. } = *self;
+        let Self { needed, acked, replicas, replicas_alive, .. } = *self;
         let kind = if self.strict { "home replicas" } else { "replicas" };
         match self.operation {
             Operation::Read if acked >= needed => write!(
@@ -117,7 +117,7 @@ impl fmt::Display for NotEnough {
             }
             Operation::Write => write!(f, "the write needs {needed} {kind} and {acked} acknowledged it")?,
         }
-        write!(f, " ({homes_alive} of the key's {homes} homes were alive")?;
+        write!(f, " ({replicas_alive} of the key's {replicas} homes were alive")?;
         for (refusal, words) in Refusal::ALL {
             match self.refusals.count(refusal) {
                 0 => {}
@@ -134,7 +134,7 @@ impl fmt::Display for NotEnough {
             (Operation::Write, true, 1) => f.write_str("; 1 replica has it, so it may become visible later"),
             (Operation::Write, true, held) => write!(f, "; {held} replicas have it, so it may become visible later"),
         }?;
-        f.write_str(if needed > homes {
+        f.write_str(if needed > replicas {
             "; ask for fewer replicas, or add nodes"
         } else if self.refusals.count(Refusal::Sealed) > 0 {
             "; fetch the ring and retry"
@@ -144,7 +144,7 @@ impl fmt::Display for NotEnough {
             "; make room on the full disks, or grow them, and retry: their nodes take writes again by themselves"
         } else if self.refusals.count(Refusal::DiskFailing) > 0 {
             "; the logs of the nodes whose disks fail say why; they take writes again by themselves when that has ended"
-        } else if self.timed_out && homes_alive == homes && self.refusals.count(Refusal::Unreachable) == 0 {
+        } else if self.timed_out && replicas_alive == replicas && self.refusals.count(Refusal::Unreachable) == 0 {
             "; the nodes may be overloaded, so retry later"
         } else if self.strict {
             "; retry when more home replicas are up, or use a sloppy quorum"

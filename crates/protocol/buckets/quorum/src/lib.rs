@@ -10,7 +10,7 @@
 //! - [`Resend`] says what a coordinator may send again if the ring's epoch switched during a write.
 //!
 //! A machine has no clock, socket or disk. Times are microseconds since any moment that the driver chooses. The driver
-//! also tracks which nodes are alive, and passes the ring's walk (the homes of a key and its fallbacks) as
+//! also tracks which nodes are alive, and passes the ring's walk (the replicas of a key and its fallbacks) as
 //! [`Candidate`]s.
 //!
 //! This crate does not mint versions: `version` does, on the storage engine's thread. It does not deliver hints:

@@ -4,8 +4,8 @@
 //! after a client has replaced the first one.
 //!
 //! What is sent again must not bring back a key that was deleted and whose tombstone was collected in between. For each
-//! collection the ring makes one epoch switch that keeps all homes (docs/internals/BUCKETS.md). That switch tells the
-//! coordinator what is still safe to send.
+//! collection the ring makes one epoch switch that keeps all replicas (docs/internals/BUCKETS.md). That switch tells
+//! the coordinator what is still safe to send.
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;
@@ -17,23 +17,23 @@ use smallvec::SmallVec;
 pub enum Resend {
     /// The set as it was made. No tombstone can have been collected since.
     AsMade,
-    /// What this home's own record has now, if the record still knows the version ([`Resend::knows`]).
+    /// What this replica's own record has now, if the record still knows the version ([`Resend::knows`]).
     FromRecord,
     /// Nothing. This node can't know whether the version was replaced, deleted and collected.
     Nothing,
 }
 
 impl Resend {
-    /// Decides what to send. `made` and `now` are each an epoch and the key's homes in it.
+    /// Decides what to send. `made` and `now` are each an epoch and the key's replicas in it.
     ///
-    /// Tombstones are collected after an epoch switch that keeps all homes. A set that is sent under an epoch is
+    /// Tombstones are collected after an epoch switch that keeps all replicas. A set that is sent under an epoch is
     /// refused after the next such switch. So a set may be sent again within its epoch, and across one switch that
-    /// changed homes.
+    /// changed replicas.
     pub fn of(made: (u64, &[NodeId]), now: (u64, &[NodeId]), me: NodeId) -> Resend {
-        let sorted = |homes: &[NodeId]| {
-            let mut homes: SmallVec<[NodeId; 4]> = homes.into();
-            homes.sort();
-            homes
+        let sorted = |replicas: &[NodeId]| {
+            let mut replica_nodes: SmallVec<[NodeId; 4]> = replicas.into();
+            replica_nodes.sort();
+            replica_nodes
         };
         let ((epoch, before), (present, after)) = (made, now);
         let moved = sorted(before) != sorted(after);

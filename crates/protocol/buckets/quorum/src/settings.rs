@@ -20,9 +20,9 @@ pub enum Durability {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PutSettings {
     /// W: distinct nodes that must have the write before it is acknowledged. 0 counts as 1. A W above the number of
-    /// homes cannot be met.
+    /// replicas cannot be met.
     pub w: u8,
-    /// Whether a fallback counts (§4.6). If not, only home replicas do. Fallbacks get hints in either case.
+    /// Whether a fallback counts (§4.6). If not, only replicas do. Fallbacks get hints in either case.
     pub sloppy: bool,
     /// How durable the counted copies must be.
     pub durability: Durability,
@@ -36,13 +36,13 @@ pub struct PutSettings {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GetSettings {
     /// R: distinct nodes whose answers are joined before the client gets one. 0 counts as 1. An R above the number of
-    /// homes cannot be met.
+    /// replicas cannot be met.
     pub r: u8,
-    /// Whether fallbacks replace absent homes (§4.6). If not, only home replicas are asked.
+    /// Whether fallbacks replace absent replicas (§4.6). If not, only replicas are asked.
     pub sloppy: bool,
     /// How the bucket merges.
     pub mode: Mode,
-    /// The time after which one more home is asked if answers are late, in microseconds from
+    /// The time after which one more replica is asked if answers are late, in microseconds from
     /// [`Get::start`](crate::Get::start) on (§4.5: a request waits for the slowest of R). `u64::MAX` means never.
     pub hedge_after_us: u64,
     /// How long a node may be silent before the next one is asked in its place, in microseconds.

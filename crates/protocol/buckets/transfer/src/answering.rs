@@ -7,7 +7,7 @@
 //! came twice is answered twice.
 //!
 //! The driver decides which peers may ask: see [`PartitionView::tree`]. A question of another epoch is refused. Once
-//! the partition is sealed, pushes are refused, too. Fetches and steps down the tree go on, because a new home needs
+//! the partition is sealed, pushes are refused, too. Fetches and steps down the tree go on, because a new replica needs
 //! them.
 
 use std::collections::BTreeMap;
@@ -44,8 +44,8 @@ pub struct PartitionView<'a> {
     /// Whether this node is complete for the partition: it has everything that it ever acknowledged of it, in any
     /// incarnation of its disk.
     pub whole: bool,
-    /// The partition's tree, if this node serves the partition to the peer that asks. Such a peer is a home in this
-    /// epoch, will be one in the next, or is a former home that hands over what it still has.
+    /// The partition's tree, if this node serves the partition to the peer that asks. Such a peer is a replica in this
+    /// epoch, will be one in the next, or is a former replica that hands over what it still has.
     pub tree: Option<&'a Tree>,
 }
 

@@ -1,8 +1,8 @@
-//! Anti-entropy between the homes of partitions (§4.7): decides which partition is compared with which peer next.
+//! Anti-entropy between the replicas of partitions (§4.7): decides which partition is compared with which peer next.
 //!
 //! At every interval the node asks one peer, in turn, whether the roots of all shared partitions are the same
 //! (`roots.rs`). Partitions that differ are compared, a few at once, beginning with the one that was found equal
-//! longest ago. Both homes of a pair ask. The one with the lower id compares at once. The other compares only if the
+//! longest ago. Both replicas of a pair ask. The one with the lower id compares at once. The other compares only if the
 //! difference is still there a round later, and not while the first one is comparing ([`Schedule::on_asked`]).
 //!
 //! A peer that is down is left out. After silence or a failed comparison the node waits longer and longer before it
@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 use crate::comparison::Ended;
 pub use roots::{RootsQuestion, RootsReply, digest_of};
 
-/// How often homes compare.
+/// How often replicas compare.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScheduleSettings {
     /// The time between two questions for roots, in microseconds; at least 1.
@@ -73,7 +73,7 @@ impl Pause {
     }
 }
 
-/// A partition that this node shares with another home.
+/// A partition that this node shares with another replica.
 #[derive(Clone, Copy, Debug)]
 struct Pair {
     since: u64,
@@ -141,11 +141,11 @@ impl Schedule {
         }
     }
 
-    /// Sets the partitions of which this node is a home in this epoch, with the other homes of each. What is known
-    /// about pairs that stay is kept. The driver has to end comparisons of the epoch before.
-    pub fn set_ring(&mut self, epoch: u64, homes: impl IntoIterator<Item = (u16, Vec<NodeId>)>, now: u64) {
+    /// Sets the partitions of which this node is a replica in this epoch, with the other replicas of each. What is
+    /// known about pairs that stay is kept. The driver has to end comparisons of the epoch before.
+    pub fn set_ring(&mut self, epoch: u64, replicas: impl IntoIterator<Item = (u16, Vec<NodeId>)>, now: u64) {
         let mut before = std::mem::take(&mut self.pairs);
-        for (partition, others) in homes {
+        for (partition, others) in replicas {
             for peer in others.into_iter().filter(|peer| *peer != self.node) {
                 let new =
                     Pair { since: now, last_equal: None, seen: false, due: false, pause: Pause::default(), began: now };
@@ -154,9 +154,9 @@ impl Schedule {
             }
         }
         self.epoch = epoch;
-        let homes: BTreeSet<NodeId> = self.pairs.keys().map(|&(peer, _)| peer).collect();
-        self.peers.retain(|peer, _| homes.contains(peer));
-        for peer in homes {
+        let replicas: BTreeSet<NodeId> = self.pairs.keys().map(|&(peer, _)| peer).collect();
+        self.peers.retain(|peer, _| replicas.contains(peer));
+        for peer in replicas {
             // An answer by another ring would belong to another question.
             self.peers.entry(peer).or_default().asked = None;
         }

@@ -1,9 +1,9 @@
 //! Compares one partition with one peer, and fetches or sends what is missing, or both (§4.7, 4.9).
 //!
-//! Four things are comparisons: a partition's move to a new home, anti-entropy between homes, refilling a wiped disk,
-//! and handing over what a former home still has. The trees show what is missing. So a comparison that was interrupted
-//! begins again and moves only the rest. If this node has nothing of the partition, it first copies the partition page
-//! by page (`bulk.rs`).
+//! Four things are comparisons: a partition's move to a new replica, anti-entropy between replicas, refilling a wiped
+//! disk, and handing over what a former replica still has. The trees show what is missing. So a comparison that was
+//! interrupted begins again and moves only the rest. If this node has nothing of the partition, it first copies the
+//! partition page by page (`bulk.rs`).
 //!
 //! *Memory:* under way are one step down the tree, or up to `in_flight` fetches and pushes (`moves.rs`), or one page
 //! while those before it are merged. So memory holds `in_flight` times `fetch_bytes`, one more record for each, and the

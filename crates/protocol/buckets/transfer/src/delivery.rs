@@ -60,7 +60,7 @@ pub enum Refusal {
     DiskFull,
     /// The target has too much to do.
     Overloaded,
-    /// The target is no longer a home of the key.
+    /// The target is no longer a replica of the key.
     Sealed,
     /// The hint's own record is damaged.
     Corrupt,

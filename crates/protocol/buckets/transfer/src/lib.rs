@@ -8,8 +8,8 @@
 //! - [`Slices`] limits how fast all of this may go (§6.5).
 //!
 //! These machines have no clock, disk or socket: the driver reads, sends, merges, deletes and reports back. This crate
-//! does not decide which nodes are up (gossip does) or which node is a home of what (ring does), and it stores nothing
-//! (storage does).
+//! does not decide which nodes are up (gossip does) or which node is a replica of what (ring does), and it stores
+//! nothing (storage does).
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]

@@ -25,9 +25,9 @@ const LATE_ITEM_BYTES_PER_S: u64 = 64 << 10;
 pub enum Class {
     /// Delivery of hints.
     Hints,
-    /// Partitions that move to a new home.
+    /// Partitions that move to a new replica.
     Transfers,
-    /// Comparisons between homes.
+    /// Comparisons between replicas.
     AntiEntropy,
     /// The scrubber, which reads the whole disk to find damage.
     Scrub,

@@ -70,9 +70,9 @@ pub struct NodeInfo {
     pub ring_epoch: u64,
     /// Its version of the ring's register. If two nodes have different versions, one of them has news for the other.
     pub ring_version: u64,
-    /// Surrendered partitions: it has records of them and is no home of them any more.
+    /// Surrendered partitions: it has records of them and is no replica of them any more.
     pub surrendered: u32,
-    /// Partitions that are still being filled. The node is one of their homes.
+    /// Partitions that are still being filled. The node is one of their replicas.
     pub refilling: u32,
     /// Whether its store falls behind its writes: they wait long, or its merges are late.
     pub is_strained: bool,

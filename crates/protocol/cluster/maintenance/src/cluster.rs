@@ -46,7 +46,7 @@ impl Peers {
         &self.versions
     }
 
-    /// From how many homes a partition must be copied: max(R, N - R + 1), the largest over the buckets.
+    /// From how many replicas a partition must be copied: max(R, N - R + 1), the largest over the buckets.
     pub(crate) fn needed(&self) -> usize {
         self.needed
     }

@@ -127,8 +127,8 @@ impl CompactionTurn {
     }
 }
 
-/// The nodes that are homes of a partition together with `me`.
+/// The nodes that are replicas of a partition together with `me`.
 pub fn rivals(ring: &Ring, me: NodeId) -> BTreeSet<NodeId> {
-    let mine = ring.partitions().iter().filter(|partition| ring.is_home(*partition, me));
-    mine.flat_map(|partition| ring.preference_list(partition)).filter(|home| *home != me).collect()
+    let mine = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me));
+    mine.flat_map(|partition| ring.preference_list(partition)).filter(|replica| *replica != me).collect()
 }

@@ -1,5 +1,5 @@
 //! Maintenance: what a node does in the background. It votes on the ring, takes part in ring changes, and keeps its
-//! partitions complete and equal to those of the other homes (§4.7, 4.9).
+//! partitions complete and equal to those of the other replicas (§4.7, 4.9).
 //!
 //! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the
 //! time go in, and [`Effect`]s come out.

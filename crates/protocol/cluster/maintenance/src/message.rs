@@ -53,9 +53,9 @@ pub enum Question {
     Boot(Started),
     /// To a member, from the caller of a round of tombstone collection.
     Round(RoundAsk),
-    /// To another home: do you have exactly these items?
+    /// To another replica: do you have exactly these items?
     Held(Items),
-    /// To another home: these items have passed a round, so remove them.
+    /// To another replica: these items have passed a round, so remove them.
     Collect(Items),
     /// This is the state of the asking node's disk. What is that of yours?
     Disk(DiskReport),
@@ -90,9 +90,9 @@ pub enum Answer {
     Round(RoundReply),
     /// To [`Question::Held`].
     Held {
-        /// The register's version by which the home goes.
+        /// The register's version by which the replica goes.
         version: u64,
-        /// For each item, whether the home has it. Empty if the home can't say.
+        /// For each item, whether the replica has it. Empty if the replica can't say.
         same: Vec<bool>,
     },
     /// To [`Question::Collect`].

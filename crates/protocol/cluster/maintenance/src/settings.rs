@@ -16,7 +16,7 @@ pub struct Limits {
     pub p99_target_ms: u64,
     /// How far background work may raise that latency, in percent of its value without such work.
     pub p99_bearable_percent: u32,
-    /// How often homes compare.
+    /// How often replicas compare.
     pub compare_ms: u64,
 }
 
@@ -43,7 +43,7 @@ pub struct Settings {
     pub jobs_max: usize,
     /// The most comparisons at once with one peer.
     pub jobs_per_peer_max: usize,
-    /// How often homes compare.
+    /// How often replicas compare.
     pub schedule: ScheduleSettings,
     /// How much may be moved in the background.
     pub slices: SliceSettings,
@@ -51,7 +51,7 @@ pub struct Settings {
     pub forget_max: usize,
     /// How often the nodes that take part in a step are asked, in microseconds.
     pub ask_us: u64,
-    /// The same while old homes are sealed.
+    /// The same while old replicas are sealed.
     pub ask_sealed_us: u64,
     /// The shortest time between two collections of tombstones, in microseconds. 0 means never to collect.
     pub collect_every_us: u64,

@@ -1,4 +1,4 @@
-//! Tells whether all home replicas of a partition hold the same. This is the first proof that is needed before a
+//! Tells whether all replicas of a partition hold the same. This is the first proof that is needed before a
 //! tombstone is collected.
 //!
 //! Each replica announces a sum: its root, or that of one leaf. In a partition that is written all the time the roots
@@ -33,21 +33,21 @@ pub enum Verdict {
     Differing,
 }
 
-/// One attempt to find all home replicas agreeing.
+/// One attempt to find all replicas agreeing.
 #[derive(Clone, Debug)]
 pub struct Agreement {
     barrier: Barrier,
-    homes: SmallVec<[(u128, Option<u64>); 4]>,
+    replicas: SmallVec<[(u128, Option<u64>); 4]>,
     contradicted: bool,
 }
 
 impl Agreement {
-    /// An attempt for these home replicas, given by the ids of their nodes. Without any, it waits for ever.
-    pub fn new(barrier: Barrier, homes: impl IntoIterator<Item = u128>) -> Agreement {
-        let mut agreement = Agreement { barrier, homes: SmallVec::new(), contradicted: false };
-        for node in homes {
-            if !agreement.homes.iter().any(|&(home, _)| home == node) {
-                agreement.homes.push((node, None));
+    /// An attempt for these replicas, given by the ids of their nodes. Without any, it waits for ever.
+    pub fn new(barrier: Barrier, replicas: impl IntoIterator<Item = u128>) -> Agreement {
+        let mut agreement = Agreement { barrier, replicas: SmallVec::new(), contradicted: false };
+        for node in replicas {
+            if !agreement.replicas.iter().any(|&(replica, _)| replica == node) {
+                agreement.replicas.push((node, None));
             }
         }
         agreement
@@ -58,13 +58,13 @@ impl Agreement {
         self.barrier
     }
 
-    /// A replica announces its sum. Sums of other barriers, and of nodes that are no home replicas, are ignored. A
+    /// A replica announces its sum. Sums of other barriers, and of nodes that are no replicas, are ignored. A
     /// replica that announces two different sums spoils the attempt.
     pub fn announce(&mut self, node: u128, barrier: Barrier, sum: u64) {
         if barrier != self.barrier {
             return;
         }
-        if let Some((_, announced)) = self.homes.iter_mut().find(|(home, _)| *home == node) {
+        if let Some((_, announced)) = self.replicas.iter_mut().find(|(replica, _)| *replica == node) {
             self.contradicted |= announced.is_some_and(|before| before != sum);
             *announced = Some(sum);
         }
@@ -73,7 +73,7 @@ impl Agreement {
     /// A replica was restarted or lost its connection. The attempt is spoilt, because what was under way to the replica
     /// at the barrier may come again or never.
     pub fn lose(&mut self, node: u128) {
-        self.contradicted |= self.homes.iter().any(|&(home, _)| home == node);
+        self.contradicted |= self.replicas.iter().any(|&(replica, _)| replica == node);
     }
 
     /// What is known by now. [`Verdict::Differing`] is final.
@@ -81,11 +81,11 @@ impl Agreement {
         if self.contradicted {
             return Verdict::Differing;
         }
-        let mut announced = self.homes.iter().filter_map(|&(_, sum)| sum);
+        let mut announced = self.replicas.iter().filter_map(|&(_, sum)| sum);
         let Some(first) = announced.next() else { return Verdict::Waiting };
         if announced.any(|sum| sum != first) {
             Verdict::Differing
-        } else if self.homes.iter().all(|(_, sum)| sum.is_some()) {
+        } else if self.replicas.iter().all(|(_, sum)| sum.is_some()) {
             Verdict::Equal(first)
         } else {
             Verdict::Waiting

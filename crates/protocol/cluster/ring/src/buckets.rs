@@ -59,7 +59,7 @@ pub struct Bucket {
     pub r: Option<u8>,
     /// Replicas that a write waits for, at least 1. None means a majority of N (§4.5).
     pub w: Option<u8>,
-    /// Whether only home replicas count, and no fallbacks (§4.6).
+    /// Whether only replicas count, and no fallbacks (§4.6).
     pub strict: bool,
     /// When it was created, in milliseconds since the Unix epoch, and by which node. The earlier bucket wins, then the
     /// lower id.

@@ -10,7 +10,7 @@
 //!
 //! This crate has no addresses and no clock. A ring does not know which nodes are up.
 //!
-//! This example finds the home replicas of a key, from the members of a cluster alone:
+//! This example finds the replicas of a key, from the members of a cluster alone:
 //!
 //! ```
 //! use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
@@ -25,12 +25,12 @@
 //! let ring = Ring::bootstrap(3, PartitionCount::try_from(64)?, members)?;
 //!
 //! let partition = ring.partitions().partition_of(Position::of(b"cart/17"));
-//! let homes = ring.preference_list(partition);
-//! assert_eq!(homes.len(), 3);
-//! let mut zones: Vec<&str> = homes.iter().map(|id| &*ring.member(*id).expect("a home is a member").zone).collect();
+//! let replicas = ring.preference_list(partition);
+//! assert_eq!(replicas.len(), 3);
+//! let mut zones: Vec<&str> = replicas.iter().map(|id| &*ring.member(*id).expect("a home is a member").zone).collect();
 //! zones.sort();
 //! assert_eq!(zones, ["a", "b", "c"]);
-//! // The fourth node stands in when a home is down (§4.6).
+//! // The fourth node stands in when a replica is down (§4.6).
 //! assert_eq!(ring.walk(partition).skip(ring.homes()).count(), 1);
 //! # Ok::<(), dynamo_ring::RingError>(())
 //! ```

@@ -6,10 +6,10 @@
 //!
 //! # Terms
 //! - The ring has Q partitions, and each has one *token*. A token without an owner is *vacant*.
-//! - A *walk* builds a partition's preference list, clockwise from its token. The first N nodes are the *homes*.
+//! - A *walk* builds a partition's preference list, clockwise from its token. The first N nodes are the *replicas*.
 //! - A walk *skips* a token if the owner does not fit, for example because the list already has that node or its zone.
 //! - A *gift* assigns one token to a new owner. A node is *due* the tokens that it still has to gain.
-//! - H is the number of homes: N, or the number of nodes if that is less.
+//! - H is the number of replicas: N, or the number of nodes if that is less.
 //!
 //! # Goals
 //! 1. Every preference list has min(N, nodes) nodes in min(N, zones) zones. The walk guarantees this, whichever nodes
@@ -51,9 +51,9 @@ mod fair;
 mod first;
 mod forced;
 mod gifts;
-mod homes;
 mod least;
 mod lists;
+mod placement;
 mod plan;
 mod polish;
 mod report;
@@ -76,7 +76,7 @@ use crate::{
 use board::Board;
 use change::Change;
 use fair::Fair;
-use homes::{Homes, Measure};
+use placement::{Measure, Placement};
 use shape::{Shape, VACANT};
 use targets::Before;
 
@@ -101,10 +101,10 @@ pub fn assign(members: &[Member], partitions: PartitionCount, n: u8) -> Vec<u16>
     let tokens: Vec<usize> =
         targets::targets(&shape, &fair, &before).into_iter().map(|tokens| tokens as usize).collect();
     let measure = Measure { before: &[], fair: &fair.nodes, tolerance: f64::from(n) };
-    let mut homes = Homes::new(&shape, first::first(&shape, &tokens), measure);
-    polish::balance(&mut homes);
-    polish::mend(&mut homes, usize::MAX);
-    homes.owners().to_vec()
+    let mut placement = Placement::new(&shape, first::first(&shape, &tokens), measure);
+    polish::balance(&mut placement);
+    polish::mend(&mut placement, usize::MAX);
+    placement.owners().to_vec()
 }
 
 /// Plans the change from a ring to the `wanted` members, which may be in any order. Some may join, leave, change their
@@ -152,15 +152,15 @@ fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usiz
     let least = least::least(&shape, &fair, &held, as_before);
     let budget = least * BUDGET_TENTHS / 10;
 
-    let before = change.homes(current);
+    let before = change.replicas(current);
     let measure = Measure { before: &before, fair: &fair.nodes, tolerance: f64::from(current.n()) };
     let board = board(current, members, change, &shape, &fair, &kept);
     let most = budget + usize::from(current.n());
-    let rank = |homes: &Homes| (!homes.cost.fair(), homes.cost.gained.max(most), homes.cost.skips);
+    let rank = |placement: &Placement| (!placement.cost.fair(), placement.cost.gained.max(most), placement.cost.skips);
     let mut best = transferred(&shape, board.clone(), measure, budget);
     // If that moves too much, tries again with a limit on the tokens that move only to make room for others. The limit
     // is first the spare 10 %, and then zero, which lets walks skip instead.
-    for spare in [(budget - least) / shape.homes, 0] {
+    for spare in [(budget - least) / shape.replicas, 0] {
         if best.cost.gained <= most {
             break;
         }
@@ -171,7 +171,7 @@ fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usiz
     }
     if best.cost.skips > 0 || !best.cost.fair() {
         // With few nodes, each of which holds nearly everything, a newly dealt ring may move hardly more.
-        let anew = Homes::new(&shape, assign(members, current.partitions(), current.n()), measure);
+        let anew = Placement::new(&shape, assign(members, current.partitions(), current.n()), measure);
         if anew.cost.gained <= budget.max(best.cost.gained) && rank(&anew) < rank(&best) {
             best = anew;
         }
@@ -180,12 +180,12 @@ fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usiz
 }
 
 /// The ring once every node has the tokens that it is due.
-fn transferred<'a>(shape: &'a Shape, mut board: Board<'a>, measure: Measure<'a>, budget: usize) -> Homes<'a> {
+fn transferred<'a>(shape: &'a Shape, mut board: Board<'a>, measure: Measure<'a>, budget: usize) -> Placement<'a> {
     transfer::transfer(&mut board);
-    let mut homes = Homes::new(shape, board.owners, measure);
-    polish::balance(&mut homes);
-    polish::mend(&mut homes, budget);
-    homes
+    let mut placement = Placement::new(shape, board.owners, measure);
+    polish::balance(&mut placement);
+    polish::mend(&mut placement, budget);
+    placement
 }
 
 /// The starting board: nodes that stay keep their tokens, and each node has a number of tokens to gain or lose.
@@ -221,9 +221,9 @@ pub fn fair_shares(members: &[Member], partitions: PartitionCount, n: u8) -> Vec
     Fair::of(&Shape::new(members, partitions, n)).nodes
 }
 
-/// How many partitions of a ring have a walk that skips a token before it has found all homes.
+/// How many partitions of a ring have a walk that skips a token before it has found all replicas.
 pub fn skips(ring: &Ring) -> usize {
     let zones = walk::zones(ring.members());
-    let lists = lists::Lists::new(&zones, ring.homes(), ring.owners().to_vec(), false);
+    let lists = lists::Lists::new(&zones, ring.replicas(), ring.owners().to_vec(), false);
     (0..ring.owners().len()).filter(|partition| lists.skips(*partition)).count()
 }

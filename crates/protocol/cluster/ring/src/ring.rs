@@ -111,7 +111,7 @@ impl Ring {
         self.partitions
     }
 
-    /// N, the number of home replicas that each key should have. [`Ring::homes`] says how many it has.
+    /// N, the number of replicas that each key should have. [`Ring::replicas`] says how many it has.
     pub fn n(&self) -> u8 {
         self.n
     }
@@ -131,7 +131,7 @@ impl Ring {
         self.member(one).zip(self.member(other)).is_some_and(|(one, other)| one.zone == other.zone)
     }
 
-    /// The owner of a partition's token. It is the first home, and coordinates the partition's writes while it is up
+    /// The owner of a partition's token. It is the first replica, and coordinates the partition's writes while it is up
     /// (§4.5).
     /// # Panics
     /// As [`Ring::walk_ids`].
@@ -144,7 +144,7 @@ impl Ring {
         &self.owners
     }
 
-    /// The walk of a partition as indices of [`Ring::members`]: the homes first, then up to
+    /// The walk of a partition as indices of [`Ring::members`]: the replicas first, then up to
     /// [`FALLBACKS`](crate::FALLBACKS) fallbacks.
     ///
     /// # Panics
@@ -154,8 +154,8 @@ impl Ring {
         &self.walks[at..at + self.width]
     }
 
-    /// The walk of a partition (§4.3, 4.6): its [`homes`](Ring::homes) in order of preference, then the fallbacks in
-    /// the order in which they replace homes.
+    /// The walk of a partition (§4.3, 4.6): its [`replicas`](Ring::replicas) in order of preference, then the fallbacks
+    /// in the order in which they replace replicas.
     ///
     /// # Panics
     /// As [`Ring::walk_ids`].
@@ -163,26 +163,26 @@ impl Ring {
         self.walk_ids(partition).iter().map(|index| &self.members[usize::from(*index)])
     }
 
-    /// How many nodes of each walk are homes: N, or the number of nodes that own a token if that is less.
-    pub fn homes(&self) -> usize {
+    /// How many nodes of each walk are replicas: N, or the number of nodes that own a token if that is less.
+    pub fn replicas(&self) -> usize {
         self.width.min(usize::from(self.n))
     }
 
-    /// The nodes that store a partition, in order of preference (§4.3). These are the first [`Ring::homes`] of its
+    /// The nodes that store a partition, in order of preference (§4.3). These are the first [`Ring::replicas`] of its
     /// walk, with no node twice, in as many zones as possible.
     ///
     /// # Panics
     /// As [`Ring::walk_ids`].
     pub fn preference_list(&self, partition: Partition) -> SmallVec<[NodeId; 8]> {
-        self.walk(partition).take(self.homes()).map(|member| member.id).collect()
+        self.walk(partition).take(self.replicas()).map(|member| member.id).collect()
     }
 
     /// Whether a node is on a partition's preference list.
     ///
     /// # Panics
     /// As [`Ring::walk_ids`].
-    pub fn is_home(&self, partition: Partition, id: NodeId) -> bool {
-        self.walk(partition).take(self.homes()).any(|member| member.id == id)
+    pub fn is_replica(&self, partition: Partition, id: NodeId) -> bool {
+        self.walk(partition).take(self.replicas()).any(|member| member.id == id)
     }
 
     /// Checks what holds at every epoch: every preference list has N distinct nodes in min(N, zones) zones, or all that
@@ -195,10 +195,10 @@ impl Ring {
         let zones: BTreeSet<&str> =
             owning.iter().map(|index| self.members[usize::from(*index)].zone.as_str()).collect();
         for partition in self.partitions.iter() {
-            let homes = &self.walk_ids(partition)[..self.homes()];
-            let distinct: BTreeSet<u16> = homes.iter().copied().collect();
+            let replicas = &self.walk_ids(partition)[..self.replicas()];
+            let distinct: BTreeSet<u16> = replicas.iter().copied().collect();
             let spread: BTreeSet<&str> =
-                homes.iter().map(|index| self.members[usize::from(*index)].zone.as_str()).collect();
+                replicas.iter().map(|index| self.members[usize::from(*index)].zone.as_str()).collect();
             if distinct.len() != owning.len().min(usize::from(self.n))
                 || spread.len() != zones.len().min(usize::from(self.n))
             {

@@ -1,15 +1,15 @@
 //! The walk (§4.3): distinct nodes, clockwise from a partition's token. It skips zones that it has used while others
 //! remain.
 //!
-//! The first N nodes of a walk are the preference list. The nodes after them replace homes that are down (§4.6), again
-//! spread over zones.
+//! The first N nodes of a walk are the preference list. The nodes after them replace replicas that are down (§4.6),
+//! again spread over zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ring::Member;
 
-/// How many fallbacks are kept for each partition after its N homes (§4.6). If more nodes of one walk are down at once,
-/// the homes that are up have to do.
+/// How many fallbacks are kept for each partition after its N replicas (§4.6). If more nodes of one walk are down at
+/// once, the replicas that are up have to do.
 pub const FALLBACKS: usize = 8;
 
 /// By member: the number of its zone. Zones are numbered in the order of their names.

@@ -25,7 +25,7 @@ fn pass_barrier(scene: &mut Scene) {
 }
 
 #[test]
-fn a_page_merges_homes_hints_and_former_homes_by_the_mode_of_each_bucket() {
+fn a_page_merges_replicas_hints_and_former_replicas_by_the_mode_of_each_bucket() {
     let mut scene = Scene::new();
     for (bucket, key) in [(SLOPPY, "siblings"), (LATEST, "latest")] {
         scene.store(0, None, record_key(bucket, key), state(1, &["z"]));
@@ -56,10 +56,10 @@ fn a_hint_is_found_whenever_it_is_delivered() {
 }
 
 #[test]
-fn a_state_travels_once_and_equal_homes_read_nothing() {
+fn a_state_travels_once_and_equal_replicas_read_nothing() {
     let mut scene = Scene::new();
-    for (homes, expected) in [(1..3, (0, 1)), (0..1, (2, 0))] {
-        homes.for_each(|home| scene.store(home, None, record_key(STRICT, "a"), state(1, &["v"])));
+    for (replicas, expected) in [(1..3, (0, 1)), (0..1, (2, 0))] {
+        replicas.for_each(|replica| scene.store(replica, None, record_key(STRICT, "a"), state(1, &["v"])));
         let mut same = 0;
         let page =
             scene.page_with(request(&[STRICT]), |_, answer| same += usize::from(Answer::Same.encode() == *answer));
@@ -81,7 +81,7 @@ fn the_coverage_decides_how_many_nodes_may_be_missing() {
     assert_eq!(scene.page(request(&[SLOPPY])).unwrap_err().code, ErrorCode::NotEnoughReplicas);
     assert!(!scene.page(request(&[STRICT])).unwrap().partial);
     assert!(scene.page(with(Coverage::BestEffort)).unwrap().partial);
-    (0..3).for_each(|home| scene.node(home).connected = false);
+    (0..3).for_each(|replica| scene.node(replica).connected = false);
     assert!(scene.page(with(Coverage::BestEffort)).is_err());
 }
 
@@ -125,12 +125,12 @@ fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
 }
 
 #[test]
-fn a_damaged_record_comes_from_another_home_although_the_trees_are_equal() {
+fn a_damaged_record_comes_from_another_replica_although_the_trees_are_equal() {
     let (mut scene, engine, key) = (Scene::new(), Arc::new(MemoryEngine::new()), record_key(SLOPPY, "a"));
     let (identity, tree_shape) = (Identity { node: 1, incarnation: 1 }, Default::default());
     let settings = CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
     scene.node(0).store = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap().0;
-    (0..3).for_each(|home| scene.store(home, None, key.clone(), state(1, &["v"])));
+    (0..3).for_each(|replica| scene.store(replica, None, key.clone(), state(1, &["v"])));
     let mut damage = Batch::new();
     damage.put(Space::Data, key.as_bytes().clone(), Bytes::new());
     engine.commit(damage).unwrap();

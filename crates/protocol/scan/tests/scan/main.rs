@@ -25,7 +25,7 @@ const PARTITION: Partition = Partition(3);
 /// What a call to a node without a connection costs.
 const TIMEOUT_US: u64 = 1_000_000;
 
-/// Five nodes, numbered by the preference list of [`PARTITION`]: homes 0 to 2, and fallbacks 3 and 4. Node 0 scans.
+/// Five nodes, numbered by the preference list of [`PARTITION`]: replicas 0 to 2, and fallbacks 3 and 4. Node 0 scans.
 struct Scene {
     cluster: Cluster,
     surveys: Surveys,
@@ -95,7 +95,7 @@ impl Scene {
     }
 
     fn store(&mut self, node: usize, hint_for: Option<usize>, key: RecordKey, set: Bytes) {
-        let (digest, hint_for) = (SiblingSet::digest(&set), hint_for.map(|home| self.id(home)));
+        let (digest, hint_for) = (SiblingSet::digest(&set), hint_for.map(|replica| self.id(replica)));
         self.apply(node, Op::Merge { key, set, digest, mode: Mode::Siblings, hint_for, epoch: u64::MAX, sync: false });
     }
 

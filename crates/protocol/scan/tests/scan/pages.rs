@@ -10,7 +10,7 @@ use dynamo_wire::{
 
 use super::*;
 
-/// Each key is on one node only. The fallbacks have theirs as hints for all three homes.
+/// Each key is on one node only. The fallbacks have theirs as hints for all three replicas.
 fn scattered(keys: usize) -> Scene {
     let mut scene = Scene::new();
     for key in 0..keys {

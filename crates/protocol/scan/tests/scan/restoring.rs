@@ -40,7 +40,7 @@ impl Scene {
 }
 
 #[test]
-fn a_record_replaces_what_the_key_has_also_while_a_home_is_down() {
+fn a_record_replaces_what_the_key_has_also_while_a_replica_is_down() {
     let mut scene = Scene::new();
     for (standing, connected) in [(Standing::Up, true), (Standing::Down, false)] {
         scene.node(2).connected = connected;
@@ -88,7 +88,7 @@ fn a_record_that_does_not_fit_its_bucket_is_refused_whole() {
 }
 
 impl Scene {
-    /// `None` if the homes are not asked.
+    /// `None` if the replicas are not asked.
     fn vacant(&mut self, keys: &[RecordKey], silent: Option<usize>) -> Option<Vec<bool>> {
         let (vacancy, questions) = Vacancy::new(keys, &self.cluster)?;
         let ask = |(to, question)| {
@@ -100,7 +100,7 @@ impl Scene {
 }
 
 #[test]
-fn a_key_is_vacant_only_if_each_home_says_that_it_has_no_record() {
+fn a_key_is_vacant_only_if_each_replica_says_that_it_has_no_record() {
     let mut scene = Scene::new();
     let mut keys = ["a", "b", "c", "d", "e"].map(|key| record_key(STRICT, key));
     keys.sort();

@@ -5,13 +5,13 @@ use crate::enum_codec;
 /// A failed request. Nothing was written, unless the error is [`Error::MayBeWritten`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Most homes seem to be down. Between nodes: the replica is no leader with a majority at present.
+    /// Most replicas seem to be down. Between nodes: the replica is no leader with a majority at present.
     #[error(
         "a table needs a majority of the item's replicas, and this node reaches too few: nothing was read or written; \
          try again, or ask another node"
     )]
     NoMajority,
-    /// Most homes are up, but no leader answered in time. Only a coordinator finds this, and sends it to no peer.
+    /// Most replicas are up, but no leader answered in time. Only a coordinator finds this, and sends it to no peer.
     #[error(
         "the request timed out (timeouts.request_ms), although most of the item's replicas are up: nothing was read or \
          written; they may be overloaded or have no leader yet, so try again later"
@@ -26,7 +26,7 @@ pub enum Error {
     /// A bounded queue is full.
     #[error("the node has too many requests in flight: nothing was read or written; try again later")]
     Overloaded,
-    /// Too few homes have a disk that takes writes.
+    /// Too few replicas have a disk that takes writes.
     #[error(
         "too many of the item's replicas have a full or failing disk: nothing was written; reads go on, and writes \
          resume by themselves when there is space"
@@ -38,7 +38,7 @@ pub enum Error {
     /// The partition has the table's [drop marker](crate::TableId::drop_marker).
     #[error("the table was deleted: nothing was read or written")]
     Dropped,
-    /// The leader's record is damaged, and no other home could take over.
+    /// The leader's record is damaged, and no other replica could take over.
     #[error(
         "an item is damaged on a disk, and no other replica could replace it: nothing was read or written; start the \
          nodes that are down"

@@ -459,7 +459,7 @@ impl Request {
         }
     }
 
-    /// Whether any home may answer it, and not only the leader.
+    /// Whether any replica may answer it, and not only the leader.
     pub fn is_eventual(&self) -> bool {
         !self.consistent && !self.is_write()
     }

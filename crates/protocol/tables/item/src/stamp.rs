@@ -5,7 +5,7 @@ use crate::struct_codec;
 /// The term of one leader of a partition. No ballot is used twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ballot {
-    /// The epoch of the ring whose homes elected the leader.
+    /// The epoch of the ring whose replicas elected the leader.
     pub epoch: u64,
     /// Rises with each election. No leader has the number 0.
     pub number: u64,

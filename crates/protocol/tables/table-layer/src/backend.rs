@@ -69,7 +69,7 @@ pub trait Backend: Send + Sync {
     }
     /// How long shards stay open, and how long records stay.
     fn stream_limits(&self) -> StreamLimits;
-    /// Whether most homes of any partition have full disks, as far as this node knows.
+    /// Whether most replicas of any partition have full disks, as far as this node knows.
     fn is_full(&self, partition: u16) -> bool;
     /// A random number.
     fn random(&self) -> u64;

@@ -1,4 +1,4 @@
-//! Takes a client's request to the partition's leader. Any node does this, also one that is no home.
+//! Takes a client's request to the partition's leader. Any node does this, also one that is no replica.
 //!
 //! The coordinator repeats a write only if it knows that the last attempt wrote nothing. Requests wait here during an
 //! election, and never at a replica.
@@ -23,7 +23,7 @@ const WINDOW_US: u64 = 300_000;
 const PAUSE_MAX_US: u64 = 64_000;
 /// After this time, an eventually consistent read accepts a state older than one that this node has shown.
 const FRESH_US: u64 = 300_000;
-/// A request fails after this time if most homes seem to be down. The client then tries another node sooner.
+/// A request fails after this time if most replicas seem to be down. The client then tries another node sooner.
 const MINORITY_US: u64 = 1_000_000;
 /// For this long after its start a node may still look for its peers at old addresses, so they only seem to be down.
 const CONNECTING_US: u64 = 3_000_000;
@@ -101,8 +101,8 @@ impl Coordinator {
         let age = node.now - pending.began;
         let request = pending.request.clone();
         let partition = request.partition;
-        let mut homes = ring.preference_list(Partition(partition));
-        homes.retain(|home| !node.peers.is_down(*home));
+        let mut replica_nodes = ring.preference_list(Partition(partition));
+        replica_nodes.retain(|replica| !node.peers.is_down(*replica));
         let waited = age >= MINORITY_US && node.now >= node.started_at + CONNECTING_US;
         let hopeless = waited && !request.is_eventual() && !pending.reaches_majority(ring, node);
         if pending.unknown_after.is_some() || hopeless || age >= node.settings.deadline_us {
@@ -127,15 +127,16 @@ impl Coordinator {
         let spreads = pending.attempts == 0
             && request.is_eventual()
             && matches!(request.action, Action::Get(_) | Action::Query(_) | Action::Scan { .. } | Action::Count);
-        let is_ready = |home: &NodeId| homes.contains(home) && node.health(*home) == Health::Ready;
+        let is_ready =
+            |replica_node: &NodeId| replica_nodes.contains(replica_node) && node.health(*replica_node) == Health::Ready;
         let assigned =
-            spreads.then(|| home_for_reads(ring, Partition(partition), node.me())).flatten().filter(is_ready);
-        // Two nodes may name each other as the leader, so each third attempt asks the next home instead.
+            spreads.then(|| replica_for_reads(ring, Partition(partition), node.me())).flatten().filter(is_ready);
+        // Two nodes may name each other as the leader, so each third attempt asks the next replica instead.
         let leader = replica.as_ref().and_then(|replica| replica.leader(node)).or(route.leader);
-        let leader = leader.filter(|leader| homes.contains(leader) && pending.attempts % 3 != 2);
-        let next_home = homes.iter().copied().cycle().nth(pending.attempts as usize / 3);
+        let leader = leader.filter(|leader| replica_nodes.contains(leader) && pending.attempts % 3 != 2);
+        let next_replica = replica_nodes.iter().copied().cycle().nth(pending.attempts as usize / 3);
         pending.attempts += 1;
-        let to = here.or(assigned).or(leader).or(next_home);
+        let to = here.or(assigned).or(leader).or(next_replica);
         if let Some(last) = to {
             let first = pending.asked.map_or(last, |asked| asked.first);
             pending.asked = Some(Attempts { first, last, last_after_us: age, count: pending.attempts });
@@ -179,7 +180,7 @@ impl Coordinator {
                 return self.reply(id, result, node);
             }
             Served::Retry { leader, why } => {
-                // A home that is behind may know no leader, while this node does.
+                // A replica that is behind may know no leader, while this node does.
                 route.leader = leader.or(route.leader.filter(|known| *known != from && pending.request.is_eventual()));
                 // The other reasons say more.
                 pending.why = if why == Error::NoMajority { pending.why } else { why };
@@ -233,26 +234,27 @@ impl Coordinator {
     }
 }
 
-/// The home that a member asks first for eventually consistent reads, unless it is a home itself. The other members
-/// take the homes of their zone in turn, or else all homes. The first home comes last, because it usually leads.
-pub(crate) fn home_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
-    let (homes, members) = (&ring.walk_ids(partition)[..ring.homes()], ring.members());
+/// The replica that a member asks first for eventually consistent reads, unless it is a replica itself. The other
+/// members take the replicas of their zone in turn, or else all replicas. The first replica comes last, because it
+/// usually leads.
+pub(crate) fn replica_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
+    let (replicas, members) = (&ring.walk_ids(partition)[..ring.replicas()], ring.members());
     let own =
-        members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !homes.contains(&(*own as u16)))?;
-    let rank = own - homes.iter().filter(|home| usize::from(**home) < own).count();
-    let all = || homes.iter().map(|home| &members[usize::from(*home)]);
-    let near = || all().filter(|home| home.zone == members[own].zone);
-    let home = match near().count() {
-        0 => all().nth((rank + 1) % homes.len()),
+        members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !replicas.contains(&(*own as u16)))?;
+    let rank = own - replicas.iter().filter(|replica| usize::from(**replica) < own).count();
+    let all = || replicas.iter().map(|replica| &members[usize::from(*replica)]);
+    let near = || all().filter(|replica| replica.zone == members[own].zone);
+    let replica = match near().count() {
+        0 => all().nth((rank + 1) % replicas.len()),
         count => near().nth((rank + 1) % count),
     };
-    home.map(|home| home.id)
+    replica.map(|replica| replica.id)
 }
 
 impl Pending {
     fn reaches_majority(&self, ring: &Ring, node: &Node) -> bool {
-        let homes = ring.preference_list(Partition(self.request.partition));
-        2 * homes.iter().filter(|home| !node.peers.is_down(**home)).count() > ring.homes()
+        let replicas = ring.preference_list(Partition(self.request.partition));
+        2 * replicas.iter().filter(|replica| !node.peers.is_down(**replica)).count() > ring.replicas()
     }
 
     fn error(&self, ring: &Ring, node: &Node) -> Error {
@@ -285,24 +287,26 @@ mod tests {
         for nodes in 4..=20 {
             let ring = ring_of(nodes);
             for partition in ring.partitions().iter() {
-                for me in (1..=nodes).map(NodeId).filter(|me| !ring.is_home(partition, *me)) {
-                    assert_eq!(home_for_reads(&ring, partition, me).map(zone), Some(zone(me)));
+                for me in (1..=nodes).map(NodeId).filter(|me| !ring.is_replica(partition, *me)) {
+                    assert_eq!(replica_for_reads(&ring, partition, me).map(zone), Some(zone(me)));
                 }
             }
         }
     }
 
     #[test]
-    fn no_home_gets_the_reads_of_more_than_half_of_the_nodes() {
+    fn no_replica_gets_the_reads_of_more_than_half_of_the_nodes() {
         for nodes in 3..=20 {
             let ring = ring_of(nodes);
             for partition in ring.partitions().iter() {
                 let mut readers = BTreeMap::<NodeId, u128>::new();
                 for me in (1..=nodes).map(NodeId) {
-                    *readers.entry(home_for_reads(&ring, partition, me).unwrap_or(me)).or_default() += 1;
+                    *readers.entry(replica_for_reads(&ring, partition, me).unwrap_or(me)).or_default() += 1;
                 }
                 assert!(
-                    readers.iter().all(|(home, count)| ring.is_home(partition, *home) && *count <= nodes.div_ceil(3))
+                    readers
+                        .iter()
+                        .all(|(replica, count)| ring.is_replica(partition, *replica) && *count <= nodes.div_ceil(3))
                 );
             }
         }

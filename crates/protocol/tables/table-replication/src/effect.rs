@@ -52,7 +52,7 @@ pub enum Effect {
         caller: u64,
         /// The result.
         result: Result<Response, Error>,
-        /// `None` if the request went to no home, or is that of a leader's task.
+        /// `None` if the request went to no replica, or is that of a leader's task.
         attempts: Option<Attempts>,
     },
     /// Wake the sender of a log.
@@ -61,7 +61,7 @@ pub enum Effect {
     Observe(u16, Event),
 }
 
-/// Which homes a request went to. It is only for logs and timelines.
+/// Which replicas a request went to. It is only for logs and timelines.
 #[derive(Debug, Clone, Copy)]
 pub struct Attempts {
     /// The first one.
@@ -79,9 +79,9 @@ pub struct Attempts {
 pub enum Event {
     /// It has won an election.
     Elected(Ballot),
-    /// It has asked a home with newer items to run for leader.
+    /// It has asked a replica with newer items to run for leader.
     Referred,
-    /// It has passed the leadership to another home, with no request open.
+    /// It has passed the leadership to another replica, with no request open.
     Transferred,
     /// It has stopped leading.
     SteppedDown,
@@ -97,7 +97,7 @@ pub enum Event {
     AnswerHeld,
     /// Before it leads, it has restored so many records that a catch-up had changed.
     Reverted(usize),
-    /// As the leader, it has handed the partition over to the homes of the next ring.
+    /// As the leader, it has handed the partition over to the replicas of the next ring.
     HandedOver,
     /// It has deleted the items of a surrendered partition.
     Forgot,

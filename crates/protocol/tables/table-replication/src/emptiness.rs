@@ -12,7 +12,7 @@ use dynamo_store::tables::TableRead;
 
 use crate::{
     Effect,
-    coordinator::{Coordinator, home_for_reads},
+    coordinator::{Coordinator, replica_for_reads},
     message::{Question, ReplicaView},
     node::{Asked, Node, Origin, Waiter},
 };
@@ -28,9 +28,9 @@ struct Search {
     caller: u64,
     began: u64,
     run: PartitionRun,
-    /// Only the answers of this ring count. The homes of another one may be no majority of these.
+    /// Only the answers of this ring count. The replicas of another one may be no majority of these.
     epoch: u64,
-    /// The homes that have to confirm a leader. `None` for an eventually consistent read.
+    /// The replicas that have to confirm a leader. `None` for an eventually consistent read.
     majority: Option<usize>,
     awaited: usize,
     views: Vec<ReplicaView>,
@@ -51,7 +51,7 @@ impl Searches {
                 awaited += 1;
             }
         }
-        let (began, epoch, majority) = (node.now, ring.epoch(), request.consistent.then(|| ring.homes() / 2 + 1));
+        let (began, epoch, majority) = (node.now, ring.epoch(), request.consistent.then(|| ring.replicas() / 2 + 1));
         self.0.insert(id, Search { caller, began, run, epoch, majority, awaited, views: Vec::new() });
     }
 
@@ -80,7 +80,8 @@ impl Searches {
     }
 }
 
-/// All homes for a consistent read. Otherwise those that would answer first, so that no distant zone is asked in vain.
+/// All replicas for a consistent read. Otherwise those that would answer first, so that no distant zone is asked in
+/// vain.
 fn nodes_to_ask(is_consistent: bool, run: PartitionRun, ring: &Ring, me: NodeId) -> Vec<NodeId> {
     let partitions = run.iter().map(Partition).filter(|partition| ring.partitions().contains(*partition));
     let mut nodes = Vec::new();
@@ -92,7 +93,7 @@ fn nodes_to_ask(is_consistent: bool, run: PartitionRun, ring: &Ring, me: NodeId)
     for partition in partitions {
         match is_consistent {
             true => ring.preference_list(partition).into_iter().for_each(&mut add),
-            false => add(home_for_reads(ring, partition, me).unwrap_or(me)),
+            false => add(replica_for_reads(ring, partition, me).unwrap_or(me)),
         }
     }
     nodes
@@ -111,7 +112,7 @@ impl Search {
     }
 }
 
-/// The chosen write after which the table is empty, by the views of one partition's homes.
+/// The chosen write after which the table is empty, by the views of one partition's replicas.
 fn empty_at(views: &[ReplicaView], majority: Option<usize>) -> Option<Stamp> {
     let Some(majority) = majority else { return views.iter().filter_map(|view| view.empty_at).max() };
     let stamp = views.iter().filter(|view| view.leads).filter_map(|view| view.empty_at).max()?;

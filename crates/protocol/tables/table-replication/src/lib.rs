@@ -1,7 +1,7 @@
 //! Replicates tables: items with one value each, linearizable, with conditional writes.
 //!
-//! One home leads each partition. It gives each write the next stamp, and the other homes apply the writes in that
-//! order. There is no log: a home that has missed writes compares hash trees with the leader.
+//! One replica leads each partition. It gives each write the next stamp, and the other replicas apply the writes in
+//! that order. There is no log: a replica that has missed writes compares hash trees with the leader.
 //! docs/internals/TABLES.md has the rules and their reasons.
 //!
 //! Each node has one [`Tables`], a state machine without I/O. The node and the simulator drive the same one.
@@ -13,7 +13,7 @@
 //! | `emptiness` | asks each node once in which partitions a table is empty |
 //! | `replica` | this node's part in one partition: election, leader, follower, handover |
 //! | [`receipts`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
-//! | `homes` | a partition's homes, and which of them are a quorum |
+//! | `replica_group` | a partition's replicas, and which of them are a quorum |
 //! | `peers`, `clocks` | which peers answer; the cluster's time |
 //! | `background` | paces catching up, and scrubs |
 //! | `node`, [`message`] | open calls and store operations; what nodes say to each other |
@@ -28,13 +28,13 @@ mod clocks;
 mod coordinator;
 mod effect;
 mod emptiness;
-mod homes;
 pub mod lineage;
 pub mod message;
 mod node;
 mod peers;
 pub mod receipts;
 mod replica;
+mod replica_group;
 mod router;
 mod scrubber;
 pub mod trace;

@@ -1,13 +1,13 @@
 //! Tells which writes of earlier leaders have survived in a partition.
 //!
-//! A lineage has only facts that stay true. So homes can pool theirs, and a home may forget any of them.
+//! A lineage has only facts that stay true. So replicas can pool theirs, and a replica may forget any of them.
 
 use dynamo_item::{Ballot, Stamp, struct_codec};
 
 /// Each list keeps this many of the highest ballots.
 const BALLOTS_MAX: usize = 16;
 
-/// What a home knows about the last leaders of a partition. Both lists are sorted by ballot.
+/// What a replica knows about the last leaders of a partition. Both lists are sorted by ballot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lineage {
     /// The leader of each ballot began with the items of this stamp.

@@ -23,7 +23,7 @@ pub enum Question {
         /// An eventually consistent read must see the writes up to here.
         at_least: Stamp,
         /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
-        /// a home that is up to date should answer.
+        /// a replica that is up to date should answer.
         before: Option<Moment>,
         /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
         promised: Option<Ballot>,
@@ -52,7 +52,7 @@ pub enum Ask {
         /// The sender's ring.
         epoch: u64,
     },
-    /// Promise a ballot. A home refuses while its leader works, so a late candidate interrupts no write.
+    /// Promise a ballot. A replica refuses while its leader works, so a late candidate interrupts no write.
     Prepare {
         /// The ballot.
         ballot: Ballot,
@@ -222,9 +222,9 @@ pub struct Moment {
 pub enum Health {
     /// Everything.
     Ready,
-    /// It starts or is about to stop. It leads only if no other home can.
+    /// It starts or is about to stop. It leads only if no other replica can.
     Unwilling,
-    /// Its disk takes only deletions, or nothing. It leads only if no other home can.
+    /// Its disk takes only deletions, or nothing. It leads only if no other replica can.
     ReadOnly,
     /// Nothing: its disk stands still, or may be an old copy.
     Absent,

@@ -15,10 +15,10 @@ use crate::{
     Effect, Event,
     background::CopyQueue,
     clocks::Clocks,
-    homes::Homes,
     message::{Answer, Ask, Health, Moment, Question, Served},
     peers::{Peers, SILENCE_US},
     receipts::Receipts,
+    replica_group::ReplicaGroup,
 };
 
 /// What a write counts for in a peer's backlog, besides its bytes. So the backlog also bounds the number of writes.
@@ -191,7 +191,7 @@ pub(crate) struct Node {
     pub fitness: Fitness,
     /// Whether rollback detection has found that the disk is no old copy.
     pub verified: bool,
-    /// Whether the ring change has asked the old homes to seal.
+    /// Whether the ring change has asked the old replicas to seal.
     pub sealing: bool,
     /// The members that may run on old copies of their disks, for all that this node knows.
     pub doubted: BTreeSet<NodeId>,
@@ -270,9 +270,9 @@ impl Node {
         us + ((self.fresh() ^ self.settings.nonce).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % us
     }
 
-    /// Whether too few of the homes have room for other writes than deletions.
-    pub fn are_most_full(&self, homes: &Homes) -> bool {
-        homes.all.iter().filter(|home| self.health(**home) != Health::ReadOnly).count() < homes.majority()
+    /// Whether too few of the replicas have room for other writes than deletions.
+    pub fn are_most_full(&self, group: &ReplicaGroup) -> bool {
+        group.all.iter().filter(|replica| self.health(**replica) != Health::ReadOnly).count() < group.majority()
     }
 
     /// The health of a peer, or of this node.

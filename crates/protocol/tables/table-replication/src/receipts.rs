@@ -1,5 +1,5 @@
-//! A *receipt* says that a client's write got a stamp, and has the response to it. Each home keeps the receipts of the
-//! last minute in memory.
+//! A *receipt* says that a client's write got a stamp, and has the response to it. Each replica keeps the receipts of
+//! the last minute in memory.
 //!
 //! A receipt does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
 
@@ -72,8 +72,9 @@ pub(crate) struct KeptReceipt {
 
 /// The receipts of all partitions of a node.
 ///
-/// Each write adds one on each home, and a tree would miss the processor's cache at each level. So they lie in a queue,
-/// numbered from 1, and those with the same hash form a chain. A chain ends at a number that is not in the queue.
+/// Each write adds one on each replica, and a tree would miss the processor's cache at each level. So they lie in a
+/// queue, numbered from 1, and those with the same hash form a chain. A chain ends at a number that is not in the
+/// queue.
 #[derive(Default)]
 pub(crate) struct Receipts {
     /// In the order of arrival. One that was replaced stays until it is the oldest.

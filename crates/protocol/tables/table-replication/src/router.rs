@@ -19,11 +19,11 @@ use crate::{
     background::{Budget, DelayedRead},
     coordinator::Coordinator,
     emptiness::Searches,
-    homes::Homes,
     message::{Answer, Health, Question, Served},
     node::{Asked, Call, Node, Origin, Ticket, Waiter},
     peers::SILENCE_US,
     replica::Replica,
+    replica_group::ReplicaGroup,
     scrubber::Scrubber,
 };
 
@@ -32,7 +32,7 @@ const TICK_US: u64 = 50_000;
 const TICK_WAITING_US: u64 = 5_000;
 /// A call ends after this time, even if its peer answers others.
 const CALL_US: u64 = 10_000_000;
-/// A node keeps its history for this long after it has last seen a home behind. It sees only some of them.
+/// A node keeps its history for this long after it has last seen a replica behind. It sees only some of them.
 const HISTORY_US: u64 = 60_000_000;
 /// What one step of [`Replica::tidy`] counts for in the rate of background work.
 const TIDY_BYTES: usize = 64 << 10;
@@ -50,7 +50,7 @@ pub struct Tables {
     scrubber: Scrubber,
     tidying: Budget,
     visited_at: u64,
-    /// When a home was last seen to be behind.
+    /// When a replica was last seen to be behind.
     behind_at: u64,
 }
 
@@ -59,23 +59,23 @@ pub struct Tables {
 pub struct Summary {
     /// Those that it leads.
     pub led: Vec<u16>,
-    /// Those that it leads, and that another home could take over. A node that stops waits until there are none.
+    /// Those that it leads, and that another replica could take over. A node that stops waits until there are none.
     pub transferable: usize,
-    /// Its home partitions in which it has not caught up since its start or since it missed writes.
+    /// Its own partitions in which it has not caught up since its start or since it missed writes.
     pub behind: usize,
-    /// Those that it is still copying as their future home.
+    /// Those that it is still copying as their future replica.
     pub arriving: usize,
     /// An estimate of the bytes that it has still to compare or copy to catch up, unless a history spares that.
     pub bytes_to_compare: u64,
     /// An estimate of the bytes that the scrubber's pass has still to read.
     pub bytes_to_scrub: u64,
-    /// Whether the store should keep a long history, because a home may be behind.
+    /// Whether the store should keep a long history, because a replica may be behind.
     pub needs_history: bool,
     /// Whether a write has waited for the store for half a second.
     pub is_store_slow: bool,
-    /// Its home partitions in which it knows no leader.
+    /// Its own partitions in which it knows no leader.
     pub leaderless: usize,
-    /// Its home partitions in which it last heard that the disk of a home is full or failing.
+    /// Its own partitions in which it last heard that the disk of a replica is full or failing.
     pub short_of_disks: usize,
     /// Those in which it has surrendered items or stale undo records to delete.
     pub untidy: usize,
@@ -148,7 +148,7 @@ impl Tables {
         if self.adopt(&config) || changed {
             self.visit_replicas();
         }
-        maintenance.on_items(self.replicas.values().all(|replica| !replica.is_blank_home(&self.node)));
+        maintenance.on_items(self.replicas.values().all(|replica| !replica.is_blank_replica(&self.node)));
         if config.change().is_some() {
             let mut report = TableReport::default();
             self.replicas.values().for_each(|replica| replica.report(&mut report, &self.node));
@@ -165,13 +165,13 @@ impl Tables {
         let (me, next_ring) = (self.node.me(), config.next_ring());
         let mut neighbours = BTreeSet::new();
         for partition in config.ring().partitions().iter() {
-            let homes = Homes::new(config, next_ring.as_ref(), partition);
-            if homes.keeps(me) {
-                neighbours.extend(homes.replicas().filter(|node| *node != me));
+            let group = ReplicaGroup::new(config, next_ring.as_ref(), partition);
+            if group.keeps(me) {
+                neighbours.extend(group.participants().filter(|node| *node != me));
                 self.replicas.entry(partition.0).or_insert_with(|| Replica::new(partition.0, ReplicaState::default()));
             }
             if let Some(replica) = self.replicas.get_mut(&partition.0) {
-                replica.adopt(homes, &mut self.node);
+                replica.adopt(group, &mut self.node);
             }
         }
         // The median clock needs three nodes, also with one replica, or at a node without partitions.
@@ -233,7 +233,7 @@ impl Tables {
                         Served::retry(replica.leader(node))
                     }
                     Some(replica) => {
-                        // The coordinator may have heard of a write before a distant leader has told this home.
+                        // The coordinator may have heard of a write before a distant leader has told this replica.
                         replica.learn_chosen(at_least);
                         return replica.serve(request, at_least, witness, Origin::Peer(place), node);
                     }
@@ -404,7 +404,7 @@ impl Tables {
         self.node.receipts.expire(now);
         self.visit_replicas();
         self.scrubber.on_time(&self.replicas, &mut self.node);
-        if self.replicas.values().any(|replica| replica.has_home_behind(&self.node)) {
+        if self.replicas.values().any(|replica| replica.has_replica_behind(&self.node)) {
             self.behind_at = now;
         }
         self.tidy();
@@ -452,15 +452,19 @@ impl Tables {
         self.replicas.get(&partition)?.leadership()
     }
 
-    /// Those of them that take only deletions, because most of their homes' disks are full.
+    /// Those of them that take only deletions, because most of their replicas' disks are full.
     pub fn full_partitions(&self) -> Vec<u16> {
-        self.replicas.iter().filter(|(_, replica)| replica.leads_full_homes(&self.node)).map(|(its, _)| *its).collect()
+        self.replicas
+            .iter()
+            .filter(|(_, replica)| replica.leads_full_replicas(&self.node))
+            .map(|(its, _)| *its)
+            .collect()
     }
 
-    /// Whether most homes of any partition have full disks. This node knows only the disks of its neighbours.
+    /// Whether most replicas of any partition have full disks. This node knows only the disks of its neighbours.
     pub fn is_full(&self, partition: u16) -> bool {
-        let homes = self.config.as_ref().map(|config| Homes::new(config, None, Partition(partition)));
-        homes.is_some_and(|homes| self.node.are_most_full(&homes))
+        let replicas = self.config.as_ref().map(|config| ReplicaGroup::new(config, None, Partition(partition)));
+        replicas.is_some_and(|group| self.node.are_most_full(&group))
     }
 
     /// Tells the machine the time since 1970. Call this at the start, and before each [`Tables::exchange`].

@@ -93,7 +93,7 @@ fn told(
     Ok(Outcome::State(found.map(|(set, digest)| (if digest_only { Bytes::new() } else { set }, digest))))
 }
 
-/// Called after the record was read. If the fence were checked first, a former home could raise it and delete the
+/// Called after the record was read. If the fence were checked first, a former replica could raise it and delete the
 /// record before the read. The answer would then wrongly be that the record never existed.
 fn check_fence(live: &Live, key: &RecordKey, epoch: u64) -> Result<(), StoreError> {
     let fence = live.fences.of(key.partition());

@@ -31,7 +31,7 @@ pub struct RangeRead {
     pub bytes_max: usize,
 }
 
-/// Reads hints before records, because a node that has become a home merges its hints into its records.
+/// Reads hints before records, because a node that has become a replica merges its hints into its records.
 pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead) -> Result<Outcome, StoreError> {
     let failed = |error: EngineError| StoreError::running(&error);
     // Each source is a space, and the bytes that stand before the encoded keys in it.

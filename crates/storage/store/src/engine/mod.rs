@@ -54,7 +54,7 @@ use rustix::io::Errno;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Space {
-    /// Replicas: the records of keys for which this node is a home.
+    /// Replicas: the records of keys for which this node is a replica.
     Data = b'd',
     /// Hints: what this node keeps for other nodes (§4.6).
     Hints = b'h',

@@ -1,4 +1,4 @@
-//! Operations on hints (§4.6): remember that another home misses a record, and delete a hint that was delivered.
+//! Operations on hints (§4.6): remember that another replica misses a record, and delete a hint that was delivered.
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;

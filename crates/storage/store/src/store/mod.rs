@@ -234,8 +234,8 @@ impl<C: Completion> Store<C> {
         self.shared.live.trees.with(partition, read)
     }
 
-    /// The lowest ring epoch for which this node still takes requests as a home of the partition (see [`Op::Fence`]).
-    /// 0 at first.
+    /// The lowest ring epoch for which this node still takes requests as a replica of the partition (see
+    /// [`Op::Fence`]). 0 at first.
     pub fn fence(&self, partition: Partition) -> u64 {
         self.shared.live.fences.of(partition)
     }
@@ -259,7 +259,7 @@ impl<C: Completion> Store<C> {
         &self.shared.live.counters
     }
 
-    /// Says whether a home of tables may be behind. The history of changes then grows, up to 1 % of the disk.
+    /// Says whether a replica of tables may be behind. The history of changes then grows, up to 1 % of the disk.
     pub fn keep_history(&self, is_wanted: bool) {
         self.shared.keeps_history.store(is_wanted, Ordering::Relaxed);
     }

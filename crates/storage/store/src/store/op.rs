@@ -36,9 +36,9 @@ pub enum Op {
         mode: Mode,
         /// The coordinator's wall clock, milliseconds since the Unix epoch.
         wall_ms: u64,
-        /// `Some`: this node is no home of the key, and stores the write as a hint for that home.
+        /// `Some`: this node is no replica of the key, and stores the write as a hint for that replica.
         hint_for: Option<NodeId>,
-        /// The epoch of the ring that says that this node is a home. If it is below the partition's fence, the write
+        /// The epoch of the ring that says that this node is a replica. If it is below the partition's fence, the write
         /// is refused with [`StoreError::Sealed`]. Hints are only refused below the floor.
         epoch: u64,
         /// With [`Durability::OneFsync`](super::Durability): this replica's copy must be durable before it is
@@ -79,24 +79,24 @@ pub enum Op {
         /// As in `Write`.
         sync: bool,
     },
-    /// Remembers that `target` misses the record that this node, itself a home of the key, has. The hint is a note
+    /// Remembers that `target` misses the record that this node, itself a replica of the key, has. The hint is a note
     /// without a copy (§4.6).
     KeepHint {
-        /// The home that misses the record.
+        /// The replica that misses the record.
         target: NodeId,
         /// Which record.
         key: RecordKey,
     },
     /// Deletes a hint, unless it has changed since it was delivered.
     DropHint {
-        /// The home that has the record now.
+        /// The replica that has the record now.
         target: NodeId,
         /// Which record.
         key: RecordKey,
         /// The digest that the target has confirmed. 0 if there was nothing to deliver.
         digest: u64,
     },
-    /// Raises the fences of partitions (§4.9): from now on this node, as their home, only accepts requests of this
+    /// Raises the fences of partitions (§4.9): from now on this node, as their replica, only accepts requests of this
     /// ring epoch or a later one. A fence is never lowered. It takes effect at once, and the operation is done when it
     /// is durable. Everything that was applied before is then durable, too.
     Fence {
@@ -109,8 +109,8 @@ pub enum Op {
     },
     /// Deletes records of a partition that this node has surrendered (§4.9). Notes that refer to them become copies.
     ///
-    /// Refused with [`StoreError::Serving`] unless the partition's fence is `epoch`. A node that becomes a home again
-    /// raises the fence before it accepts anything. So a deletion that is still under way can't remove the new
+    /// Refused with [`StoreError::Serving`] unless the partition's fence is `epoch`. A node that becomes a replica
+    /// again raises the fence before it accepts anything. So a deletion that is still under way can't remove the new
     /// records.
     Forget {
         /// Which partition.
@@ -246,12 +246,12 @@ pub enum Read {
     State {
         /// Which record.
         key: RecordKey,
-        /// The nodes whose hints are merged into the answer, if this node is no home of the key. The node's own record
-        /// is always read, too.
+        /// The nodes whose hints are merged into the answer, if this node is no replica of the key. The node's own
+        /// record is always read, too.
         hints: SmallVec<[NodeId; 2]>,
         /// The mode in which the states are merged.
         mode: Mode,
-        /// As in [`Op::Write`]. `u64::MAX` if this node is not asked as a home.
+        /// As in [`Op::Write`]. `u64::MAX` if this node is not asked as a replica.
         epoch: u64,
         /// Return only the digest, without the set. The checksum is verified all the same.
         digest_only: bool,

@@ -193,7 +193,7 @@ impl<C: Completion> Store<C> {
     }
 }
 
-/// Makes each node's memtables up to a quarter smaller, depending on its id. All homes of a partition get the same
+/// Makes each node's memtables up to a quarter smaller, depending on its id. All replicas of a partition get the same
 /// writes. With equal memtables they would all flush and merge tables at the same moments, and no quorum could avoid
 /// the busy ones.
 fn apart(memtable_bytes: u64, node: u128) -> u64 {

@@ -1,4 +1,5 @@
-//! The items of tables on this node's disk: the operations and questions of the replication protocol (`dynamo_table_replication`).
+//! The items of tables on this node's disk: the operations and questions of the replication protocol
+//! (`dynamo_table_replication`).
 //!
 //! The store applies a partition's writes strictly in the order of their stamps, and refuses an operation that does not
 //! fit its [`ReplicaState`]. The protocol can't check that alone, because an earlier operation in the queue may fail.
@@ -39,7 +40,7 @@ use crate::{
 pub enum TableOp {
     /// Refuses lower ballots from now on.
     Promise(Ballot),
-    /// Takes back some of the changes since the replica was last complete: [`Detail::Reverted`]. An elected home
+    /// Takes back some of the changes since the replica was last complete: [`Detail::Reverted`]. An elected replica
     /// repeats this before it leads.
     Revert {
         /// The promised ballot.

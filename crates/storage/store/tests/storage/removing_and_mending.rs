@@ -63,7 +63,7 @@ fn a_partition_is_forgotten_only_at_its_fence() {
         assert!(forget(store, 5, 10).unwrap());
         assert_eq!(store.counters().keys(), 16);
         assert_eq!(tree(store), scanned(store));
-        // The node has become a home again. A deletion that is still under way must not remove the new records.
+        // The node has become a replica again. A deletion that is still under way must not remove the new records.
         run(store, fence(&[PARTITION], 7)).unwrap();
         assert!(matches!(forget(store, 5, 10), Err(StoreError::Serving { fence: 7 })));
         assert!(forget(store, 7, 10).unwrap());
@@ -206,7 +206,7 @@ fn it_is_seen_that_a_hint_came_and_went() {
     });
 }
 
-/// A slower home may bring the tombstone back. The next write replaces it, or it becomes a sibling without a value.
+/// A slower replica may bring the tombstone back. The next write replaces it, or it becomes a sibling without a value.
 #[test]
 fn what_a_client_knew_of_a_collected_key_neither_hides_its_next_write_nor_doubles_it() {
     on_both(small(), |store| {

@@ -30,7 +30,7 @@ fn one(evidence: &Evidence<'_>, key: u16) -> Option<Violation> {
         // A write that lost at once to a later version has no timestamp of its own.
         Some((winner, past, won_at)) => {
             let own = stamp(**write).filter(|(timestamp, _)| timestamp.0 > 0);
-            // All homes had this delete, and its tombstone was collected. A write after that remains, whatever its
+            // All replicas had this delete, and its tombstone was collected. A write after that remains, whatever its
             // timestamp is.
             let deleted = |delete: &Collected| {
                 Some(delete.at_us) < *won_at && Some((delete.timestamp, delete.dot)) >= stamp(**write)

@@ -4,8 +4,8 @@
 use super::{Evidence, Violation};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
-    // A lost disk takes one of the W copies with it. That alone breaks no promise: the home answers no strict read
-    // before it is filled again by the other homes.
+    // A lost disk takes one of the W copies with it. That alone breaks no promise: the replica answers no strict read
+    // before it is filled again by the other replicas.
     if evidence.terms.may_lose {
         return None;
     }

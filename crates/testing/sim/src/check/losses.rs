@@ -1,10 +1,10 @@
 //! Checks the reports of possible losses against what has happened to the disks.
 //!
-//! - A node reports a partition only if a majority of its homes had lost their disks at the same time, or if an old
+//! - A node reports a partition only if a majority of its replicas had lost their disks at the same time, or if an old
 //!   copy of a disk has served. The disk of a node whose join is forgotten counts as lost.
 //! - The other checkers excuse a write only if it began before a loss that covers it, and an administrator has seen
 //!   that loss. So they notice each lost write that no report covers.
-//! - If an old copy has cost an item its last write, a home has set that write aside.
+//! - If an old copy has cost an item its last write, a replica has set that write aside.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -69,8 +69,8 @@ impl Losses {
         self.lost_together.iter().any(|lost| nodes.iter().filter(|node| lost.contains(node)).count() >= least)
     }
 
-    pub fn took_most_of(&self, homes: &[u8]) -> bool {
-        self.took(homes, homes.len() / 2 + 1)
+    pub fn took_most_of(&self, replicas: &[u8]) -> bool {
+        self.took(replicas, replicas.len() / 2 + 1)
     }
 
     pub fn is_lost(&self, node: u8) -> bool {
@@ -108,13 +108,13 @@ impl Losses {
         self.forgotten.iter().map(|(view, _)| view).find(|view| view.version == version)
     }
 
-    /// Whether most of a partition's homes in a forgotten ring have lost their disks, or were forgotten with it.
+    /// Whether most of a partition's replicas in a forgotten ring have lost their disks, or were forgotten with it.
     fn forgot_most_of(&self, partition: Partition) -> bool {
         self.forgotten.iter().any(|(view, recovered)| {
-            let homes = view.homes(partition);
+            let replicas = view.replicas(partition);
             let (members, new): (Vec<u8>, Vec<u8>) =
-                homes.iter().partition(|id| recovered.walk(partition).contains(id));
-            self.took(&members, (homes.len() / 2 + 1).saturating_sub(new.len()))
+                replicas.iter().partition(|id| recovered.walk(partition).contains(id));
+            self.took(&members, (replicas.len() / 2 + 1).saturating_sub(new.len()))
         })
     }
 
@@ -141,7 +141,8 @@ impl Losses {
 pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
     cover!("loss.reported");
     let losses = &kernel.losses;
-    let is_lost = |partition: &u16| kernel.views().any(|view| losses.took_most_of(view.homes(Partition(*partition))));
+    let is_lost =
+        |partition: &u16| kernel.views().any(|view| losses.took_most_of(view.replicas(Partition(*partition))));
     let safe =
         loss.partitions.iter().find(|partition| !is_lost(partition) && !losses.forgot_most_of(Partition(**partition)));
     let has_lost_half = |members: &[u8]| losses.took(members, members.len().div_ceil(2));
@@ -195,11 +196,11 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     if lost(&Evidence::new(&terms, &kernel.history, endings)).any(|(key, _)| excused(key).is_some()) {
         cover!("loss.write_lost");
     }
-    // Former homes that have lost their fences take strict writes until they hear of the present ring. They hand them
-    // over later, so these writes must not be lost, but a read may miss them.
+    // Former replicas that have lost their fences take strict writes until they hear of the present ring. They hand
+    // them over later, so these writes must not be lost, but a read may miss them.
     let unfenced = |key: &u16| {
-        let homes: Vec<&[u8]> = kernel.views().map(|view| view.homes(shape.partition(*key))).collect();
-        homes.iter().any(|former| Some(former) != homes.last() && losses.took_most_of(former))
+        let replicas: Vec<&[u8]> = kernel.views().map(|view| view.replicas(shape.partition(*key))).collect();
+        replicas.iter().any(|former| Some(former) != replicas.last() && losses.took_most_of(former))
     };
     let unfenced: BTreeSet<u16> = (0..shape.plan.keys).filter(unfenced).collect();
     kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
@@ -226,7 +227,7 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
     operations
 }
 
-/// With a single rolled-back disk, another home had each acknowledged write.
+/// With a single rolled-back disk, another replica had each acknowledged write.
 fn check_set_aside(kernel: &mut Kernel, operations: &[Operation], set_aside: &[i64]) {
     let may_write =
         |its: &&Operation| its.command.is_write() && matches!(its.outcome, Outcome::Done(_) | Outcome::Unknown);

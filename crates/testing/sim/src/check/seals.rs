@@ -1,4 +1,4 @@
-//! Checks that seals are short. While the old homes of moving partitions are sealed, strict requests for these
+//! Checks that seals are short. While the old replicas of moving partitions are sealed, strict requests for these
 //! partitions wait. If nothing is wrong, this lasts only a moment (§4.9).
 
 use std::collections::BTreeMap;

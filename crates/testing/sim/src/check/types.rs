@@ -28,7 +28,7 @@ pub struct Attempt {
     pub arrived: Vec<WriteId>,
 }
 
-/// What a client has read, or what the homes have at the end.
+/// What a client has read, or what the replicas have at the end.
 pub struct Sighting {
     pub value: Typed,
     /// The updates that the state's history covers, sorted.

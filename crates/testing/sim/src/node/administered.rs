@@ -136,7 +136,7 @@ impl Node {
             epoch: ring_config.ring().epoch(),
             confirmed,
             members: ring_config.ring().members().iter().map(|member| (pod(member.id), member.weight)).collect(),
-            homes: view.homes().iter().map(|homes| homes.iter().map(|id| pod(*id)).collect()).collect(),
+            replicas: view.replicas().iter().map(|replicas| replicas.iter().map(|id| pod(*id)).collect()).collect(),
             change,
             leavers: ring_config.leavers().iter().map(|id| pod(*id)).collect(),
             gone: view.last_gone().into_iter().map(|(id, life)| (pod(id), life)).collect(),

@@ -14,7 +14,7 @@ use crate::{
     world::{Kernel, View, index_of},
 };
 
-/// A request to a table fails after this time if most homes seem to be down.
+/// A request to a table fails after this time if most replicas seem to be down.
 const MINORITY_US: u64 = 1_000_000;
 /// But it does not for this long after its node's start.
 const CONNECTING_US: u64 = 3_000_000;
@@ -24,10 +24,10 @@ impl Node {
     pub(super) fn count_own_seal(&self, kernel: &Kernel) {
         let Some(next) = self.view.ring_config.next_ring() else { return };
         let needs_own = |partition: Partition| {
-            let homes = self.view.homes(partition);
-            let moves = next.preference_list(partition).iter().any(|home| !homes.contains(&index_of(*home)));
-            let others = homes.iter().filter(|home| **home != self.me && kernel.is_on(**home));
-            moves && homes.contains(&self.me) && others.count() < self.needed()
+            let replicas = self.view.replicas(partition);
+            let moves = next.preference_list(partition).iter().any(|replica| !replicas.contains(&index_of(*replica)));
+            let others = replicas.iter().filter(|replica| **replica != self.me && kernel.is_on(**replica));
+            moves && replicas.contains(&self.me) && others.count() < self.needed()
         };
         if next.partitions().iter().any(needs_own) {
             cover!("ring.own_seal_needed");
@@ -38,7 +38,7 @@ impl Node {
     pub(super) fn count_lost_handover(&self, kernel: &Kernel) {
         let newest = kernel.newest();
         let Some(next) = self.emptied.then(|| newest.ring_config.next_ring()).flatten() else { return };
-        let gains = |partition| next.is_home(partition, self.id()) && !newest.is_home(partition, self.me);
+        let gains = |partition| next.is_replica(partition, self.id()) && !newest.is_replica(partition, self.me);
         let mut handed_over = kernel.handed_over.iter().filter(|(_, epoch)| **epoch == newest.epoch());
         if handed_over.any(|(partition, _)| gains(Partition(*partition))) {
             cover!("ring.handed_to_lost_disk");
@@ -52,9 +52,10 @@ impl Node {
         }
         for request in kernel.table_clients.consistent_requests_at(self.me) {
             let has_waited = request.began_us >= self.started_us && kernel.now >= request.began_us + MINORITY_US;
-            let homes = self.view.homes(Partition(partition_of(request.item, &self.shape)));
-            let reached = homes.iter().filter(|home| **home == self.me || self.is_open(**home, Class::Foreground));
-            if has_waited && 2 * reached.count() <= homes.len() {
+            let replicas = self.view.replicas(Partition(partition_of(request.item, &self.shape)));
+            let reached =
+                replicas.iter().filter(|replica| **replica == self.me || self.is_open(**replica, Class::Foreground));
+            if has_waited && 2 * reached.count() <= replicas.len() {
                 cover!("table.waited_for_peers");
             }
         }
@@ -81,8 +82,8 @@ impl Node {
             return;
         }
         let has_moved = |partition: Partition| {
-            let old = BTreeSet::from_iter(before.homes(partition));
-            old.contains(&self.me) && old != BTreeSet::from_iter(self.view.homes(partition))
+            let old = BTreeSet::from_iter(before.replicas(partition));
+            old.contains(&self.me) && old != BTreeSet::from_iter(self.view.replicas(partition))
         };
         if loss.partitions.iter().copied().map(Partition).any(has_moved) {
             cover!("loss.partition_moved");

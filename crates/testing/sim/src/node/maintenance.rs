@@ -141,7 +141,7 @@ impl Node {
 
     /// max(R, N - R + 1) for the bucket that needs most.
     pub(super) fn needed(&self) -> usize {
-        self.buckets.homes_needed(self.view.ring().n(), self.gossip.knows_buckets())
+        self.buckets.replicas_needed(self.view.ring().n(), self.gossip.knows_buckets())
     }
 
     /// Takes a question from a peer.

@@ -152,7 +152,7 @@ pub struct Node {
     surveys: Surveys,
     /// The ring configuration that requests use.
     view: Rc<View>,
-    /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a home.
+    /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a replica.
     complete: Arc<Vec<bool>>,
     /// This is the first start on a disk that was emptied.
     emptied: bool,
@@ -447,7 +447,7 @@ impl Node {
     /// because it is.
     pub fn whole_in(&self, newest: &View) -> Vec<bool> {
         let complete = self.maintenance.machine.complete_if_newest();
-        let given = |partition| newest.is_home(partition, self.me) && !self.view.is_home(partition, self.me);
+        let given = |partition| newest.is_replica(partition, self.me) && !self.view.is_replica(partition, self.me);
         let given = |partition| newest.version > self.view.version && given(partition);
         let partitions = newest.ring().partitions().iter();
         partitions.map(|partition| complete[usize::from(partition.0)] || given(partition)).collect()
@@ -496,7 +496,7 @@ impl Node {
         (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling().max(behind))
     }
 
-    /// The partitions for whose tables this home knows no leader.
+    /// The partitions for whose tables this replica knows no leader.
     pub fn leaderless(&self) -> usize {
         self.tables.machine.summary().leaderless
     }

@@ -388,7 +388,7 @@ impl Store {
         self.high_water
     }
 
-    /// The lowest epoch for which this node still takes requests as a home of the partition.
+    /// The lowest epoch for which this node still takes requests as a replica of the partition.
     pub fn fence(&self, partition: Partition) -> u64 {
         self.core.fence(partition)
     }

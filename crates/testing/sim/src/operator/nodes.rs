@@ -40,7 +40,7 @@ pub struct Nodes {
     pub needed: (u32, u32),
     /// The version of the ring configuration that the fields below describe.
     pub version: u64,
-    pub homes: Vec<Vec<PodId>>,
+    pub replicas: Vec<Vec<PodId>>,
     pub members: BTreeSet<PodId>,
     /// The members, and the nodes that join, leave or hand over.
     pub concerned: BTreeSet<PodId>,
@@ -142,8 +142,8 @@ impl Store for Nodes {
         self.needed.1
     }
 
-    fn homes(&self) -> &[Vec<PodId>] {
-        &self.homes
+    fn replicas(&self) -> &[Vec<PodId>] {
+        &self.replicas
     }
 
     fn members(&self) -> Vec<PodId> {
@@ -168,8 +168,8 @@ impl Store for Nodes {
 
     fn serves(&self, pod: &PodId) -> bool {
         let whole = |(_, whole): &(Uid, Vec<bool>)| {
-            let mut homes = self.homes.iter().zip(whole).filter(|(homes, _)| homes.contains(pod));
-            homes.all(|(_, whole)| *whole)
+            let mut replicas = self.replicas.iter().zip(whole).filter(|(replicas, _)| replicas.contains(pod));
+            replicas.all(|(_, whole)| *whole)
         };
         self.up.contains(pod) && self.disks.get(pod).is_some_and(whole)
     }

@@ -66,8 +66,8 @@ fn add_clock_jumps(plan: &mut Plan, chance: &mut Chance) {
 fn add_partial_start(plan: &mut Plan, chance: &mut Chance) {
     let (nodes, at_ms) = (plan.cluster.nodes, chance.between(10_000, 12_000));
     let ring = Shape::new(plan.clone()).ring;
-    let homes = ring.walk(Partition(partition_of(ring.partitions(), catalog::PARTITION_KEY)));
-    let early = Vec::from_iter(homes.take(ring.homes() / 2 + 1).map(|member| index_of(member.id)));
+    let replicas = ring.walk(Partition(partition_of(ring.partitions(), catalog::PARTITION_KEY)));
+    let early = Vec::from_iter(replicas.take(ring.replicas() / 2 + 1).map(|member| index_of(member.id)));
     for node in 0..nodes {
         add(plan, at_ms, if early.contains(&node) { 1_000 } else { 16_000 }, Fault::Crash { node, power: false });
     }

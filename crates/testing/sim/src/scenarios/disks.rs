@@ -106,7 +106,7 @@ pub fn cloned(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-/// A disk loses durable data, and the high-water file beside the engine shows it. The other homes have the data.
+/// A disk loses durable data, and the high-water file beside the engine shows it. The other replicas have the data.
 pub fn lost_tail(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = five(seed, shape, 50_000);
     fill(&mut plan, Mix::USUAL);

@@ -79,7 +79,7 @@ pub fn after_join(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-/// One home misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
+/// One replica misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
 pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
     let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
     (plan.cluster.nodes, plan.run_ms) = (3, 36_000);

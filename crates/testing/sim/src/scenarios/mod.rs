@@ -119,7 +119,7 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "flapping-homes",
         about: "homes come back for a moment and lose power again, with hints for them under way",
-        plan: workload::flapping_homes,
+        plan: workload::flapping_replicas,
     },
     Scenario {
         name: "slow-ways",

@@ -53,7 +53,7 @@ pub fn strict(seed: u64, shape: &mut Chance) -> Plan {
     edit(&mut plan, 5_000 + chance.below(3_000), 0, Edit::Join { node: 5 });
     edit(&mut plan, 15_000 + chance.below(3_000), 1, Edit::Leave { node: leaves });
     edit(&mut plan, 25_000 + chance.below(3_000), 2, Edit::Join { node: 6 });
-    // Some homes get a write late, and a reader reaches them soon.
+    // Some replicas get a write late, and a reader reaches them soon.
     for from in 0..7 {
         for to in (0..7).filter(|to| *to != from) {
             let slow_us = if chance.permille(300) { chance.between(20_000, 300_000) as u32 } else { 0 };
@@ -132,7 +132,7 @@ pub fn buckets(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 /// The administrator's node is cut off during the vote on its proposal, for longer than it tries. Or the joining node
-/// is cut off while the old homes seal.
+/// is cut off while the old replicas seal.
 pub fn cut_short(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = with_spares(seed, shape, 60_000, 2);
     fill(&mut plan, Mix::USUAL);

@@ -230,7 +230,7 @@ pub fn disks(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-/// The disks reach their reserve one after the other, so some homes miss writes. Deletions and reads succeed
+/// The disks reach their reserve one after the other, so some replicas miss writes. Deletions and reads succeed
 /// afterwards, also while a node is down.
 fn at_reserve(mut plan: Plan, chance: &mut Chance) -> Plan {
     use RequestKind::{Delete, DeleteIf, Get, Query};
@@ -246,7 +246,7 @@ fn at_reserve(mut plan: Plan, chance: &mut Chance) -> Plan {
     plan
 }
 
-/// A home misses writes. Then another loses them with its disk, and a third one is out of reach for a while.
+/// A replica misses writes. Then another loses them with its disk, and a third one is out of reach for a while.
 pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
     let (mut plan, chance) = (cluster(seed, shape, &ANY_N[1..], 3, 0), &mut faults(seed));
     slow_down(&mut plan, chance);

@@ -35,7 +35,7 @@ pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 pub fn apart(seed: u64, shape: &mut Chance) -> Plan {
-    typed(&[workload::forgetful, workload::deletes_apart, workload::flapping_homes, network::long_cut], seed, shape)
+    typed(&[workload::forgetful, workload::deletes_apart, workload::flapping_replicas, network::long_cut], seed, shape)
 }
 
 /// Clients mostly add, and stop before the cut heals. So nothing makes the merged keys smaller.

@@ -20,7 +20,7 @@ pub struct Mix {
     pub put: u32,
     pub blind: u32,
     pub update: u32,
-    /// How many of 100 operations begin at any node. The others begin at a home.
+    /// How many of 100 operations begin at any node. The others begin at a replica.
     pub anywhere: u32,
 }
 
@@ -159,8 +159,8 @@ pub fn sets(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-/// One home after the other is away for a short time. So the same fallbacks mint versions for the same keys again and
-/// again.
+/// One replica after the other is away for a short time. So the same fallbacks mint versions for the same keys again
+/// and again.
 pub fn forgetful(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = five(seed, shape, 60_000);
     plan.keys = 6;
@@ -178,8 +178,8 @@ pub fn forgetful(seed: u64, shape: &mut Chance) -> Plan {
     plan
 }
 
-/// With W = 1, a hint may be the only copy. Its home loses power again while it receives the hint.
-pub fn flapping_homes(seed: u64, shape: &mut Chance) -> Plan {
+/// With W = 1, a hint may be the only copy. Its replica loses power again while it receives the hint.
+pub fn flapping_replicas(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = five(seed, shape, 60_000);
     plan.keys = 12;
     plan.buckets = vec![BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }];

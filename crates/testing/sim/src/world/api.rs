@@ -241,12 +241,12 @@ impl World {
         self.compare_indexes().map(|what| Violation::new("own-write", None, what))
     }
 
-    /// The number of each table's items, at each partition's first home.
+    /// The number of each table's items, at each partition's first replica.
     pub fn tables_by_partition(&self) -> impl Iterator<Item = (u16, BTreeMap<TableId, u64>)> {
         let newest = self.kernel.newest();
         newest.ring().partitions().iter().filter_map(move |partition| {
-            let home = self.hosts[usize::from(newest.homes(partition)[0])].node.as_ref()?;
-            Some((partition.0, home.tables_in(partition.0)))
+            let replica = self.hosts[usize::from(newest.replicas(partition)[0])].node.as_ref()?;
+            Some((partition.0, replica.tables_in(partition.0)))
         })
     }
 

@@ -140,7 +140,8 @@ impl World {
         if nodes.version != newest.version {
             let pods = |of: &[u8]| of.iter().map(|node| shape.pod(*node)).collect();
             nodes.version = newest.version;
-            nodes.homes = newest.ring().partitions().iter().map(|partition| pods(newest.homes(partition))).collect();
+            nodes.replicas =
+                newest.ring().partitions().iter().map(|partition| pods(newest.replicas(partition))).collect();
             nodes.members = newest.ring().members().iter().map(|member| shape.pod(index_of(member.id))).collect();
             nodes.leavers = ring_config.leavers().iter().map(|id| shape.pod(index_of(*id))).collect();
             nodes.quiet = ring_config.change().is_none() && ring_config.leavers().is_empty();

@@ -14,7 +14,7 @@ use crate::{coverage::cover, history::Violation, world::id_of};
 /// How often this is checked, microseconds.
 const STEP_US: u64 = 250_000;
 
-/// A home's state of a key.
+/// A replica's state of a key.
 pub struct Replica {
     pub node: u8,
     pub digest: u64,
@@ -140,7 +140,7 @@ impl World {
         Some(format!("node-{} has {count} partitions in which it takes a disk for full or failing", node.me))
     }
 
-    /// The first key for which two homes have different records.
+    /// The first key for which two replicas have different records.
     fn difference(&self) -> Option<Violation> {
         let shape = self.kernel.shape.clone();
         (0..shape.plan.keys).find_map(|key| {
@@ -157,7 +157,7 @@ impl World {
         })
     }
 
-    /// What each home of a key has.
+    /// What each replica of a key has.
     pub fn replicas(&self, key: u16) -> SmallVec<[Replica; 3]> {
         let shape = &self.kernel.shape;
         let slot = shape.key(key).record.as_bytes();
@@ -170,6 +170,6 @@ impl World {
             let set = record.and_then(|record| SiblingSet::decode(record.set).ok());
             Replica { node, digest, damaged: set.is_none(), set }
         };
-        self.kernel.newest().homes(shape.partition(key)).iter().map(|node| state(*node)).collect()
+        self.kernel.newest().replicas(shape.partition(key)).iter().map(|node| state(*node)).collect()
     }
 }

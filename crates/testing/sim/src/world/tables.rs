@@ -88,7 +88,7 @@ impl World {
         self.hosts.iter().filter_map(|host| host.node.as_ref()).flat_map(|node| node.set_aside()).collect()
     }
 
-    /// The first partition whose homes have different items, or that has items at another node.
+    /// The first partition whose replicas have different items, or that has items at another node.
     pub(super) fn table_difference(&self) -> Option<Violation> {
         self.kernel.shape.plan.table.as_ref()?;
         let newest = self.kernel.newest();
@@ -99,12 +99,12 @@ impl World {
                 let scan = Scan { space: Space::Data, prefix, after: None, until: None, limit, bytes_max };
                 self.hosts[usize::from(node)].disk.scan(scan).expect("a simulated disk can be read").entries
             };
-            let (homes, number) = (newest.homes(partition), partition.0);
-            if let Some(other) = homes.iter().find(|home| items(**home) != items(homes[0])) {
-                return Some(format!("node-{} and node-{other} have different items in p{number}", homes[0]));
+            let (replicas, number) = (newest.replicas(partition), partition.0);
+            if let Some(other) = replicas.iter().find(|replica| items(**replica) != items(replicas[0])) {
+                return Some(format!("node-{} and node-{other} have different items in p{number}", replicas[0]));
             }
             let mut others =
-                (0..self.kernel.shape.nodes()).filter(|node| !homes.contains(node) && !self.is_away(*node));
+                (0..self.kernel.shape.nodes()).filter(|node| !replicas.contains(node) && !self.is_away(*node));
             let keeps = others.find(|node| !items(*node).is_empty())?;
             Some(format!("node-{keeps} is no home of p{number}, and keeps items of it"))
         });

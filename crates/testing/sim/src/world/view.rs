@@ -31,18 +31,18 @@ impl View {
         self.ring().epoch()
     }
 
-    /// A partition's preference list, homes first.
+    /// A partition's preference list, replicas first.
     pub fn walk(&self, partition: Partition) -> &[u8] {
         &self.walks[usize::from(partition.0)]
     }
 
-    /// The partition's homes.
-    pub fn homes(&self, partition: Partition) -> &[u8] {
-        &self.walk(partition)[..self.ring().homes()]
+    /// The partition's replicas.
+    pub fn replicas(&self, partition: Partition) -> &[u8] {
+        &self.walk(partition)[..self.ring().replicas()]
     }
 
-    pub fn is_home(&self, partition: Partition, node: u8) -> bool {
-        self.homes(partition).contains(&node)
+    pub fn is_replica(&self, partition: Partition, node: u8) -> bool {
+        self.replicas(partition).contains(&node)
     }
 
     pub fn is_member(&self, node: u8) -> bool {

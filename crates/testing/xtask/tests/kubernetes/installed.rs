@@ -43,10 +43,10 @@ fn former_chart(folder: &Path) -> String {
 async fn the_definition_is_upgraded_with_the_release_and_outlives_it() {
     let helm = tools::kubernetes("helm");
     let plane = ControlPlane::start(Controllers::None).await;
-    let (kubeconfig, home) = (plane.kubeconfig(ADMIN, Some("system:masters")), tempfile::tempdir().unwrap());
+    let (kubeconfig, replica) = (plane.kubeconfig(ADMIN, Some("system:masters")), tempfile::tempdir().unwrap());
     let helm = |arguments: &[&str]| {
         let mut command = Command::new(&helm);
-        command.args(arguments).args(["--namespace", "dynamo-system"]).env("HOME", home.path());
+        command.args(arguments).args(["--namespace", "dynamo-system"]).env("HOME", replica.path());
         command.env("KUBECONFIG", &kubeconfig).env_remove("XDG_CACHE_HOME");
         ran(command)
     };
@@ -54,7 +54,7 @@ async fn the_definition_is_upgraded_with_the_release_and_outlives_it() {
         let definitions: Api<CustomResourceDefinition> = Api::all(plane.admin());
         definitions.get(DEFINITION).await.unwrap().spec.names.short_names.unwrap_or_default()
     };
-    let former = former_chart(home.path());
+    let former = former_chart(replica.path());
     helm(&["install", "dynamo-operator", &former, "--create-namespace"]);
     assert!(short_names().await.is_empty());
     helm(&["upgrade", "dynamo-operator", "charts/dynamo-operator"]);
@@ -79,12 +79,12 @@ async fn an_admin_of_a_namespace_installs_it_and_a_cluster_admin_makes_the_roles
     // One of the controllers assembles the role `admin`.
     let plane = ControlPlane::start(Controllers::AllBut(&[])).await;
     let kubectl = plane.kubectl();
-    let home = tempfile::tempdir().unwrap();
+    let replica = tempfile::tempdir().unwrap();
     let run = |user: &Path, line: &str| {
         let programs = [&helm, Path::new(kubectl.get_program())].map(|program| program.parent().unwrap().to_owned());
         let path = env::join_paths(programs.into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap())));
         let mut shell = Command::new("bash");
-        shell.args(["-euo", "pipefail", "-c", line]).env("KUBECONFIG", user).env("HOME", home.path());
+        shell.args(["-euo", "pipefail", "-c", line]).env("KUBECONFIG", user).env("HOME", replica.path());
         shell.env("PATH", path.unwrap()).env_remove("XDG_CACHE_HOME");
         ran(shell)
     };

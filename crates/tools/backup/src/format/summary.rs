@@ -101,7 +101,7 @@ pub enum Settings {
         r: u32,
         /// The replicas that a write waits for.
         w: u32,
-        /// Only home replicas count.
+        /// Only replicas count.
         strict: bool,
     },
     /// A bucket of sets, maps or counters.

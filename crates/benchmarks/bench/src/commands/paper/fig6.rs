@@ -109,8 +109,8 @@ impl Command {
             let popularity = Popularity::new(self.keys, skew);
             let asked = Asked::new(&ring, &popularity, &partitions);
             for requests_per_node in RATES.map(|doubled| LEAST << doubled) {
-                // Each request counts once at each home of its key.
-                let requests = requests_per_node * u64::from(self.nodes) / ring.homes() as u64;
+                // Each request counts once at each replica of its key.
+                let requests = requests_per_node * u64::from(self.nodes) / ring.replicas() as u64;
                 let sample = |number: u32| {
                     let mut draws = Draws::new((self.seed << 32) + u64::from(number));
                     out_of_balance(&asked.loads(&mut draws, requests))

@@ -1,6 +1,6 @@
 //! Table 2 (§6.4): compares clients that know the ring with clients behind a load balancer. The first send each
-//! request to a home of the key, the others to any node. Such a node forwards a write to a home. It coordinates a read
-//! by itself.
+//! request to a replica of the key, the others to any node. Such a node forwards a write to a replica. It coordinates a
+//! read by itself.
 
 use anyhow::Result;
 use dynamo_client::Routing;

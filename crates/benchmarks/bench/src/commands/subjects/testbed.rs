@@ -119,9 +119,9 @@ impl Testbed {
 
     /// A command of `dynamo`. It runs in the folder of [`Cluster::file`].
     pub fn dynamo(&self, words: &str) -> Command {
-        let (mut command, home) = (tool(&self.dynamo, words), self.cluster.file(""));
-        command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &home);
-        command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(home);
+        let (mut command, replica) = (tool(&self.dynamo, words), self.cluster.file(""));
+        command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &replica);
+        command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(replica);
         command
     }
 }

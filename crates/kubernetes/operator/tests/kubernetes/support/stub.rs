@@ -423,7 +423,7 @@ fn answer(view: &RingView, cluster: &str) -> ViewResponse {
         confirmed: view.confirmed,
         nodes: names.iter().map(node).collect(),
         homes: view
-            .homes
+            .replicas
             .iter()
             .map(|pods| PreferenceList { nodes: pods.iter().map(|pod| index[pod]).collect() })
             .collect(),

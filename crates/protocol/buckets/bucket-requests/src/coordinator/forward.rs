@@ -1,6 +1,6 @@
-//! Forwards a write to a home replica (§4.5, 6.4): a home coordinates each write if one is up.
+//! Forwards a write to a replica (§4.5, 6.4): a replica coordinates each write if one is up.
 //!
-//! Only a home can continue from the dots that it has created for the key. A fallback would have to begin a new key
+//! Only a replica can continue from the dots that it has created for the key. A fallback would have to begin a new key
 //! epoch for each write. Reads are not forwarded: any node can collect the answers with as many hops.
 
 use dynamo_quorum::{Candidate, NodeState, Refusal};
@@ -16,43 +16,47 @@ use super::{
 };
 use crate::{Host, Observation, Refused, client::forwarded_answer, preference_list::LAST_RESORT_US};
 
-/// A write that a home coordinates for this node.
+/// A write that a replica coordinates for this node.
 pub(super) struct Forward {
-    /// The home that has the write now, followed by those to try next.
-    homes: SmallVec<[NodeId; 4]>,
-    /// Homes that have reported a full disk.
+    /// The replica that has the write now, followed by those to try next.
+    replicas: SmallVec<[NodeId; 4]>,
+    /// Replicas that have reported a full disk.
     full: SmallVec<[NodeId; 4]>,
     pub deadline_us: u64,
 }
 
-/// Whether a node is a home that can write.
+/// Whether a node is a replica that can write.
 pub(super) fn can_coordinate(candidate: &Candidate) -> bool {
-    candidate.home && candidate.state == NodeState::Up
+    candidate.replica && candidate.state == NodeState::Up
 }
 
 impl Forward {
-    /// The homes are tried in the order of the preference list, those in this node's zone first and suspects last.
+    /// The replicas are tried in the order of the preference list, those in this node's zone first and suspects last.
     pub fn new(candidates: &[Candidate], host: &mut impl Host) -> Self {
         host.observe(Observation::Forwarded);
-        let mut homes: SmallVec<[&Candidate; 4]> = candidates.iter().filter(|home| can_coordinate(home)).collect();
-        homes.sort_by_key(|home| (home.latency_us == LAST_RESORT_US, !host.ring().share_zone(home.node, host.me())));
+        let mut replicas: SmallVec<[&Candidate; 4]> =
+            candidates.iter().filter(|replica| can_coordinate(replica)).collect();
+        replicas.sort_by_key(|replica| {
+            (replica.latency_us == LAST_RESORT_US, !host.ring().share_zone(replica.node, host.me()))
+        });
         let deadline_us = host.now_us() + host.settings().deadline_us;
-        Self { homes: homes.iter().map(|home| home.node).collect(), full: SmallVec::new(), deadline_us }
+        Self { replicas: replicas.iter().map(|replica| replica.node).collect(), full: SmallVec::new(), deadline_us }
     }
 
-    /// The home that has the write, until it has replied.
+    /// The replica that has the write, until it has replied.
     pub fn awaited(&self) -> Option<NodeId> {
-        self.homes.first().copied()
+        self.replicas.first().copied()
     }
 
-    /// Sends the write to the first home that can be reached. If none can, this node coordinates as a fallback (§4.6).
+    /// Sends the write to the first replica that can be reached. If none can, this node coordinates as a fallback
+    /// (§4.6).
     pub fn send<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
-        while let Some(&home) = self.homes.first() {
-            call.did(Deed::Forward(home), host);
-            if call.send(home, host.ring().epoch(), write.for_home(), host).is_ok() {
+        while let Some(&replica) = self.replicas.first() {
+            call.did(Deed::Forward(replica), host);
+            if call.send(replica, host.ring().epoch(), write.for_replica(), host).is_ok() {
                 return Next::Stay(Progress::Pending);
             }
-            self.homes.remove(0);
+            self.replicas.remove(0);
         }
         Next::CoordinateHere { full: std::mem::take(&mut self.full) }
     }
@@ -64,38 +68,38 @@ impl Forward {
         call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Next {
-        let home = self.homes[0];
+        let replica = self.replicas[0];
         let is_silent = matches!(event, Event::Time);
         let answer = match event {
-            Event::Coordinated { from, result } if from == home => match forwarded_answer(result) {
+            Event::Coordinated { from, result } if from == replica => match forwarded_answer(result) {
                 Err(Refused { code: ErrorCode::NotReady, .. }) => return self.try_next(write, call, host),
                 Err(Refused { code: ErrorCode::DiskFull, .. }) => {
-                    self.full.push(home);
+                    self.full.push(replica);
                     return self.try_next(write, call, host);
                 }
                 answer => answer,
             },
-            Event::Refused { from, refusal: Refusal::Unreachable } if from == home => Err(home_lost()),
-            Event::Refused { from, .. } if from == home => return self.try_next(write, call, host),
-            Event::Time => Err(home_lost()),
+            Event::Refused { from, refusal: Refusal::Unreachable } if from == replica => Err(replica_lost()),
+            Event::Refused { from, .. } if from == replica => return self.try_next(write, call, host),
+            Event::Time => Err(replica_lost()),
             _ => return Next::Stay(Progress::Pending),
         };
-        self.homes.truncate(is_silent.into());
+        self.replicas.truncate(is_silent.into());
         call.answer(answer, host);
         Next::Stay(Progress::Ended)
     }
 
-    /// The home has written nothing, and another one may be able to.
+    /// The replica has written nothing, and another one may be able to.
     fn try_next<H: Host>(&mut self, write: &WriteRequest, call: &mut Call<H::Caller>, host: &mut H) -> Next {
         host.observe(Observation::ForwardRefused);
-        self.homes.remove(0);
+        self.replicas.remove(0);
         self.send(write, call, host)
     }
 }
 
-/// A lost home may have written, so the client has to decide. If this node chose a second coordinator instead, one
+/// A lost replica may have written, so the client has to decide. If this node chose a second coordinator instead, one
 /// write could get two versions.
-fn home_lost() -> Refused {
+fn replica_lost() -> Refused {
     let message = "the node that coordinated the write was lost before it answered: the write may or may not have \
                    happened; read the key, or write it again";
     Refused::new(ErrorCode::CoordinatorLost, message)

@@ -53,7 +53,7 @@ struct Asking {
     quorum: dynamo_quorum::Get,
     epoch: u64,
     began_us: u64,
-    /// Homes that refused because they are being filled. The error names them.
+    /// Replicas that refused because they are being filled. The error names them.
     filling: SmallVec<[NodeId; 2]>,
     /// The size of the different states that have come in, and the digest of the last one.
     held: (usize, u64),
@@ -176,14 +176,14 @@ impl Get {
         while let Some(effect) = effects.get_mut(next) {
             next += 1;
             match std::mem::replace(effect, GetEffect::Finished) {
-                // A fallback would answer that the key does not exist, although a home can tell in a moment.
+                // A fallback would answer that the key does not exist, although a replica can tell in a moment.
                 GetEffect::Ask { to, .. }
-                    if asking.met_busy && !host.ring().is_home(asking.target.record.partition(), to) =>
+                    if asking.met_busy && !host.ring().is_replica(asking.target.record.partition(), to) =>
                 {
-                    return self.wait(retry::for_busy_homes(call, host), call, host);
+                    return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
                 GetEffect::Fail(_) if asking.met_busy => {
-                    return self.wait(retry::for_busy_homes(call, host), call, host);
+                    return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
                 GetEffect::Ask { to, digest } => {
                     if let Some(answer) = asking.ask(to, digest, call, host) {
@@ -343,7 +343,7 @@ impl Asking {
         Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))
     }
 
-    /// The message names the homes that are being filled, because they seem to be up everywhere else.
+    /// The message names the replicas that are being filled, because they seem to be up everywhere else.
     fn refusal(&self, error: &NotEnough, node: &impl Surroundings) -> Refused {
         let names: Vec<String> = self.filling.iter().map(|id| name(*id, node)).collect();
         let mut refused = not_enough(error);

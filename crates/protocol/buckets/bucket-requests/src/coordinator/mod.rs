@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! get:    waiting -> asking replicas -> answer -> read repair
-//! write:  waiting -> forwarding to a home -> answer
+//! write:  waiting -> forwarding to a replica -> answer
 //!                 -> minting a version -> sending it to replicas -> answer -> hints
 //! ```
 //!

@@ -1,7 +1,7 @@
-//! Read repair (§5): after a get, each home that answered with a stale state gets the merged one.
+//! Read repair (§5): after a get, each replica that answered with a stale state gets the merged one.
 //!
-//! [`dynamo_quorum::Get`] finds the stale homes. The coordinator does not wait for their replies, because the next read
-//! repeats a lost repair.
+//! [`dynamo_quorum::Get`] finds the stale replicas. The coordinator does not wait for their replies, because the next
+//! read repeats a lost repair.
 
 use dynamo_quorum::Found;
 use dynamo_ring::NodeId;
@@ -10,7 +10,7 @@ use dynamo_wire::v1::ReplicaRequest;
 use super::target::Target;
 use crate::{Class, Host, Observation, Waiter};
 
-/// Sends `state` to a stale home, under the epoch in which it was read.
+/// Sends `state` to a stale replica, under the epoch in which it was read.
 pub(super) fn send(target: &Target, to: NodeId, state: Found, epoch: u64, host: &mut impl Host) {
     host.observe(Observation::Repair { to });
     if to == host.me() {

@@ -1,5 +1,5 @@
 //! Replicates a write that this node coordinates (§4.5, 4.6): creates the version, sends it to the other replicas, and
-//! keeps hints for the homes that miss it.
+//! keeps hints for the replicas that miss it.
 //!
 //! The order matters for safety. First the version gets its dot and reaches this node's operating system. Then it goes
 //! to the other replicas, while this node's own `fsync` is still running.
@@ -51,9 +51,9 @@ impl Minting {
 pub(super) struct Replication {
     target: Target,
     quorum: Put,
-    /// The epoch under which the write was last sent, and the key's homes in it.
+    /// The epoch under which the write was last sent, and the key's replicas in it.
     epoch: u64,
-    homes: SmallVec<[NodeId; 4]>,
+    replicas: SmallVec<[NodeId; 4]>,
     began_us: u64,
     deletes: bool,
     /// Empty while the stage is [`Stage::Minting`].
@@ -120,7 +120,7 @@ impl Replication {
         call.did(Deed::Mint { hint_for }, host);
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
         let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
-        Self { target, quorum, epoch, homes: homes(candidates), began_us, deletes, version, stage }
+        Self { target, quorum, epoch, replicas: replicas(candidates), began_us, deletes, version, stage }
     }
 
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
@@ -243,28 +243,28 @@ impl Replication {
         Ok(())
     }
 
-    /// Keeps a hint for `home`, which misses the write (§4.6). If this node's own record has the write, a note that
-    /// refers to it is enough. A coordinator that is no home has no such record, only its hint for another home, so it
-    /// keeps a copy. A repeated write keeps a copy too: by now the partition may have moved to other nodes. A node
-    /// never keeps a hint for itself.
-    fn keep_hint<H: Host>(&self, home: NodeId, call: &mut Call<H::Caller>, host: &mut H) {
-        if home == host.me() {
+    /// Keeps a hint for `replica`, which misses the write (§4.6). If this node's own record has the write, a note that
+    /// refers to it is enough. A coordinator that is no replica has no such record, only its hint for another replica,
+    /// so it keeps a copy. A repeated write keeps a copy too: by now the partition may have moved to other nodes. A
+    /// node never keeps a hint for itself.
+    fn keep_hint<H: Host>(&self, replica: NodeId, call: &mut Call<H::Caller>, host: &mut H) {
+        if replica == host.me() {
             return;
         }
         let copy = self.quorum.local_hint().is_some() || matches!(self.stage, Stage::Sending { again: true });
-        host.observe(Observation::KeepsHint { home, copy });
-        call.did(Deed::KeepHint(home), host);
+        host.observe(Observation::KeepsHint { replica, copy });
+        call.did(Deed::KeepHint(replica), host);
         let op = match copy {
-            true => self.target.merge_here(self.version.state(), Some(home), false, self.epoch),
-            false => Op::KeepHint { target: home, key: self.target.record.clone() },
+            true => self.target.merge_here(self.version.state(), Some(replica), false, self.epoch),
+            false => Op::KeepHint { target: replica, key: self.target.record.clone() },
         };
-        host.submit(op, Waiter::KeptHint(home));
+        host.submit(op, Waiter::KeptHint(replica));
     }
 
     /// Decides what the next attempt may send.
     fn resend<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let (epoch, homes) = (host.ring().epoch(), host.ring().preference_list(self.target.record.partition()));
-        match Resend::of((self.epoch, &self.homes), (epoch, &homes), host.me()) {
+        let (epoch, replicas) = (host.ring().epoch(), host.ring().preference_list(self.target.record.partition()));
+        match Resend::of((self.epoch, &self.replicas), (epoch, &replicas), host.me()) {
             Resend::AsMade => self.send_again(last, w, call, host),
             Resend::FromRecord => {
                 call.next_attempt();
@@ -309,7 +309,7 @@ impl Replication {
         call.fail(cut_short(&last, why), host)
     }
 
-    /// Sends the version to the homes of the present ring.
+    /// Sends the version to the replicas of the present ring.
     fn send_again<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         call.next_attempt();
         host.observe(Observation::Resent { from_record: matches!(self.stage, Stage::Reading { .. }) });
@@ -325,8 +325,8 @@ impl Replication {
             Ok(quorum) => quorum,
             Err(refused) => return call.fail(cut_short(&last, &refused.message), host),
         };
-        (self.epoch, self.homes, self.stage) =
-            (host.ring().epoch(), homes(&candidates), Stage::Sending { again: true });
+        (self.epoch, self.replicas, self.stage) =
+            (host.ring().epoch(), replicas(&candidates), Stage::Sending { again: true });
         let effects = &mut PutEffects::new();
         self.quorum.start(now, effects);
         self.carry_out(effects, call, host)
@@ -350,7 +350,7 @@ fn not_minted<H: Host>(error: &StoreError, call: &mut Call<H::Caller>, host: &mu
 /// The memory of a write whose state has this size.
 #[inline]
 pub(super) fn memory_for(state_bytes: usize, node: &impl Surroundings) -> usize {
-    when_sent(state_bytes, node.ring().homes().saturating_sub(1))
+    when_sent(state_bytes, node.ring().replicas().saturating_sub(1))
 }
 
 /// The quorum of an attempt that may take `deadline_us`. `w` is the W that the client asked for.
@@ -369,6 +369,6 @@ pub(super) fn put_settings(
     })
 }
 
-fn homes(candidates: &[Candidate]) -> SmallVec<[NodeId; 4]> {
-    candidates.iter().filter(|candidate| candidate.home).map(|candidate| candidate.node).collect()
+fn replicas(candidates: &[Candidate]) -> SmallVec<[NodeId; 4]> {
+    candidates.iter().filter(|candidate| candidate.replica).map(|candidate| candidate.node).collect()
 }

@@ -93,7 +93,7 @@ pub(crate) enum Event<'a> {
         from: NodeId,
         refusal: Refusal,
     },
-    /// A home has answered a forwarded write.
+    /// A replica has answered a forwarded write.
     Coordinated {
         from: NodeId,
         result: ForwardedResult,

@@ -1,8 +1,8 @@
 //! Decides whether and when a request is tried again, without the client noticing.
 //!
 //! Two obstacles last only a moment. One is an epoch switch (§4.9): a partition that moves is sealed for some
-//! milliseconds. Its homes accept nothing of the old epoch any more, and the new epoch has not arrived yet. The other
-//! is broken streams to peers: a node that was paused finds all of them broken, and opens them again.
+//! milliseconds. Its replicas accept nothing of the old epoch any more, and the new epoch has not arrived yet. The
+//! other is broken streams to peers: a node that was paused finds all of them broken, and opens them again.
 //!
 //! A request also waits for [memory](crate::memory), at this node and at its replicas.
 
@@ -36,9 +36,9 @@ pub(super) fn for_memory<H: Host>(call: &mut Call<H::Caller>, host: &H) -> Optio
     without_memory(|passed_us| (passed_us / 8).clamp(LOOK_US.0, LOOK_US.1), call, host)
 }
 
-/// When to read again from homes that had no memory. Each attempt makes them read the record, so pauses are longer.
+/// When to read again from replicas that had no memory. Each attempt makes them read the record, so pauses are longer.
 #[cold]
-pub(super) fn for_busy_homes<H: Host>(call: &mut Call<H::Caller>, host: &H) -> Option<u64> {
+pub(super) fn for_busy_replicas<H: Host>(call: &mut Call<H::Caller>, host: &H) -> Option<u64> {
     without_memory(|passed_us| PAUSE_US.max(passed_us / 4), call, host)
 }
 

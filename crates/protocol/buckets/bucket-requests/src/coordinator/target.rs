@@ -32,7 +32,7 @@ impl Target {
         Ok(Self { bucket, key: key.clone(), record })
     }
 
-    /// The operation that merges a state into this node's record, or into its hint for a home.
+    /// The operation that merges a state into this node's record, or into its hint for a replica.
     pub fn merge_here(&self, state: Found, hint_for: Option<NodeId>, sync: bool, epoch: u64) -> Op {
         let (key, mode) = (self.record.clone(), self.bucket.mode);
         Op::Merge { key, set: state.encoded, digest: state.digest, mode, hint_for, epoch, sync }
@@ -46,7 +46,7 @@ impl Target {
             set: state.encoded,
             digest: state.digest,
             last_write_wins: self.bucket.mode == Mode::LastWriteWins,
-            hint_for: hint_for.map_or_else(Bytes::new, |home| Bytes::copy_from_slice(&home.0.to_be_bytes())),
+            hint_for: hint_for.map_or_else(Bytes::new, |replica| Bytes::copy_from_slice(&replica.0.to_be_bytes())),
             sync,
         })
     }

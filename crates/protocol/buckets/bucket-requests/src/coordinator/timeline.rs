@@ -35,7 +35,8 @@ pub(super) struct Timeline {
 impl Timeline {
     #[cold]
     pub fn did(&mut self, deed: Deed, node: &dyn Surroundings) {
-        let as_hint = |home: Option<NodeId>| home.map(|home| format!(", as a hint for {}", name(home, node)));
+        let as_hint =
+            |replica: Option<NodeId>| replica.map(|replica| format!(", as a hint for {}", name(replica, node)));
         let (kind, about, note) = match deed {
             Deed::Read { to, digest: true } => ("ask", Some(to), "is asked for a digest".to_owned()),
             Deed::Read { to, digest: false } => ("ask", Some(to), "is asked for the versions".to_owned()),
@@ -49,7 +50,7 @@ impl Timeline {
             Deed::Write { to, hint_for } => {
                 ("hint", Some(to), format!("is sent the write{}", as_hint(hint_for).unwrap_or_default()))
             }
-            Deed::KeepHint(home) => ("hint", Some(node.me()), format!("keeps a hint for {}", name(home, node))),
+            Deed::KeepHint(replica) => ("hint", Some(node.me()), format!("keeps a hint for {}", name(replica, node))),
             Deed::Retry { sealed: true } => ("retry", None, "the request waits for the next ring".to_owned()),
             Deed::Retry { sealed: false } => ("retry", None, "the request waits for a connection".to_owned()),
         };

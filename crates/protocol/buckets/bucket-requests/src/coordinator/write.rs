@@ -1,4 +1,4 @@
-//! Coordinates a put, a delete or an update (§4.5): checks it, and forwards it to a home or replicates it from here.
+//! Coordinates a put, a delete or an update (§4.5): checks it, and forwards it to a replica or replicates it from here.
 
 use std::mem::take;
 
@@ -75,7 +75,7 @@ pub(super) enum Next {
     BeginAgain { due_us: u64 },
     /// The write has no version, and begins again once there is memory for it.
     AwaitMemory,
-    /// No home took the forwarded write. These homes have reported a full disk.
+    /// No replica took the forwarded write. These replicas have reported a full disk.
     CoordinateHere { full: SmallVec<[NodeId; 4]> },
 }
 
@@ -130,9 +130,9 @@ impl Write {
         }
     }
 
-    /// `full` lists homes that have just reported a full disk, which gossip may not know yet. If the other nodes are
+    /// `full` lists replicas that have just reported a full disk, which gossip may not know yet. If the other nodes are
     /// too few, the client learns that nothing was written. Otherwise this node would create a version first, and
-    /// these homes would then refuse it.
+    /// these replicas would then refuse it.
     pub fn attempt<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         if !call.memory.reserve(0, host) {
             return self.follow(Next::AwaitMemory, call, host);
@@ -163,7 +163,7 @@ impl Write {
         for candidate in candidates.iter_mut().filter(|candidate| full.contains(&candidate.node)) {
             candidate.state = NodeState::ReadOnly;
         }
-        // A home with room goes first as the coordinator, because the others may take nothing at all.
+        // A replica with room goes first as the coordinator, because the others may take nothing at all.
         let deletes = minting.deletes();
         if deletes && !candidates.iter().any(forward::can_coordinate) {
             use_reserves(&mut candidates, full);
@@ -208,7 +208,7 @@ fn is_member(node: &impl Surroundings) -> bool {
     node.ring().member(node.me()).is_some()
 }
 
-/// The error of a node that has left the ring or has not joined yet. It can't keep hints for homes that are down,
+/// The error of a node that has left the ring or has not joined yet. It can't keep hints for replicas that are down,
 /// because no node would accept them.
 fn no_member(host: &mut impl Host) -> Refused {
     host.observe(Observation::NoMember);
@@ -237,8 +237,8 @@ impl WriteRequest {
         !self.forwarded || self.bytes() <= UNCOUNTED_BYTES
     }
 
-    /// The message that makes a home coordinate it.
-    pub fn for_home(&self) -> Request {
+    /// The message that makes a replica coordinate it.
+    pub fn for_replica(&self) -> Request {
         let (bucket, key, context, w) = (self.bucket.clone(), self.key.clone(), self.context.clone(), self.w);
         let (value, tombstone) = match &self.change {
             Change::Put(value) => (value.clone(), false),

@@ -4,7 +4,7 @@ use dynamo_bucket_requests::Standing;
 
 use crate::*;
 
-/// Writes at the first home. Returns the outcome, and the versions that each node of the preference list then has.
+/// Writes at the first replica. Returns the outcome, and the versions that each node of the preference list then has.
 fn write(bucket: &str, standings: [Standing; 5], connected: bool) -> (Result<usize, ErrorCode>, [usize; 5]) {
     let (mut cluster, list) = cluster();
     for (node, standing) in list.into_iter().zip(standings) {
@@ -24,7 +24,7 @@ fn a_node_that_is_down_is_asked_if_a_majority_needs_it_and_its_stream_is_open() 
 }
 
 #[test]
-fn a_suspect_is_asked_only_if_too_few_others_are_left_or_only_homes_count() {
+fn a_suspect_is_asked_only_if_too_few_others_are_left_or_only_replicas_count() {
     use Standing::{Down, Suspect, Up};
     assert_eq!(write(SLOPPY, [Up, Suspect, Up, Up, Down], true), (Ok(1), [1, 0, 1, 1, 0]));
     assert_eq!(write(SLOPPY, [Up, Suspect, Up, Down, Down], true), (Ok(1), [1, 1, 1, 0, 0]));

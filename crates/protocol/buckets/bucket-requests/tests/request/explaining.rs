@@ -28,7 +28,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_timeline_has_the_hint_for_a_lost_home_and_its_later_repair() {
+fn a_timeline_has_the_hint_for_a_lost_replica_and_its_later_repair() {
     let (mut cluster, [first, second, lost, fallback, _]) = cluster();
     cluster.nodes[lost].connected = false;
     cluster.begin_explained(first, put(SLOPPY));

@@ -1,4 +1,4 @@
-//! A write that arrives at a node that is no home of its key.
+//! A write that arrives at a node that is no replica of its key.
 
 use dynamo_bucket_requests::Phase;
 use dynamo_wire::v1::ForwardedPut;
@@ -6,7 +6,7 @@ use dynamo_wire::v1::ForwardedPut;
 use crate::*;
 
 #[test]
-fn the_next_home_coordinates_if_the_first_is_stopping() {
+fn the_next_replica_coordinates_if_the_first_is_stopping() {
     let (mut cluster, [first, second, _, fallback, _]) = cluster();
     cluster.nodes[first].phase = Phase::Stopping;
     assert_eq!(cluster.call(fallback, put(STRICT)), Ok(1));
@@ -14,7 +14,7 @@ fn the_next_home_coordinates_if_the_first_is_stopping() {
 }
 
 #[test]
-fn a_write_goes_to_another_home_only_if_the_first_has_surely_not_begun_it() {
+fn a_write_goes_to_another_replica_only_if_the_first_has_surely_not_begun_it() {
     for (lost, expected, versions) in [(Lost::Ended, Ok(1), 1), (Lost::Broke, Err(ErrorCode::CoordinatorLost), 0)] {
         let (mut cluster, [first, second, _, fallback, _]) = cluster();
         cluster.begin(fallback, put(STRICT));
@@ -24,7 +24,7 @@ fn a_write_goes_to_another_home_only_if_the_first_has_surely_not_begun_it() {
 }
 
 #[test]
-fn a_silent_home_may_have_written() {
+fn a_silent_replica_may_have_written() {
     let (mut cluster, [.., fallback]) = cluster();
     cluster.begin(fallback, put(SLOPPY));
     cluster.queue.clear();
@@ -33,9 +33,9 @@ fn a_silent_home_may_have_written() {
 }
 
 #[test]
-fn a_fallback_coordinates_if_no_home_can_be_reached() {
+fn a_fallback_coordinates_if_no_replica_can_be_reached() {
     let (mut cluster, list) = cluster();
-    list[..3].iter().for_each(|home| cluster.nodes[*home].connected = false);
+    list[..3].iter().for_each(|replica| cluster.nodes[*replica].connected = false);
     assert_eq!(cluster.call(list[3], put(SLOPPY)), Ok(1));
     assert_eq!(list.map(|node| cluster.versions(node, SLOPPY)), [0, 0, 0, 1, 1]);
     assert!(cluster.requests.is_empty());

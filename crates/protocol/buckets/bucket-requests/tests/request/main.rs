@@ -42,7 +42,7 @@ impl DerefMut for Cluster {
     }
 }
 
-/// Five nodes, and the preference list of [`KEY`]: three homes, then two fallbacks.
+/// Five nodes, and the preference list of [`KEY`]: three replicas, then two fallbacks.
 fn cluster() -> (Cluster, [usize; 5]) {
     let member = |id: u128| Member { id: NodeId(id), name: id.to_string(), zone: format!("z{}", id % 3), weight: 1 };
     let ring = Ring::bootstrap(3, PartitionCount::try_from(16).unwrap(), (1..=5).map(member).collect()).unwrap();
@@ -97,7 +97,7 @@ impl Cluster {
         RecordKey::new(partition, bucket.as_bytes(), &KEY, None).unwrap()
     }
 
-    /// The number of versions that a node has of the key, as a home or in its hints.
+    /// The number of versions that a node has of the key, as a replica or in its hints.
     fn versions(&self, node: usize, bucket: &str) -> usize {
         let (key, hints) = (self.record(bucket), (0..5).map(|node| self.id(node)).collect());
         let read = Read::State { key, hints, mode: Mode::Siblings, epoch: u64::MAX, digest_only: false };
@@ -105,14 +105,14 @@ impl Cluster {
         state.map_or(0, |(set, _)| SiblingSet::decode(set).unwrap().siblings().len())
     }
 
-    /// Makes a home refuse the present epoch.
+    /// Makes a replica refuse the present epoch.
     fn seal(&mut self, node: usize) {
         let (partitions, epoch) = (vec![self.record(STRICT).partition()], self.ring().epoch() + 1);
         let fence = Op::Fence { partitions, epoch, floor: Default::default() };
         self.nodes[node].store.apply(vec![fence]).pop().unwrap().unwrap();
     }
 
-    /// Switches to the next epoch with the same homes, as a collection of tombstones does.
+    /// Switches to the next epoch with the same replicas, as a collection of tombstones does.
     fn switch_epoch(&mut self) {
         self.ring_config = self.ring_config.raise_barrier(self.ring().epoch()).unwrap();
     }

@@ -25,9 +25,9 @@ fn with_large_record() -> (Cluster, [usize; 5]) {
 
 #[test]
 fn small_requests_need_no_memory() {
-    let (mut cluster, [home, ..]) = cluster();
+    let (mut cluster, [replica, ..]) = cluster();
     cluster.memory_bytes = 0;
-    assert_eq!((cluster.call(home, put(SLOPPY)), cluster.call(home, get(SLOPPY, 0))), (Ok(1), Ok(1)));
+    assert_eq!((cluster.call(replica, put(SLOPPY)), cluster.call(replica, get(SLOPPY, 0))), (Ok(1), Ok(1)));
 }
 
 #[test]
@@ -51,25 +51,25 @@ fn a_get_waits_without_memory_until_an_earlier_answer_is_dropped() {
 #[test]
 fn a_request_that_gets_no_memory_is_overloaded_before_its_deadline_and_has_written_nothing() {
     for request in [large_put(), get(SLOPPY, 0)] {
-        let (mut cluster, [home, ..]) = with_large_record();
+        let (mut cluster, [replica, ..]) = with_large_record();
         cluster.memory_bytes = 0;
-        cluster.begin(home, request);
+        cluster.begin(replica, request);
         let answer = loop {
             match cluster.run() {
                 None => _ = cluster.wait(),
                 answer => break answer,
             }
         };
-        assert_eq!((outcome(answer), cluster.versions(home, SLOPPY)), (Err(ErrorCode::Overloaded), 1));
+        assert_eq!((outcome(answer), cluster.versions(replica, SLOPPY)), (Err(ErrorCode::Overloaded), 1));
         assert!((cluster.settings.deadline_us * 9 / 10..cluster.settings.deadline_us).contains(&cluster.now_us));
     }
 }
 
 #[test]
 fn a_small_write_to_a_large_record_begins_again_with_memory_for_it() {
-    let (mut cluster, [home, other, ..]) = with_large_record();
+    let (mut cluster, [replica, other, ..]) = with_large_record();
     cluster.memory_bytes = LARGE;
-    cluster.begin(home, put(SLOPPY));
+    cluster.begin(replica, put(SLOPPY));
     let Some((_, Work::Op(_, waiter))) = cluster.queue.pop_front() else { panic!("it mints") };
     assert!(!waiter.reserve(LARGE, &mut cluster.0));
     waiter.done(Err(StoreError::NoMemory), &mut cluster.0);
@@ -81,25 +81,25 @@ fn a_small_write_to_a_large_record_begins_again_with_memory_for_it() {
 
 #[test]
 fn a_silent_replica_keeps_no_memory_for_long() {
-    let (mut cluster, [home, _, silent, ..]) = with_large_record();
+    let (mut cluster, [replica, _, silent, ..]) = with_large_record();
     let run_without_it = |cluster: &mut Cluster| loop {
         cluster.queue.retain(|(to, _)| *to != silent);
         if !cluster.work() {
             break cluster.answers.pop();
         }
     };
-    cluster.begin(home, get(SLOPPY, 0));
-    // The hedge asks the silent home, if it was not asked at first.
+    cluster.begin(replica, get(SLOPPY, 0));
+    // The hedge asks the silent replica, if it was not asked at first.
     cluster.wait();
     assert_eq!(outcome(run_without_it(&mut cluster)), Ok(1));
     assert_eq!((cluster.wait(), cluster.reserved_bytes()), (cluster.settings.replica_us, 0));
 
-    cluster.begin(home, large_put());
+    cluster.begin(replica, large_put());
     assert_eq!((outcome(run_without_it(&mut cluster)), cluster.reserved_bytes()), (Ok(1), 0));
 }
 
 #[test]
-fn fallbacks_do_not_answer_for_homes_that_have_no_memory() {
+fn fallbacks_do_not_answer_for_replicas_that_have_no_memory() {
     let (mut cluster, [first, second, third, fallback, _]) = with_large_record();
     cluster.cached = false;
     cluster.begin(fallback, get(SLOPPY, 0));

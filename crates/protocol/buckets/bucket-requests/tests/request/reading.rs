@@ -8,17 +8,17 @@ use crate::*;
 #[test]
 fn a_record_in_memory_is_read_within_the_same_step() {
     for cached in [true, false] {
-        let (mut cluster, [home, ..]) = cluster();
-        assert_eq!(cluster.call(home, put(SLOPPY)), Ok(1));
+        let (mut cluster, [replica, ..]) = cluster();
+        assert_eq!(cluster.call(replica, put(SLOPPY)), Ok(1));
         cluster.cached = cached;
-        cluster.begin(home, get(SLOPPY, 1));
+        cluster.begin(replica, get(SLOPPY, 1));
         assert_eq!(cluster.answers.len(), usize::from(cached));
         assert_eq!(outcome(cluster.run()), Ok(1));
     }
 }
 
 #[test]
-fn a_get_repairs_a_stale_home_even_if_that_is_the_coordinator() {
+fn a_get_repairs_a_stale_replica_even_if_that_is_the_coordinator() {
     for coordinator in [0, 2] {
         let (mut cluster, list @ [first, _, stale, ..]) = cluster();
         cluster.nodes[stale].connected = false;

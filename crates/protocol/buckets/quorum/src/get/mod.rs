@@ -3,7 +3,7 @@
 //! The machine asks one node for the whole state and the others for its digest. While the digests agree, nothing is
 //! decoded or merged, and the client gets the state as it came. A node whose digest differs is asked again for the
 //! whole state. After answering the client, the machine waits for the nodes that have not answered yet. At the end it
-//! names the homes whose answers differ from the final merge.
+//! names the replicas whose answers differ from the final merge.
 //!
 //! The machine does not decode the state for the client and does not resolve siblings. The caller does that.
 //!
@@ -61,9 +61,9 @@ pub enum GetEffect {
     Answer(Answer),
     /// Tell the client that R could not be met, and why.
     Fail(NotEnough),
-    /// Send this state to a home that answered with another one, to be merged there (§5). No answer is expected.
+    /// Send this state to a replica that answered with another one, to be merged there (§5). No answer is expected.
     Repair {
-        /// The home.
+        /// The replica.
         to: NodeId,
         /// The join of all states that came in, including those that came after the client's answer.
         state: Found,
@@ -95,7 +95,7 @@ const NEVER_WRITTEN: u64 = 0;
 /// set.write(&Causality::new(), dot, Timestamp(1), Payload::Value(Bytes::from("milk")), Mode::Siblings);
 /// let (encoded, digest) = (set.encode(), SiblingSet::digest(&set.encode()));
 ///
-/// let home = |node| Candidate { node: NodeId(node), home: true, state: NodeState::Up, latency_us: 0 };
+/// let replica = |node| Candidate { node: NodeId(node), replica: true, state: NodeState::Up, latency_us: 0 };
 /// let settings = GetSettings {
 ///     r: 2,
 ///     sloppy: true,
@@ -104,7 +104,7 @@ const NEVER_WRITTEN: u64 = 0;
 ///     replica_timeout_us: 500_000,
 ///     deadline_us: 5_000_000,
 /// };
-/// let mut get = Get::new(NodeId(1), &[home(1), home(2), home(3)], settings, 0)?;
+/// let mut get = Get::new(NodeId(1), &[replica(1), replica(2), replica(3)], settings, 0)?;
 /// let mut effects = GetEffects::new();
 /// get.start(0, &mut effects);
 /// let ask = |to, digest| GetEffect::Ask { to: NodeId(to), digest };
@@ -123,14 +123,14 @@ const NEVER_WRITTEN: u64 = 0;
 /// ```
 #[derive(Debug)]
 pub struct Get {
-    /// In the order of asking, each node once: the coordinator if it is a home, then homes by speed, then fallbacks in
-    /// walk order.
+    /// In the order of asking, each node once: the coordinator if it is a replica, then replicas by speed, then
+    /// fallbacks in walk order.
     peers: SmallVec<[Peer; 16]>,
-    /// How many of the first peers may be asked as a hedge: the usable homes, and the fallbacks that replace absent
-    /// ones. A home that is merely slow is not replaced by a fallback that knows nothing of the key.
+    /// How many of the first peers may be asked as a hedge: the usable replicas, and the fallbacks that replace absent
+    /// ones. A replica that is merely slow is not replaced by a fallback that knows nothing of the key.
     hedgeable: u8,
-    homes: u8,
-    homes_alive: u8,
+    replicas: u8,
+    replicas_alive: u8,
     r: u8,
     settings: GetSettings,
     deadline: u64,
@@ -150,8 +150,8 @@ impl Get {
         self.peers.iter().filter(|peer| peer.phase == Phase::Waiting).map(|peer| peer.node)
     }
 
-    /// Prepares a read by coordinator `me` over the ring's walk. If `me` is a home it is asked first. It need not be in
-    /// the walk. `now` is when the request's time begins to run.
+    /// Prepares a read by coordinator `me` over the ring's walk. If `me` is a replica it is asked first. It need not be
+    /// in the walk. `now` is when the request's time begins to run.
     ///
     /// # Errors
     /// Too few nodes are alive to meet R.
@@ -159,8 +159,8 @@ impl Get {
         let mut get = Get {
             peers: SmallVec::new(),
             hedgeable: 0,
-            homes: 0,
-            homes_alive: 0,
+            replicas: 0,
+            replicas_alive: 0,
             r: settings.r.max(1),
             settings,
             deadline: now.saturating_add(settings.deadline_us),
@@ -173,7 +173,7 @@ impl Get {
             finished: false,
         };
         get.enlist(me, candidates);
-        if get.r > get.homes || get.peers.len() < usize::from(get.r) {
+        if get.r > get.replicas || get.peers.len() < usize::from(get.r) {
             return Err(get.not_enough(false));
         }
         Ok(get)

@@ -23,40 +23,40 @@ pub(super) struct Peer {
     /// Its last answer.
     pub digest: Option<u64>,
     pub phase: Phase,
-    pub home: bool,
+    pub replica: bool,
     /// Whether it was asked for the whole state.
     pub full: bool,
 }
 
 impl Get {
     pub(super) fn enlist(&mut self, me: NodeId, candidates: &[Candidate]) {
-        let mut homes: SmallVec<[&Candidate; 16]> = SmallVec::new();
-        for candidate in candidates.iter().filter(|candidate| candidate.home) {
-            if homes.iter().all(|known| known.node != candidate.node) {
-                homes.push(candidate);
+        let mut replicas: SmallVec<[&Candidate; 16]> = SmallVec::new();
+        for candidate in candidates.iter().filter(|candidate| candidate.replica) {
+            if replicas.iter().all(|known| known.node != candidate.node) {
+                replicas.push(candidate);
             }
         }
-        self.homes = homes.len() as u8;
-        homes.retain(|home| home.state != NodeState::Down);
+        self.replicas = replicas.len() as u8;
+        replicas.retain(|replica| replica.state != NodeState::Down);
         // The sort is stable, so that equals stay in walk order.
-        homes.sort_by_key(|home| (home.node != me, home.latency_us));
-        for home in homes {
-            self.enlist_one(home.node, true);
+        replicas.sort_by_key(|replica| (replica.node != me, replica.latency_us));
+        for replica in replicas {
+            self.enlist_one(replica.node, true);
         }
-        self.homes_alive = self.peers.len() as u8;
+        self.replicas_alive = self.peers.len() as u8;
         if self.settings.sloppy {
-            for candidate in candidates.iter().filter(|candidate| !candidate.home) {
+            for candidate in candidates.iter().filter(|candidate| !candidate.replica) {
                 if candidate.state != NodeState::Down && self.peers.len() < 64 {
                     self.enlist_one(candidate.node, false);
                 }
             }
         }
-        self.hedgeable = self.homes.min(self.peers.len() as u8);
+        self.hedgeable = self.replicas.min(self.peers.len() as u8);
     }
 
-    fn enlist_one(&mut self, node: NodeId, home: bool) {
+    fn enlist_one(&mut self, node: NodeId, replica: bool) {
         if self.position(node).is_none() {
-            self.peers.push(Peer { node, due: NEVER, digest: None, phase: Phase::Idle, home, full: false });
+            self.peers.push(Peer { node, due: NEVER, digest: None, phase: Phase::Idle, replica, full: false });
         }
     }
 
@@ -66,13 +66,13 @@ impl Get {
     }
 
     /// Whether the client can be answered: R answers are in the join, and a fallback's answer only replaces that of a
-    /// home that is absent, refused or fell silent. Otherwise two fallbacks that know nothing of the key could outrun
-    /// the one home that has it, and the key would seem to be gone.
+    /// replica that is absent, refused or fell silent. Otherwise two fallbacks that know nothing of the key could
+    /// outrun the one replica that has it, and the key would seem to be gone.
     pub(super) fn enough(&self) -> bool {
         let resolved = self.peers.iter().filter(|peer| self.resolved(peer)).count();
-        let homes = || self.peers.iter().filter(|peer| peer.home);
-        let expected = || homes().filter(|peer| peer.phase == Phase::Idle || self.is_promising(peer)).count();
-        let answered = || homes().filter(|peer| self.resolved(peer)).count();
+        let replicas = || self.peers.iter().filter(|peer| peer.replica);
+        let expected = || replicas().filter(|peer| peer.phase == Phase::Idle || self.is_promising(peer)).count();
+        let answered = || replicas().filter(|peer| self.resolved(peer)).count();
         let r = usize::from(self.r);
         resolved >= r && answered() >= expected().min(r)
     }

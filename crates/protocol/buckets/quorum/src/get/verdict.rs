@@ -29,7 +29,7 @@ impl Get {
     /// No answer is waited for any more.
     pub(super) fn conclude(&mut self, effects: &mut GetEffects) {
         if let Some(held) = self.join.held() {
-            let stale = |peer: &&Peer| peer.home && peer.digest.is_some_and(|digest| digest != held.digest);
+            let stale = |peer: &&Peer| peer.replica && peer.digest.is_some_and(|digest| digest != held.digest);
             for peer in self.peers.iter().filter(stale) {
                 effects.push(GetEffect::Repair { to: peer.node, state: held.clone() });
             }
@@ -49,8 +49,8 @@ impl Get {
             needed: self.r,
             acked: self.peers.iter().filter(|peer| self.resolved(peer)).count() as u8,
             holding: 0,
-            homes: self.homes,
-            homes_alive: self.homes_alive,
+            replicas: self.replicas,
+            replicas_alive: self.replicas_alive,
             lacks_durable: false,
             begun: self.peers.iter().any(|peer| peer.phase != Phase::Idle),
             timed_out,

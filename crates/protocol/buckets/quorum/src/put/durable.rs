@@ -9,10 +9,11 @@ use crate::Durability;
 
 impl Put {
     /// Picks the node that makes the durable copy of `OneDurable`: the coordinator itself if its copy counts, because
-    /// that costs no hop, or else the first home. If there is neither, the first fallback gets the task at the start.
+    /// that costs no hop, or else the first replica. If there is neither, the first fallback gets the task at the
+    /// start.
     pub(super) fn choose_first_durable(&mut self) {
         let local = self.local.map(usize::from).filter(|&index| self.replicas[index].counts);
-        let first = local.or_else(|| self.homes().iter().position(|home| home.phase != Phase::Absent));
+        let first = local.or_else(|| self.replicas().iter().position(|replica| replica.phase != Phase::Absent));
         if let Some(index) = first {
             self.replicas[index].stable = Stable::Asked;
         }
@@ -30,7 +31,7 @@ impl Put {
         }
         let awaited = |replica: &Replica| replica.counts && replica.phase == Phase::InFlight && replica.due != NEVER;
         if self.sloppy && !self.replicas.iter().any(awaited) {
-            let first_fallback = usize::from(self.homes);
+            let first_fallback = usize::from(self.replica_nodes);
             let next = (first_fallback..self.replicas.len()).find(|&index| self.replicas[index].phase == Phase::Idle);
             if let Some(index) = next {
                 self.replicas[index].counts = true;

@@ -1,14 +1,14 @@
-//! A write (§4.5, 4.6): the client hears once W distinct nodes have it, and the machine goes on until every home is
+//! A write (§4.5, 4.6): the client hears once W distinct nodes have it, and the machine goes on until every replica is
 //! settled.
 //!
-//! Each home replica has a *slot*. A slot is settled if the home has the write, if a fallback holds a hint for the
-//! home, or if the coordinator itself notes what the home misses ([`PutEffect::KeepHint`]). If a home is down, refuses
-//! or stays silent, its slot goes to the next fallback of the walk. So no home misses the write without a node that
-//! knows of it.
+//! Each replica has a *slot*. A slot is settled if the replica has the write, if a fallback holds a hint for the
+//! replica, or if the coordinator itself notes what the replica misses ([`PutEffect::KeepHint`]). If a replica is down,
+//! refuses or stays silent, its slot goes to the next fallback of the walk. So no replica misses the write without a
+//! node that knows of it.
 //!
 //! The machine does not carry the written state. The driver has it and sends it.
 //!
-//! This file handles what comes in. `enlist` selects the nodes that take part, `slots` replaces missing homes,
+//! This file handles what comes in. `enlist` selects the nodes that take part, `slots` replaces missing replicas,
 //! `durable` picks the node for the one durable copy, and `verdict` decides what the client hears.
 
 mod durable;
@@ -34,7 +34,7 @@ pub enum PutEffect {
     Send {
         /// The receiver, possibly the coordinator itself.
         to: NodeId,
-        /// The home for which the receiver keeps a hint (§4.6). None if the receiver is a home itself.
+        /// The replica for which the receiver keeps a hint (§4.6). None if the receiver is a replica itself.
         hint_for: Option<NodeId>,
         /// Whether the write must be on stable storage before the receiver acknowledges it (§6.1).
         sync: bool,
@@ -48,10 +48,10 @@ pub enum PutEffect {
     },
     /// Tell the client that the write failed, and why.
     Fail(NotEnough),
-    /// No other node can keep a hint. The coordinator notes that this home misses the write, and makes sure that it has
-    /// something to deliver, even if it is no home of the key itself. This never counts toward W.
+    /// No other node can keep a hint. The coordinator notes that this replica misses the write, and makes sure that it
+    /// has something to deliver, even if it is no replica of the key itself. This never counts toward W.
     KeepHint {
-        /// The home.
+        /// The replica.
         hint_for: NodeId,
     },
     /// Always the last effect. The machine may be dropped.
@@ -69,8 +69,8 @@ pub type PutEffects = SmallVec<[PutEffect; 8]>;
 /// use dynamo_quorum::{Candidate, Durability, NodeState, Put, PutEffect, PutEffects, PutSettings};
 /// use dynamo_ring::NodeId;
 ///
-/// let candidate = |node, home, state| Candidate { node: NodeId(node), home, state, latency_us: 0 };
-/// // Node 1 is a home and coordinates, home 3 is down, and 4 is the first fallback of the walk.
+/// let candidate = |node, replica, state| Candidate { node: NodeId(node), replica, state, latency_us: 0 };
+/// // Node 1 is a replica and coordinates, replica 3 is down, and 4 is the first fallback of the walk.
 /// let walk = [
 ///     candidate(1, true, NodeState::Up),
 ///     candidate(2, true, NodeState::Up),
@@ -95,7 +95,7 @@ pub type PutEffects = SmallVec<[PutEffect; 8]>;
 /// put.on_ack(NodeId(1), true, 200, &mut effects);
 /// put.on_ack(NodeId(4), true, 300, &mut effects);
 /// assert_eq!(effects[..], [PutEffect::Acknowledge { acks: 2, hinted: 1 }]);
-/// // It goes on until home 2 has the write, too.
+/// // It goes on until replica 2 has the write, too.
 /// effects.clear();
 /// put.on_ack(NodeId(2), true, 400, &mut effects);
 /// assert_eq!(effects[..], [PutEffect::Finished]);
@@ -103,16 +103,16 @@ pub type PutEffects = SmallVec<[PutEffect; 8]>;
 /// ```
 #[derive(Debug)]
 pub struct Put {
-    /// The homes in walk order, then the coordinator if it writes a copy and is no home, then the usable fallbacks in
-    /// walk order. Each node once.
+    /// The replicas in walk order, then the coordinator if it writes a copy and is no replica, then the usable
+    /// fallbacks in walk order. Each node once.
     replicas: SmallVec<[Replica; 16]>,
     deadline: u64,
     replica_timeout: u64,
     refusals: Refusals,
     /// One bit for each slot.
     settled: u32,
-    homes: u8,
-    homes_alive: u8,
+    replica_nodes: u8,
+    replicas_alive: u8,
     w: u8,
     sloppy: bool,
     durability: Durability,
@@ -142,7 +142,7 @@ impl Put {
     /// Too few nodes are alive to meet W. The caller learns this before a version is minted in vain.
     ///
     /// # Panics
-    /// With more than 32 homes: a ring has at most [`REPLICAS_MAX`](dynamo_ring::REPLICAS_MAX).
+    /// With more than 32 replicas: a ring has at most [`REPLICAS_MAX`](dynamo_ring::REPLICAS_MAX).
     pub fn new(
         me: NodeId,
         candidates: &[Candidate],
@@ -186,8 +186,8 @@ impl Put {
             replica_timeout: settings.replica_timeout_us,
             refusals: Refusals::default(),
             settled: 0,
-            homes: 0,
-            homes_alive: 0,
+            replica_nodes: 0,
+            replicas_alive: 0,
             w: settings.w.max(1),
             sloppy: settings.sloppy,
             durability: settings.durability,
@@ -197,11 +197,11 @@ impl Put {
             local: None,
             held_before,
         };
-        put.enlist_homes(me, candidates, local);
+        put.enlist_replicas(me, candidates, local);
         put.enlist_fallbacks(me, candidates, local);
-        let fallbacks = put.replicas.len() - usize::from(put.homes);
-        let reachable = usize::from(put.homes_alive) + if put.sloppy { fallbacks } else { 0 };
-        if put.w > put.homes || reachable < usize::from(put.w) {
+        let fallbacks = put.replicas.len() - usize::from(put.replica_nodes);
+        let reachable = usize::from(put.replicas_alive) + if put.sloppy { fallbacks } else { 0 };
+        if put.w > put.replica_nodes || reachable < usize::from(put.w) {
             return Err(put.not_enough(false));
         }
         if put.durability == Durability::OneDurable {
@@ -210,8 +210,8 @@ impl Put {
         Ok(put)
     }
 
-    /// The home for which the coordinator's own copy is a hint. None if the coordinator is a home itself, or if the
-    /// driver does not write the copy.
+    /// The replica for which the coordinator's own copy is a hint. None if the coordinator is a replica itself, or if
+    /// the driver does not write the copy.
     pub fn local_hint(&self) -> Option<NodeId> {
         let index = usize::from(self.local?);
         self.hint_for(index)
@@ -234,7 +234,7 @@ impl Put {
             return;
         }
         self.started = true;
-        for index in 0..usize::from(self.homes) {
+        for index in 0..usize::from(self.replica_nodes) {
             if self.replicas[index].phase == Phase::Idle {
                 let sync = self.replicas[index].stable == Stable::Asked;
                 self.send(index, sync, now, effects);
@@ -247,7 +247,7 @@ impl Put {
                 replica.due = due;
             }
         }
-        for slot in 0..self.homes {
+        for slot in 0..self.replica_nodes {
             if matches!(self.replicas[usize::from(slot)].phase, Phase::Absent | Phase::Refused) {
                 self.replace(slot, now, effects);
             }
@@ -351,7 +351,7 @@ impl Put {
         self.replicas.iter().position(|replica| replica.node == node)
     }
 
-    fn homes(&self) -> &[Replica] {
-        &self.replicas[..usize::from(self.homes)]
+    fn replicas(&self) -> &[Replica] {
+        &self.replicas[..usize::from(self.replica_nodes)]
     }
 }

@@ -7,7 +7,7 @@ pub(super) const NEVER: u64 = u64::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Phase {
-    /// A home that takes no writes now. It is never asked.
+    /// A replica that takes no writes now. It is never asked.
     Absent,
     /// Not asked yet.
     Idle,
@@ -32,12 +32,12 @@ pub(super) struct Replica {
     pub due: u64,
     pub phase: Phase,
     pub stable: Stable,
-    /// The index of the home that it is, or for which it holds a hint.
+    /// The index of the replica that it is, or for which it holds a hint.
     pub slot: u8,
     /// Whether its acknowledgement counts toward W.
     pub counts: bool,
-    /// Whether this is the coordinator's own copy while all homes are believed to be alive. It replaces no home yet, so
-    /// it does not count.
+    /// Whether this is the coordinator's own copy while all replicas are believed to be alive. It replaces no replica
+    /// yet, so it does not count.
     pub spare: bool,
 }
 

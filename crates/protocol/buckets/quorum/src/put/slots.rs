@@ -1,4 +1,4 @@
-//! Replaces a home that is down, refuses or stays silent by a fallback (§4.6).
+//! Replaces a replica that is down, refuses or stays silent by a fallback (§4.6).
 
 use dynamo_ring::NodeId;
 
@@ -34,7 +34,7 @@ impl Put {
         }
     }
 
-    /// Gives a home's slot to the next fallback, unless another node has the slot or is still expected to take it.
+    /// Gives a replica's slot to the next fallback, unless another node has the slot or is still expected to take it.
     pub(super) fn replace(&mut self, slot: u8, now: u64, effects: &mut PutEffects) {
         let covered = |replica: &Replica| replica.slot == slot && replica.due != NEVER && !replica.spare;
         let waiting = self.replicas.iter().any(|replica| replica.phase == Phase::InFlight && covered(replica));
@@ -45,7 +45,7 @@ impl Put {
         if let Some(index) = spare.filter(|&index| self.replicas[index].slot == slot) {
             return self.use_spare(index);
         }
-        let first_fallback = usize::from(self.homes);
+        let first_fallback = usize::from(self.replica_nodes);
         let next = (first_fallback..self.replicas.len()).find(|&index| self.replicas[index].phase == Phase::Idle);
         if let Some(index) = next {
             let sync = self.wants_durable() && self.sloppy && self.resend_candidate().is_none();
@@ -53,15 +53,16 @@ impl Put {
             self.replicas[index].counts = self.sloppy;
             return self.send(index, sync, now, effects);
         }
-        // The spare copy keeps a hint for another home, but the coordinator is a distinct node and has the write.
+        // The spare copy keeps a hint for another replica, but the coordinator is a distinct node and has the write.
         if let Some(index) = spare {
             self.use_spare(index);
         }
         self.keep(slot, effects);
     }
 
-    /// No node replaces this home, so the coordinator notes what the home misses. It keeps no such note for itself: its
-    /// own copy was written before anything was sent, and a hint from a node to itself would never be delivered.
+    /// No node replaces this replica, so the coordinator notes what the replica misses. It keeps no such note for
+    /// itself: its own copy was written before anything was sent, and a hint from a node to itself would never be
+    /// delivered.
     pub(super) fn keep(&mut self, slot: u8, effects: &mut PutEffects) {
         self.settled |= 1 << slot;
         if self.local != Some(slot) {

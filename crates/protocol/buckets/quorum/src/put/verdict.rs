@@ -23,11 +23,11 @@ impl Put {
             let (acks, durable) = self.counted();
             if acks >= self.w && (durable || self.durability != Durability::OneDurable) {
                 self.verdict = Verdict::Acknowledged;
-                let fallbacks = &self.replicas[usize::from(self.homes)..];
+                let fallbacks = &self.replicas[usize::from(self.replica_nodes)..];
                 let hinted = fallbacks.iter().filter(|replica| replica.counts && replica.phase == Phase::Acked).count();
                 effects.push(PutEffect::Acknowledge { acks, hinted: hinted as u8 });
             } else if late || (self.started && !self.possible()) {
-                // Nothing is left that could help the homes. A sloppy write fails early only when all fallbacks are
+                // Nothing is left that could help the replicas. A sloppy write fails early only when all fallbacks are
                 // used up, and a late one has no time. Requests that are under way still arrive.
                 self.verdict = Verdict::Failed;
                 effects.push(PutEffect::Fail(self.not_enough(late)));
@@ -36,12 +36,12 @@ impl Put {
             }
         }
         if self.verdict == Verdict::Acknowledged {
-            for slot in 0..self.homes {
+            for slot in 0..self.replica_nodes {
                 if late && !self.is_settled(slot) {
                     self.keep(slot, effects);
                 }
             }
-            if (0..self.homes).all(|slot| self.is_settled(slot)) {
+            if (0..self.replica_nodes).all(|slot| self.is_settled(slot)) {
                 self.finish(effects);
             }
         }
@@ -80,8 +80,8 @@ impl Put {
             needed: self.w,
             acked,
             holding: holding.max(self.held_before.unwrap_or(0)),
-            homes: self.homes,
-            homes_alive: self.homes_alive,
+            replicas: self.replica_nodes,
+            replicas_alive: self.replicas_alive,
             lacks_durable: acked >= self.w && !durable && self.durability == Durability::OneDurable,
             begun: self.started || self.held_before.is_some() || holding > 0,
             timed_out,

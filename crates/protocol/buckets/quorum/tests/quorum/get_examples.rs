@@ -5,8 +5,8 @@ use dynamo_quorum::{Candidate, Get, GetEffect, GetEffects, GetSettings, NodeStat
 use dynamo_ring::NodeId;
 use dynamo_version::{Mode, SiblingSet};
 
-fn node(index: u128, home: bool, state: NodeState, latency_us: u32) -> Candidate {
-    Candidate { node: NodeId(index), home, state, latency_us }
+fn node(index: u128, replica: bool, state: NodeState, latency_us: u32) -> Candidate {
+    Candidate { node: NodeId(index), replica, state, latency_us }
 }
 
 fn settings(r: u8, sloppy: bool) -> GetSettings {
@@ -23,7 +23,7 @@ fn taken(effects: &mut GetEffects) -> Vec<GetEffect> {
 }
 
 #[test]
-fn the_fastest_are_asked_first_and_a_hedge_never_leaves_the_homes() {
+fn the_fastest_are_asked_first_and_a_hedge_never_leaves_the_replicas() {
     let up = NodeState::Up;
     let candidates = [node(0, true, up, 90), node(1, true, up, 10), node(2, true, up, 50), node(3, false, up, 1)];
     let mut get = Get::new(NodeId(9), &candidates, settings(2, true), 0).unwrap();
@@ -42,7 +42,7 @@ fn the_fastest_are_asked_first_and_a_hedge_never_leaves_the_homes() {
 }
 
 #[test]
-fn a_fallback_stands_in_for_an_absent_home_unless_the_read_is_strict() {
+fn a_fallback_stands_in_for_an_absent_replica_unless_the_read_is_strict() {
     let candidates = [
         node(0, true, NodeState::ReadOnly, 0),
         node(1, true, NodeState::Down, 0),
@@ -50,7 +50,7 @@ fn a_fallback_stands_in_for_an_absent_home_unless_the_read_is_strict() {
         node(3, false, NodeState::Up, 0),
     ];
     let reason = Get::new(NodeId(0), &candidates, settings(2, false), 0).unwrap_err();
-    assert_eq!((reason.homes_alive, reason.begun), (1, false));
+    assert_eq!((reason.replicas_alive, reason.begun), (1, false));
     let mut get = Get::new(NodeId(0), &candidates, settings(2, true), 0).unwrap();
     let mut effects = GetEffects::new();
     get.start(0, &mut effects);
@@ -70,11 +70,11 @@ fn a_damaged_record_is_not_an_empty_one() {
 }
 
 #[test]
-fn a_home_that_is_named_twice_is_one() {
+fn a_replica_that_is_named_twice_is_one() {
     let up = NodeState::Up;
     let candidates = [node(0, true, up, 0), node(0, true, up, 0), node(1, false, up, 0)];
     let reason = Get::new(NodeId(9), &candidates, settings(2, true), 0).unwrap_err();
-    assert_eq!((reason.homes, reason.homes_alive), (1, 1));
+    assert_eq!((reason.replicas, reason.replicas_alive), (1, 1));
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_node_that_sends_a_digest_for_a_state_is_not_asked_for_ever() {
 }
 
 #[test]
-fn fallbacks_that_know_nothing_do_not_outrun_the_one_home_that_is_alive() {
+fn fallbacks_that_know_nothing_do_not_outrun_the_one_replica_that_is_alive() {
     let candidates: Vec<Candidate> = [
         (1, true, NodeState::Up),
         (2, true, NodeState::Down),
@@ -121,7 +121,7 @@ fn fallbacks_that_know_nothing_do_not_outrun_the_one_home_that_is_alive() {
         (5, false, NodeState::Up),
     ]
     .into_iter()
-    .map(|(node, home, state)| Candidate { node: NodeId(node), home, state, latency_us: 0 })
+    .map(|(node, replica, state)| Candidate { node: NodeId(node), replica, state, latency_us: 0 })
     .collect();
     let settings = GetSettings {
         r: 2,
@@ -138,7 +138,7 @@ fn fallbacks_that_know_nothing_do_not_outrun_the_one_home_that_is_alive() {
     get.on_state(NodeId(4), None, 20, &mut effects);
     get.on_state(NodeId(5), None, 20, &mut effects);
     assert!(!effects.iter().any(|effect| matches!(effect, GetEffect::Answer(_))), "{effects:?}");
-    // The client gets no answer either if time is up while the home may still answer.
+    // The client gets no answer either if time is up while the replica may still answer.
     let patient = GetSettings { replica_timeout_us: settings.deadline_us, ..settings };
     let mut late = Get::new(NodeId(4), &candidates, patient, 0).unwrap();
     let mut failed = GetEffects::new();
@@ -159,7 +159,7 @@ fn fallbacks_that_know_nothing_do_not_outrun_the_one_home_that_is_alive() {
 }
 
 #[test]
-fn a_home_that_is_being_filled_is_passed_over_and_without_enough_others_the_read_ends_at_once() {
+fn a_replica_that_is_being_filled_is_passed_over_and_without_enough_others_the_read_ends_at_once() {
     let up = NodeState::Up;
     let candidates = [node(0, true, up, 0), node(1, true, up, 1), node(2, true, up, 2), node(3, false, up, 0)];
     let mut get = Get::new(NodeId(9), &candidates, settings(2, false), 0).unwrap();

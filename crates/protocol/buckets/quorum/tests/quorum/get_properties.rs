@@ -61,10 +61,10 @@ fn event() -> impl Strategy<Value = Event> {
 
 fn candidates() -> impl Strategy<Value = Vec<Candidate>> {
     let state = prop_oneof![4 => Just(NodeState::Up), 1 => Just(NodeState::Down), 1 => Just(NodeState::ReadOnly)];
-    (1..=5usize, prop::collection::vec((state, 0..1_000u32), 1..=9)).prop_map(|(homes, nodes)| {
+    (1..=5usize, prop::collection::vec((state, 0..1_000u32), 1..=9)).prop_map(|(replicas, nodes)| {
         let candidate = |(index, (state, latency_us)): (usize, (NodeState, u32))| Candidate {
             node: NodeId(index as u128),
-            home: index < homes,
+            replica: index < replicas,
             state,
             latency_us,
         };
@@ -105,7 +105,7 @@ impl Observer {
             match effect {
                 GetEffect::Ask { to, digest } => {
                     let candidate = self.candidates.iter().find(|candidate| candidate.node == to).expect("a candidate");
-                    assert!(candidate.state != NodeState::Down && (candidate.home || self.settings.sloppy));
+                    assert!(candidate.state != NodeState::Down && (candidate.replica || self.settings.sloppy));
                     assert!(self.asked.insert((to, digest)), "{to:?} was asked that before");
                     self.open.push((to, digest));
                 }
@@ -146,9 +146,10 @@ impl Observer {
     fn see_finished(&mut self) {
         self.finished = true;
         assert!(self.answer.is_some() != self.failed.is_some(), "exactly one verdict");
-        let home = |node: &NodeId| self.candidates.iter().any(|candidate| candidate.node == *node && candidate.home);
+        let replica =
+            |node: &NodeId| self.candidates.iter().any(|candidate| candidate.node == *node && candidate.replica);
         let differs = |state: &Option<SiblingSet>| state.as_ref().unwrap_or(&SiblingSet::new()) != &self.join;
-        let stale = self.answers.iter().filter(|(node, state)| home(node) && differs(state)).map(|(node, _)| *node);
+        let stale = self.answers.iter().filter(|(node, state)| replica(node) && differs(state)).map(|(node, _)| *node);
         if self.answer.is_some() && self.join != SiblingSet::new() {
             assert_eq!(self.repaired, stale.collect(), "exactly the stale homes");
         } else {
@@ -261,7 +262,7 @@ proptest! {
     ) {
         let Ok(mut get) = Get::new(NodeId(0), &candidates, settings, 0) else { return Ok(()) };
         let alive = |candidate: &&Candidate| {
-            candidate.state != NodeState::Down && (candidate.home || settings.sloppy) && live[candidate.node.0 as usize]
+            candidate.state != NodeState::Down && (candidate.replica || settings.sloppy) && live[candidate.node.0 as usize]
         };
         let enough = candidates.iter().filter(alive).count() >= usize::from(settings.r);
         let mut observer = observer(candidates, settings, &held);
@@ -284,7 +285,7 @@ proptest! {
 
 #[test]
 fn agreeing_digests_pass_the_state_through_undecoded() {
-    let node = |index: u128| Candidate { node: NodeId(index), home: true, state: NodeState::Up, latency_us: 0 };
+    let node = |index: u128| Candidate { node: NodeId(index), replica: true, state: NodeState::Up, latency_us: 0 };
     let settings = GetSettings {
         r: 2,
         sloppy: true,

@@ -5,14 +5,14 @@ use dynamo_ring::NodeId;
 
 use PutEffect::{Acknowledge, Finished, KeepHint};
 
-const HOME: bool = true;
+const REPLICA: bool = true;
 
-fn node(index: u128, home: bool, state: NodeState) -> Candidate {
-    Candidate { node: NodeId(index), home, state, latency_us: 0 }
+fn node(index: u128, replica: bool, state: NodeState) -> Candidate {
+    Candidate { node: NodeId(index), replica, state, latency_us: 0 }
 }
 
-fn homes(states: [NodeState; 3]) -> Vec<Candidate> {
-    states.into_iter().zip(0..).map(|(state, index)| node(index, HOME, state)).collect()
+fn replicas(states: [NodeState; 3]) -> Vec<Candidate> {
+    states.into_iter().zip(0..).map(|(state, index)| node(index, REPLICA, state)).collect()
 }
 
 fn settings(sloppy: bool, durability: Durability) -> PutSettings {
@@ -32,9 +32,9 @@ const SLOPPY: bool = true;
 const STRICT: bool = false;
 
 #[test]
-fn a_write_goes_on_after_its_acknowledgement_until_a_silent_home_has_a_hint() {
-    let mut candidates = homes([UP; 3]);
-    candidates.push(node(3, !HOME, UP));
+fn a_write_goes_on_after_its_acknowledgement_until_a_silent_replica_has_a_hint() {
+    let mut candidates = replicas([UP; 3]);
+    candidates.push(node(3, !REPLICA, UP));
     let mut put = Put::new(NodeId(0), &candidates, settings(SLOPPY, Durability::AllDurable), true, 0).unwrap();
     assert!(put.local_hint().is_none() && put.local_sync());
     let mut effects = PutEffects::new();
@@ -51,9 +51,9 @@ fn a_write_goes_on_after_its_acknowledgement_until_a_silent_home_has_a_hint() {
 }
 
 #[test]
-fn a_home_whose_disk_is_full_gets_a_hint_at_once() {
-    let mut candidates = homes([UP, NodeState::ReadOnly, UP]);
-    candidates.extend([node(3, !HOME, NodeState::ReadOnly), node(4, !HOME, UP)]);
+fn a_replica_whose_disk_is_full_gets_a_hint_at_once() {
+    let mut candidates = replicas([UP, NodeState::ReadOnly, UP]);
+    candidates.extend([node(3, !REPLICA, NodeState::ReadOnly), node(4, !REPLICA, UP)]);
     let mut put = Put::new(NodeId(0), &candidates, settings(SLOPPY, Durability::Buffered), true, 0).unwrap();
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
@@ -61,9 +61,9 @@ fn a_home_whose_disk_is_full_gets_a_hint_at_once() {
 }
 
 #[test]
-fn a_coordinator_that_is_no_home_stands_for_one_only_when_one_is_absent() {
+fn a_coordinator_that_is_no_replica_stands_for_one_only_when_one_is_absent() {
     let me = NodeId(9);
-    let all_up = Put::new(me, &homes([UP; 3]), settings(SLOPPY, Durability::AllDurable), true, 0).unwrap();
+    let all_up = Put::new(me, &replicas([UP; 3]), settings(SLOPPY, Durability::AllDurable), true, 0).unwrap();
     assert_eq!(all_up.local_hint(), Some(NodeId(2)));
     let mut put = all_up;
     let mut effects = PutEffects::new();
@@ -75,7 +75,7 @@ fn a_coordinator_that_is_no_home_stands_for_one_only_when_one_is_absent() {
     put.on_refusal(NodeId(2), Refusal::Unreachable, 2, &mut effects);
     assert_eq!(taken(&mut effects), [Acknowledge { acks: 2, hinted: 1 }], "now it stands for the third");
 
-    let all_down = homes([NodeState::Down; 3]);
+    let all_down = replicas([NodeState::Down; 3]);
     let one_node = PutSettings { w: 1, ..settings(SLOPPY, Durability::AllDurable) };
     let mut put = Put::new(me, &all_down, one_node, true, 0).unwrap();
     assert_eq!(put.local_hint(), Some(NodeId(0)));
@@ -87,7 +87,7 @@ fn a_coordinator_that_is_no_home_stands_for_one_only_when_one_is_absent() {
 
 #[test]
 fn another_is_asked_to_sync_when_the_durable_copy_fails() {
-    let mut put = Put::new(NodeId(0), &homes([UP; 3]), settings(STRICT, Durability::OneDurable), true, 0).unwrap();
+    let mut put = Put::new(NodeId(0), &replicas([UP; 3]), settings(STRICT, Durability::OneDurable), true, 0).unwrap();
     assert!(put.local_sync());
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
@@ -102,9 +102,9 @@ fn another_is_asked_to_sync_when_the_durable_copy_fails() {
 }
 
 #[test]
-fn a_strict_write_fails_as_soon_as_too_few_homes_are_left_and_says_who_has_it() {
-    let mut candidates = homes([UP; 3]);
-    candidates.push(node(3, !HOME, UP));
+fn a_strict_write_fails_as_soon_as_too_few_replicas_are_left_and_says_who_has_it() {
+    let mut candidates = replicas([UP; 3]);
+    candidates.push(node(3, !REPLICA, UP));
     let mut put = Put::new(NodeId(0), &candidates, settings(STRICT, Durability::AllDurable), true, 0).unwrap();
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
@@ -131,7 +131,7 @@ fn a_strict_write_fails_as_soon_as_too_few_homes_are_left_and_says_who_has_it() 
 #[test]
 fn nothing_acknowledged_is_missed_silently_when_time_is_up() {
     let timeouts = PutSettings { replica_timeout_us: 5_000, ..settings(SLOPPY, Durability::AllDurable) };
-    let mut put = Put::new(NodeId(0), &homes([UP; 3]), timeouts, true, 0).unwrap();
+    let mut put = Put::new(NodeId(0), &replicas([UP; 3]), timeouts, true, 0).unwrap();
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
     put.on_ack(NodeId(0), true, 1, &mut effects);
@@ -143,7 +143,7 @@ fn nothing_acknowledged_is_missed_silently_when_time_is_up() {
 
 #[test]
 fn a_coordinator_that_is_slow_itself_keeps_no_hint_for_itself() {
-    let mut put = Put::new(NodeId(0), &homes([UP; 3]), settings(SLOPPY, Durability::AllDurable), true, 0).unwrap();
+    let mut put = Put::new(NodeId(0), &replicas([UP; 3]), settings(SLOPPY, Durability::AllDurable), true, 0).unwrap();
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
     put.on_ack(NodeId(1), true, 1, &mut effects);
@@ -157,14 +157,14 @@ fn a_coordinator_that_is_slow_itself_keeps_no_hint_for_itself() {
 #[test]
 fn another_attempt_at_a_version_sends_it_to_its_maker_as_well_and_never_denies_it() {
     let up = NodeState::Up;
-    // The coordinator, node 0, is a home under the newer ring, too.
-    let mut put = Put::again(NodeId(0), &homes([up; 3]), settings(false, Durability::AllDurable), 1, 0).unwrap();
+    // The coordinator, node 0, is a replica under the newer ring, too.
+    let mut put = Put::again(NodeId(0), &replicas([up; 3]), settings(false, Durability::AllDurable), 1, 0).unwrap();
     assert_eq!((put.local_hint(), put.local_sync()), (None, true));
     let mut effects = PutEffects::new();
     put.start(0, &mut effects);
     assert_eq!(taken(&mut effects)[..3], [send(0, None, true), send(1, None, true), send(2, None, true)]);
-    // The coordinator is no home any more. So the write is not sent to it.
-    let mut put = Put::again(NodeId(9), &homes([up; 3]), settings(false, Durability::AllDurable), 1, 0).unwrap();
+    // The coordinator is no replica any more. So the write is not sent to it.
+    let mut put = Put::again(NodeId(9), &replicas([up; 3]), settings(false, Durability::AllDurable), 1, 0).unwrap();
     put.start(0, &mut effects);
     assert!(taken(&mut effects).iter().all(|effect| !matches!(effect, PutEffect::Send { to: NodeId(9), .. })));
     put.on_refusal(NodeId(0), Refusal::Unreachable, 1, &mut effects);
@@ -177,7 +177,7 @@ fn another_attempt_at_a_version_sends_it_to_its_maker_as_well_and_never_denies_i
     assert_eq!((reason.begun, reason.holding), (true, 1));
     // Too few nodes are alive to begin. But an earlier attempt had begun.
     let down = NodeState::Down;
-    let walk = homes([up, down, down]);
+    let walk = replicas([up, down, down]);
     let reason = Put::again(NodeId(0), &walk, settings(false, Durability::AllDurable), 0, 0).unwrap_err();
     assert!(reason.begun && !reason.to_string().contains("nothing was written"), "{reason}");
 }

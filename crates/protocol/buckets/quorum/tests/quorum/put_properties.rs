@@ -49,15 +49,15 @@ fn settings() -> impl Strategy<Value = PutSettings> {
     })
 }
 
-/// Up to 5 homes and 5 fallbacks. The coordinator is any of them, or none.
+/// Up to 5 replicas and 5 fallbacks. The coordinator is any of them, or none.
 fn case() -> impl Strategy<Value = Case> {
     let state = prop_oneof![4 => Just(NodeState::Up), 1 => Just(NodeState::Down), 1 => Just(NodeState::ReadOnly)];
     let states = prop::collection::vec(state, 1..=10);
     let how = prop_oneof![Just((true, false)), Just((false, false)), Just((false, true))];
-    (1..=5usize, states, 0..12u128, how, settings()).prop_map(|(homes, states, me, (local, again), settings)| {
+    (1..=5usize, states, 0..12u128, how, settings()).prop_map(|(replicas, states, me, (local, again), settings)| {
         let candidate = |(index, state): (usize, NodeState)| Candidate {
             node: NodeId(index as u128),
-            home: index < homes,
+            replica: index < replicas,
             state,
             latency_us: 0,
         };
@@ -103,8 +103,8 @@ impl Observer {
         }
     }
 
-    fn home(&self, node: NodeId) -> bool {
-        self.case.candidates.iter().any(|candidate| candidate.node == node && candidate.home)
+    fn replica(&self, node: NodeId) -> bool {
+        self.case.candidates.iter().any(|candidate| candidate.node == node && candidate.replica)
     }
 
     fn was_asked(&self, node: NodeId) -> bool {
@@ -121,7 +121,7 @@ impl Observer {
     fn countable(&self) -> Vec<NodeId> {
         let all_durable = self.case.settings.durability == Durability::AllDurable;
         let counts = |(node, durable): (&NodeId, &bool)| {
-            ((self.case.settings.sloppy || self.home(*node)) && (*durable || !all_durable)).then_some(*node)
+            ((self.case.settings.sloppy || self.replica(*node)) && (*durable || !all_durable)).then_some(*node)
         };
         self.acked.iter().filter_map(counts).collect()
     }
@@ -141,7 +141,7 @@ impl Observer {
                     self.failed = Some(reason);
                 }
                 PutEffect::KeepHint { hint_for } => {
-                    assert!(self.home(hint_for));
+                    assert!(self.replica(hint_for));
                     assert!(!self.case.local || hint_for != self.case.me, "nobody delivers from a node to itself");
                     assert!(self.kept.insert(hint_for), "kept twice");
                 }
@@ -154,8 +154,8 @@ impl Observer {
         let candidate = self.case.candidates.iter().find(|candidate| candidate.node == to);
         let own = self.case.local && to == self.case.me;
         assert!(own || candidate.is_some_and(|candidate| candidate.state == NodeState::Up), "sent to {to:?}");
-        assert_eq!(hint_for.is_none(), self.home(to), "homes get the write, fallbacks get hints");
-        assert!(hint_for.is_none_or(|home| self.home(home)));
+        assert_eq!(hint_for.is_none(), self.replica(to), "homes get the write, fallbacks get hints");
+        assert!(hint_for.is_none_or(|replica| self.replica(replica)));
         let own_copy = if own { vec![(self.local_hint, false)] } else { Vec::new() };
         let sends = self.sends.entry(to).or_insert(own_copy);
         let first = sends.is_empty();
@@ -188,15 +188,18 @@ impl Observer {
         if self.acknowledged.is_none() {
             return;
         }
-        for home in self.case.candidates.iter().filter(|candidate| candidate.home).map(|candidate| candidate.node) {
+        for replica in self.case.candidates.iter().filter(|candidate| candidate.replica).map(|candidate| candidate.node)
+        {
             let hinted = |node: &NodeId| {
-                self.sends.get(node).is_some_and(|sends| sends.iter().any(|(hint_for, _)| *hint_for == Some(home)))
-                    || (*node == self.case.me && self.case.local && self.local_hint == Some(home))
+                self.sends.get(node).is_some_and(|sends| sends.iter().any(|(hint_for, _)| *hint_for == Some(replica)))
+                    || (*node == self.case.me && self.case.local && self.local_hint == Some(replica))
             };
-            let own = self.case.local && home == self.case.me;
-            let settled =
-                own || self.acked.contains_key(&home) || self.kept.contains(&home) || self.acked.keys().any(hinted);
-            assert!(settled, "{home:?} would miss the write silently");
+            let own = self.case.local && replica == self.case.me;
+            let settled = own
+                || self.acked.contains_key(&replica)
+                || self.kept.contains(&replica)
+                || self.acked.keys().any(hinted);
+            assert!(settled, "{replica:?} would miss the write silently");
         }
     }
 }
@@ -272,11 +275,11 @@ proptest! {
         // The coordinator itself is alive.
         let alive = |node: NodeId| live[node.0 as usize] || (case.local && node == me);
         let up = |candidate: &&Candidate| {
-            candidate.state == NodeState::Up && (case.settings.sloppy || candidate.home) && candidate.node != me
+            candidate.state == NodeState::Up && (case.settings.sloppy || candidate.replica) && candidate.node != me
         };
         let own = case.candidates.iter().find(|candidate| candidate.node == me);
         let own_counts = match own {
-            Some(own) if own.home => case.local || (own.state == NodeState::Up && alive(me)),
+            Some(own) if own.replica => case.local || (own.state == NodeState::Up && alive(me)),
             Some(own) => case.settings.sloppy && (case.local || (own.state == NodeState::Up && alive(me))),
             None => case.settings.sloppy && case.local,
         };
@@ -324,17 +327,17 @@ proptest! {
 
     #[test]
     fn what_cannot_succeed_is_told_before_anything_is_written(case in case()) {
-        let homes = case.candidates.iter().filter(|candidate| candidate.home).count();
+        let replicas = case.candidates.iter().filter(|candidate| candidate.replica).count();
         let usable = |candidate: &&Candidate| {
             candidate.state == NodeState::Up || (case.local && candidate.node == case.me)
         };
-        let counted = |candidate: &&Candidate| case.settings.sloppy || candidate.home;
+        let counted = |candidate: &&Candidate| case.settings.sloppy || candidate.replica;
         let mut reachable = case.candidates.iter().filter(usable).filter(counted).count();
         let outside = !case.candidates.iter().any(|candidate| candidate.node == case.me);
         reachable += usize::from(outside && case.local && case.settings.sloppy);
         let w = usize::from(case.settings.w);
         let put = case.put(0);
-        prop_assert_eq!(put.is_ok(), w <= homes && w <= reachable);
+        prop_assert_eq!(put.is_ok(), w <= replicas && w <= reachable);
         if let Err(reason) = put {
             prop_assert_eq!(reason.begun, case.again);
             prop_assert_eq!(reason.to_string().contains("nothing was written"), !case.again);

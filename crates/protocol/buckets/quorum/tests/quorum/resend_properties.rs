@@ -30,15 +30,15 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..12)
 }
 
-/// Three homes of one key.
+/// Three replicas of one key.
 #[derive(Default)]
-struct Homes {
+struct Replicas {
     sets: [SiblingSet; 3],
     epochs: u64,
     minted: BTreeSet<Dot>,
 }
 
-impl Homes {
+impl Replicas {
     fn write(&mut self, node: usize, blind: bool, value: Option<u8>) -> Dot {
         let set = &mut self.sets[node];
         let context = if blind { Causality::new() } else { set.causality().clone() };
@@ -77,12 +77,12 @@ proptest! {
     fn a_write_that_is_sent_again_is_the_very_one_and_nothing_is_minted(
         before in steps(), after in steps(), value in any::<u8>(), blind in any::<bool>(),
     ) {
-        let mut homes = Homes::default();
-        before.iter().for_each(|step| homes.take(step));
-        let dot = homes.write(0, blind, Some(value));
-        let made = homes.sets[0].encode();
-        after.iter().for_each(|step| homes.take(step));
-        let minted = homes.minted.len();
+        let mut replicas = Replicas::default();
+        before.iter().for_each(|step| replicas.take(step));
+        let dot = replicas.write(0, blind, Some(value));
+        let made = replicas.sets[0].encode();
+        after.iter().for_each(|step| replicas.take(step));
+        let minted = replicas.minted.len();
 
         // As it was made: the bytes are those of the write, and a node that has the write gains nothing from them.
         prop_assert!(Resend::knows(&made, Some(dot)));
@@ -93,33 +93,33 @@ proptest! {
 
         // From the record: only if it has the version or one that replaced it, and with nothing but writes that clients
         // made.
-        let record = homes.sets[0].encode();
+        let record = replicas.sets[0].encode();
         let sent = SiblingSet::decode(record.clone()).unwrap();
         prop_assert_eq!(Resend::knows(&record, Some(dot)), sent.causality().covers(&dot));
         if Resend::knows(&record, Some(dot)) {
             let mut joined = sent.clone();
             joined.merge(&original, Mode::Siblings);
             prop_assert_eq!(&joined, &sent, "it lacks something of the write");
-            prop_assert!(homes.known(&sent));
+            prop_assert!(replicas.known(&sent));
         } else {
             // The key was collected meanwhile. The write as it was made would bring back what was deleted.
             prop_assert!(after.iter().any(|step| matches!(step, Step::Collect)));
         }
-        prop_assert_eq!(homes.minted.len(), minted);
+        prop_assert_eq!(replicas.minted.len(), minted);
     }
 
-    /// Tombstones are collected only after an epoch switch that keeps all homes.
+    /// Tombstones are collected only after an epoch switch that keeps all replicas.
     #[test]
     fn a_set_never_crosses_a_turn_behind_which_something_can_have_been_collected(
         turns in prop::collection::vec(prop::collection::btree_set(0..5_u128, 1..=3), 0..5),
         first in prop::collection::btree_set(0..5_u128, 1..=3),
         me in 0..6_u128, turned_about in any::<bool>(),
     ) {
-        let list = |homes: &BTreeSet<u128>| homes.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
+        let list = |replicas: &BTreeSet<u128>| replicas.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
         let made = list(&first);
         let mut now = list(turns.last().unwrap_or(&first));
         if turned_about {
-            // The same homes in another order are no change.
+            // The same replicas in another order are no change.
             now.reverse();
         }
         let epoch = 7 + turns.len() as u64;
@@ -134,15 +134,16 @@ proptest! {
 }
 
 #[test]
-fn a_set_crosses_one_turn_that_changed_homes_and_no_other() {
+fn a_set_crosses_one_turn_that_changed_replicas_and_no_other() {
     let ids = |ids: &[u128]| ids.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
     let (before, after) = (ids(&[1, 2, 3]), ids(&[4, 1, 2]));
-    let of = |epoch, homes: &[NodeId], me| Resend::of((7, &before), (epoch, homes), NodeId(me));
+    let of = |epoch, replicas: &[NodeId], me| Resend::of((7, &before), (epoch, replicas), NodeId(me));
     for me in [1, 3, 77] {
         assert_eq!(of(7, &before, me), Resend::AsMade, "still sealed");
         assert_eq!(of(8, &after, me), Resend::AsMade, "the homes have changed");
     }
-    // The owners are the same once more. A node that was no home in both epochs can't know what happened to the write.
+    // The owners are the same once more. A node that was no replica in both epochs can't know what happened to the
+    // write.
     assert_eq!((of(8, &before, 1), of(8, &before, 77)), (Resend::FromRecord, Resend::Nothing));
     assert_eq!((of(9, &after, 1), of(9, &after, 3)), (Resend::FromRecord, Resend::Nothing));
 }

@@ -1,4 +1,4 @@
-//! The first question between two homes: are the roots of all partitions that we share the same? (§4.7)
+//! The first question between two replicas: are the roots of all partitions that we share the same? (§4.7)
 //!
 //! The node first sends a digest over all roots, so replicas that agree exchange only a few bytes. If the digest
 //! differs, it sends the roots.

@@ -1,5 +1,5 @@
-//! Homes compare what they share. In the end everything that differs was compared, each partition with each home, and
-//! nothing else (§4.7).
+//! Replicas compare what they share. In the end everything that differs was compared, each partition with each replica,
+//! and nothing else (§4.7).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -30,7 +30,7 @@ enum Event {
     Compared { by: usize, with: usize, partition: u16 },
 }
 
-/// Three nodes that are all homes of all partitions. The contents are numbers, of which the greater one wins.
+/// Three nodes that are all replicas of all partitions. The contents are numbers, of which the greater one wins.
 struct Cluster {
     now: u64,
     nodes: Vec<Schedule>,

@@ -93,14 +93,14 @@ fn the_result_of_a_put_does_not_cover_a_sibling_that_the_writer_did_not_see() {
 /// The case of riak_kv 679: a fallback takes a write, hands it off, forgets the key, and takes another write.
 /// `own_epoch` is what it still remembers then.
 fn values_after_a_fallback_forgot(own_epoch: Option<u64>) -> usize {
-    let (mut home, mut fallback) = (SiblingSet::new(), SiblingSet::new());
+    let (mut replica, mut fallback) = (SiblingSet::new(), SiblingSet::new());
     put(&mut fallback, &Causality::new(), dot(12, 1), "handed off");
-    home.merge(&fallback, Mode::Siblings);
+    replica.merge(&fallback, Mode::Siblings);
     fallback = SiblingSet::new();
     let (second, _) = mint(&fallback, &Causality::new(), &ME, own_epoch, || 13);
     put(&mut fallback, &Causality::new(), second, "after it forgot");
-    home.merge(&fallback, Mode::Siblings);
-    home.values().len()
+    replica.merge(&fallback, Mode::Siblings);
+    replica.values().len()
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_fallback_that_forgot_the_key_loses_no_write() {
 
 #[test]
 fn a_fallback_that_kept_its_epoch_without_the_record_would_lose_one() {
-    // Without a fresh epoch the home takes the second write for the first, and drops it.
+    // Without a fresh epoch the replica takes the second write for the first, and drops it.
     assert_eq!(values_after_a_fallback_forgot(Some(12)), 1);
 }
 

@@ -251,17 +251,17 @@ fn the_bytes_of_format_2_stay() {
 #[long]
 #[test]
 fn a_key_stays_as_small_over_a_million_adds_and_removes() {
-    let (mut homes, mut largest) = ([(); 3].map(|()| SiblingSet::new()), [0; 10]);
+    let (mut replicas, mut largest) = ([(); 3].map(|()| SiblingSet::new()), [0; 10]);
     let name = |number: usize| Bytes::from(format!("{:07}", number / 2));
     for number in 0..1_000_000 {
-        let (at, last) = (number % 3, homes[(number + 2) % 3].clone());
+        let (at, last) = (number % 3, replicas[(number + 2) % 3].clone());
         let update = match number % 2 {
             0 => Update { puts: [(name(number + 6), Bytes::new())].into(), ..Update::default() },
             _ => remove(name(number), last.causality()),
         };
-        homes[at] = by(at as u128, &homes[at], &update, NO_LIMIT).unwrap();
-        largest[number / 100_000] = largest[number / 100_000].max(homes[at].encode().len());
-        homes[at].merge(&last, Mode::Siblings);
+        replicas[at] = by(at as u128, &replicas[at], &update, NO_LIMIT).unwrap();
+        largest[number / 100_000] = largest[number / 100_000].max(replicas[at].encode().len());
+        replicas[at].merge(&last, Mode::Siblings);
     }
-    assert_eq!((homes[0].entries().len(), largest), (3, [233; 10]));
+    assert_eq!((replicas[0].entries().len(), largest), (3, [233; 10]));
 }

@@ -119,9 +119,9 @@ pub struct Edits<'a> {
     /// Whether the administrator accepts fewer than N nodes or zones.
     pub allow_fewer: bool,
     /// Whether the administrator accepts the loss of writes that only nodes which are down for good, or incomplete
-    /// homes, had.
+    /// replicas, had.
     pub accept_loss: bool,
-    /// How many old homes a new one must copy everything from: max(R, N - R + 1), the largest over the buckets.
+    /// How many old replicas a new one must copy everything from: max(R, N - R + 1), the largest over the buckets.
     pub needed: usize,
     /// How many tokens change owners with one epoch switch.
     pub tokens_at_once: usize,
@@ -311,7 +311,7 @@ impl Edits<'_> {
             ))
         })?;
         let steps = moves.chunks(self.tokens_at_once).map(<[Move]>::to_vec).collect();
-        let held = |id: &NodeId| ring.partitions().iter().filter(|partition| ring.is_home(*partition, *id)).count();
+        let held = |id: &NodeId| ring.partitions().iter().filter(|partition| ring.is_replica(*partition, *id)).count();
         let copies = heirs.keys().map(held).sum();
         self.finish(members, steps, after, ((copies, copies), moves.len()), change)
     }
@@ -354,14 +354,14 @@ impl Edits<'_> {
         self.known.iter().filter(member).filter(filled).map(says).collect()
     }
 
-    /// Checks whether enough homes are left so that one of them has each write that W nodes acknowledged. If a loss was
-    /// accepted, returns the sentence that says what may be lost.
+    /// Checks whether enough replicas are left so that one of them has each write that W nodes acknowledged. If a loss
+    /// was accepted, returns the sentence that says what may be lost.
     fn check_sources(&self, lost: &[NodeId]) -> Result<Option<String>, EditError> {
         let (ring, mut short) = (self.ring_config.ring(), 0);
         for partition in ring.partitions().iter() {
-            let homes = ring.preference_list(partition);
-            let gone = homes.iter().filter(|id| lost.contains(id)).count();
-            short += usize::from(homes.len() - gone < sources_needed(self.needed, homes.len(), gone));
+            let replicas = ring.preference_list(partition);
+            let gone = replicas.iter().filter(|id| lost.contains(id)).count();
+            short += usize::from(replicas.len() - gone < sources_needed(self.needed, replicas.len(), gone));
         }
         if self.accept_loss {
             return Ok(Some(

@@ -8,10 +8,10 @@ use super::edits::Known;
 /// What a node still has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Receipt {
-    /// Partitions of which it is the first home.
+    /// Partitions of which it is the first replica.
     pub tokens: usize,
-    /// Partitions of which it is a home.
-    pub homes: usize,
+    /// Partitions of which it is a replica.
+    pub replicas: usize,
     /// Surrendered partitions: it has records of them and hands them over.
     pub surrendered: u32,
     /// Hints that it holds for others.
@@ -32,7 +32,7 @@ impl Receipt {
     pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> Receipt {
         let (ring, id) = (ring_config.ring(), known.info.id);
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
-        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, id)).count();
+        let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, id)).count();
         let (surrendered, hints) = (known.info.surrendered, known.info.load.hints_held);
         let incarnation = known.info.incarnation;
         let last_gone = ring_config.gone().iter().filter(|gone| gone.id == id).map(|gone| gone.incarnation).max();
@@ -42,7 +42,7 @@ impl Receipt {
             return Receipt { incarnation, left, by_register: true, ..Receipt::default() };
         }
         let left = ring_config.gone().contains(&Gone { id, incarnation });
-        let mut receipt = Receipt { tokens, homes, surrendered, hints, incarnation, left, ..Receipt::default() };
+        let mut receipt = Receipt { tokens, replicas, surrendered, hints, incarnation, left, ..Receipt::default() };
         receipt.missing = receipt.missing(ring_config, version, known, last_gone.unwrap_or(0));
         receipt
     }
@@ -53,12 +53,12 @@ impl Receipt {
     }
 
     fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
-        let Receipt { tokens, homes, surrendered, hints, incarnation, left, .. } = *self;
+        let Receipt { tokens, replicas, surrendered, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
         let mut missing = Vec::new();
         let mut lacks = |lacks: bool, what: String| missing.extend(lacks.then_some(what));
-        lacks(tokens + homes > 0, format!("it is home of {homes} partitions: let it leave first"));
+        lacks(tokens + replicas > 0, format!("it is home of {replicas} partitions: let it leave first"));
         lacks(joining, "the change under way gives it partitions".to_owned());
         lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
         lacks(surrendered > 0, format!("it still has records of {surrendered} partitions that it hands over"));

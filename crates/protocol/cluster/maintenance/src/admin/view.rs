@@ -65,7 +65,7 @@ impl View<'_> {
     }
 
     /// All different preference lists.
-    pub fn homes(&self) -> BTreeSet<Vec<NodeId>> {
+    pub fn replicas(&self) -> BTreeSet<Vec<NodeId>> {
         let ring = self.ring_config.ring();
         ring.partitions().iter().map(|partition| ring.preference_list(partition).to_vec()).collect()
     }

@@ -191,9 +191,9 @@ fn floor(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
     }
 }
 
-/// Partitions with a changed preference list of which this node is or was a home.
+/// Partitions with a changed preference list of which this node is or was a replica.
 fn changed(before: &Ring, after: &Ring, me: NodeId) -> Vec<u16> {
-    let concerns = |partition: &Partition| before.is_home(*partition, me) || after.is_home(*partition, me);
+    let concerns = |partition: &Partition| before.is_replica(*partition, me) || after.is_replica(*partition, me);
     let differs = |partition: &Partition| {
         let (mut old, mut new) = (before.preference_list(*partition), after.preference_list(*partition));
         old.sort();

@@ -69,16 +69,16 @@ impl Census<'_> {
 
     /// The default W.
     fn majority(&self) -> usize {
-        self.config.ring().homes() / 2 + 1
+        self.config.ring().replicas() / 2 + 1
     }
 
-    fn homes(&self, partition: Partition) -> impl Iterator<Item = (NodeId, &DiskReport)> {
+    fn replicas(&self, partition: Partition) -> impl Iterator<Item = (NodeId, &DiskReport)> {
         self.config.ring().preference_list(partition).into_iter().filter_map(|id| Some((id, self.reports.get(&id)?)))
     }
 
-    /// The refilling disks of a partition, if they are so many that no other home need have had a write.
-    fn lost_homes(&self, partition: Partition) -> Option<Vec<DiskId>> {
-        let refilling = self.homes(partition).filter(|(_, report)| report.provenance == Provenance::Refilling);
+    /// The refilling disks of a partition, if they are so many that no other replica need have had a write.
+    fn lost_replicas(&self, partition: Partition) -> Option<Vec<DiskId>> {
+        let refilling = self.replicas(partition).filter(|(_, report)| report.provenance == Provenance::Refilling);
         let disks: Vec<DiskId> = refilling.map(|(id, report)| (id, report.incarnation)).collect();
         (disks.len() >= self.majority()).then_some(disks)
     }
@@ -95,7 +95,7 @@ impl Census<'_> {
         (2 * disks.len() >= voters.len()).then_some(disks)
     }
 
-    /// What the ledger has to record. The homes in the `earlier` ring configurations count, too.
+    /// What the ledger has to record. The replicas in the `earlier` ring configurations count, too.
     pub fn findings<'a>(
         &'a self,
         earlier: impl Iterator<Item = &'a RingConfig>,
@@ -104,7 +104,7 @@ impl Census<'_> {
         let (mut found, blank) = (BTreeMap::new(), Entry { noticed_ms: now_ms, ..Entry::default() });
         for config in earlier.chain([self.config]) {
             for partition in config.ring().partitions().iter() {
-                for disk in (Census { config, ..*self }).lost_homes(partition).into_iter().flatten() {
+                for disk in (Census { config, ..*self }).lost_replicas(partition).into_iter().flatten() {
                     found.entry(disk).or_insert_with(|| blank.clone()).partitions.push(partition.0);
                 }
             }
@@ -115,12 +115,12 @@ impl Census<'_> {
         found
     }
 
-    /// Whether each of a node's partitions is among the findings, or has an intact home in every majority.
+    /// Whether each of a node's partitions is among the findings, or has an intact replica in every majority.
     pub fn settles(&self, node: NodeId) -> bool {
         let ring = self.config.ring();
-        ring.partitions().iter().filter(|partition| ring.is_home(*partition, node)).all(|partition| {
-            let intact = self.homes(partition).filter(|(_, report)| report.is_intact()).count();
-            intact + self.majority() > ring.homes() || self.lost_homes(partition).is_some()
+        ring.partitions().iter().filter(|partition| ring.is_replica(*partition, node)).all(|partition| {
+            let intact = self.replicas(partition).filter(|(_, report)| report.is_intact()).count();
+            intact + self.majority() > ring.replicas() || self.lost_replicas(partition).is_some()
         })
     }
 

@@ -42,13 +42,14 @@ fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
     node.version > 1 && (voter.is_some() || joins || is_ahead) && !recovered.remembers(disk)
 }
 
-/// This node's partitions that have lost most of their homes. A home is lost if it is forgotten or has a new disk.
+/// This node's partitions that have lost most of their replicas. A replica is lost if it is forgotten or has a new
+/// disk.
 fn lost_partitions(node: &NodeView, recovered: &RingConfig) -> Vec<u16> {
     let (config, ring) = (&node.ring_config, node.ring_config.ring());
     let is_lost = |partition: &Partition| {
-        let homes = ring.preference_list(*partition);
-        let lost = homes.iter().filter(|id| config.voter(**id) != recovered.voter(**id)).count();
-        homes.contains(&node.me) && 2 * lost > homes.len()
+        let replicas = ring.preference_list(*partition);
+        let lost = replicas.iter().filter(|id| config.voter(**id) != recovered.voter(**id)).count();
+        replicas.contains(&node.me) && 2 * lost > replicas.len()
     };
     ring.partitions().iter().filter(is_lost).map(|partition| partition.0).collect()
 }

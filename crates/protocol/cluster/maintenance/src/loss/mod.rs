@@ -2,7 +2,7 @@
 //! administrator accepts it. docs/internals/RING.md ("Possible losses") has the rules and their reasons.
 //!
 //! A disk that replaces a member's earlier one is *refilling* until it has its records and items back. Writes may be
-//! lost in a partition if a majority of its homes are refilling at the same time, or if an old copy of a disk has
+//! lost in a partition if a majority of its replicas are refilling at the same time, or if an old copy of a disk has
 //! served as one of them.
 //!
 //! | module | what it does |

@@ -86,13 +86,13 @@ pub(crate) struct LossWatch {
     has_items: bool,
     /// Whether a round has found this node's ring configuration recent enough.
     was_current: bool,
-    /// The lost partitions that have other homes in the ring that this node is adopting.
+    /// The lost partitions that have other replicas in the ring that this node is adopting.
     moved: Vec<u16>,
     forgotten: Option<Forgotten>,
     /// Whether the last round has found that the register has no majority.
     lacks_majority: bool,
     /// One ring configuration of each epoch in which this disk may have served tables without being intact. It may have
-    /// been outdated, and a partition's former homes are a leader's majority if they have all lost their disks.
+    /// been outdated, and a partition's former replicas are a leader's majority if they have all lost their disks.
     served: BTreeMap<u64, Arc<RingConfig>>,
     round: Option<Round>,
     next_round: u64,
@@ -175,8 +175,8 @@ impl LossWatch {
     }
 
     /// This node is about to adopt a ring. If its disk has no vote yet, that ring may be older than the disk, even if
-    /// the node has just sealed for it. Lost homes have then served partitions that had moved, and the new homes lack
-    /// those writes.
+    /// the node has just sealed for it. Lost replicas have then served partitions that had moved, and the new replicas
+    /// lack those writes.
     ///
     /// The loss is stored before the ring, so that a crash can't hide it.
     pub(crate) fn on_next_ring(&mut self, node: &NodeView, next: &Ring, now: u64, out: &mut Outbox) {
@@ -292,15 +292,15 @@ impl LossWatch {
     /// This disk is about to be emptied. With one replica it may have taken writes alone, also for partitions that have
     /// moved on since it was written. The next disk will not know these partitions.
     pub(crate) fn on_outlived(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
-        if node.ring_config.ring().homes() == 1 {
+        if node.ring_config.ring().replicas() == 1 {
             self.record_own_disk(node, now, out);
         }
     }
 
     fn record_own_disk(&mut self, node: &NodeView, now: u64, out: &mut Outbox) {
         let ring = node.ring_config.ring();
-        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, node.me));
-        let partitions: Vec<u16> = homes.map(|partition| partition.0).collect();
+        let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, node.me));
+        let partitions: Vec<u16> = replicas.map(|partition| partition.0).collect();
         let entry = Entry { noticed_ms: self.wall_ms(now), partitions, ..Entry::default() };
         self.record((node.me, node.incarnation), &entry, out);
     }

@@ -1,6 +1,6 @@
-//! Anti-entropy (§4.7): the homes of each partition compare what they have, all the time, and move what differs.
+//! Anti-entropy (§4.7): the replicas of each partition compare what they have, all the time, and move what differs.
 //!
-//! Homes exchange the roots of their Merkle trees. Where the roots differ, a comparison follows.
+//! Replicas exchange the roots of their Merkle trees. Where the roots differ, a comparison follows.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::{
     repair::jobs::Job,
 };
 
-/// Decides when this node compares which partition with which home.
+/// Decides when this node compares which partition with which replica.
 pub(crate) struct AntiEntropy {
     schedule: Schedule,
 }
@@ -24,18 +24,18 @@ impl AntiEntropy {
         Self { schedule: Schedule::new(me, settings, now, random) }
     }
 
-    /// The settled ring has changed, so other homes have to be equal.
+    /// The settled ring has changed, so other replicas have to be equal.
     pub(crate) fn schedule_ring(&mut self, node: &NodeView, now: u64) {
         let (me, ring_config) = (node.me, node.ring_config.clone());
         let ring = ring_config.ring();
-        let homes = ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)).map(|partition| {
+        let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me)).map(|partition| {
             let others = ring.preference_list(partition).into_iter().filter(|id| *id != me).collect();
             (partition.0, others)
         });
-        self.schedule.set_ring(ring.epoch(), homes, now);
+        self.schedule.set_ring(ring.epoch(), replicas, now);
     }
 
-    pub(crate) fn compare_homes(&mut self, node: &NodeView, at: &Situation<'_>) -> ScheduleEffects {
+    pub(crate) fn compare_replicas(&mut self, node: &NodeView, at: &Situation<'_>) -> ScheduleEffects {
         if node.quarantined {
             return ScheduleEffects::new();
         }
@@ -52,13 +52,13 @@ impl AntiEntropy {
         out
     }
 
-    pub(crate) fn homes_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) -> ScheduleEffects {
+    pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
         self.schedule.on_compared(job.partition, job.peer, &ended, at.now, &mut out);
         out
     }
 
-    /// The longest time for which two homes of some partition have not been known to be equal, in microseconds.
+    /// The longest time for which two replicas of some partition have not been known to be equal, in microseconds.
     pub(crate) fn stalest_us(&self, now: u64) -> u64 {
         self.schedule.stalest().map_or(0, |(_, _, since)| now.saturating_sub(since))
     }

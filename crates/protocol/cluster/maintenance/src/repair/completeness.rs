@@ -1,5 +1,5 @@
-//! Tracks which partitions are *complete* at this node: it has everything of them that it ever acknowledged. A home
-//! refuses strict reads of an incomplete partition, and refills it from the other homes.
+//! Tracks which partitions are *complete* at this node: it has everything of them that it ever acknowledged. A replica
+//! refuses strict reads of an incomplete partition, and refills it from the other replicas.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -45,7 +45,7 @@ impl Completeness {
         self.flags(node.verified).get(usize::from(partition)) == Some(&true)
     }
 
-    /// Partitions of which this node is a home and that are not filled yet.
+    /// Partitions of which this node is a replica and that are not filled yet.
     pub(crate) fn refilling(&self) -> usize {
         self.refills.len()
     }
@@ -64,10 +64,10 @@ impl Completeness {
         let old = self.complete.clone();
         for partition in ring.partitions().iter() {
             let at = usize::from(partition.0);
-            let home = ring.is_home(partition, node.me);
-            let was = before.is_home(partition, node.me);
+            let replica = ring.is_replica(partition, node.me);
+            let was = before.is_replica(partition, node.me);
 
-            self.complete[at] = home && if was { old[at] } else { filled(partition.0) };
+            self.complete[at] = replica && if was { old[at] } else { filled(partition.0) };
         }
         if self.complete != old {
             self.store_flags(node, out);
@@ -75,11 +75,11 @@ impl Completeness {
         self.refills.clear();
     }
 
-    /// Plans a refill of each incomplete partition of which this node is a home.
+    /// Plans a refill of each incomplete partition of which this node is a replica.
     pub(crate) fn plan_refills(&mut self, node: &NodeView) {
         let (me, ring) = (node.me, node.ring_config.ring());
         let mut refills = BTreeMap::new();
-        for partition in ring.partitions().iter().filter(|partition| ring.is_home(*partition, me)) {
+        for partition in ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me)) {
             if !self.complete[usize::from(partition.0)] {
                 let others = ring.preference_list(partition).into_iter().filter(|id| *id != me);
                 let kept = self.refills.remove(&partition.0);
@@ -100,8 +100,8 @@ impl Completeness {
         }
     }
 
-    /// A comparison that refills an emptied home has ended. The home is complete once it has everything from so many
-    /// others that each write it acknowledged before reached one of them: see [`Fill::is_refilled`].
+    /// A comparison that refills an emptied replica has ended. The replica is complete once it has everything from so
+    /// many others that each write it acknowledged before reached one of them: see [`Fill::is_refilled`].
     pub(crate) fn refilled(
         &mut self,
         node: &NodeView,
@@ -125,7 +125,7 @@ impl Completeness {
         }
     }
 
-    /// Partitions that have no other home are complete.
+    /// Partitions that have no other replica are complete.
     pub(crate) fn complete_unreplicated(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
         let unreplicated: Vec<u16> =
             self.refills.values().filter(|fill| fill.sources() == 0).map(|fill| fill.partition).collect();

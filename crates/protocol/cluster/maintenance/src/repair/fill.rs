@@ -126,9 +126,9 @@ impl Fill {
         self.sources.iter().filter(|source| source.caught_up).map(|source| source.node).collect()
     }
 
-    /// Whether an emptied home has everything that it ever acknowledged. That is so if it copied from `needed` homes
-    /// that had lost nothing themselves, because each such write reached one of them. It is also so if it copied from
-    /// all other homes, complete or not: no node has more.
+    /// Whether an emptied replica has everything that it ever acknowledged. That is so if it copied from `needed`
+    /// replicas that had lost nothing themselves, because each such write reached one of them. It is also so if it
+    /// copied from all other replicas, complete or not: no node has more.
     pub fn is_refilled(&self, needed: usize) -> bool {
         let complete = self.sources.iter().filter(|source| source.caught_up && source.complete).count();
         complete >= needed || self.sources.iter().all(|source| source.caught_up)

@@ -32,9 +32,9 @@ pub enum Why {
     Fill,
     /// This node's disk was emptied.
     Refill,
-    /// The partition is surrendered: this node is no home of it any more.
+    /// The partition is surrendered: this node is no replica of it any more.
     Surrendered,
-    /// Homes compare all the time.
+    /// Replicas compare all the time.
     AntiEntropy,
 }
 
@@ -255,10 +255,10 @@ impl Jobs {
         // A node outside of the ring may push records that are older than what was collected since it left.
         let brings = matches!(question.ask, Ask::Push(_));
         let taken = !brings || node.ring_config.takes_from(from);
-        let home = known && taken && ring.is_home(Partition(partition), node.me);
+        let replica = known && taken && ring.is_replica(Partition(partition), node.me);
         let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
         let mut out = Vec::new();
-        if home {
+        if replica {
             with_tree(trees, partition, |tree| {
                 self.on_question(from, call, question, PartitionView { tree: Some(tree), ..view }, &mut out);
             });

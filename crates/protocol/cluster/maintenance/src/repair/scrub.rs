@@ -1,5 +1,5 @@
 //! The scrubber: it reads the whole disk again and again to find damage before a record is needed (§4.7). It removes a
-//! damaged record and fetches it again from another home.
+//! damaged record and fetches it again from another replica.
 //!
 //! Without that record the node no longer has everything that it acknowledged. So the partition stops being complete
 //! before the record is removed, and the node refuses strict reads of it until it is filled again.
@@ -111,8 +111,8 @@ impl Scrub {
         damaged
     }
 
-    /// A record is damaged. The node removes it, and gets it again from the other homes. If there are no other homes
-    /// the record stays, because a person may still make use of what is left.
+    /// A record is damaged. The node removes it, and gets it again from the other replicas. If there are no other
+    /// replicas the record stays, because a person may still make use of what is left.
     pub(crate) fn mend(&mut self, node: &NodeView, completeness: &mut Completeness, key: Bytes, out: &mut Outbox) {
         let Some(partition) = key.first_chunk::<2>().map(|bytes| u16::from_be_bytes(*bytes)) else { return };
         let ring_config = &node.ring_config;
@@ -120,14 +120,14 @@ impl Scrub {
         if u32::from(partition) >= ring.partitions().get() {
             return;
         }
-        let home = ring.is_home(Partition(partition), node.me);
+        let replica = ring.is_replica(Partition(partition), node.me);
         let others: Vec<_> =
             ring.preference_list(Partition(partition)).into_iter().filter(|id| *id != node.me).collect();
         if others.is_empty() {
             return;
         }
         self.damaged += 1;
-        if home {
+        if replica {
             completeness.on_loss(node, partition, others, out);
         }
         out.store(Ticket::Fenced, StoreAsk::Mend { key });

@@ -127,7 +127,7 @@ pub(crate) fn charge_answer(slices: &mut Slices, handover: &Handover, answer: &C
     }
 }
 
-/// Lets comparisons without budget move what their class may. Comparisons for which old homes are sealed do not
+/// Lets comparisons without budget move what their class may. Comparisons for which old replicas are sealed do not
 /// wait, because clients do.
 pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u64) -> Vec<JobEffect> {
     let hungry = jobs.hungry();

@@ -38,7 +38,7 @@ impl Maintenance {
         if !self.adoption.backs_off(at.now) {
             self.spread.pull(&self.view(), &self.peers, at, &mut self.outbox);
         }
-        let due = self.anti_entropy.compare_homes(&self.view(), at);
+        let due = self.anti_entropy.compare_replicas(&self.view(), at);
         self.scheduled(due, at);
         self.scrub.read_next_page(&self.view(), &mut self.slices, at, &mut self.outbox);
         self.surrendered.scan(&self.view(), &self.handover, at);
@@ -291,7 +291,7 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// Says which nodes answer now, and how many old homes a step needs: max(R, N - R + 1), the largest over the
+    /// Says which nodes answer now, and how many old replicas a step needs: max(R, N - R + 1), the largest over the
     /// buckets.
     pub fn on_reachable(
         &mut self,
@@ -332,8 +332,8 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// A record is damaged. The node removes it, and gets it again from the other homes. If there are no other homes
-    /// the record stays, because a person may still make use of what is left.
+    /// A record is damaged. The node removes it, and gets it again from the other replicas. If there are no other
+    /// replicas the record stays, because a person may still make use of what is left.
     pub fn damaged(&mut self, key: Bytes, effects: &mut Effects) {
         self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
         self.outbox.flush(effects);

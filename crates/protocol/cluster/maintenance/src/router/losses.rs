@@ -52,7 +52,7 @@ impl Maintenance {
     }
 
     /// False while a replaced disk may still go by the ring of the copy from which it began. It must not serve tables
-    /// then: their writes would go to former homes.
+    /// then: their writes would go to former replicas.
     pub fn knows_its_ring(&self) -> bool {
         self.losses.knows_its_ring()
     }

@@ -185,7 +185,7 @@ impl Maintenance {
         self.registry.votes()
     }
 
-    /// Surrendered partitions: this node has records of them and is no home of them.
+    /// Surrendered partitions: this node has records of them and is no replica of them.
     pub fn surrendered(&self) -> usize {
         self.surrendered.len()
     }
@@ -217,7 +217,7 @@ impl Maintenance {
         self.handover.report(&self.view(), &self.surrendered, &self.completeness)
     }
 
-    /// Whether the old homes of the present step were asked to seal.
+    /// Whether the old replicas of the present step were asked to seal.
     pub fn is_sealing(&self) -> bool {
         self.handover.is_sealing()
     }
@@ -241,7 +241,7 @@ impl Maintenance {
         self.scrub.position()
     }
 
-    /// The longest time for which two homes of some partition have not been known to be equal, in microseconds.
+    /// The longest time for which two replicas of some partition have not been known to be equal, in microseconds.
     pub fn stalest_us(&self, now: u64) -> u64 {
         self.anti_entropy.stalest_us(now)
     }

@@ -255,7 +255,7 @@ impl Maintenance {
                 self.completeness.refilled(&self.view(), &self.peers, job, outcome.ended, at, &mut self.outbox)
             }
             Why::Surrendered => self.surrendered.handed_over(job, outcome.ended, at.now),
-            Why::AntiEntropy => self.homes_compared(job, outcome.ended, at),
+            Why::AntiEntropy => self.replicas_compared(job, outcome.ended, at),
         }
     }
 
@@ -288,15 +288,15 @@ impl Maintenance {
                     let job = Job { partition, peer, purpose: Purpose::Both, why: Why::AntiEntropy };
                     if !self.begin(job, at) {
                         // There is no room now. The comparison begins some other time, like one that failed.
-                        self.homes_compared(job, Ended::Unreachable, at);
+                        self.replicas_compared(job, Ended::Unreachable, at);
                     }
                 }
             }
         }
     }
 
-    fn homes_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) {
-        let due = self.anti_entropy.homes_compared(job, ended, at);
+    fn replicas_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) {
+        let due = self.anti_entropy.replicas_compared(job, ended, at);
         self.scheduled(due, at);
     }
 

@@ -1,5 +1,5 @@
 //! The first stage of a round. A token's owner finds the tombstones and unused actors in its partitions, and asks the
-//! other homes whether they have exactly that.
+//! other replicas whether they have exactly that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -32,7 +32,7 @@ pub(crate) struct Listing {
     after: Option<Bytes>,
     reading: bool,
     asking: Option<Asking>,
-    /// What all homes have alike, in pages.
+    /// What all replicas have alike, in pages.
     agreed: BTreeMap<u16, Vec<Vec<Item>>>,
     found: u32,
     bytes: usize,
@@ -40,7 +40,7 @@ pub(crate) struct Listing {
     more: bool,
 }
 
-/// A page about which the other homes are being asked.
+/// A page about which the other replicas are being asked.
 #[derive(Debug)]
 struct Asking {
     partition: u16,
@@ -58,7 +58,7 @@ impl Listing {
         self.todo.is_empty() && !self.reading && self.asking.is_none()
     }
 
-    /// All homes have answered about the page.
+    /// All replicas have answered about the page.
     fn settle(&mut self) {
         let Some(Asking { partition, items, same, .. }) = self.asking.take() else { return };
         let agreed: Vec<Item> = items.into_iter().zip(same).filter_map(|(item, same)| same.then_some(item)).collect();
@@ -80,7 +80,7 @@ impl Listing {
         reply.partitions = self.agreed.keys().copied().collect();
     }
 
-    /// Gives up the pages that all homes have alike, by partition.
+    /// Gives up the pages that all replicas have alike, by partition.
     pub(super) fn take_agreed(&mut self) -> BTreeMap<u16, Vec<Vec<Item>>> {
         std::mem::take(&mut self.agreed)
     }
@@ -111,7 +111,7 @@ impl Listing {
         out.store(Ticket::Round(RoundTicket::Page(self.round)), ask);
     }
 
-    /// A page was read. Asks the other homes about its spent records.
+    /// A page was read. Asks the other replicas about its spent records.
     pub(crate) fn listed(&mut self, node: &NodeView, (items, go_on): Page, out: &mut Outbox) {
         let ring_config = &node.ring_config;
         let version = self.version;
@@ -124,20 +124,20 @@ impl Listing {
         if items.is_empty() {
             return;
         }
-        let homes = ring_config.ring().preference_list(Partition(partition));
-        let waiting: BTreeSet<NodeId> = homes.into_iter().filter(|id| *id != node.me).collect();
+        let replicas = ring_config.ring().preference_list(Partition(partition));
+        let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|id| *id != node.me).collect();
         let same = vec![true; items.len()];
         self.asking = Some(Asking { partition, items: items.clone(), same, waiting: waiting.clone() });
         if waiting.is_empty() {
             self.settle();
         }
-        for home in waiting {
+        for replica in waiting {
             let items = Items { version, partition, items: items.clone() };
-            out.ask(home, Asked::Held(self.round), Question::Held(items));
+            out.ask(replica, Asked::Held(self.round), Question::Held(items));
         }
     }
 
-    /// Another home says which items it has exactly alike. None means that it does not answer.
+    /// Another replica says which items it has exactly alike. None means that it does not answer.
     pub(crate) fn held(&mut self, from: NodeId, answer: Option<(u64, Vec<bool>)>) {
         let version = self.version;
         let Some(asking) = self.asking.as_mut() else { return };
@@ -167,7 +167,7 @@ pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
     (items, go_on)
 }
 
-/// Another home asks whether this node has exactly these items.
+/// Another replica asks whether this node has exactly these items.
 pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
     let Items { version, partition, items } = asked;
     if !may_vouch_for(node, version, partition) {
@@ -203,5 +203,5 @@ fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {
         && !node.adopting
         && !node.quarantined
         && u32::from(partition) < ring.partitions().get()
-        && ring.is_home(Partition(partition), node.me)
+        && ring.is_replica(Partition(partition), node.me)
 }

@@ -13,13 +13,13 @@ use crate::message::{Input, put_partitions, read_partitions};
 pub enum Stage {
     /// Which members are there, and which process is each?
     Open = 1,
-    /// The owners of tokens find what is spent, and check that all homes have it alike.
+    /// The owners of tokens find what is spent, and check that all replicas have it alike.
     List = 2,
     /// All members say for which partitions they hold nothing for others.
     Promise = 3,
     /// The epoch has switched. All members say whether anything came in between.
     Passed = 4,
-    /// The owners have all homes remove what was found.
+    /// The owners have all replicas remove what was found.
     Collect = 5,
 }
 

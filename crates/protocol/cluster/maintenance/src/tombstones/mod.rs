@@ -2,14 +2,14 @@
 //! (§4.4).
 //!
 //! Collection goes in *rounds*. One member calls a round and asks all members, stage by stage (`caller.rs`):
-//! 1. The owner of each token lists the garbage in its partition, and asks the other homes whether they have exactly
+//! 1. The owner of each token lists the garbage in its partition, and asks the other replicas whether they have exactly
 //!    that (`listing.rs`).
 //! 2. All members say for which partitions they hold nothing for others (`participant.rs`).
 //! 3. The register switches the epoch and keeps all owners. This switch is the *barrier*. A node that uses the new
-//!    epoch takes nothing older any more, neither as a home nor as a hint.
+//!    epoch takes nothing older any more, neither as a replica nor as a hint.
 //! 4. When all members use the new epoch and have held nothing in between, no state is left anywhere that is older
-//!    than what the homes agreed on.
-//! 5. The owners have the homes remove what they agreed on, at any later time (`removal.rs`).
+//!    than what the replicas agreed on.
+//! 5. The owners have the replicas remove what they agreed on, at any later time (`removal.rs`).
 //!
 //! The proof is in docs/internals/BUCKETS.md, "Tombstones".
 //!
@@ -33,7 +33,7 @@ pub(crate) use self::message::{decode_same, encode_same};
 pub(crate) enum RoundTicket {
     /// A page of the owner's listing, for this round.
     Page(u64),
-    /// A question of another home: its call, the version, the partition and the digests.
+    /// A question of another replica: its call, the version, the partition and the digests.
     Held { call: u64, version: u64, partition: u16, digests: Vec<u64> },
     /// The first look at the hints, for this round.
     Promise(u64),

@@ -212,12 +212,12 @@ impl Participant {
     }
 }
 
-/// The partitions of which this node has nothing except what it has as a home.
+/// The partitions of which this node has nothing except what it has as a replica.
 fn empty_handed(node: &NodeView, surrendered: &SurrenderedPartitions, at: &Situation<'_>) -> BTreeSet<u16> {
     let ring = node.ring_config.ring();
     let free = |partition: &Partition| {
         let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
-        !surrendered.contains(partition.0) && (ring.is_home(*partition, node.me) || empty())
+        !surrendered.contains(partition.0) && (ring.is_replica(*partition, node.me) || empty())
     };
     ring.partitions().iter().filter(free).map(|partition| partition.0).collect()
 }

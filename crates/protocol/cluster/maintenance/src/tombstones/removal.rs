@@ -1,4 +1,4 @@
-//! The last stage of a round: a token's owner has all homes remove what has passed the barrier.
+//! The last stage of a round: a token's owner has all replicas remove what has passed the barrier.
 
 use std::collections::BTreeSet;
 
@@ -19,14 +19,14 @@ const PASS_PAUSE_US: u64 = 500_000;
 /// After this many passes the rest is left to the next round.
 const PASSES_MAX: u32 = 8;
 
-/// The removal of what was found, at all homes.
+/// The removal of what was found, at all replicas.
 #[derive(Debug)]
 struct Sweep {
     pages: Vec<(u16, Vec<Item>)>,
     next: usize,
-    /// Homes that have not answered about the last page.
+    /// Replicas that have not answered about the last page.
     waiting: BTreeSet<NodeId>,
-    /// Whether another pass is needed: this one found something to remove, or a home did not answer.
+    /// Whether another pass is needed: this one found something to remove, or a replica did not answer.
     again: bool,
     pass: u32,
     not_before: u64,
@@ -62,7 +62,7 @@ impl Removal {
     }
 
     /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a
-    /// home that compared with one that still had a tombstone has it again.
+    /// replica that compared with one that still had a tombstone has it again.
     pub(crate) fn advance(&mut self, node: &NodeView, at: &Situation<'_>, out: &mut Outbox) {
         let Some(sweep) = &mut self.sweep else { return };
         if sweep.done || !sweep.waiting.is_empty() || at.now < sweep.not_before {
@@ -75,23 +75,23 @@ impl Removal {
             return;
         };
         sweep.next += 1;
-        let homes = node.ring_config.ring().preference_list(Partition(partition));
-        sweep.waiting = homes.iter().copied().collect();
+        let replicas = node.ring_config.ring().preference_list(Partition(partition));
+        sweep.waiting = replicas.iter().copied().collect();
         let version = node.version;
-        for home in homes {
+        for replica in replicas {
             let items = items.clone();
-            if home == node.me {
+            if replica == node.me {
                 let retired = retired(&node.ring_config);
                 let ask = StoreAsk::Collect { partition, items, retired };
                 out.store(Ticket::Round(RoundTicket::Removed(None)), ask);
             } else {
                 let items = Items { version, partition, items };
-                out.ask(home, Asked::Collect, Question::Collect(items));
+                out.ask(replica, Asked::Collect, Question::Collect(items));
             }
         }
     }
 
-    /// A home has removed what it had of a page. None means that it does not answer.
+    /// A replica has removed what it had of a page. None means that it does not answer.
     pub(crate) fn swept(&mut self, from: NodeId, changed: Option<u32>) {
         if let Some(sweep) = &mut self.sweep {
             sweep.waiting.remove(&from);
@@ -124,7 +124,7 @@ pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: 
     let Items { partition, items, .. } = asked;
     let ring = node.ring_config.ring();
     let known = u32::from(partition) < ring.partitions().get();
-    if !known || !ring.is_home(Partition(partition), from) || items.is_empty() {
+    if !known || !ring.is_replica(Partition(partition), from) || items.is_empty() {
         return out.push(Effect::Answer { call, answer: Answer::Unable });
     }
     let ask = StoreAsk::Collect { partition, items, retired: retired(&node.ring_config) };

@@ -1,5 +1,5 @@
 //! This node's part in the present step of a ring change. It copies the partitions that it gains, seals those that it
-//! is an old home of, and reports how far it is.
+//! is an old replica of, and reports how far it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ impl Handover {
         self.step.as_ref()
     }
 
-    /// Whether the old homes were asked to seal. Clients wait from then on.
+    /// Whether the old replicas were asked to seal. Clients wait from then on.
     pub(crate) fn is_sealing(&self) -> bool {
         self.sealing
     }
@@ -108,7 +108,7 @@ impl Handover {
             self.fills.values_mut().for_each(Fill::sealing);
         }
         let epoch = step.epoch;
-        let mine = step.of_home(node.me).map(|affected| affected.partition);
+        let mine = step.of_replica(node.me).map(|affected| affected.partition);
         let partitions: Vec<u16> = mine.filter(|partition| !self.sealed.contains(partition)).collect();
         if !partitions.is_empty() && !out.is_sealing() && disk_ready {
             let ask = StoreAsk::Fence { partitions: partitions.clone(), epoch: epoch + 1, floor: 0 };
@@ -116,8 +116,8 @@ impl Handover {
         }
     }
 
-    /// Whether a reader gets everything that this node ever applied to a partition as a home of the settled epoch, in
-    /// any incarnation. That is so if the partition is sealed and complete. A damaged record makes the partition
+    /// Whether a reader gets everything that this node ever applied to a partition as a replica of the settled epoch,
+    /// in any incarnation. That is so if the partition is sealed and complete. A damaged record makes the partition
     /// incomplete before it is removed.
     pub(crate) fn gives_all(&self, node: &NodeView, partition: u16, complete: bool) -> bool {
         let loss = node.ring_config.change().is_some_and(|change| change.accept_loss);
@@ -170,8 +170,8 @@ impl Handover {
             caught_up: fill.caught_up(),
             drained: if has_items(fill.partition) { fill.drained() } else { Vec::new() },
         };
-        let homes = || self.step.iter().flat_map(|step| step.of_home(node.me));
-        let mut mine = homes().peekable();
+        let replicas = || self.step.iter().flat_map(|step| step.of_replica(node.me));
+        let mut mine = replicas().peekable();
         let lacks = |partition: &u16| !completeness.has(node, *partition);
         Report {
             version: node.version,
@@ -179,7 +179,7 @@ impl Handover {
             sealed: node.verified
                 && mine.peek().is_some()
                 && mine.all(|affected| self.sealed.contains(&affected.partition)),
-            lacking: homes().map(|affected| affected.partition).filter(lacks).collect(),
+            lacking: replicas().map(|affected| affected.partition).filter(lacks).collect(),
             fills: self.fills.values().map(fill).collect(),
             bytes: self.fetched,
             surrendered: surrendered.len() as u32,

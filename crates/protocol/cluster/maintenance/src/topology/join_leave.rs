@@ -1,5 +1,5 @@
 //! The ring-change driver: it leads a join, a leave or any other ring change from step to step. It polls the nodes that
-//! take part, has the old homes seal, and proposes the epoch switch.
+//! take part, has the old replicas seal, and proposes the epoch switch.
 //!
 //! The first member that answers drives. Another node polls only while a user watches the change there.
 

@@ -1,8 +1,8 @@
-//! Join and leave: a ring change moves partitions to their new homes, step by step (§4.9).
+//! Join and leave: a ring change moves partitions to their new replicas, step by step (§4.9).
 //!
-//! In each [`step`] the gaining nodes copy, the old homes seal, and the epoch switches. `join_leave` drives that, and
-//! `handover` is each node's own part. Afterwards the old homes delete what they have `surrendered`, and a node that
-//! left asks for its `release`.
+//! In each [`step`] the gaining nodes copy, the old replicas seal, and the epoch switches. `join_leave` drives that,
+//! and `handover` is each node's own part. Afterwards the old replicas delete what they have `surrendered`, and a node
+//! that left asks for its `release`.
 
 pub(crate) mod handover;
 pub(crate) mod join_leave;

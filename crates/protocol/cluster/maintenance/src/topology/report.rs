@@ -10,9 +10,9 @@ use crate::message::{Input, put_partitions, read_partitions};
 pub struct FillReport {
     /// The partition.
     pub partition: u16,
-    /// Old homes from which it has had everything once.
+    /// Old replicas from which it has had everything once.
     pub caught_up: Vec<NodeId>,
-    /// Old homes from which it has everything that they ever applied, because they had sealed.
+    /// Old replicas from which it has everything that they ever applied, because they had sealed.
     pub drained: Vec<NodeId>,
 }
 
@@ -23,18 +23,18 @@ pub struct Report {
     pub version: u64,
     /// The incarnation of the node's disk.
     pub incarnation: u64,
-    /// Whether the node, as an old home, has sealed everything that the step moves.
+    /// Whether the node, as an old replica, has sealed everything that the step moves.
     pub sealed: bool,
-    /// Partitions that the step moves and of which the node is an old home, but not complete. It is no source for
+    /// Partitions that the step moves and of which the node is an old replica, but not complete. It is no source for
     /// these.
     pub lacking: Vec<u16>,
     /// The partitions that it gains.
     pub fills: Vec<FillReport>,
     /// Bytes that it received for this step.
     pub bytes: u64,
-    /// Surrendered partitions: it has records of them and is no home of them.
+    /// Surrendered partitions: it has records of them and is no replica of them.
     pub surrendered: u32,
-    /// Partitions of which it is a home and that are not filled yet.
+    /// Partitions of which it is a replica and that are not filled yet.
     pub refilling: u32,
     /// Why it makes no progress, in a sentence. Empty if it does.
     pub blocked: String,
@@ -45,9 +45,9 @@ pub struct Report {
 /// A node's part in moving the items of tables. Each partition's leader moves them (`dynamo_table_replication`).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableReport {
-    /// The partitions that it leads, and whose new homes have caught up.
+    /// The partitions that it leads, and whose new replicas have caught up.
     pub caught_up: Vec<u16>,
-    /// The partitions that it has handed over: the old homes are sealed, and the new ones have every write.
+    /// The partitions that it has handed over: the old replicas are sealed, and the new ones have every write.
     pub handed_over: Vec<u16>,
     /// Whether it has sealed a partition, which then waits for the next epoch.
     pub sealed: bool,

@@ -10,14 +10,14 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 pub struct Affected {
     /// The partition.
     pub partition: u16,
-    /// Its homes now.
+    /// Its replicas now.
     pub old: Vec<NodeId>,
-    /// The homes that may have what was acknowledged. Nodes that are down for good are left out.
+    /// The replicas that may have what was acknowledged. Nodes that are down for good are left out.
     pub sources: Vec<NodeId>,
-    /// Its homes after the step that are no homes of it now.
+    /// Its replicas after the step that are no replicas of it now.
     pub gained: Vec<NodeId>,
-    /// Whether an administrator has accepted a loss. Then incomplete homes count as sources, and the sources that are
-    /// left are enough, however few.
+    /// Whether an administrator has accepted a loss. Then incomplete replicas count as sources, and the sources that
+    /// are left are enough, however few.
     pub accept_loss: bool,
 }
 
@@ -54,8 +54,8 @@ impl Step {
         Some(Step { version, epoch: ring.epoch(), affected, tables: ring_config.has_tables() })
     }
 
-    /// The affected partitions of which this node is a home now.
-    pub fn of_home(&self, me: NodeId) -> impl Iterator<Item = &Affected> {
+    /// The affected partitions of which this node is a replica now.
+    pub fn of_replica(&self, me: NodeId) -> impl Iterator<Item = &Affected> {
         self.affected.iter().filter(move |affected| affected.old.contains(&me))
     }
 
@@ -76,7 +76,7 @@ impl Step {
 }
 
 impl Affected {
-    /// From how many complete old homes a gaining node must have everything that they ever acknowledged. `needed` is
+    /// From how many complete old replicas a gaining node must have everything that they ever acknowledged. `needed` is
     /// max(R, N - R + 1), the largest over the buckets.
     pub fn needed(&self, needed: usize) -> usize {
         let lost = self.old.len() - self.sources.len();
@@ -84,11 +84,11 @@ impl Affected {
     }
 }
 
-/// From how many of `homes` old homes everything must be copied if `lost` of them are down for good. One lost home is
-/// allowed even where all would be needed (W = 1, or R = 1). Otherwise no node could ever be replaced there. With a
-/// second lost home, what W nodes acknowledged may be nowhere else.
-pub fn sources_needed(needed: usize, homes: usize, lost: usize) -> usize {
-    needed.min(if lost == 0 { homes } else { homes.saturating_sub(1).max(1) })
+/// From how many of `replicas` old replicas everything must be copied if `lost` of them are down for good. One lost
+/// replica is allowed even where all would be needed (W = 1, or R = 1). Otherwise no node could ever be replaced there.
+/// With a second lost replica, what W nodes acknowledged may be nowhere else.
+pub fn sources_needed(needed: usize, replicas: usize, lost: usize) -> usize {
+    needed.min(if lost == 0 { replicas } else { replicas.saturating_sub(1).max(1) })
 }
 
 /// How many copies of partitions the remaining steps of a configuration's change make.

@@ -1,14 +1,15 @@
-//! Decides for the ring-change driver, from the nodes' reports, when the old homes seal and the epoch switches (§4.9).
+//! Decides for the ring-change driver, from the nodes' reports, when the old replicas seal and the epoch switches
+//! (§4.9).
 //!
 //! The driver stores nothing. It can fail at any moment, and another node continues from what the nodes report. Two
 //! drivers at once do no harm: a seal is the same whichever node asks for it, and of two epoch switches the register
 //! makes one.
 //!
 //! *When a step may switch the epoch.* For every affected partition, each gaining node must have everything from
-//! `needed` old homes that are complete, copied after they sealed. A write that W old homes acknowledged reached one of
-//! these, so the gaining node has it. The old homes that have not sealed are too few for R or W. (The proof is in
-//! docs/internals/RING.md.) While too few old homes are complete, the driver asks none to seal. So requests go on,
-//! and homes that are being filled can finish.
+//! `needed` old replicas that are complete, copied after they sealed. A write that W old replicas acknowledged reached
+//! one of these, so the gaining node has it. The old replicas that have not sealed are too few for R or W. (The proof
+//! is in docs/internals/RING.md.) While too few old replicas are complete, the driver asks none to seal. So requests go
+//! on, and replicas that are being filled can finish.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,9 +23,9 @@ use crate::{
     },
 };
 
-/// How long the driver waits for old homes that are slow to seal, once enough have sealed, in microseconds.
+/// How long the driver waits for old replicas that are slow to seal, once enough have sealed, in microseconds.
 const GRACE_US: u64 = 1_000_000;
-/// If old homes are sealed for this long without an epoch switch, they may serve again, in microseconds.
+/// If old replicas are sealed for this long without an epoch switch, they may serve again, in microseconds.
 const SEALED_MAX_US: u64 = 8_000_000;
 /// The pause before the step is tried again after that, in microseconds.
 const PAUSE_US: u64 = 5_000_000;
@@ -37,11 +38,11 @@ const LATE_US: u64 = 3_000_000;
 pub enum Decision {
     /// Nothing but ask again.
     Wait,
-    /// All gaining nodes have caught up, so the old homes have to seal.
+    /// All gaining nodes have caught up, so the old replicas have to seal.
     Seal,
     /// The step is done, so the epoch switches.
     SwitchEpoch,
-    /// The step can't be done now, so the old homes serve again.
+    /// The step can't be done now, so the old replicas serve again.
     Unseal,
 }
 
@@ -165,14 +166,14 @@ impl StepTracker {
         self.of(step, id)?.fills.iter().find(|fill| fill.partition == partition)
     }
 
-    /// Whether an old home is complete, so that copying everything from it gives everything that it ever acknowledged.
-    /// A node that has not said so does not count.
+    /// Whether an old replica is complete, so that copying everything from it gives everything that it ever
+    /// acknowledged. A node that has not said so does not count.
     fn is_complete(&self, step: &Step, affected: &Affected, id: NodeId) -> bool {
         let says = |report: &Report| !report.lacking.contains(&affected.partition);
         affected.accept_loss || self.of(step, id).is_some_and(says)
     }
 
-    /// Why there are too few old homes to copy everything from, and what to do about it.
+    /// Why there are too few old replicas to copy everything from, and what to do about it.
     fn too_few_sources(
         &self,
         step: &Step,
@@ -207,7 +208,7 @@ impl StepTracker {
         refilled.iter().map(waits).chain(gone).collect()
     }
 
-    /// Whether the leader of the partition's tables lists it. If all old homes are lost, there are no items to move.
+    /// Whether the leader of the partition's tables lists it. If all old replicas are lost, there are no items to move.
     fn leader_reports(&self, step: &Step, affected: &Affected, list: fn(&TableReport) -> &Vec<u16>) -> bool {
         let lists = |report: &Report| list(&report.tables).contains(&affected.partition);
         !step.tables
@@ -228,7 +229,7 @@ impl StepTracker {
             })
     }
 
-    /// With `all`, waits for every old home that answers, and not only for as many as are needed.
+    /// With `all`, waits for every old replica that answers, and not only for as many as are needed.
     fn is_done(&self, step: &Step, affected: &Affected, needed: usize, all: bool, alive: &BTreeSet<NodeId>) -> bool {
         let enough = affected.needed(needed);
         let has = |done: &dyn Fn(&NodeId) -> bool, waited_for: &dyn Fn(&NodeId) -> bool| {
@@ -236,7 +237,7 @@ impl StepTracker {
             affected.sources.iter().filter(|id| done(id)).count() >= enough && (everyone || !all)
         };
         let sealed = |id: &NodeId| self.of(step, *id).is_some_and(|report| report.sealed);
-        // A home that is incomplete never gives everything.
+        // A replica that is incomplete never gives everything.
         let complete = |id: &NodeId| self.is_complete(step, affected, *id);
         has(&sealed, &|_| true)
             && self.leader_reports(step, affected, |tables| &tables.handed_over)

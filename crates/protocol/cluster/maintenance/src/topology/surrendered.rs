@@ -1,5 +1,5 @@
-//! Surrendered partitions: the node has records of them and is no home of them any more. It hands the records over to
-//! all homes, then deletes them.
+//! Surrendered partitions: the node has records of them and is no replica of them any more. It hands the records over
+//! to all replicas, then deletes them.
 //!
 //! No node waits for the deletion, and a deletion holds up the requests behind it. So the node deletes from one
 //! partition at a time, a few records at a time, out of a small share of its own. Otherwise the rest of a ring change
@@ -33,7 +33,7 @@ const FORGET_BYTES: u64 = 1024;
 /// One surrendered partition.
 #[derive(Debug)]
 struct Surrendered {
-    /// Homes that may not have everything yet.
+    /// Replicas that may not have everything yet.
     lacking: BTreeSet<NodeId>,
     not_before: u64,
     forgetting: bool,
@@ -76,7 +76,7 @@ impl SurrenderedPartitions {
         self.partitions.get(&partition).is_some_and(Surrendered::is_forgetting)
     }
 
-    /// The homes may have changed, so the handing over begins again. A deletion that is under way goes on.
+    /// The replicas may have changed, so the handing over begins again. A deletion that is under way goes on.
     pub(crate) fn on_new_ring(&mut self) {
         self.next_scan = 0;
         self.partitions.retain(|_, entry| entry.is_forgetting());
@@ -96,7 +96,7 @@ impl SurrenderedPartitions {
         let ring = ring_config.ring();
         for partition in ring.partitions().iter() {
             let gains = handover.gains(partition.0);
-            if ring.is_home(partition, node.me) || gains || self.partitions.contains_key(&partition.0) {
+            if ring.is_replica(partition, node.me) || gains || self.partitions.contains_key(&partition.0) {
                 continue;
             }
             if with_tree(at.trees, partition.0, |tree| tree.root() != 0) {
@@ -112,8 +112,13 @@ impl SurrenderedPartitions {
         // The records of a quarantined disk may be older than what was collected since.
         let sure = !node.quarantined;
         let jobs = self.partitions.iter().filter(|(_, entry)| sure && ready(entry)).flat_map(|(partition, entry)| {
-            let homes = entry.lacking.iter().filter(|id| peers.reachable().contains(id));
-            homes.map(|peer| Job { partition: *partition, peer: *peer, purpose: Purpose::Push, why: Why::Surrendered })
+            let replicas = entry.lacking.iter().filter(|id| peers.reachable().contains(id));
+            replicas.map(|peer| Job {
+                partition: *partition,
+                peer: *peer,
+                purpose: Purpose::Push,
+                why: Why::Surrendered,
+            })
         });
         jobs.collect()
     }
@@ -143,14 +148,14 @@ impl SurrenderedPartitions {
             _ => (entry.not_before, entry.fenced) = (at.now.saturating_add(RETRY_US), 0),
         }
         // The partition is being filled again, or was given back to this node. The records that are left stay.
-        let home = node.ring_config.ring().is_home(Partition(partition), node.me);
-        if home || handover.gains(partition) {
+        let replica = node.ring_config.ring().is_replica(Partition(partition), node.me);
+        if replica || handover.gains(partition) {
             self.partitions.remove(&partition);
         }
     }
 
-    /// Deletes records that all homes have, once every member goes by the present ring. Then no node sends this one a
-    /// request of an older ring. Returns the partition from which it deletes.
+    /// Deletes records that all replicas have, once every member goes by the present ring. Then no node sends this one
+    /// a request of an older ring. Returns the partition from which it deletes.
     pub(crate) fn delete_next(
         &mut self,
         node: &NodeView,

@@ -22,7 +22,7 @@ fn all_clear(world: &World) -> bool {
     })
 }
 
-/// No client writes any more. Everything is collected and equal at all homes, and has the right content.
+/// No client writes any more. Everything is collected and equal at all replicas, and has the right content.
 fn ends_clean(world: &mut World) {
     world.deletes.open = false;
     world.weather.lost_percent = 0;

@@ -24,7 +24,7 @@ fn a_founded_cluster_votes_and_is_complete() {
 
 #[long]
 #[test]
-fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
+fn a_node_joins_in_steps_and_the_old_replicas_delete_what_they_surrendered() {
     let mut world = World::new(2, 4);
     world.run_for(2 * S);
     world.add(5);
@@ -43,7 +43,7 @@ fn a_node_joins_in_steps_and_the_old_homes_delete_what_they_surrendered() {
 
 #[long]
 #[test]
-fn the_epoch_does_not_switch_while_the_gaining_node_is_cut_off_from_sealed_homes() {
+fn the_epoch_does_not_switch_while_the_gaining_node_is_cut_off_from_sealed_replicas() {
     let mut world = World::new(9, 4);
     world.run_for(3 * S);
     world.add(5);
@@ -122,7 +122,7 @@ fn waits_for(world: &World) -> String {
     progress.map(|progress| progress.blocked_by.join("; ")).unwrap_or_default()
 }
 
-/// One home of five is dead, and another comes back with an empty disk. What W = 2 nodes acknowledged may be only on
+/// One replica of five is dead, and another comes back with an empty disk. What W = 2 nodes acknowledged may be only on
 /// the dead one's disk.
 fn one_dead_and_one_empty(seed: u64) -> World {
     let mut world = World::new(seed, 5);
@@ -136,7 +136,7 @@ fn one_dead_and_one_empty(seed: u64) -> World {
 
 #[long]
 #[test]
-fn a_home_that_is_not_complete_is_no_source_and_the_change_says_that_it_waits_for_it() {
+fn a_replica_that_is_not_complete_is_no_source_and_the_change_says_that_it_waits_for_it() {
     for seed in 0..4 {
         let mut world = one_dead_and_one_empty(200 + seed);
         world.propose(1, 7, stays(&[4], 5), vec![id(4)], 1);
@@ -228,7 +228,7 @@ fn a_node_that_crashed_between_fencing_and_storing_serves_again() {
     world.check_nothing_lost();
 }
 
-/// Two old homes are left of what moves, and the step needs both. The one that drives the step counts, too.
+/// Two old replicas are left of what moves, and the step needs both. The one that drives the step counts, too.
 #[test]
 fn the_driver_of_a_step_counts_its_own_seal() {
     let mut world = World::new(10, 5);

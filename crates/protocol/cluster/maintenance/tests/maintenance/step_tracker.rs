@@ -11,7 +11,7 @@ use dynamo_transfer::Ended;
 
 const S: u64 = 1_000_000;
 
-/// One partition moves from node 3 to node 4. N is 3, and two old homes are needed.
+/// One partition moves from node 3 to node 4. N is 3, and two old replicas are needed.
 fn step() -> Step {
     let old = vec![NodeId(1), NodeId(2), NodeId(3)];
     let affected = Affected { partition: 5, sources: old.clone(), old, gained: vec![NodeId(4)], accept_loss: false };
@@ -26,7 +26,7 @@ fn alive(ids: &[u128]) -> BTreeSet<NodeId> {
     nodes(ids).into_iter().collect()
 }
 
-/// The old homes say that they are complete and have not sealed.
+/// The old replicas say that they are complete and have not sealed.
 fn says(tracker: &mut StepTracker, version: u64, ids: &[u128]) {
     for id in ids {
         tracker.on_report(NodeId(*id), Report { version, ..Report::default() });
@@ -45,7 +45,7 @@ fn fills(tracker: &mut StepTracker, caught_up: &[u128], drained: &[u128]) {
 }
 
 #[test]
-fn homes_seal_only_when_the_gaining_node_has_caught_up_with_all_that_answer() {
+fn replicas_seal_only_when_the_gaining_node_has_caught_up_with_all_that_answer() {
     let (mut tracker, step) = (StepTracker::default(), step());
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 3, 4]), S), Decision::Wait);
     fills(&mut tracker, &[1, 2], &[]);
@@ -54,7 +54,7 @@ fn homes_seal_only_when_the_gaining_node_has_caught_up_with_all_that_answer() {
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 4]), S), Decision::Wait, "2 has not said that it is complete");
     says(&mut tracker, 9, &[2]);
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 4]), S), Decision::Seal);
-    // One old home is too few, whatever it has given.
+    // One old replica is too few, whatever it has given.
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 4]), S), Decision::Wait);
     fills(&mut tracker, &[1, 2, 3], &[]);
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 3, 4]), S), Decision::Seal);
@@ -69,7 +69,7 @@ fn the_epoch_switches_only_when_sealed_partitions_are_fully_copied() {
     assert_eq!(tracker.decide(&step, 2, &all, S), Decision::Seal);
     fills(&mut tracker, &[1, 2, 3], &[1]);
     assert_eq!(tracker.decide(&step, 2, &all, S + 2), Decision::Seal);
-    // These are enough, but another home that answers may still follow. The driver waits for it.
+    // These are enough, but another replica that answers may still follow. The driver waits for it.
     fills(&mut tracker, &[1, 2, 3], &[1, 2]);
     assert_eq!(tracker.decide(&step, 2, &all, S + 3), Decision::Seal);
     assert_eq!(tracker.decide(&step, 2, &all, 3 * S), Decision::SwitchEpoch);
@@ -78,7 +78,7 @@ fn the_epoch_switches_only_when_sealed_partitions_are_fully_copied() {
 }
 
 #[test]
-fn a_copy_from_an_unsealed_home_does_not_count() {
+fn a_copy_from_an_unsealed_replica_does_not_count() {
     let (mut tracker, step) = (StepTracker::default(), step());
     fills(&mut tracker, &[1, 2, 3], &[1, 2, 3]);
     seals(&mut tracker, &[1]);
@@ -102,7 +102,7 @@ fn reports_of_another_version_say_nothing() {
 }
 
 #[test]
-fn homes_that_are_sealed_for_too_long_serve_again_and_the_step_is_tried_later() {
+fn replicas_that_are_sealed_for_too_long_serve_again_and_the_step_is_tried_later() {
     let (mut tracker, step) = (StepTracker::default(), step());
     let all = alive(&[1, 2, 3, 4]);
     fills(&mut tracker, &[1, 2, 3], &[]);
@@ -119,7 +119,7 @@ fn homes_that_are_sealed_for_too_long_serve_again_and_the_step_is_tried_later() 
 }
 
 #[test]
-fn a_home_that_is_lost_is_not_waited_for() {
+fn a_replica_that_is_lost_is_not_waited_for() {
     let mut step = step();
     step.affected[0].sources = nodes(&[1, 2]);
     let mut tracker = StepTracker::default();
@@ -135,7 +135,7 @@ fn lacks(tracker: &mut StepTracker, id: u128) {
 }
 
 #[test]
-fn a_home_that_is_not_complete_is_not_counted() {
+fn a_replica_that_is_not_complete_is_not_counted() {
     let (mut tracker, step) = (StepTracker::default(), step());
     // Two of three are enough, and two are complete.
     fills(&mut tracker, &[1, 2, 3], &[]);
@@ -164,7 +164,7 @@ fn a_home_that_is_not_complete_is_not_counted() {
 }
 
 #[test]
-fn two_lost_homes_of_three_are_too_many_unless_a_loss_is_accepted() {
+fn two_lost_replicas_of_three_are_too_many_unless_a_loss_is_accepted() {
     let (mut tracker, mut step) = (StepTracker::default(), step());
     step.affected[0].sources = nodes(&[1]);
     fills(&mut tracker, &[1], &[1]);
@@ -176,9 +176,9 @@ fn two_lost_homes_of_three_are_too_many_unless_a_loss_is_accepted() {
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 4]), S), Decision::SwitchEpoch);
 }
 
-/// If R or W is 1, everything is needed from all homes. But one home that is down for good may be replaced.
+/// If R or W is 1, everything is needed from all replicas. But one replica that is down for good may be replaced.
 #[test]
-fn one_lost_home_is_allowed_and_a_second_only_where_enough_are_left() {
+fn one_lost_replica_is_allowed_and_a_second_only_where_enough_are_left() {
     let cases = [
         (2, 3, 0, 2),
         (2, 3, 1, 2),
@@ -189,11 +189,11 @@ fn one_lost_home_is_allowed_and_a_second_only_where_enough_are_left() {
         (5, 5, 2, 4),
         (1, 1, 1, 1),
     ];
-    for (needed, homes, lost, wanted) in cases {
+    for (needed, replicas, lost, wanted) in cases {
         assert_eq!(
-            dynamo_maintenance::topology::step::sources_needed(needed, homes, lost),
+            dynamo_maintenance::topology::step::sources_needed(needed, replicas, lost),
             wanted,
-            "{needed} of {homes}, {lost} lost"
+            "{needed} of {replicas}, {lost} lost"
         );
     }
 }
@@ -257,7 +257,7 @@ fn only_repeated_copy_failures_are_reported() {
 }
 
 #[test]
-fn an_emptied_home_refills_from_enough_complete_homes_or_from_all() {
+fn an_emptied_home_refills_from_enough_complete_replicas_or_from_all() {
     let ended = |complete| Ended::Complete { sealed: false, whole: complete, equal: true };
     let others = || [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
     // Of N = 5, three are needed: a write with W = 3 reached one of any three.

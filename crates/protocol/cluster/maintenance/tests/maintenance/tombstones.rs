@@ -1,5 +1,5 @@
 //! Tombstones are collected in the end, whatever happened before, and what was collected never comes back. The world
-//! checks that for each state that any home accepts.
+//! checks that for each state that any replica accepts.
 
 use dynamo_test_long::long;
 

@@ -63,7 +63,7 @@ const BARRIER: Barrier = Barrier { epoch: 4, number: 2 };
 
 proptest! {
     #[test]
-    fn agreement_is_told_when_all_homes_have_announced_the_same_and_not_before(
+    fn agreement_is_told_when_all_replicas_have_announced_the_same_and_not_before(
         announced in collection::vec((0u128..5, 0u64..2, prop_oneof![9 => Just(2u64), 1 => Just(1)]), 0..12),
     ) {
         let mut agreement = Agreement::new(BARRIER, [1, 2, 3, 2]);
@@ -73,10 +73,10 @@ proptest! {
             if number == BARRIER.number {
                 sums[node as usize].push(sum);
             }
-            let homes = || sums[1..=3].iter();
-            let expected = match homes().flatten().min() {
-                Some(least) if homes().flatten().any(|sum| sum != least) => Verdict::Differing,
-                Some(&sum) if homes().all(|sums| !sums.is_empty()) => Verdict::Equal(sum),
+            let replicas = || sums[1..=3].iter();
+            let expected = match replicas().flatten().min() {
+                Some(least) if replicas().flatten().any(|sum| sum != least) => Verdict::Differing,
+                Some(&sum) if replicas().all(|sums| !sums.is_empty()) => Verdict::Equal(sum),
                 _ => Verdict::Waiting,
             };
             prop_assert_eq!(agreement.verdict(), expected);
@@ -97,7 +97,7 @@ fn a_replica_that_was_lost_meanwhile_spoils_the_attempt() {
 }
 
 #[test]
-fn announcements_of_another_epoch_do_not_count_and_no_homes_never_agree() {
+fn announcements_of_another_epoch_do_not_count_and_no_replicas_never_agree() {
     let mut agreement = Agreement::new(BARRIER, [1]);
     agreement.announce(1, Barrier { epoch: 5, ..BARRIER }, 7);
     assert_eq!(agreement.verdict(), Verdict::Waiting);

@@ -47,15 +47,15 @@ impl<'a> Board<'a> {
 
     /// The same, if all of `gifts` were given.
     pub fn skips_if(&self, token: usize, gifts: &[(usize, u16)]) -> usize {
-        let (tokens, homes) = (self.owners.len(), self.shape.homes);
+        let (tokens, replicas) = (self.owners.len(), self.shape.replicas);
         let mut around = [VACANT; AROUND];
-        let around = &mut around[..2 * homes - 1];
-        let mut at = (token + tokens - (homes - 1)) % tokens;
+        let around = &mut around[..2 * replicas - 1];
+        let mut at = (token + tokens - (replicas - 1)) % tokens;
         for owner in around.iter_mut() {
             *owner = gifts.iter().find(|(gift, _)| *gift == at).map_or(self.owners[at], |(_, to)| *to);
             at = if at + 1 == tokens { 0 } else { at + 1 };
         }
-        around.windows(homes).filter(|window| self.shape.skips(window)).count()
+        around.windows(replicas).filter(|window| self.shape.skips(window)).count()
     }
 
     /// Gives a token away.

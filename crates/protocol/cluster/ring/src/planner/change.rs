@@ -62,10 +62,10 @@ impl Change {
         current.owners().iter().map(|owner| self.stays[usize::from(*owner)]).collect()
     }
 
-    /// By partition: its homes, the same number for each partition. A home is an index among the wanted members, or
-    /// [`VACANT`].
-    pub fn homes(&self, current: &Ring) -> Vec<u16> {
-        let lists = current.partitions().iter().map(|partition| &current.walk_ids(partition)[..current.homes()]);
+    /// By partition: its replicas, the same number for each partition. A replica is an index among the wanted members,
+    /// or [`VACANT`].
+    pub fn replicas(&self, current: &Ring) -> Vec<u16> {
+        let lists = current.partitions().iter().map(|partition| &current.walk_ids(partition)[..current.replicas()]);
         lists.flatten().map(|node| self.same[usize::from(*node)]).collect()
     }
 
@@ -89,7 +89,7 @@ impl Change {
 pub fn held(ring: &Ring) -> Vec<usize> {
     let mut held = vec![0; ring.members().len()];
     for partition in ring.partitions().iter() {
-        ring.walk_ids(partition)[..ring.homes()].iter().for_each(|node| held[usize::from(*node)] += 1);
+        ring.walk_ids(partition)[..ring.replicas()].iter().for_each(|node| held[usize::from(*node)] += 1);
     }
     held
 }

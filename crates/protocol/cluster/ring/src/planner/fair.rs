@@ -25,17 +25,17 @@ pub struct Fair {
 impl Fair {
     /// The fair shares for a ring of this shape.
     pub fn of(shape: &Shape) -> Self {
-        let (tokens, homes) = (shape.tokens as f64, shape.homes as f64);
+        let (tokens, replicas) = (shape.tokens as f64, shape.replicas as f64);
         let vessels = shape.zones.iter().enumerate().map(|(zone, nodes)| {
             let brim = shape.places(zone) * tokens;
             let weight = nodes.iter().map(|node| f64::from(shape.weight[usize::from(*node)])).sum();
-            Vessel { weight, floor: (nodes.len() as f64 * homes).min(brim), brim }
+            Vessel { weight, floor: (nodes.len() as f64 * replicas).min(brim), brim }
         });
-        let zones = fill(&vessels.collect::<Vec<_>>(), tokens * homes);
+        let zones = fill(&vessels.collect::<Vec<_>>(), tokens * replicas);
         let mut nodes = vec![0.0; shape.nodes()];
         for (zone, share) in zones.iter().enumerate() {
             let inside = &shape.zones[zone];
-            let (floor, brim) = (homes.min(share / inside.len() as f64), share / shape.apart(zone) as f64);
+            let (floor, brim) = (replicas.min(share / inside.len() as f64), share / shape.apart(zone) as f64);
             let vessel = |node: &u16| Vessel { weight: f64::from(shape.weight[usize::from(*node)]), floor, brim };
             let shares = fill(&inside.iter().map(vessel).collect::<Vec<_>>(), *share);
             for (node, share) in inside.iter().zip(shares) {

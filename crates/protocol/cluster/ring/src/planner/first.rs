@@ -11,10 +11,10 @@ use super::{deal::deal, shape::Shape};
 pub fn first(shape: &Shape, targets: &[usize]) -> Vec<u16> {
     let of = |node: &u16| targets[usize::from(*node)];
     let by_zone: Vec<usize> = shape.zones.iter().map(|nodes| nodes.iter().map(of).sum()).collect();
-    let one_each = shape.rounds == 1 && shape.zones.len() == shape.homes;
+    let one_each = shape.rounds == 1 && shape.zones.len() == shape.replicas;
     let zones = if shape.rounds == 0 || one_each {
         let seeds: Vec<u64> = shape.zones.iter().map(|nodes| shape.seed[usize::from(nodes[0])]).collect();
-        deal(&by_zone, &seeds, shape.homes, shape.zoned)
+        deal(&by_zone, &seeds, shape.replicas, shape.zoned)
     } else {
         in_turn(shape, by_zone)
     };
@@ -54,10 +54,10 @@ fn turn(shape: &Shape) -> Vec<Option<usize>> {
     let fixed: Vec<usize> = (0..shape.rounds).flat_map(small).collect();
     let mut given = fixed.iter();
     let place = |place: usize| {
-        let due = fixed.len() * (place + 1) > (fixed.len() - given.len()) * shape.homes;
+        let due = fixed.len() * (place + 1) > (fixed.len() - given.len()) * shape.replicas;
         if due { given.next().copied() } else { None }
     };
-    (0..shape.homes).map(place).collect()
+    (0..shape.replicas).map(place).collect()
 }
 
 /// Deals each zone's tokens to its nodes.

@@ -52,14 +52,14 @@ impl Receiver {
         let shape = board.shape;
         match self {
             Receiver::Zone(zone) => {
-                let many = shape.zoned || board.tokens_of(zone) * (2 * shape.homes - 1) >= shape.tokens;
-                many.then_some(shape.homes)
+                let many = shape.zoned || board.tokens_of(zone) * (2 * shape.replicas - 1) >= shape.tokens;
+                many.then_some(shape.replicas)
             }
             Receiver::Node(node) => {
                 let (zone, own) = (shape.zone_of(node), board.owners.iter().filter(|owner| **owner == node).count());
                 let (apart, places) = (shape.apart(zone) as f64, shape.places(zone));
-                let many = (own as i64 + self.due(board)) as f64 * (2.0 * apart - 1.0) * shape.homes as f64;
-                let stride = (apart * shape.homes as f64 / places).round() as usize;
+                let many = (own as i64 + self.due(board)) as f64 * (2.0 * apart - 1.0) * shape.replicas as f64;
+                let stride = (apart * shape.replicas as f64 / places).round() as usize;
                 (many >= shape.tokens as f64 * places).then_some(stride)
             }
         }

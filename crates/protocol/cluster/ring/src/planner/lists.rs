@@ -1,4 +1,4 @@
-//! Every partition's homes, kept up to date while tokens change owners.
+//! Every partition's replicas, kept up to date while tokens change owners.
 
 use super::{shape::VACANT, walker::Walker};
 use crate::position::Partition;
@@ -6,7 +6,7 @@ use crate::position::Partition;
 /// The preference lists, as sets.
 pub struct Lists<'a> {
     zones: &'a [u16],
-    /// The most homes of a partition.
+    /// The most replicas of a partition.
     pub n: usize,
     /// By token: its owner.
     pub owners: Vec<u16>,
@@ -15,8 +15,8 @@ pub struct Lists<'a> {
     /// Whether nodes without a token count, as if they were about to get one.
     all: bool,
     walker: Walker<'a>,
-    /// By partition: its homes, filled up with [`VACANT`] to `n`.
-    homes: Vec<u16>,
+    /// By partition: its replicas, filled up with [`VACANT`] to `n`.
+    replicas: Vec<u16>,
     /// By partition: how many tokens its walk looks at.
     looked: Vec<u32>,
 }
@@ -26,20 +26,23 @@ pub struct Replaced {
     token: usize,
     owner: u16,
     walks: Vec<(usize, u32)>,
-    homes: Vec<u16>,
+    replicas: Vec<u16>,
 }
 
 impl Replaced {
-    /// The partitions, each with its former homes and whether its walk skipped a token.
+    /// The partitions, each with its former replicas and whether its walk skipped a token.
     pub fn walks(&self, n: usize) -> impl Iterator<Item = (usize, &[u16], bool)> {
-        let homes = self.homes.chunks_exact(n);
-        self.walks.iter().zip(homes).map(|((partition, looked), homes)| (*partition, homes, skips(homes, *looked)))
+        let replicas = self.replicas.chunks_exact(n);
+        self.walks
+            .iter()
+            .zip(replicas)
+            .map(|((partition, looked), replicas)| (*partition, replicas, skips(replicas, *looked)))
     }
 }
 
-/// A walk that looks at more tokens than it finds homes has skipped one.
-fn skips(homes: &[u16], looked: u32) -> bool {
-    looked as usize > homes.iter().filter(|home| **home != VACANT).count()
+/// A walk that looks at more tokens than it finds replicas has skipped one.
+fn skips(replicas: &[u16], looked: u32) -> bool {
+    looked as usize > replicas.iter().filter(|replica| **replica != VACANT).count()
 }
 
 impl<'a> Lists<'a> {
@@ -49,15 +52,15 @@ impl<'a> Lists<'a> {
         let mut owned = vec![0; zones.len()];
         owners.iter().for_each(|owner| owned[usize::from(*owner)] += 1);
         let walker = Walker::new(zones, |node| all || owned[node] > 0, n);
-        let (homes, looked) = (vec![VACANT; owners.len() * n], vec![0; owners.len()]);
-        let mut lists = Self { zones, n, owners, owned, all, walker, homes, looked };
+        let (replicas, looked) = (vec![VACANT; owners.len() * n], vec![0; owners.len()]);
+        let mut lists = Self { zones, n, owners, owned, all, walker, replicas, looked };
         (0..lists.owners.len()).for_each(|partition| lists.walk(partition));
         lists
     }
 
-    /// A partition's homes, in no particular order, filled up with [`VACANT`].
+    /// A partition's replicas, in no particular order, filled up with [`VACANT`].
     pub fn of(&self, partition: usize) -> &[u16] {
-        &self.homes[partition * self.n..][..self.n]
+        &self.replicas[partition * self.n..][..self.n]
     }
 
     /// Whether a partition's walk skips a token.
@@ -69,14 +72,14 @@ impl<'a> Lists<'a> {
         let mut found = Vec::with_capacity(self.n);
         self.looked[partition] = self.walker.walk(&self.owners, Partition(partition as u16), &mut found) as u32;
         found.resize(self.n, VACANT);
-        self.homes[partition * self.n..][..self.n].copy_from_slice(&found);
+        self.replicas[partition * self.n..][..self.n].copy_from_slice(&found);
     }
 
     /// Gives a token away, and returns what that replaced.
     pub fn give(&mut self, token: usize, to: u16) -> Replaced {
         let tokens = self.owners.len();
         let owner = std::mem::replace(&mut self.owners[token], to);
-        let mut replaced = Replaced { token, owner, walks: vec![], homes: vec![] };
+        let mut replaced = Replaced { token, owner, walks: vec![], replicas: vec![] };
         let others = self.count(owner, to) && !self.all;
         if others {
             // The set of nodes with a token has changed. That may change what every walk looks for.
@@ -90,7 +93,7 @@ impl<'a> Lists<'a> {
                 break;
             }
             replaced.walks.push((partition, self.looked[partition]));
-            replaced.homes.extend_from_slice(&self.homes[partition * self.n..][..self.n]);
+            replaced.replicas.extend_from_slice(&self.replicas[partition * self.n..][..self.n]);
             self.walk(partition);
         }
         replaced
@@ -100,9 +103,9 @@ impl<'a> Lists<'a> {
     pub fn undo(&mut self, replaced: &Replaced) {
         self.count(self.owners[replaced.token], replaced.owner);
         self.owners[replaced.token] = replaced.owner;
-        for ((partition, looked), homes) in replaced.walks.iter().zip(replaced.homes.chunks_exact(self.n)) {
+        for ((partition, looked), replicas) in replaced.walks.iter().zip(replaced.replicas.chunks_exact(self.n)) {
             self.looked[*partition] = *looked;
-            self.homes[partition * self.n..][..self.n].copy_from_slice(homes);
+            self.replicas[partition * self.n..][..self.n].copy_from_slice(replicas);
         }
     }
 

@@ -78,7 +78,7 @@ pub struct Plan {
     pub nodes: Vec<NodeChange>,
     /// Every zone that is in the ring before or after, by name.
     pub zones: Vec<ZoneChange>,
-    /// Partitions whose walk skips a token before the change, so that their homes are not the owners of the next
+    /// Partitions whose walk skips a token before the change, so that their replicas are not the owners of the next
     /// tokens.
     pub skips_before: usize,
     /// The same after.
@@ -91,11 +91,12 @@ impl Plan {
         let change = Change::new(current, &members);
         let after = Ring::from_parts(current.epoch() + 1, current.partitions(), current.n(), members, owners)
             .expect("a walk has all the nodes and zones there are");
-        let same = change.homes(current);
-        let before = |partition: Partition| &same[usize::from(partition.0) * current.homes()..][..current.homes()];
+        let same = change.replicas(current);
+        let before =
+            |partition: Partition| &same[usize::from(partition.0) * current.replicas()..][..current.replicas()];
         let gained = |partition| {
-            let homes = after.walk_ids(partition)[..after.homes()].iter();
-            homes.filter(|node| !before(partition).contains(node)).count()
+            let replicas = after.walk_ids(partition)[..after.replicas()].iter();
+            replicas.filter(|node| !before(partition).contains(node)).count()
         };
         let moved = current.partitions().iter().map(|partition| {
             let (from, to) = (current.owner(partition).id, after.owner(partition).id);

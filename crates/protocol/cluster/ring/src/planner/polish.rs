@@ -3,7 +3,7 @@
 //! walks that skip, as far as the budget of moved replicas allows.
 
 use super::{
-    homes::{Cost, Gifts, Homes},
+    placement::{Cost, Gifts, Placement},
     shape::mix,
 };
 
@@ -21,63 +21,63 @@ const RESTS: usize = 12;
 const MENDED: usize = 400;
 
 /// Brings nodes within their bounds.
-pub fn balance(homes: &mut Homes) {
-    descend(homes);
-    if homes.cost.fair() {
+pub fn balance(placement: &mut Placement) {
+    descend(placement);
+    if placement.cost.fair() {
         return;
     }
     // No single step lowers the cost any more, so the search accepts worse ones. A token that just moved is locked for
     // a while, or the next step would move it back.
-    let mut best: (Cost, Vec<u16>) = (homes.cost, homes.owners().to_vec());
+    let mut best: (Cost, Vec<u16>) = (placement.cost, placement.owners().to_vec());
     let mut resting: Vec<usize> = Vec::new();
     for _ in 0..DETOURS {
-        let Some(worst) = worst(homes, &[]) else { break };
-        let mut candidates = single(homes, worst);
-        candidates.extend(exchanges(homes, worst));
+        let Some(worst) = worst(placement, &[]) else { break };
+        let mut candidates = single(placement, worst);
+        candidates.extend(exchanges(placement, worst));
         candidates.retain(|gifts| gifts.iter().all(|(token, _)| !resting.contains(token)));
-        let Some((_, gifts)) = cheapest(homes, candidates) else { break };
-        homes.give_all(&gifts);
+        let Some((_, gifts)) = cheapest(placement, candidates) else { break };
+        placement.give_all(&gifts);
         resting.extend(gifts.iter().map(|(token, _)| *token));
         resting.drain(..resting.len().saturating_sub(RESTS));
-        if worth(homes.cost) < worth(best.0) {
-            best = (homes.cost, homes.owners().to_vec());
+        if worth(placement.cost) < worth(best.0) {
+            best = (placement.cost, placement.owners().to_vec());
         }
     }
     for token in 0..best.1.len() {
-        if homes.owners()[token] != best.1[token] {
-            homes.give(token, best.1[token]);
+        if placement.owners()[token] != best.1[token] {
+            placement.give(token, best.1[token]);
         }
     }
 }
 
-fn descend(homes: &mut Homes) {
+fn descend(placement: &mut Placement) {
     let mut hopeless = Vec::new();
-    for _ in 0..8 * homes.shape.nodes() + 64 {
-        let Some(worst) = worst(homes, &hopeless) else { return };
-        let least = worth(homes.cost) - 1e-3;
+    for _ in 0..8 * placement.shape.nodes() + 64 {
+        let Some(worst) = worst(placement, &hopeless) else { return };
+        let least = worth(placement.cost) - 1e-3;
         let better = |best: &(f64, Gifts)| best.0 < least;
-        let one = cheapest(homes, single(homes, worst)).filter(better);
-        match one.or_else(|| cheapest(homes, exchanges(homes, worst)).filter(better)) {
-            Some((_, gifts)) => homes.give_all(&gifts),
+        let one = cheapest(placement, single(placement, worst)).filter(better);
+        match one.or_else(|| cheapest(placement, exchanges(placement, worst)).filter(better)) {
+            Some((_, gifts)) => placement.give_all(&gifts),
             None => hopeless.push(worst),
         }
     }
 }
 
 /// The node that is furthest outside of its bounds.
-fn worst(homes: &Homes, except: &[usize]) -> Option<usize> {
-    let out = (0..homes.shape.nodes()).filter(|node| homes.excess(*node) > 1e-6 && !except.contains(node));
-    out.max_by(|one, other| homes.excess(*one).total_cmp(&homes.excess(*other)).then(other.cmp(one)))
+fn worst(placement: &Placement, except: &[usize]) -> Option<usize> {
+    let out = (0..placement.shape.nodes()).filter(|node| placement.excess(*node) > 1e-6 && !except.contains(node));
+    out.max_by(|one, other| placement.excess(*one).total_cmp(&placement.excess(*other)).then(other.cmp(one)))
 }
 
 fn worth(cost: Cost) -> f64 {
     cost.excess * 1e4 + cost.gained as f64 + cost.skips as f64 * 0.5
 }
 
-fn cheapest(homes: &mut Homes, candidates: Vec<Gifts>) -> Option<(f64, Gifts)> {
+fn cheapest(placement: &mut Placement, candidates: Vec<Gifts>) -> Option<(f64, Gifts)> {
     let mut best: Option<(f64, Gifts)> = None;
     for gifts in candidates {
-        let worth = worth(homes.cost_of(&gifts));
+        let worth = worth(placement.cost_of(&gifts));
         if best.as_ref().is_none_or(|best| worth < best.0) {
             best = Some((worth, gifts));
         }
@@ -86,52 +86,53 @@ fn cheapest(homes: &mut Homes, candidates: Vec<Gifts>) -> Option<(f64, Gifts)> {
 }
 
 /// Nodes by how far they are above their fair share, the lowest first.
-fn by_share(homes: &Homes, mut nodes: Vec<u16>) -> Vec<u16> {
-    let off = |node: u16| homes.off(usize::from(node));
+fn by_share(placement: &Placement, mut nodes: Vec<u16>) -> Vec<u16> {
+    let off = |node: u16| placement.off(usize::from(node));
     nodes.sort_by(|one, other| off(*one).total_cmp(&off(*other)).then(one.cmp(other)));
     nodes
 }
 
 /// The nodes with which a node may trade: those furthest off their share in the opposite direction, in its own zone and
 /// in others.
-fn partners(homes: &Homes, node: usize) -> Vec<u16> {
+fn partners(placement: &Placement, node: usize) -> Vec<u16> {
     let mut others =
-        by_share(homes, (0..homes.shape.nodes() as u16).filter(|other| usize::from(*other) != node).collect());
-    if homes.off(node) < 0.0 {
+        by_share(placement, (0..placement.shape.nodes() as u16).filter(|other| usize::from(*other) != node).collect());
+    if placement.off(node) < 0.0 {
         others.reverse();
     }
-    let zone = |other: &u16| homes.shape.zone[usize::from(*other)] == homes.shape.zone[node];
+    let zone = |other: &u16| placement.shape.zone[usize::from(*other)] == placement.shape.zone[node];
     let (inside, outside): (Vec<u16>, Vec<u16>) = others.into_iter().partition(zone);
     inside.into_iter().take(PARTNERS).chain(outside.into_iter().take(PARTNERS)).collect()
 }
 
 /// Some of a node's tokens.
-fn tokens(homes: &Homes, node: u16) -> Vec<usize> {
-    let mut tokens: Vec<usize> = (0..homes.shape.tokens).filter(|token| homes.owners()[*token] == node).collect();
-    tokens.sort_by_key(|token| mix(*token as u64 ^ homes.shape.seed[usize::from(node)]));
+fn tokens(placement: &Placement, node: u16) -> Vec<usize> {
+    let mut tokens: Vec<usize> =
+        (0..placement.shape.tokens).filter(|token| placement.owners()[*token] == node).collect();
+    tokens.sort_by_key(|token| mix(*token as u64 ^ placement.shape.seed[usize::from(node)]));
     tokens.truncate(TOKENS);
     tokens
 }
 
 /// Gifts of one token from or to a node.
-fn single(homes: &Homes, node: usize) -> Vec<Gifts> {
-    let over = homes.off(node) > 0.0;
+fn single(placement: &Placement, node: usize) -> Vec<Gifts> {
+    let over = placement.off(node) > 0.0;
     let mut gifts = Vec::new();
-    for partner in partners(homes, node) {
+    for partner in partners(placement, node) {
         let (from, to) = if over { (node as u16, partner) } else { (partner, node as u16) };
-        if homes.owned(from) > 1 {
-            gifts.extend(tokens(homes, from).into_iter().map(|token| vec![(token, to)]));
+        if placement.owned(from) > 1 {
+            gifts.extend(tokens(placement, from).into_iter().map(|token| vec![(token, to)]));
         }
     }
     gifts
 }
 
 /// Exchanges of one token between a node and another.
-fn exchanges(homes: &Homes, node: usize) -> Vec<Gifts> {
-    let mine = tokens(homes, node as u16);
+fn exchanges(placement: &Placement, node: usize) -> Vec<Gifts> {
+    let mine = tokens(placement, node as u16);
     let mut gifts = Vec::new();
-    for partner in partners(homes, node) {
-        let theirs = tokens(homes, partner);
+    for partner in partners(placement, node) {
+        let theirs = tokens(placement, partner);
         for one in mine.iter().take(EXCHANGED) {
             gifts.extend(theirs.iter().take(EXCHANGED).map(|other| vec![(*other, node as u16), (*one, partner)]));
         }
@@ -141,18 +142,18 @@ fn exchanges(homes: &Homes, node: usize) -> Vec<Gifts> {
 
 /// Reduces the number of walks that skip. At most `budget` replicas move in all, and no node gets further outside of
 /// its bounds.
-pub fn mend(homes: &mut Homes, budget: usize) {
+pub fn mend(placement: &mut Placement, budget: usize) {
     let (mut looked, mut partition) = (0, 0);
-    while partition < homes.shape.tokens && looked < MENDED {
-        if !homes.skips(partition) {
+    while partition < placement.shape.tokens && looked < MENDED {
+        if !placement.skips(partition) {
             partition += 1;
             continue;
         }
         looked += 1;
-        let before = homes.cost;
+        let before = placement.cost;
         let mut best: Option<(Cost, Gifts)> = None;
-        for gifts in mends(homes, partition) {
-            let cost = homes.cost_of(&gifts);
+        for gifts in mends(placement, partition) {
+            let cost = placement.cost_of(&gifts);
             let may = cost.gained <= budget.max(before.gained) && (cost.fair() || cost.excess <= before.excess);
             let rank = |cost: &Cost| (cost.skips, cost.gained);
             if may && cost.skips < before.skips && best.as_ref().is_none_or(|(best, _)| rank(&cost) < rank(best)) {
@@ -160,7 +161,7 @@ pub fn mend(homes: &mut Homes, budget: usize) {
             }
         }
         match best {
-            Some((_, gifts)) => homes.give_all(&gifts),
+            Some((_, gifts)) => placement.give_all(&gifts),
             None => partition += 1,
         }
     }
@@ -168,15 +169,15 @@ pub fn mend(homes: &mut Homes, budget: usize) {
 
 /// Changes that may keep a walk from skipping. A token near the walk's start goes to a node that has too little, or is
 /// exchanged for another.
-fn mends(homes: &Homes, partition: usize) -> Vec<Gifts> {
-    let (tokens, reach) = (homes.shape.tokens, homes.shape.homes);
-    let owner = |token: usize| homes.owners()[token];
-    let poorest = homes.shape.zones.iter().map(|nodes| by_share(homes, nodes.clone())[0]).collect();
-    let mut poorest = by_share(homes, poorest);
+fn mends(placement: &Placement, partition: usize) -> Vec<Gifts> {
+    let (tokens, reach) = (placement.shape.tokens, placement.shape.replicas);
+    let owner = |token: usize| placement.owners()[token];
+    let poorest = placement.shape.zones.iter().map(|nodes| by_share(placement, nodes.clone())[0]).collect();
+    let mut poorest = by_share(placement, poorest);
     poorest.truncate(PARTNERS + 2);
     let mut gifts = Vec::new();
     for token in (0..=reach).map(|step| (partition + step) % tokens) {
-        if homes.owned(owner(token)) > 1 {
+        if placement.owned(owner(token)) > 1 {
             let others = poorest.iter().filter(|to| **to != owner(token));
             gifts.extend(others.map(|to| vec![(token, *to)]));
         }

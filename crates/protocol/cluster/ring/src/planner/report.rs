@@ -14,7 +14,7 @@ use crate::{
 /// A replica that moves: one node leaves a partition's preference list and another takes its place.
 ///
 /// Which leaving node is paired with which new one follows from their order in the lists. This only serves to count: a
-/// new home copies from any node that has the replica (§4.9).
+/// new replica copies from any node that has the replica (§4.9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaMoved {
     /// The replica's partition.
@@ -68,8 +68,8 @@ impl Plan {
 
 fn replicas(before: &Ring, after: &Ring) -> Vec<ReplicaMoved> {
     let ids = |ring: &Ring, other: &Ring, partition: Partition| {
-        let gone = ring.walk(partition).take(ring.homes()).map(|member: &Member| member.id);
-        gone.filter(|id| !other.is_home(partition, *id)).collect::<Vec<_>>()
+        let gone = ring.walk(partition).take(ring.replicas()).map(|member: &Member| member.id);
+        gone.filter(|id| !other.is_replica(partition, *id)).collect::<Vec<_>>()
     };
     let moved = |partition: Partition| {
         let (from, to) = (ids(before, after, partition), ids(after, before, partition));

@@ -1,6 +1,6 @@
 //! How many nodes of each zone a preference list takes. This depends only on the members, N and Q.
 //!
-//! A walk goes in rounds that take one node of each zone (§4.3). So of N homes a zone provides one for each whole
+//! A walk goes in rounds that take one node of each zone (§4.3). So of N replicas a zone provides one for each whole
 //! round, and perhaps one more in the last. If the owners of N neighbouring tokens are such a set, the walk takes each
 //! token as it comes. If not, it skips one. [`Shape::skips`] tests this.
 
@@ -13,8 +13,8 @@ pub const VACANT: u16 = u16::MAX;
 pub struct Shape {
     /// Q.
     pub tokens: usize,
-    /// Homes of each partition: N, or the number of nodes if that is less.
-    pub homes: usize,
+    /// Replicas of each partition: N, or the number of nodes if that is less.
+    pub replicas: usize,
     /// By node: its zone, numbered in the order of the zones' names. If there is only one zone, each node counts as a
     /// zone of its own.
     pub zone: Vec<u16>,
@@ -26,9 +26,9 @@ pub struct Shape {
     pub seed: Vec<u64>,
     /// By zone: its nodes.
     pub zones: Vec<Vec<u16>>,
-    /// How many rounds every walk completes before it has its homes.
+    /// How many rounds every walk completes before it has its replicas.
     pub rounds: usize,
-    /// How many homes are found in the round after these.
+    /// How many replicas are found in the round after these.
     pub extra: usize,
 }
 
@@ -45,13 +45,13 @@ impl Shape {
         for (node, zone) in (0..).zip(&zone) {
             zones[usize::from(*zone)].push(node);
         }
-        let homes = members.len().min(n.into());
+        let replicas = members.len().min(n.into());
         let in_rounds = |rounds: usize| zones.iter().map(|nodes: &Vec<u16>| nodes.len().min(rounds)).sum::<usize>();
-        let rounds = (0..=homes).rev().find(|rounds| in_rounds(*rounds) <= homes).unwrap_or(0);
-        let extra = homes - in_rounds(rounds);
+        let rounds = (0..=replicas).rev().find(|rounds| in_rounds(*rounds) <= replicas).unwrap_or(0);
+        let extra = replicas - in_rounds(rounds);
         let weight = members.iter().map(|member| member.weight).collect();
         let seed = members.iter().map(|member| mix(member.id.0 as u64 ^ mix((member.id.0 >> 64) as u64))).collect();
-        Self { tokens: partitions.get() as usize, homes, zone, zoned, weight, seed, zones, rounds, extra }
+        Self { tokens: partitions.get() as usize, replicas, zone, zoned, weight, seed, zones, rounds, extra }
     }
 
     /// How many nodes.
@@ -64,9 +64,9 @@ impl Shape {
         usize::from(self.zone[usize::from(node)])
     }
 
-    /// The most homes that a zone can have of one partition, on average over all partitions, if every zone had as many
-    /// as it can. This is 1 with enough zones. With fewer it is N divided by the number of zones, but no more than the
-    /// zone has nodes.
+    /// The most replicas that a zone can have of one partition, on average over all partitions, if every zone had as
+    /// many as it can. This is 1 with enough zones. With fewer it is N divided by the number of zones, but no more than
+    /// the zone has nodes.
     pub fn places(&self, zone: usize) -> f64 {
         let nodes = self.zones[zone].len();
         if self.rounds == 0 || nodes <= self.rounds {
@@ -82,7 +82,7 @@ impl Shape {
     }
 
     /// Whether the walk that begins at the first of these tokens skips one of them. `window` has as many tokens as
-    /// there are homes. Vacant tokens count as fitting.
+    /// there are replicas. Vacant tokens count as fitting.
     pub fn skips(&self, window: &[u16]) -> bool {
         let mut extra = self.extra;
         window.iter().enumerate().any(|(met, owner)| {

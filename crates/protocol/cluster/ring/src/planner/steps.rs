@@ -105,7 +105,7 @@ struct Crowd {
     /// By token.
     owners_before: Vec<u16>,
     n: usize,
-    /// By partition, `n` each: its homes in the current ring.
+    /// By partition, `n` each: its replicas in the current ring.
     before: Vec<u16>,
 }
 
@@ -124,8 +124,8 @@ impl Crowd {
         let index: Vec<u16> = plan.current.members().iter().map(|member| crowd.index(member.id)).collect();
         crowd.owners_before = plan.current.owners().iter().map(|owner| index[usize::from(*owner)]).collect();
         for partition in plan.current.partitions().iter() {
-            let homes = &plan.current.walk_ids(partition)[..plan.current.homes()];
-            crowd.before.extend(homes.iter().map(|node| index[usize::from(*node)]));
+            let replicas = &plan.current.walk_ids(partition)[..plan.current.replicas()];
+            crowd.before.extend(replicas.iter().map(|node| index[usize::from(*node)]));
             crowd.before.resize((usize::from(partition.0) + 1) * n, VACANT);
         }
         crowd
@@ -144,9 +144,9 @@ impl Crowd {
 /// The tokens that have changed owners so far.
 struct Sweep<'a> {
     lists: Lists<'a>,
-    /// By partition: its homes when the plan is done.
+    /// By partition: its replicas when the plan is done.
     after: Vec<u16>,
-    /// By partition: its homes after the last step.
+    /// By partition: its replicas after the last step.
     ended: Vec<u16>,
     /// Replicas gained since the last step.
     gained: usize,
@@ -189,13 +189,13 @@ impl<'a> Sweep<'a> {
 
     fn give(&mut self, crowd: &Crowd, moved: Moved) {
         let replaced = self.lists.give(usize::from(moved.partition.0), crowd.index(moved.to));
-        for (partition, homes, _) in replaced.walks(crowd.n) {
+        for (partition, replicas, _) in replaced.walks(crowd.n) {
             let at = partition * crowd.n..(partition + 1) * crowd.n;
             let now = self.lists.of(partition);
             self.gained = self.gained + more(now, &self.ended[at.clone()], crowd.n)
-                - more(homes, &self.ended[at.clone()], crowd.n);
+                - more(replicas, &self.ended[at.clone()], crowd.n);
             self.lacking =
-                self.lacking + more(&self.after[at.clone()], now, crowd.n) - more(&self.after[at], homes, crowd.n);
+                self.lacking + more(&self.after[at.clone()], now, crowd.n) - more(&self.after[at], replicas, crowd.n);
         }
         let owning = self.lists.owned.iter().filter(|tokens| **tokens > 0).count();
         self.standing = (owning, crowd.zones_of(&self.lists.owned));

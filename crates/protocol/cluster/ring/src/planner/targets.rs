@@ -24,9 +24,9 @@ pub struct Before<'a> {
 
 /// By node: tokens to gain, or to lose if negative. They add up to the vacant ones.
 pub fn targets(shape: &Shape, fair: &Fair, before: &Before) -> Vec<i64> {
-    let homes = shape.homes as f64;
+    let replicas = shape.replicas as f64;
     let quota = |node: usize| {
-        let due = (fair.nodes[node] - before.held[node] as f64) / homes;
+        let due = (fair.nodes[node] - before.held[node] as f64) / replicas;
         let least = 1 - before.owned[node] as i64;
         let low = ((due - 1.0 + EVEN).floor() as i64 + 1).max(least);
         Quota { wish: 0, due, low, high: ((due + 1.0 - EVEN).ceil() as i64 - 1).max(low), least }
@@ -74,7 +74,7 @@ fn by_zone(shape: &Shape, fair: &Fair, before: &Before, quotas: &[Quota]) -> Vec
         // unless the zones change.
         let stays = zones.iter().all(|(sum, ..)| (sum.low..=sum.high).contains(&sum.wish));
         for (zone, (sum, _, owned)) in zones.iter_mut().enumerate() {
-            let share = fair.zones[zone] / shape.homes as f64;
+            let share = fair.zones[zone] / shape.replicas as f64;
             let rounded = |share: f64| (share as i64 - *owned).max(sum.least);
             (sum.low, sum.high) = match stays {
                 true => (sum.wish, sum.wish),
@@ -86,7 +86,7 @@ fn by_zone(shape: &Shape, fair: &Fair, before: &Before, quotas: &[Quota]) -> Vec
         // be N apart.
         let enough = zones.iter().map(|(_, free, _)| free).sum::<i64>() >= vacant;
         for (sum, free, owned) in &mut zones {
-            let cap = (shape.tokens / shape.homes) as i64 - *owned;
+            let cap = (shape.tokens / shape.replicas) as i64 - *owned;
             sum.high = sum.high.min(cap).max(sum.low);
             match enough {
                 true => sum.high = sum.high.min(*free).max(sum.low),

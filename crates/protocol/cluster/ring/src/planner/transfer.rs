@@ -91,7 +91,7 @@ fn fill_vacant(board: &mut Board) {
 }
 
 fn fill(board: &mut Board, token: usize, zones: &[usize]) -> bool {
-    let joins = |zone: usize| Receiver::Zone(zone).joins(board, token, board.shape.homes);
+    let joins = |zone: usize| Receiver::Zone(zone).joins(board, token, board.shape.replicas);
     let due = zones.iter().copied().filter(|zone| board.net[*zone] > 0);
     let Some(zone) = due.max_by_key(|zone| (joins(*zone), board.net[*zone], Reverse(*zone))) else { return false };
     let to = Receiver::Zone(zone).node(board, token);

@@ -71,7 +71,7 @@ pub struct Proposed {
     pub steps: Vec<Moves>,
     /// Members that are down for good. They are not asked for what they have.
     pub lost: Vec<NodeId>,
-    /// An administrator has accepted the loss of writes that only those members, or incomplete homes, had.
+    /// An administrator has accepted the loss of writes that only those members, or incomplete replicas, had.
     pub accept_loss: bool,
     /// The incarnation of each node that joins or leaves.
     pub incarnations: BTreeMap<NodeId, u64>,
@@ -94,7 +94,7 @@ pub struct RingChange {
     pub origin: Vec<Member>,
     /// Members that are down for good.
     pub lost: Vec<NodeId>,
-    /// An administrator has accepted the loss of writes that only those members, or incomplete homes, had.
+    /// An administrator has accepted the loss of writes that only those members, or incomplete replicas, had.
     pub accept_loss: bool,
     /// The incarnation of each node that joins or leaves.
     pub incarnations: BTreeMap<NodeId, u64>,
@@ -398,7 +398,7 @@ impl RingConfig {
         Some(next)
     }
 
-    /// The step is not done, and the homes that sealed for it serve again. This gives the same owners at the next
+    /// The step is not done, and the replicas that sealed for it serve again. This gives the same owners at the next
     /// epoch, with the same step ahead. None without a change.
     pub fn unseal(&self) -> Option<RingConfig> {
         self.change.as_ref()?;

@@ -19,7 +19,7 @@ fn takes_only_rings(bytes: &[u8]) {
         assert_eq!(ring.check(), Ok(()));
         assert_eq!(ring.encode(), bytes);
         for partition in ring.partitions().iter() {
-            assert_eq!(ring.preference_list(partition).len(), ring.homes());
+            assert_eq!(ring.preference_list(partition).len(), ring.replicas());
         }
     }
 }

@@ -15,14 +15,14 @@ fn replicas(ring: &Ring) -> BTreeMap<NodeId, usize> {
     counts
 }
 
-/// Partitions whose homes are not the different owners of the next tokens.
+/// Partitions whose replicas are not the different owners of the next tokens.
 fn skipping(ring: &Ring) -> usize {
     let count = ring.partitions().get() as usize;
     let next = |start: usize, step: usize| ring.owner(Partition(((start + step) % count) as u16)).id;
     (0..count)
         .filter(|start| {
-            let homes = ring.preference_list(Partition(*start as u16));
-            (0..homes.len()).any(|step| homes[step] != next(*start, step))
+            let replicas = ring.preference_list(Partition(*start as u16));
+            (0..replicas.len()).any(|step| replicas[step] != next(*start, step))
         })
         .count()
 }
@@ -56,14 +56,14 @@ fn equal_nodes_are_off_by_the_rounding_of_their_tokens_and_the_seam() {
         for (zones, each) in [(1, 3), (1, 7), (2, 2), (2, 5), (3, 1), (3, 3), (4, 3), (5, 2), (5, 8), (6, 2), (7, 4)] {
             for count in [64, 512] {
                 let ring = even(n, count, zones, each).ring();
-                let (nodes, homes, skipping) = (zones * each, ring.homes(), skipping(&ring));
-                let seam = homes - 1;
+                let (nodes, replica_nodes, skipping) = (zones * each, ring.replicas(), skipping(&ring));
+                let seam = replica_nodes - 1;
                 let which = format!("N = {n}, {each} nodes in each of {zones} zones, Q = {count}");
                 assert!(skipping <= 2 * seam, "{which}: {skipping} walks skip tokens");
-                let most = if skipping == 0 { homes } else { homes + seam };
+                let most = if skipping == 0 { replica_nodes } else { replica_nodes + seam };
                 for (id, held) in replicas(&ring) {
                     // In units of 1 / nodes, which keeps the numbers exact.
-                    let off = (held * nodes).abs_diff(count as usize * homes);
+                    let off = (held * nodes).abs_diff(count as usize * replica_nodes);
                     assert!(off < most * nodes, "{which}: {id} holds {held}");
                 }
             }

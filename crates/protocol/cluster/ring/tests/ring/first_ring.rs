@@ -18,16 +18,16 @@ proptest! {
         let ring = cluster.ring();
         prop_assert_eq!(ring.check(), Ok(()));
         prop_assert_eq!((ring.epoch(), ring.n(), ring.partitions()), (1, cluster.n, cluster.partitions));
-        let homes = cluster.members.len().min(cluster.n.into());
-        prop_assert_eq!(ring.homes(), homes);
+        let replicas = cluster.members.len().min(cluster.n.into());
+        prop_assert_eq!(ring.replicas(), replicas);
         for partition in ring.partitions().iter() {
             let list = ring.preference_list(partition);
             let nodes: BTreeSet<_> = list.iter().collect();
             let zones: BTreeSet<_> = list.iter().map(|id| &ring.member(*id).expect("a member").zone).collect();
-            prop_assert_eq!((list.len(), nodes.len()), (homes, homes));
+            prop_assert_eq!((list.len(), nodes.len()), (replicas, replicas));
             prop_assert_eq!(zones.len(), cluster.zones().min(cluster.n.into()));
             for member in ring.members() {
-                prop_assert_eq!(ring.is_home(partition, member.id), list.contains(&member.id));
+                prop_assert_eq!(ring.is_replica(partition, member.id), list.contains(&member.id));
             }
         }
     }
@@ -50,7 +50,7 @@ proptest! {
             let walk: Vec<_> = ring.walk(partition).map(|member| member.id).collect();
             let length = expected.len().min(usize::from(cluster.n) + FALLBACKS);
             prop_assert_eq!(&walk[..], &expected[..length]);
-            prop_assert_eq!(&ring.preference_list(partition)[..], &expected[..ring.homes()]);
+            prop_assert_eq!(&ring.preference_list(partition)[..], &expected[..ring.replicas()]);
             prop_assert_eq!(walk[0], ring.owner(partition).id);
         }
     }

@@ -43,7 +43,7 @@ fn fewer_nodes_than_n_make_shorter_lists() {
     let mut current = ring(3, 64, &members);
     for left in (1..4).rev() {
         current = planner::plan(&current, &members[..left]).expect("members that make a ring").ring();
-        assert_eq!(current.homes(), left.min(3));
+        assert_eq!(current.replicas(), left.min(3));
         assert!(keeps_its_promises(&current));
     }
     let all = planner::plan(&current, &members).expect("members that make a ring").ring();

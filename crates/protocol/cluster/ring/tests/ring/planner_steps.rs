@@ -12,7 +12,7 @@ use proptest::prelude::*;
 /// Pairs of a partition and a node that has it after the change and not before.
 fn comes(before: &Ring, after: &Ring) -> BTreeSet<(Partition, NodeId)> {
     let list = |partition: Partition| after.preference_list(partition).into_iter().map(move |id| (partition, id));
-    after.partitions().iter().flat_map(list).filter(|(partition, id)| !before.is_home(*partition, *id)).collect()
+    after.partitions().iter().flat_map(list).filter(|(partition, id)| !before.is_replica(*partition, *id)).collect()
 }
 
 proptest! {
@@ -46,7 +46,7 @@ proptest! {
             let gains = comes(&before, &after);
             prop_assert_eq!(gains.len(), step.replicas_moved);
             for gain in gains {
-                prop_assert!(!ring.is_home(gain.0, gain.1), "a replica left and came back");
+                prop_assert!(!ring.is_replica(gain.0, gain.1), "a replica left and came back");
                 prop_assert!(moved.insert(gain), "a replica moved twice");
             }
             replicas += step.replicas_moved;

@@ -24,7 +24,7 @@ pub trait TaskBackend: Backend {
     /// One of them.
     fn leadership(&self, partition: u16) -> Option<Leadership>;
 
-    /// Those of them that take only deletions, because most of their homes' disks are full.
+    /// Those of them that take only deletions, because most of their replicas' disks are full.
     fn full_partitions(&self) -> Vec<u16>;
 
     /// How large the logs of all partitions that the node leads may get while they wait for the archiver.

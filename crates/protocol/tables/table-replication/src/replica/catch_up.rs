@@ -285,7 +285,7 @@ impl Replica {
     }
 
     /// Whether the follower may have to return to its last complete state. It never has to once a later write is
-    /// chosen: each quorum then has a home with more, so this one can't win before it is complete again.
+    /// chosen: each quorum then has a replica with more, so this one can't win before it is complete again.
     pub(super) fn needs_undo(&self) -> bool {
         let Role::Follower(follower) = &self.role else { return false };
         let Some(catch_up) = &follower.catch_up else { return false };

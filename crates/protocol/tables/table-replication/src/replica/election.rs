@@ -1,8 +1,8 @@
 //! Elects a partition's leader.
 //!
-//! A candidate polls the homes, promises a new ballot itself, and asks the others to promise it. It counts only homes
-//! that have no more writes than it has. A quorum of these shows that it has every chosen write, so it leads with its
-//! own items. If another home has more, the candidate asks that one to run instead.
+//! A candidate polls the replicas, promises a new ballot itself, and asks the others to promise it. It counts only
+//! replicas that have no more writes than it has. A quorum of these shows that it has every chosen write, so it leads
+//! with its own items. If another replica has more, the candidate asks that one to run instead.
 //!
 //! A winner that was catching up first returns to its last complete state, so that it leads with no half write.
 
@@ -13,19 +13,19 @@ use dynamo_store::tables::{Detail, TableOp};
 use super::{Replica, Role, leader::Leader};
 use crate::{
     Event,
-    homes::Nodes,
     message::{Answer, Ask, Health, Status},
     node::{Asked, Node, Waiter},
+    replica_group::Nodes,
 };
 
-/// How long a home leaves the election to each working home before it in the preference list.
+/// How long a replica leaves the election to each working replica before it in the preference list.
 const STAGGER_US: u64 = 300_000;
 /// The first pause after a failed election. It doubles four times.
 const BACKOFF_US: u64 = 30_000;
 const POLL_US: u64 = 1_000_000;
 /// The time for a phase that waits for disks.
 const PHASE_US: u64 = 3_000_000;
-/// How long a home leaves the partition to a candidate.
+/// How long a replica leaves the partition to a candidate.
 pub(super) const CANDIDATE_US: u64 = 1_000_000;
 /// The rounds that ballots skip for each partition of each lost disk.
 const ROUNDS_PER_LOSS: u64 = 1024;
@@ -35,11 +35,11 @@ pub(super) struct Campaign {
     election: Option<Election>,
     due: Option<u64>,
     failures: u32,
-    /// The highest ballot that another home has promised.
+    /// The highest ballot that another replica has promised.
     highest: Ballot,
-    /// Whether the last leader has stepped down for this home's present election.
+    /// Whether the last leader has stepped down for this replica's present election.
     successor: bool,
-    /// Until then this home leaves elections to the others.
+    /// Until then this replica leaves elections to the others.
     pub abstains_until: u64,
 }
 
@@ -48,7 +48,7 @@ struct Election {
     phase: Phase,
     until: u64,
     waits_for: Nodes,
-    /// The homes that agree, this one included.
+    /// The replicas that agree, this one included.
     votes: Vec<(NodeId, Status)>,
 }
 
@@ -57,8 +57,8 @@ enum Phase {
     Poll,
     OwnPromise,
     Prepare,
-    /// Asks the same homes once more. With more than three homes, one may have promised, lost its disk, and been filled
-    /// by the old leader before the last one promised.
+    /// Asks the same replicas once more. With more than three replicas, one may have promised, lost its disk, and been
+    /// filled by the old leader before the last one promised.
     Recheck,
     /// Restores the undo records, some in each operation.
     Revert,
@@ -95,8 +95,8 @@ impl Campaign {
 impl Replica {
     /// Whether this node takes part in elections under the ring of this epoch.
     fn elects_in(&self, epoch: u64, node: &Node) -> bool {
-        epoch == self.homes.epoch
-            && self.homes.is_present(node.me())
+        epoch == self.group.epoch
+            && self.group.is_present(node.me())
             && !self.is_sealed()
             && !node.is_absent(node.me())
             && node.now >= self.campaign.abstains_until
@@ -135,8 +135,8 @@ impl Replica {
     pub(super) fn on_take_over(&mut self, from: NodeId, place: u64, above: Ballot, node: &mut Node) {
         let active = self.active_leader(node);
         let free = active.is_none_or(|leader| leader == from) && !self.campaign.is_candidate();
-        if self.elects_in(self.homes.epoch, node) && above >= self.promised && free {
-            self.campaign.saw(above, self.homes.epoch);
+        if self.elects_in(self.group.epoch, node) && above >= self.promised && free {
+            self.campaign.saw(above, self.group.epoch);
             self.promise_own_ballot(active.is_some(), node);
         }
         self.answer_status(place, node);
@@ -149,14 +149,14 @@ impl Replica {
             }
             return;
         }
-        let could_win = || self.homes.is_quorum(|home| (!node.is_absent(home)).then_some(true));
-        if self.leader(node).is_some() || !self.elects_in(self.homes.epoch, node) || !could_win() {
+        let could_win = || self.group.is_quorum(|replica| (!node.is_absent(replica)).then_some(true));
+        if self.leader(node).is_some() || !self.elects_in(self.group.epoch, node) || !could_win() {
             return self.campaign.cancel();
         }
-        let ready = |home: &NodeId| node.health(*home) == Health::Ready;
-        let rank = self.homes.present().filter(ready).take_while(|home| *home != node.me()).count();
+        let ready = |replica: &NodeId| node.health(*replica) == Health::Ready;
+        let rank = self.group.present().filter(ready).take_while(|replica| *replica != node.me()).count();
         if node.now >= *self.campaign.due.get_or_insert(node.now + rank as u64 * STAGGER_US) {
-            self.ask_homes(Phase::Poll, self.homes.present().collect(), node);
+            self.ask_replicas(Phase::Poll, self.group.present().collect(), node);
         }
     }
 
@@ -167,26 +167,28 @@ impl Replica {
         id
     }
 
-    fn ask_homes(&mut self, phase: Phase, mut homes: Nodes, node: &mut Node) {
-        homes.retain(|home| *home != node.me() && !node.peers.is_down(*home));
+    fn ask_replicas(&mut self, phase: Phase, mut replicas: Nodes, node: &mut Node) {
+        replicas.retain(|replica| *replica != node.me() && !node.peers.is_down(*replica));
         let ask = match phase {
-            Phase::Poll => Ask::Poll { epoch: self.homes.epoch },
+            Phase::Poll => Ask::Poll { epoch: self.group.epoch },
             _ => Ask::Prepare { ballot: self.promised, successor: self.campaign.successor },
         };
-        let election = self.enter(phase, homes.clone(), node);
-        homes.into_iter().for_each(|home| node.ask(home, self.partition, ask.clone(), Asked::Vote { election }));
+        let election = self.enter(phase, replicas.clone(), node);
+        replicas
+            .into_iter()
+            .for_each(|replica| node.ask(replica, self.partition, ask.clone(), Asked::Vote { election }));
         self.count_votes(node);
     }
 
     /// The ballot is durable before any peer hears of it, so that it is not used again after a restart.
     fn promise_own_ballot(&mut self, successor: bool, node: &mut Node) {
-        let (epoch, highest) = (self.homes.epoch, self.promised.max(self.campaign.highest));
-        // Lost homes have forgotten their promises. Writes from before the loss must not outrank later ones.
+        let (epoch, highest) = (self.group.epoch, self.promised.max(self.campaign.highest));
+        // Lost replicas have forgotten their promises. Writes from before the loss must not outrank later ones.
         let skipped = node.extent_of_losses.saturating_mul(ROUNDS_PER_LOSS).min(1 << 30);
         let round = skipped.max(if highest.epoch == epoch { highest.number >> 32 } else { 0 }) + 1;
-        // The low bits tell the homes apart, and the disks that one home had.
-        let home = self.homes.all.iter().filter(|home| **home < node.me()).count() as u64;
-        let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | home };
+        // The low bits tell the replicas apart, and the disks that one replica had.
+        let replica = self.group.all.iter().filter(|replica| **replica < node.me()).count() as u64;
+        let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | replica };
         self.promise(ballot, node);
         (self.trusted, self.campaign.successor) = (None, successor);
         let election = self.enter(Phase::OwnPromise, Nodes::new(), node);
@@ -208,17 +210,17 @@ impl Replica {
                 assert_eq!(self.durable.0.complete, self.promised.at(0), "a leader's ballot begins with its own items");
                 self.campaign.start_over();
                 self.caught_up = true;
-                self.role = Role::Leader(Box::new(Leader::new(self.partition, self.promised, &self.homes, node)));
+                self.role = Role::Leader(Box::new(Leader::new(self.partition, self.promised, &self.group, node)));
                 node.observe(self.partition, Event::Elected(self.promised));
                 self.lead(node);
             }
-            Some(_) => self.ask_homes(Phase::Prepare, self.homes.present().collect(), node),
+            Some(_) => self.ask_replicas(Phase::Prepare, self.group.present().collect(), node),
         }
     }
 
     pub(super) fn on_vote(&mut self, id: u64, from: NodeId, status: Option<Status>, node: &mut Node) {
         let Some(election) = self.campaign.election.as_mut().filter(|election| election.id == id) else { return };
-        election.waits_for.retain(|home| *home != from);
+        election.waits_for.retain(|replica| *replica != from);
         match (election.phase, status) {
             (Phase::Poll, Some(status)) if status.leader == Some(from) => {
                 self.trusted = Some((from, node.now + CANDIDATE_US));
@@ -236,8 +238,8 @@ impl Replica {
     fn count_votes(&mut self, node: &mut Node) {
         let Some(election) = &self.campaign.election else { return };
         let own = self.durable.0.complete;
-        let vote = |home| election.vote(home, own);
-        if !self.homes.is_quorum(vote) {
+        let vote = |replica| election.vote(replica, own);
+        if !self.group.is_quorum(vote) {
             if election.waits_for.is_empty() {
                 self.give_up(node);
             }
@@ -245,12 +247,12 @@ impl Replica {
         }
         match election.phase {
             Phase::Poll => self.promise_own_ballot(false, node),
-            Phase::Prepare if self.homes.all.len() > 3 => {
-                self.ask_homes(Phase::Recheck, election.votes.iter().map(|(home, _)| *home).collect(), node);
+            Phase::Prepare if self.group.all.len() > 3 => {
+                self.ask_replicas(Phase::Recheck, election.votes.iter().map(|(replica, _)| *replica).collect(), node);
             }
             _ => {
-                // After the loss of most disks, what this home has copied may be all that is left of later writes.
-                let has_all_chosen = self.homes.is_sound_quorum(vote);
+                // After the loss of most disks, what this replica has copied may be all that is left of later writes.
+                let has_all_chosen = self.group.is_sound_quorum(vote);
                 if has_all_chosen {
                     self.lineage.note_parent(self.promised, own);
                 }
@@ -270,31 +272,32 @@ impl Replica {
         node.submit(self.partition, op, Waiter::Election { election });
     }
 
-    /// Asks a home to run that could win with the same votes. A fit one goes first: the home with the most writes is
-    /// often the last leader, whose disk has failed.
+    /// Asks a replica to run that could win with the same votes. A fit one goes first: the replica with the most writes
+    /// is often the last leader, whose disk has failed.
     fn give_up(&mut self, node: &mut Node) {
         let Some(election) = self.campaign.election.take() else { return };
         self.campaign.fail(node);
         let could_win = |(_, its): &&(NodeId, Status)| {
-            its.complete > self.durable.0.complete && self.homes.is_quorum(|home| election.vote(home, its.complete))
+            its.complete > self.durable.0.complete
+                && self.group.is_quorum(|replica| election.vote(replica, its.complete))
         };
-        let merit = |(home, its): &&(NodeId, Status)| (node.health(*home) == Health::Ready, its.complete);
+        let merit = |(replica, its): &&(NodeId, Status)| (node.health(*replica) == Health::Ready, its.complete);
         if let Some((best, _)) = election.votes.iter().filter(could_win).max_by_key(merit) {
             self.ask_to_take_over(*best, node);
             node.observe(self.partition, Event::Referred);
         }
     }
 
-    pub(super) fn ask_to_take_over(&mut self, home: NodeId, node: &mut Node) {
-        self.trusted = Some((home, node.now + CANDIDATE_US));
-        node.ask(home, self.partition, Ask::TakeOver(self.promised.max(self.campaign.highest)), Asked::Nothing);
+    pub(super) fn ask_to_take_over(&mut self, replica: NodeId, node: &mut Node) {
+        self.trusted = Some((replica, node.now + CANDIDATE_US));
+        node.ask(replica, self.partition, Ask::TakeOver(self.promised.max(self.campaign.highest)), Asked::Nothing);
     }
 }
 
 impl Election {
-    /// `Some` if the home counts for a candidate with these writes: whether it is a voter.
-    fn vote(&self, home: NodeId, complete: Stamp) -> Option<bool> {
-        let (_, status) = self.votes.iter().find(|(voter, _)| *voter == home)?;
+    /// `Some` if the replica counts for a candidate with these writes: whether it is a voter.
+    fn vote(&self, replica: NodeId, complete: Stamp) -> Option<bool> {
+        let (_, status) = self.votes.iter().find(|(voter, _)| *voter == replica)?;
         (status.complete <= complete).then_some(status.blank.is_none())
     }
 }

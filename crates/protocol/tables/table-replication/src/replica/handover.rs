@@ -1,10 +1,10 @@
-//! How a leadership ends: by a transfer to another home, by a ring change, or because its support is gone.
+//! How a leadership ends: by a transfer to another replica, by a ring change, or because its support is gone.
 //!
 //! A planned end first lets the writes under way be chosen. New requests wait at their coordinators meanwhile, so no
 //! client gets an error.
 //!
-//! In a ring change the new homes follow as learners. When they have the last write, the old homes *seal*: they promise
-//! a ballot of the next epoch. No leader of this epoch can then have a write chosen, and the epoch may switch.
+//! In a ring change the new replicas follow as learners. When they have the last write, the old replicas *seal*: they
+//! promise a ballot of the next epoch. No leader of this epoch can then have a write chosen, and the epoch may switch.
 
 use dynamo_item::Ballot;
 use dynamo_maintenance::TableReport;
@@ -18,13 +18,13 @@ use crate::{
     node::{Asked, Node, Waiter},
 };
 
-/// A leader that no quorum accepts for this long steps down, so that it keeps no other home from being elected.
+/// A leader that no quorum accepts for this long steps down, so that it keeps no other replica from being elected.
 const UNSUPPORTED_US: u64 = 1_500_000;
 /// How long a planned end waits for the writes under way.
 const DRAIN_US: u64 = 1_000_000;
-/// A fit leader leads at least this long before it makes room for a preferred home.
+/// A fit leader leads at least this long before it makes room for a preferred replica.
 const TENURE_US: u64 = 2_000_000;
-/// How long a leader that has stepped down because of damaged records leaves elections to the other homes.
+/// How long a leader that has stepped down because of damaged records leaves elections to the other replicas.
 const ABSTAIN_US: u64 = 6_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,8 +37,8 @@ pub(super) enum Ending {
     Outbid {
         until: u64,
     },
-    /// Waits until the next homes have the last write, and have answered this round. An earlier answer is not enough:
-    /// a learner deletes its items when it hears late that an earlier change was cancelled.
+    /// Waits until the next replicas have the last write, and have answered this round. An earlier answer is not
+    /// enough: a learner deletes its items when it hears late that an earlier change was cancelled.
     Moving {
         round: u64,
     },
@@ -48,10 +48,12 @@ pub(super) enum Ending {
 }
 
 impl Leader {
-    /// The home that should lead instead. For a fit leader, that is only one before it in the preference list.
+    /// The replica that should lead instead. For a fit leader, that is only one before it in the preference list.
     pub fn successor(&self, unfit: bool, node: &Node) -> Option<NodeId> {
-        let mut homes = self.homes.present().take_while(|home| unfit || *home != node.me());
-        homes.find(|home| self.other(*home).is_some_and(|its| its.in_sync) && node.health(*home) == Health::Ready)
+        let mut replicas = self.group.present().take_while(|replica| unfit || *replica != node.me());
+        replicas.find(|replica| {
+            self.other(*replica).is_some_and(|its| its.in_sync) && node.health(*replica) == Health::Ready
+        })
     }
 
     fn has_last_write(&self, replica: NodeId, node: &Node) -> bool {
@@ -62,25 +64,25 @@ impl Leader {
     }
 
     fn can_move(&self, node: &Node) -> bool {
-        self.homes.next_homes_have(|next| next == node.me() || self.other(next).is_some_and(|its| its.in_sync))
+        self.group.next_replicas_have(|next| next == node.me() || self.other(next).is_some_and(|its| its.in_sync))
     }
 
     fn has_moved(&self, round: u64, node: &Node) -> bool {
         let answered = |next| self.other(next).is_none_or(|its| its.confirmed.0 >= round);
-        self.homes.next_homes_have(|next| answered(next) && self.has_last_write(next, node))
+        self.group.next_replicas_have(|next| answered(next) && self.has_last_write(next, node))
     }
 
-    /// Whether too few homes have caught up with this leader, and the others could elect one among themselves.
+    /// Whether too few replicas have caught up with this leader, and the others could elect one among themselves.
     fn is_in_the_way(&self, node: &Node) -> bool {
         node.now >= self.settled_at + TENURE_US
             && !self.has_majority(|other| other.in_sync)
-            && self.homes.is_sound_quorum(|home| self.other(home)?.vote(self.ballot))
+            && self.group.is_sound_quorum(|replica| self.other(replica)?.vote(self.ballot))
     }
 
     fn ask_for_seals(&mut self, node: &mut Node) {
-        let (ballot, epoch) = (self.ballot, self.homes.epoch);
+        let (ballot, epoch) = (self.ballot, self.group.epoch);
         for other in &mut self.others {
-            if other.seal == Seal::NotAsked && self.homes.is_present(other.node) && !node.peers.is_down(other.node) {
+            if other.seal == Seal::NotAsked && self.group.is_present(other.node) && !node.peers.is_down(other.node) {
                 other.seal = Seal::Asked;
                 node.ask(other.node, self.partition, Ask::Seal { ballot, epoch }, Asked::Seal { ballot });
             }
@@ -104,13 +106,13 @@ impl Replica {
         if node.now >= leader.supported_at + UNSUPPORTED_US || !node.verified {
             return self.resign(node);
         }
-        // No home can copy a damaged record, so none may ever be able to take over.
+        // No replica can copy a damaged record, so none may ever be able to take over.
         if !self.damaged.is_empty() && leader.is_in_the_way(node) {
             self.campaign.abstains_until = node.now + ABSTAIN_US;
             return self.resign(node);
         }
         let mut promises = leader.others.iter().filter_map(|other| other.status).map(|status| status.promised);
-        let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.homes.epoch);
+        let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.group.epoch);
         let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
         let (until, moves) = (node.now + DRAIN_US, node.sealing && leader.can_move(node));
         leader.ending = match leader.ending {
@@ -145,14 +147,14 @@ impl Replica {
             Some(Ending::Moving { round }) if leader.has_moved(round, node) => {
                 leader.ending = Some(Ending::Sealing { durable_here: false });
                 leader.ask_for_seals(node);
-                self.promised = Ballot::seal(self.homes.epoch);
+                self.promised = Ballot::seal(self.group.epoch);
                 node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Seal { ballot: leader.ballot });
             }
             Some(Ending::Sealing { durable_here: true })
                 if leader
                     .has_quorum(node, |its| if let Seal::Done { voter } = its.seal { Some(voter) } else { None }) =>
             {
-                self.handed_over = Some(self.homes.epoch);
+                self.handed_over = Some(self.group.epoch);
                 self.resign(node);
                 node.observe(self.partition, Event::HandedOver);
             }
@@ -166,9 +168,9 @@ impl Replica {
         if done { self.lead(node) } else { self.resign(node) }
     }
 
-    /// A home that has sealed for another leader refuses: that leader may have had more writes.
+    /// A replica that has sealed for another leader refuses: that leader may have had more writes.
     pub(super) fn on_seal(&mut self, place: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
-        if epoch != self.homes.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
+        if epoch != self.group.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
             return node.answer(place, Answer::Refused);
         }
         self.promise(Ballot::seal(epoch), node);
@@ -177,8 +179,8 @@ impl Replica {
     }
 
     pub fn report(&self, report: &mut TableReport, node: &Node) {
-        report.sealed |= self.is_sealed() && self.homes.is_present(node.me());
-        let handed_over = self.handed_over == Some(self.homes.epoch);
+        report.sealed |= self.is_sealed() && self.group.is_present(node.me());
+        let handed_over = self.handed_over == Some(self.group.epoch);
         if handed_over {
             report.handed_over.push(self.partition);
         }

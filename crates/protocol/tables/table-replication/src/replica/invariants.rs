@@ -19,9 +19,9 @@ impl Replica {
             Role::Idle => {}
             Role::Leader(leader) => {
                 let is_sealing = matches!(leader.ending, Some(Ending::Sealing { .. }));
-                let promised = if is_sealing { Ballot::seal(leader.homes.epoch) } else { leader.ballot };
+                let promised = if is_sealing { Ballot::seal(leader.group.epoch) } else { leader.ballot };
                 assert_eq!(self.promised, promised, "a leader has promised nothing but its own ballot or seal");
-                assert!(self.homes.is_present(node.me()), "only a home leads");
+                assert!(self.group.is_present(node.me()), "only a home leads");
                 assert!(leader.durable <= leader.last, "a leader sends each write before it is durable");
                 assert!(!is_sealing || !leader.requests.has_writes(), "a leader seals with no write under way");
                 assert!(leader.other(node.me()).is_none(), "a leader counts itself once");

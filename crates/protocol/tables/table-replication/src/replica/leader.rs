@@ -1,10 +1,10 @@
 //! A partition's leader: sends its writes to the other replicas, and finds out which writes are chosen.
 //!
-//! A write is *chosen* when a majority of the homes has it durably, with all writes before it. The leader does not keep
-//! what it has sent. If a stream breaks, the replica gets the missing writes by catching up.
+//! A write is *chosen* when a majority of the replicas has it durably, with all writes before it. The leader does not
+//! keep what it has sent. If a stream breaks, the replica gets the missing writes by catching up.
 //!
-//! A *round* asks the homes whether they have promised a higher ballot. One probe covers all rounds that began before
-//! it was sent, so the reads that wait share it.
+//! A *round* asks the replicas whether they have promised a higher ballot. One probe covers all rounds that began
+//! before it was sent, so the reads that wait share it.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ use super::{
 };
 use crate::{
     Event,
-    homes::Homes,
     message::{Ask, Status},
     node::{Asked, Node},
     receipts::Receipt,
+    replica_group::ReplicaGroup,
 };
 
 /// A peer with more unanswered writes than this gets no more. It catches up later.
@@ -34,7 +34,7 @@ const BACKLOG_MAX: usize = 64 << 20;
 pub(super) struct Leader {
     pub partition: u16,
     pub ballot: Ballot,
-    pub homes: Homes,
+    pub group: ReplicaGroup,
     pub others: Vec<Progress>,
     /// The last write that this node has applied, and the last that it has durably.
     pub last: u64,
@@ -43,7 +43,8 @@ pub(super) struct Leader {
     pub chosen: Option<u64>,
     /// The last round that was begun.
     pub round: u64,
-    /// A round asks only a majority at first. If it is still open at the next tick, up to this one, it asks all homes.
+    /// A round asks only a majority at first. If it is still open at the next tick, up to this one, it asks all
+    /// replicas.
     pub overdue: u64,
     pub requests: Requests,
     pub recalls: BTreeMap<u128, Recall>,
@@ -56,11 +57,11 @@ pub(super) struct Leader {
 }
 
 impl Leader {
-    pub fn new(partition: u16, ballot: Ballot, homes: &Homes, node: &Node) -> Leader {
+    pub fn new(partition: u16, ballot: Ballot, group: &ReplicaGroup, node: &Node) -> Leader {
         let mut leader = Leader {
             partition,
             ballot,
-            homes: Homes::default(),
+            group: ReplicaGroup::default(),
             others: Vec::new(),
             last: 0,
             durable: 0,
@@ -74,46 +75,47 @@ impl Leader {
             supported_at: node.now,
             settled_at: node.now,
         };
-        leader.adopt(homes, node);
+        leader.adopt(group, node);
         leader
     }
 
-    /// The homes are the same, but learners may have come or gone. A learner of an earlier epoch begins again, because
-    /// it may have deleted its items meanwhile.
-    pub fn adopt(&mut self, homes: &Homes, node: &Node) {
-        let stays = |other: NodeId| homes.epoch == self.homes.epoch || homes.is_present(other);
-        self.others.retain(|other| stays(other.node) && homes.replicas().any(|replica| replica == other.node));
-        for replica in homes.replicas().filter(|replica| *replica != node.me()) {
+    /// The replicas are the same, but learners may have come or gone. A learner of an earlier epoch begins again,
+    /// because it may have deleted its items meanwhile.
+    pub fn adopt(&mut self, group: &ReplicaGroup, node: &Node) {
+        let stays = |other: NodeId| group.epoch == self.group.epoch || group.is_present(other);
+        self.others.retain(|other| stays(other.node) && group.participants().any(|replica| replica == other.node));
+        for replica in group.participants().filter(|replica| *replica != node.me()) {
             if self.other(replica).is_none() {
                 self.others.push(Progress::new(replica));
             }
         }
-        self.homes = homes.clone();
+        self.group = group.clone();
     }
 
     pub fn other(&self, node: NodeId) -> Option<&Progress> {
         self.others.iter().find(|other| other.node == node)
     }
 
-    fn other_homes(&self) -> impl Iterator<Item = &Progress> {
-        self.others.iter().filter(|other| self.homes.all.contains(&other.node))
+    fn other_replicas(&self) -> impl Iterator<Item = &Progress> {
+        self.others.iter().filter(|other| self.group.all.contains(&other.node))
     }
 
-    /// Whether this node and the homes for which `holds` is true are a majority.
+    /// Whether this node and the replicas for which `holds` is true are a majority.
     pub fn has_majority(&self, holds: impl Fn(&Progress) -> bool) -> bool {
-        1 + self.other_homes().filter(|other| holds(other)).count() >= self.homes.majority()
+        1 + self.other_replicas().filter(|other| holds(other)).count() >= self.group.majority()
     }
 
-    /// See [`Homes::is_quorum`]. This node agrees.
+    /// See [`ReplicaGroup::is_quorum`]. This node agrees.
     pub fn has_quorum(&self, node: &Node, vote: impl Fn(&Progress) -> Option<bool>) -> bool {
-        self.homes.is_quorum(|home| if home == node.me() { Some(true) } else { self.other(home).and_then(&vote) })
+        self.group
+            .is_quorum(|replica| if replica == node.me() { Some(true) } else { self.other(replica).and_then(&vote) })
     }
 
-    /// The highest number that a majority of the homes has reached.
+    /// The highest number that a majority of the replicas has reached.
     fn reached(&self, own: u64, of: impl Fn(&Progress) -> Option<u64>) -> Option<u64> {
-        let mut numbers: SmallVec<[u64; 8]> = self.other_homes().filter_map(of).chain([own]).collect();
+        let mut numbers: SmallVec<[u64; 8]> = self.other_replicas().filter_map(of).chain([own]).collect();
         numbers.sort_unstable();
-        numbers.iter().rev().nth(self.homes.majority() - 1).copied()
+        numbers.iter().rev().nth(self.group.majority() - 1).copied()
     }
 
     pub fn chosen_stamp(&self) -> Option<Stamp> {
@@ -201,7 +203,7 @@ impl Leader {
                 }
             }
             // A replica whose disk is full takes no writes, but it still confirms reads.
-            let counts = self.homes.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
+            let counts = self.group.all.contains(&other.node) || matches!(self.ending, Some(Ending::Moving { .. }));
             let needed = counts && !enough && other.vote(ballot).is_some() && other.confirmed.0 < round;
             let news = other.urgent != urgent && !other.in_sync;
             if !other.probing && (needed || news || node.now >= other.probe_at) {

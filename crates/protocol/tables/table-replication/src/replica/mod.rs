@@ -30,13 +30,13 @@ use dynamo_store::{
 use self::{election::Campaign, follower::Follower, leader::Leader};
 use crate::{
     Event, Summary,
-    homes::{Homes, same_nodes},
     lineage::Lineage,
     message::{Answer, Ask, Health, Status},
     node::{Asked, Node, Sought, Waiter},
+    replica_group::{ReplicaGroup, same_nodes},
 };
 
-/// How long a home relies on a leader that sends nothing about this partition.
+/// How long a replica relies on a leader that sends nothing about this partition.
 const TRUST_US: u64 = 3_000_000;
 
 enum Role {
@@ -47,7 +47,7 @@ enum Role {
 
 pub(crate) struct Replica {
     partition: u16,
-    homes: Homes,
+    group: ReplicaGroup,
     role: Role,
     campaign: Campaign,
     lineage: Lineage,
@@ -86,7 +86,7 @@ impl Replica {
     pub fn new(partition: u16, state: ReplicaState) -> Replica {
         Replica {
             partition,
-            homes: Homes::default(),
+            group: ReplicaGroup::default(),
             role: Role::Idle,
             campaign: Campaign::default(),
             lineage: Lineage::default(),
@@ -105,31 +105,31 @@ impl Replica {
         }
     }
 
-    /// Goes by another ring configuration. A leader stays if the partition's homes do.
-    pub fn adopt(&mut self, homes: Homes, node: &mut Node) {
-        let switched = homes.epoch != self.homes.epoch;
-        let over = !same_nodes(&homes.all, &self.homes.all) || (switched && self.is_sealed());
-        self.homes = homes;
+    /// Goes by another ring configuration. A leader stays if the partition's replicas do.
+    pub fn adopt(&mut self, group: ReplicaGroup, node: &mut Node) {
+        let switched = group.epoch != self.group.epoch;
+        let over = !same_nodes(&group.all, &self.group.all) || (switched && self.is_sealed());
+        self.group = group;
         if over || !self.takes_part(node.me()) {
             self.resign(node);
             self.trusted = None;
         }
         self.campaign.start_over();
         if let Role::Leader(leader) = &mut self.role {
-            leader.adopt(&self.homes, node);
+            leader.adopt(&self.group, node);
         }
-        if !self.homes.keeps(node.me()) {
+        if !self.group.keeps(node.me()) {
             (self.readable, self.caught_up, self.session) = (None, false, node.fresh());
         }
     }
 
     fn takes_part(&self, node: NodeId) -> bool {
-        self.homes.replicas().any(|replica| replica == node)
+        self.group.participants().any(|replica| replica == node)
     }
 
     /// Whether the replica waits for the next epoch.
     fn is_sealed(&self) -> bool {
-        self.promised.epoch > self.homes.epoch
+        self.promised.epoch > self.group.epoch
     }
 
     /// Whether the disk remembers all promises and writes that it has confirmed.
@@ -137,27 +137,28 @@ impl Replica {
         self.durable.0.incarnation == Some(node.settings.incarnation)
     }
 
-    pub fn is_blank_home(&self, node: &Node) -> bool {
-        self.homes.is_present(node.me()) && !self.is_voter(node)
+    pub fn is_blank_replica(&self, node: &Node) -> bool {
+        self.group.is_present(node.me()) && !self.is_voter(node)
     }
 
-    /// Whether the items that catching up replaces may have been acknowledged. An old copy of another home's disk could
-    /// have helped to elect a leader that lacks them.
+    /// Whether the items that catching up replaces may have been acknowledged. An old copy of another replica's disk
+    /// could have helped to elect a leader that lacks them.
     fn may_give_up_acknowledged(&self, node: &Node) -> bool {
-        let doubted = |home: &NodeId| *home != node.me() && (node.doubted.contains(home) || node.is_absent(*home));
+        let doubted =
+            |replica: &NodeId| *replica != node.me() && (node.doubted.contains(replica) || node.is_absent(*replica));
         let reported = node.loss.as_ref().is_some_and(|loss| loss.partitions.contains(&self.partition));
-        self.is_voter(node) && (reported || node.had_loss || self.homes.all.iter().any(doubted))
+        self.is_voter(node) && (reported || node.had_loss || self.group.all.iter().any(doubted))
     }
 
     pub fn promise_as_voter(&self, node: &Node) -> Option<Ballot> {
-        (node.verified && self.is_voter(node) && self.homes.is_present(node.me())).then_some(self.promised)
+        (node.verified && self.is_voter(node) && self.group.is_present(node.me())).then_some(self.promised)
     }
 
     /// The node that this one takes for a working leader, or for a candidate that is about to win.
     pub fn leader(&self, node: &Node) -> Option<NodeId> {
         let leader = match self.trusted {
             _ if matches!(self.role, Role::Leader(_)) || self.campaign.is_candidate() => node.me(),
-            Some((leader, until)) if node.now < until && self.homes.is_present(leader) => leader,
+            Some((leader, until)) if node.now < until && self.group.is_present(leader) => leader,
             _ => return None,
         };
         Some(leader).filter(|leader| !node.is_absent(*leader))
@@ -271,7 +272,7 @@ impl Replica {
     pub fn on_answer(&mut self, from: NodeId, asked: Asked, answer: Option<Answer>, node: &mut Node) {
         let status = if let Some(Answer::Status(status)) = answer { Some(status) } else { None };
         if let Some(status) = &status {
-            self.campaign.saw(status.promised, self.homes.epoch);
+            self.campaign.saw(status.promised, self.group.epoch);
         }
         match asked {
             Asked::Vote { election } => self.on_vote(election, from, status, node),
@@ -351,9 +352,9 @@ impl Replica {
         self.campaign_if_due(node);
     }
 
-    /// Whether the disk has items that this node need not keep. The next homes had them before the epoch switched.
+    /// Whether the disk has items that this node need not keep. The next replicas had them before the epoch switched.
     fn is_surrendered(&self, node: &Node) -> bool {
-        node.verified && !self.homes.keeps(node.me()) && self.durable.0.applied != Stamp::default()
+        node.verified && !self.group.keeps(node.me()) && self.durable.0.applied != Stamp::default()
     }
 
     /// Whether the disk has something to delete.
@@ -380,12 +381,12 @@ impl Replica {
         node.submit(self.partition, TableOp::Forget, Waiter::Tidy);
     }
 
-    /// Whether this node sees that a home may have missed writes.
-    pub fn has_home_behind(&self, node: &Node) -> bool {
+    /// Whether this node sees that a replica may have missed writes.
+    pub fn has_replica_behind(&self, node: &Node) -> bool {
         match &self.role {
             Role::Leader(leader) => leader.others.iter().any(|other| !other.in_sync),
-            _ if !self.homes.is_present(node.me()) => false,
-            _ => !self.is_up_to_date() || self.homes.present().any(|home| node.health(home) != Health::Ready),
+            _ if !self.group.is_present(node.me()) => false,
+            _ => !self.is_up_to_date() || self.group.present().any(|replica| node.health(replica) != Health::Ready),
         }
     }
 
@@ -396,14 +397,14 @@ impl Replica {
         }
         if let Role::Follower(follower) = &self.role {
             summary.bytes_to_compare += follower.catch_up.as_ref().map_or(0, |catch_up| catch_up.bytes_left);
-            summary.arriving += usize::from(follower.catch_up.is_some() && !self.homes.is_present(node.me()));
+            summary.arriving += usize::from(follower.catch_up.is_some() && !self.group.is_present(node.me()));
         }
         summary.untidy += usize::from(self.is_untidy(node));
-        if self.homes.is_present(node.me()) {
+        if self.group.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
             summary.leaderless += usize::from(self.leader(node).is_none());
             summary.short_of_disks +=
-                usize::from(self.homes.present().any(|home| node.health(home) == Health::ReadOnly));
+                usize::from(self.group.present().any(|replica| node.health(replica) == Health::ReadOnly));
         }
     }
 }

@@ -25,8 +25,8 @@ use crate::{
 /// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
 const BACKLOG_BUSY: usize = 16 << 20;
 
-/// The voter that has forwarded a request, and its promise after the request came. With three homes, it and the leader
-/// are a majority, so a consistent read needs no round.
+/// The voter that has forwarded a request, and its promise after the request came. With three replicas, it and the
+/// leader are a majority, so a consistent read needs no round.
 type Witness = Option<(NodeId, Ballot)>;
 
 /// The requests that a leader has begun.
@@ -123,9 +123,9 @@ impl Leader {
             let confirms = request.is_eventual() || self.has_majority(|other| other.vote(self.ballot) == Some(true));
             return if confirms { Ok(()) } else { later(Error::NoMajority) };
         }
-        let has_room = |home| node.health(home) != Health::ReadOnly;
-        let takes = |home| has_room(home) || request.may_use_reserve(node.settings.is_deletion);
-        let are_most_full = node.are_most_full(&self.homes);
+        let has_room = |replica| node.health(replica) != Health::ReadOnly;
+        let takes = |replica| has_room(replica) || request.may_use_reserve(node.settings.is_deletion);
+        let are_most_full = node.are_most_full(&self.group);
         if are_most_full && !request.may_use_reserve(node.settings.is_deletion) {
             Err(Served::failed(Error::DiskFull))
         } else if !self.has_majority(|other| other.in_sync && !node.is_absent(other.node) && takes(other.node)) {
@@ -169,7 +169,7 @@ impl Leader {
                 TableOp::Write { ballot, table, action, evaluate, uses_reserve, clock: node.clocks.read(node.now) }
             }
             _ if request.consistent => {
-                let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(home, _)| home);
+                let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(replica, _)| replica);
                 let confirmed = self.has_majority(|other| Some(other.node) == witness);
                 self.round += u64::from(!confirmed);
                 let (after, round) = (node.fresh(), if confirmed { 0 } else { self.round });
@@ -208,9 +208,9 @@ impl Leader {
 }
 
 impl Replica {
-    /// Whether this node leads, and too few homes have room for other writes than deletions.
-    pub fn leads_full_homes(&self, node: &Node) -> bool {
-        matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.homes))
+    /// Whether this node leads, and too few replicas have room for other writes than deletions.
+    pub fn leads_full_replicas(&self, node: &Node) -> bool {
+        matches!(&self.role, Role::Leader(leader) if node.are_most_full(&leader.group))
     }
 
     /// `empty_at` is what the store has said in [`Detail::Empty`]. It counts only if no write is under way.
@@ -336,7 +336,7 @@ impl Replica {
         }
     }
 
-    /// A home answers an eventually consistent read only if it knows that everything in the answer is chosen.
+    /// A replica answers an eventually consistent read only if it knows that everything in the answer is chosen.
     pub(super) fn on_follower_read(
         &mut self,
         session: u64,

@@ -1,7 +1,8 @@
 //! Gives each further attempt of a write the response of the one that has written (docs/internals/TABLES.md, rule 13).
 //!
 //! A new leader may lack the receipt, or may not know whether its write has survived. It then *recalls*: it asks the
-//! other homes for their receipts and lineages. The retry waits at its coordinator meanwhile, like any other request.
+//! other replicas for their receipts and lineages. The retry waits at its coordinator meanwhile, like any other
+//! request.
 
 use dynamo_item::{Ballot, Invocation};
 
@@ -27,7 +28,7 @@ pub(super) struct Recall {
 pub(super) enum OtherAttempt {
     /// It knows of none whose write has survived.
     None,
-    /// It waits for its store, or for the other homes.
+    /// It waits for its store, or for the other replicas.
     Undecided,
     Wrote(Receipt),
 }

@@ -147,7 +147,7 @@ fn an_answer_that_has_overtaken_a_write_waits_for_it() {
 }
 
 #[test]
-fn a_home_without_space_catches_up_on_chosen_deletions_because_they_need_no_undo_records() {
+fn a_replica_without_space_catches_up_on_chosen_deletions_because_they_need_no_undo_records() {
     let mut cluster = Cluster::new(3);
     miss(&mut cluster, [delete("x")]);
     cluster.nodes[2].room = Room::BookKeeping;

@@ -1,6 +1,6 @@
 //! A cluster that follows a script. Messages and disks take no time, unless the script holds them back.
 //!
-//! Only partition 0 is used. Its homes are the nodes from 0 to N - 1, and node 0 leads at first. Node N is a spare.
+//! Only partition 0 is used. Its replicas are the nodes from 0 to N - 1, and node 0 leads at first. Node N is a spare.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -196,7 +196,7 @@ impl Node {
 }
 
 impl Cluster {
-    /// All homes have the item "x" with the value "old".
+    /// All replicas have the item "x" with the value "old".
     pub fn new(n: usize) -> Cluster {
         Self::with_members(n, n)
     }

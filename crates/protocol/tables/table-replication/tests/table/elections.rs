@@ -1,4 +1,4 @@
-//! Which home may lead, and what a leader may answer.
+//! Which replica may lead, and what a leader may answer.
 
 use dynamo_item::{Action, Ballot, Error, Response};
 use dynamo_table_replication::{Event, message::Ask};
@@ -42,7 +42,7 @@ fn a_promise_that_was_lost_with_its_disk_elects_no_leader() {
 }
 
 #[test]
-fn a_candidate_that_lacks_a_write_asks_a_home_that_has_it_to_run() {
+fn a_candidate_that_lacks_a_write_asks_a_replica_that_has_it_to_run() {
     let mut cluster = Cluster::new(3);
     cluster.hold = |message| matches!((message.between, message.ask()), ((0, 1), Some(Ask::Append { .. })));
     cluster.request(0, put("x", "new")).unwrap();
@@ -59,8 +59,8 @@ fn a_late_candidate_interrupts_no_write() {
     cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
     let write = cluster.begin(0, put("x", "new"));
     cluster.run_until(Cluster::is_holding);
-    for home in [0, 2] {
-        cluster.inject((1, home), Ask::Prepare { ballot: high_ballot(&cluster), successor: false });
+    for replica in [0, 2] {
+        cluster.inject((1, replica), Ask::Prepare { ballot: high_ballot(&cluster), successor: false });
     }
     cluster.hold = |_| false;
     cluster.run(100);
@@ -137,7 +137,7 @@ fn the_request_of_a_task_is_served_only_under_its_ballot() {
 }
 
 #[test]
-fn a_home_reports_its_slow_store_although_the_others_have_chosen_the_write() {
+fn a_replica_reports_its_slow_store_although_the_others_have_chosen_the_write() {
     let mut cluster = Cluster::new(3);
     cluster.nodes[2].disk_busy = true;
     cluster.request(0, put("x", "new")).unwrap();

@@ -72,7 +72,7 @@ fn a_write_that_waits_for_the_disk_can_not_appear_afterwards() {
 }
 
 #[test]
-fn the_homes_of_another_ring_do_not_count() {
+fn the_replicas_of_another_ring_do_not_count() {
     let mut cluster = emptied(3);
     let ring = cluster.first.ring().clone();
     let next = ring.next_epoch(ring.members().to_vec(), |partition| ring.owner(partition).id).unwrap();

@@ -1,4 +1,4 @@
-//! What a partition still does when the disks of its homes are at their reserve, or have no space at all.
+//! What a partition still does when the disks of its replicas are at their reserve, or have no space at all.
 
 use dynamo_item::{Action, Error, Response};
 use dynamo_store::Room;
@@ -6,7 +6,7 @@ use dynamo_store::Room;
 use crate::cluster::{Cluster, delete, key, put};
 
 #[test]
-fn homes_that_missed_writes_catch_up_in_their_reserve_only_if_a_deletion_needs_them() {
+fn replicas_that_missed_writes_catch_up_in_their_reserve_only_if_a_deletion_needs_them() {
     let mut cluster = Cluster::new(3);
     cluster.nodes[2].room = Room::Deletions;
     cluster.request(0, put("y", "missed by one")).unwrap();

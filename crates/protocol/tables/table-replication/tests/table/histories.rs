@@ -26,7 +26,7 @@ fn filled(items: u32) -> Cluster {
     cluster
 }
 
-/// Lets all homes catch up, beside writes. Returns the items that they have read for it.
+/// Lets all replicas catch up, beside writes. Returns the items that they have read for it.
 fn catch_up(cluster: &mut Cluster) -> u64 {
     for _ in 0..100 {
         cluster.begin(1, put("x", "load"));

@@ -1,4 +1,4 @@
-//! How a partition moves to other homes.
+//! How a partition moves to other replicas.
 
 use dynamo_item::{Action, Error};
 use dynamo_ring::{
@@ -32,7 +32,7 @@ fn hand_over(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_future_home_reports_what_it_still_copies_and_is_not_behind() {
+fn a_future_replica_reports_what_it_still_copies_and_is_not_behind() {
     let mut cluster = Cluster::new(3);
     cluster.hold = |message| matches!((message.between, message.ask()), ((3, _), Some(_)));
     let change = replacing(&cluster.first, Vec::new());
@@ -45,7 +45,7 @@ fn a_future_home_reports_what_it_still_copies_and_is_not_behind() {
 }
 
 #[test]
-fn after_a_handover_the_old_homes_take_no_writes() {
+fn after_a_handover_the_old_replicas_take_no_writes() {
     let (mut cluster, change) = changing(3);
     hand_over(&mut cluster);
     assert_eq!(cluster.request(1, put("x", "new")), Err(Error::TimedOut));
@@ -85,7 +85,7 @@ fn a_learner_that_hears_late_of_a_cancellation_gets_the_items_again() {
 }
 
 #[test]
-fn a_home_that_has_lost_its_seal_with_its_disk_gets_no_vote_in_the_old_epoch() {
+fn a_replica_that_has_lost_its_seal_with_its_disk_gets_no_vote_in_the_old_epoch() {
     let (mut cluster, _) = changing(5);
     cluster.hold = |message| matches!((message.between, message.ask()), ((0, 2..), Some(Ask::Seal { .. })));
     cluster.nodes[0].disk_busy = true;

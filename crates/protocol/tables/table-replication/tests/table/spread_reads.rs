@@ -1,4 +1,4 @@
-//! Which home answers the eventually consistent reads of a member that is no home.
+//! Which replica answers the eventually consistent reads of a member that is no replica.
 
 use dynamo_item::{Action, PageSize};
 use dynamo_table_replication::Event;

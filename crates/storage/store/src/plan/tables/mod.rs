@@ -234,7 +234,7 @@ impl Planner<'_> {
         let head_was_damaged = bytes_before.is_some() && old.is_none();
         let PlannedLeaf { leaf, before, after, .. } =
             self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
-        // A disk that is being filled or emptied passes through no state of another home.
+        // A disk that is being filled or emptied passes through no state of another replica.
         let complete = self.live.tables.state(partition).complete;
         if before != after && complete != Stamp::default() {
             self.live.history.lock().push(partition, complete, &Transition { slot: slot.clone(), leaf, before, after });

@@ -22,9 +22,9 @@ use self::format::{BLOCK_BYTES_MAX, Frame, encode_segment, put_block, read_block
 use super::ReplicaState;
 
 const TAIL: u64 = 0;
-/// What the history keeps while no home is behind: about 130,000 changes of items with short keys.
+/// What the history keeps while no replica is behind: about 130,000 changes of items with short keys.
 const USUAL_BYTES: u64 = 8 << 20;
-/// What it may keep for a home that is behind, however small the store is.
+/// What it may keep for a replica that is behind, however small the store is.
 const SMALL_STORE_BYTES: u64 = 64 << 20;
 const SEGMENT_BYTES_MAX: u64 = 2 << 20;
 /// A page has this part of a segment, and a frame this part of a page.

@@ -223,10 +223,10 @@ impl Host for SimHost<'_> {
         self.node.read(&read, Done::Request { waiter, mints: None }, self.kernel);
     }
 
-    /// As in the real store, only a home's existing records are ever in memory.
+    /// As in the real store, only a replica's existing records are ever in memory.
     fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
-        let of_home = matches!(read, Read::State { hints, .. } if hints.is_empty());
-        let result = (of_home && self.node.disk_chance.permille(CACHED_PERMILLE)).then(|| self.node.read_now(read));
+        let of_replica = matches!(read, Read::State { hints, .. } if hints.is_empty());
+        let result = (of_replica && self.node.disk_chance.permille(CACHED_PERMILLE)).then(|| self.node.read_now(read));
         result.filter(|result| !matches!(result, Ok(Outcome::State(None)))).inspect(|_| cover!("get.from_memory"))
     }
 

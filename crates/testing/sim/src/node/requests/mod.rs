@@ -98,7 +98,7 @@ impl Node {
         let (from, ..) = kernel.network.ends(place.stream);
         let host = &mut SimHost::new(self, kernel);
         host.notes.about = about;
-        // In this variant an old home goes on serving under the old ring.
+        // In this variant an old replica goes on serving under the old ring.
         if host.kernel.known_bad == Some(KnownBad::TurnWithoutSeals)
             && about.write.is_none()
             && request.epoch < host.view.epoch()

@@ -29,7 +29,7 @@ pub struct Notes {
     sent: SmallVec<[u8; 8]>,
     /// Whether the write was sent again.
     pub is_resent: bool,
-    /// Whether the write no longer needs this node as a home: a fallback has its place, or the attempt has failed.
+    /// Whether the write no longer needs this node as a replica: a fallback has its place, or the attempt has failed.
     needs_no_own_copy: bool,
     /// Only in a known-bad variant: the context that the writer gets in place of the right one.
     pub too_wide_context: Option<Bytes>,
@@ -194,7 +194,7 @@ fn count(observation: Observation<'_>, me: NodeId) {
         Observation::Rejected(Rejection::NoMember) => cover!("collect.outsider_refused"),
         Observation::Rejected(Rejection::BeforeCollection) => cover!("collect.old_read_refused"),
         Observation::Rejected(Rejection::Behind) => cover!("ring.behind"),
-        Observation::Rejected(Rejection::NoHome) => cover!("ring.no_home_any_more"),
+        Observation::Rejected(Rejection::NoReplica) => cover!("ring.no_home_any_more"),
         Observation::Rejected(Rejection::Incomplete) => cover!("get.refilling"),
         Observation::HintSent { target, to, .. } if target != to => cover!("handoff.for_who_left"),
         Observation::HintConfirmed { dropped: true } => cover!("handoff.delivered"),
@@ -214,7 +214,7 @@ fn describe(observation: Observation<'_>, about: About) -> Option<String> {
         Observation::WriteSent { to, hint_for, .. } => {
             format!("sends {about} to node-{}{}", index_of(to), as_hint(hint_for))
         }
-        Observation::KeepsHint { home, .. } => format!("keeps {about} for node-{}", index_of(home)),
+        Observation::KeepsHint { replica, .. } => format!("keeps {about} for node-{}", index_of(replica)),
         Observation::Acknowledged { acks, hinted, .. } => {
             format!("acknowledges {about} ({acks} have it, {hinted} as hints)")
         }
@@ -234,5 +234,5 @@ fn name(record: &RecordKey) -> String {
 }
 
 fn as_hint(hint_for: Option<NodeId>) -> String {
-    hint_for.map_or_else(String::new, |home| format!(" as a hint for node-{}", index_of(home)))
+    hint_for.map_or_else(String::new, |replica| format!(" as a hint for node-{}", index_of(replica)))
 }

@@ -146,7 +146,7 @@ fn falsify_status(variant: BadTable, ask: &Ask, status: &mut Status) {
         (BadTable::PromiseBroken, Ask::Append { stamp, .. }) if status.promised > stamp.ballot => {
             status.complete = *stamp
         }
-        (BadTable::AnyHomeLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = Stamp::default(),
+        (BadTable::AnyReplicaLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = Stamp::default(),
         (BadTable::ServesTooEarly, Ask::Probe { ballot, .. }) => status.complete = status.complete.max(ballot.at(0)),
         (BadTable::LeaderAlone, Ask::Append { stamp, .. }) => status.complete = stamp.ballot.at(u64::MAX),
         (BadTable::UnconfirmedRead, Ask::Probe { ballot, .. }) => status.promised = status.promised.min(*ballot),

@@ -138,9 +138,9 @@ impl Backup {
         let (shape, partition) = (&kernel.shape, kernel.shape.partition(key));
         let loses_disk = |what: &Fault| matches!(what, Fault::Wipe { .. } | Fault::RollBack { .. });
         let copies_go = !shape.plan.edits.is_empty() || shape.plan.faults.iter().any(|fault| loses_disk(&fault.what));
-        // Two copies are for one home only if a fallback coordinates, or replaces a home that answers late.
-        let may_share_home = |write: &WriteRecord| {
-            write.minted.is_some_and(|minted| !shape.ring.is_home(partition, NodeId(minted.dot.actor.node)))
+        // Two copies are for one replica only if a fallback coordinates, or replaces a replica that answers late.
+        let may_share_replica = |write: &WriteRecord| {
+            write.minted.is_some_and(|minted| !shape.ring.is_replica(partition, NodeId(minted.dot.actor.node)))
                 || write.ended_us >= Some(write.began_us + Settings::default().replica_us)
         };
         let excused = |write: &WriteRecord| match (self.degraded.contains(&partition.0), copies_go) {
@@ -148,7 +148,7 @@ impl Backup {
             _ if shape.bucket_of(key).strict => false,
             (false, false) => false,
             (true, true) => true,
-            _ => may_share_home(write),
+            _ => may_share_replica(write),
         };
         let writes = (0..).zip(&kernel.history.writes);
         writes.filter(|(_, write)| write.key == key && excused(write)).map(|(id, _)| id).collect()

@@ -32,7 +32,7 @@ pub(super) struct Storing {
     written: Option<Bytes>,
 }
 
-/// A key whose homes are asked whether it is vacant.
+/// A key whose replicas are asked whether it is vacant.
 pub(super) struct Probing {
     storing: Box<Storing>,
     vacancy: Vacancy,

@@ -11,13 +11,13 @@ use crate::{
     world::World,
 };
 
-/// In the variant that reads the homes first, the holders are read this much later.
+/// In the variant that reads the replicas first, the holders are read this much later.
 const HOLDERS_LATER_US: u64 = 500_000;
 
 pub(super) struct Tamper {
     variant: Option<BadBackup>,
     wanted: Wanted,
-    /// What the nodes had as homes before the holders were read.
+    /// What the nodes had as replicas before the holders were read.
     early: BTreeMap<u8, Answer>,
 }
 
@@ -31,7 +31,7 @@ impl Tamper {
     pub fn before(&mut self, question: &Question, world: &mut World) -> u64 {
         let Some(variant) = self.variant else { return 0 };
         self.wanted = question.wanted.clone();
-        let (BadBackup::HomesFirst, Wanted::Held(range)) = (variant, &question.wanted) else { return 0 };
+        let (BadBackup::ReplicasFirst, Wanted::Held(range)) = (variant, &question.wanted) else { return 0 };
         let question = Question { wanted: Wanted::States(Range { bytes: u32::MAX, ..range.clone() }), ..*question };
         for node in world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
             if let Served::Read(read, reading) = node.serve_scan(question.clone(), &mut world.kernel) {
@@ -45,9 +45,9 @@ impl Tamper {
     pub fn answer(&mut self, from: u8, answer: Option<Answer>) -> Option<Answer> {
         let Some(variant) = self.variant else { return answer };
         Some(match (variant, &self.wanted, answer) {
-            (BadBackup::OneHome, Wanted::Digests { .. }, _) => Answer::Same,
+            (BadBackup::OneReplica, Wanted::Digests { .. }, _) => Answer::Same,
             (BadBackup::HintsIgnored, Wanted::Survey, Some(_)) => Answer::Holds(Vec::new()),
-            (BadBackup::HomesFirst, Wanted::States(_) | Wanted::Digests { .. }, Some(late)) => {
+            (BadBackup::ReplicasFirst, Wanted::States(_) | Wanted::Digests { .. }, Some(late)) => {
                 self.early.remove(&from).unwrap_or(late)
             }
             (BadBackup::IncompleteCounted, _, Some(Answer::Found(found))) => {

@@ -154,7 +154,7 @@ fn a_change_that_may_lose_data_needs_accept_loss() {
         );
     }
     cluster.accept_loss = false;
-    // One lost home of three is no loss of data, even if all would be needed (R or W of 1).
+    // One lost replica of three is no loss of data, even if all would be needed (R or W of 1).
     cluster.needed = 3;
     assert!(cluster.wanted(&[remove(1)]).unwrap().warnings.iter().all(|warning| !warning.contains("lost")));
 }

@@ -123,7 +123,7 @@ proptest! {
         let ring = cluster.ring_config.ring().clone();
         let owned = |of: &NodeId| ring.partitions().iter().filter(|at| ring.owner(*at).id == *of).count();
         prop_assert_eq!(wanted.tokens, heirs.keys().map(owned).sum::<usize>());
-        let held = |of: &NodeId| ring.partitions().iter().filter(|at| ring.is_home(*at, *of)).count();
+        let held = |of: &NodeId| ring.partitions().iter().filter(|at| ring.is_replica(*at, *of)).count();
         let copies = heirs.keys().map(held).sum::<usize>();
         prop_assert_eq!(wanted.replicas, (copies, copies));
         prop_assert_eq!(&wanted.proposed.lost, &heirs.keys().copied().collect::<Vec<_>>());

@@ -32,13 +32,13 @@ fn lacks(receipt: &Receipt, what: &[&str]) {
 }
 
 #[test]
-fn a_member_is_home_of_what_the_ring_gives_it() {
+fn a_member_is_replica_of_what_the_ring_gives_it() {
     let mut cluster = Cluster::of(4, 0);
     cluster.node(4).info.ring_version = VERSION;
     let receipt = receipt(&mut cluster, 4);
     lacks(&receipt, &["it is home of"]);
-    assert!(!receipt.left && receipt.tokens > 0 && receipt.homes > receipt.tokens);
-    assert!(receipt.homes < Q as usize, "N = 3 of 4");
+    assert!(!receipt.left && receipt.tokens > 0 && receipt.replicas > receipt.tokens);
+    assert!(receipt.replicas < Q as usize, "N = 3 of 4");
     assert_eq!(receipt.incarnation, incarnation_of(4));
 }
 
@@ -47,7 +47,7 @@ fn a_node_that_left_and_has_handed_everything_over_may_go() {
     let mut cluster = left();
     let receipt = receipt(&mut cluster, 4);
     lacks(&receipt, &[]);
-    assert_eq!((receipt.left, receipt.tokens, receipt.homes, receipt.incarnation), (true, 0, 0, incarnation_of(4)));
+    assert_eq!((receipt.left, receipt.tokens, receipt.replicas, receipt.incarnation), (true, 0, 0, incarnation_of(4)));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn the_register_decides_for_a_node_that_does_not_answer() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The first homes and all homes of a ring add up over its members, whatever the ring is like.
+    /// The first replicas and all replicas of a ring add up over its members, whatever the ring is like.
     #[long]
     #[test]
     fn receipts_of_all_members_add_up_to_the_ring(nodes in 1..12_u128, goes in 1..12_u128) {
@@ -165,8 +165,8 @@ proptest! {
         }
         let receipts: Vec<Receipt> = (1..=nodes).map(|number| receipt(&mut cluster, number)).collect();
         prop_assert_eq!(receipts.iter().map(|receipt| receipt.tokens).sum::<usize>(), Q as usize);
-        let homes = cluster.ring_config.ring().members().len().min(3) * Q as usize;
-        prop_assert_eq!(receipts.iter().map(|receipt| receipt.homes).sum::<usize>(), homes);
+        let replicas = cluster.ring_config.ring().members().len().min(3) * Q as usize;
+        prop_assert_eq!(receipts.iter().map(|receipt| receipt.replicas).sum::<usize>(), replicas);
         for (number, receipt) in (1..=nodes).zip(receipts) {
             let member = cluster.ring_config.ring().member(id(number)).is_some();
             prop_assert_eq!(member, receipt.tokens > 0);

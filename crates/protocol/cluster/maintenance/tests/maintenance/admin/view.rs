@@ -124,14 +124,14 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn homes_are_the_preference_lists_each_once(nodes in 1..12_u128) {
+    fn replicas_are_the_preference_lists_each_once(nodes in 1..12_u128) {
         let cluster = Cluster { known: (1..=nodes).map(known).collect(), ..Cluster::of(nodes, 0) };
         let ring = cluster.ring_config.ring();
-        let homes = view(&cluster).homes();
+        let replicas = view(&cluster).replicas();
         for partition in ring.partitions().iter() {
-            prop_assert!(homes.contains(&ring.preference_list(partition).to_vec()));
+            prop_assert!(replicas.contains(&ring.preference_list(partition).to_vec()));
         }
-        for list in &homes {
+        for list in &replicas {
             prop_assert!(ring.partitions().iter().any(|partition| ring.preference_list(partition).to_vec() == *list));
         }
     }

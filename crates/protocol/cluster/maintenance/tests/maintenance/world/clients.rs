@@ -43,11 +43,11 @@ impl World {
         let key = self.chance.below(self.keys);
         let partition = (key % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{key}").into_bytes();
-        let mut homes = ring_config.ring().preference_list(Partition(partition));
+        let mut replicas = ring_config.ring().preference_list(Partition(partition));
         // Often no more nodes than necessary take part. If only W nodes have a write and only R are read, it shows if
         // something is missing.
         if self.chance.percent(50) {
-            homes.remove(self.chance.below(homes.len() as u64) as usize);
+            replicas.remove(self.chance.below(replicas.len() as u64) as usize);
         }
         let epoch = ring_config.ring().epoch();
         if self.chance.percent(60) {
@@ -55,7 +55,7 @@ impl World {
             let bit = 1 << self.chance.below(64);
             let write = self.writes.len();
             self.writes.push(Write { epoch, partition, key, bit, acked_by: BTreeSet::new(), acked: false });
-            for to in homes {
+            for to in replicas {
                 if let Some(delay) = self.link(coordinator, to) {
                     self.at(delay, Event::Write { to, write });
                 }
@@ -64,7 +64,7 @@ impl World {
             let read = self.reads.len();
             let must = self.acked.get(&(partition, key.clone())).copied().unwrap_or(0);
             self.reads.push(Read { epoch, partition, key, must, bits: 0, answered: BTreeSet::new(), judged: false });
-            for to in homes {
+            for to in replicas {
                 if let Some(delay) = self.link(coordinator, to) {
                     self.at(delay, Event::Read { to, read });
                 }
@@ -77,7 +77,7 @@ impl World {
         entry.maintenance.is_some()
             && epoch <= entry.ring_config.ring().epoch()
             && epoch >= entry.disk.fence(partition)
-            && entry.ring_config.ring().is_home(Partition(partition), node)
+            && entry.ring_config.ring().is_replica(Partition(partition), node)
     }
 
     pub(super) fn write(&mut self, to: NodeId, write: usize) {
@@ -138,12 +138,12 @@ impl World {
         }
     }
 
-    /// Every acknowledged write is at one home of the newest ring at least.
+    /// Every acknowledged write is at one replica of the newest ring at least.
     pub fn check_nothing_lost(&self) {
         let ring_config = self.newest();
         for ((partition, key), bits) in &self.acked {
-            let homes = ring_config.ring().preference_list(Partition(*partition));
-            let held = homes.iter().fold(0, |held, id| held | self.nodes[id].disk.of(*partition, key).seen);
+            let replicas = ring_config.ring().preference_list(Partition(*partition));
+            let held = replicas.iter().fold(0, |held, id| held | self.nodes[id].disk.of(*partition, key).seen);
             assert_eq!(
                 bits & !held,
                 0,
@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// All homes of each partition have the same.
+    /// All replicas of each partition have the same.
     pub fn equal(&self) -> bool {
         let ring_config = self.newest();
         let ring = ring_config.ring();

@@ -9,7 +9,7 @@ use dynamo_ring::{NodeId, Partition};
 
 use super::{Event, MS, Q, State, World, digest};
 
-/// A state on its way to a home, or to a node that keeps it as a hint for a home.
+/// A state on its way to a replica, or to a node that keeps it as a hint for a replica.
 pub struct Sent {
     to: NodeId,
     from: NodeId,
@@ -75,16 +75,16 @@ impl World {
         self.at(MS, Event::Deliver);
     }
 
-    /// A state is merged into a record. At a home this must not bring back what was collected.
+    /// A state is merged into a record. At a replica this must not bring back what was collected.
     pub(super) fn take_in(&mut self, node: NodeId, partition: u16, key: &[u8], state: State) {
         // The records of a quarantined disk do not count: it will be emptied, or is as new as any other.
-        let home = self.newest().ring().is_home(Partition(partition), node) && !self.is_quarantined(node);
+        let replica = self.newest().ring().is_replica(Partition(partition), node) && !self.is_quarantined(node);
         let disk = &mut self.nodes.get_mut(&node).unwrap().disk;
         disk.apply(partition, key, state);
         let now = disk.of(partition, key);
         let over = self.deletes.over.get(key).copied().unwrap_or(0);
         assert!(
-            !home || now.live & over == 0,
+            !replica || now.live & over == 0,
             "{} at {}: {:x} of {} lives again at node {}\n{}",
             "what was collected",
             self.now,
@@ -154,13 +154,13 @@ impl World {
         }
     }
 
-    /// What was collected is at no home.
+    /// What was collected is at no replica.
     fn check_over(&self, partition: u16, key: &[u8]) {
         let over = self.deletes.over.get(key).copied().unwrap_or(0);
-        let homes = self.newest().ring().preference_list(Partition(partition));
-        for home in homes.into_iter().filter(|home| !self.is_quarantined(*home)) {
-            let live = self.nodes[&home].disk.of(partition, key).live;
-            assert_eq!(live & over, 0, "{} lives at node {}", String::from_utf8_lossy(key), home.0);
+        let replicas = self.newest().ring().preference_list(Partition(partition));
+        for replica in replicas.into_iter().filter(|replica| !self.is_quarantined(*replica)) {
+            let live = self.nodes[&replica].disk.of(partition, key).live;
+            assert_eq!(live & over, 0, "{} lives at node {}", String::from_utf8_lossy(key), replica.0);
         }
     }
 
@@ -204,12 +204,12 @@ impl World {
         let partition = (number % u64::from(Q)) as u16;
         let key = format!("{partition:02}/{number}").into_bytes();
         let ring_config = self.nodes[&asked].ring_config.clone();
-        let homes = ring_config.ring().preference_list(Partition(partition));
+        let replicas = ring_config.ring().preference_list(Partition(partition));
         let reachable = self.reachable(asked);
-        let by = if homes.contains(&asked) {
+        let by = if replicas.contains(&asked) {
             asked
         } else {
-            homes.iter().copied().find(|home| reachable.contains(home)).unwrap_or(asked)
+            replicas.iter().copied().find(|replica| reachable.contains(replica)).unwrap_or(asked)
         };
         if self.chance.percent(15) {
             return self.read(by, partition, key);
@@ -219,18 +219,20 @@ impl World {
 
     fn read(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
         let (ring_config, process) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].process);
-        let homes = ring_config.ring().preference_list(Partition(partition));
+        let replicas = ring_config.ring().preference_list(Partition(partition));
         let mut answering = self.reachable(by);
         answering.insert(by);
         let epoch = ring_config.ring().epoch();
-        let serves =
-            |home: &NodeId| !self.is_quarantined(*home) || epoch <= self.nodes[home].ring_config.ring().epoch();
-        let found = homes.iter().filter(|home| answering.contains(home) && serves(home));
-        let state = found.fold(State::default(), |state, home| state.join(self.nodes[home].disk.of(partition, &key)));
+        let serves = |replica: &NodeId| {
+            !self.is_quarantined(*replica) || epoch <= self.nodes[replica].ring_config.ring().epoch()
+        };
+        let found = replicas.iter().filter(|replica| answering.contains(replica) && serves(replica));
+        let state =
+            found.fold(State::default(), |state, replica| state.join(self.nodes[replica].disk.of(partition, &key)));
         if state == State::default() {
             return;
         }
-        let to = homes[self.chance.below(homes.len() as u64) as usize];
+        let to = replicas[self.chance.below(replicas.len() as u64) as usize];
         let delay = self.delay();
         let repair = Repair { by, process, epoch: ring_config.ring().epoch(), to, partition, key, state };
         self.at(delay, Event::Repair(repair));
@@ -252,13 +254,13 @@ impl World {
         }
         let dot = 1 << *next;
         let epoch = ring.epoch();
-        let homes = ring.preference_list(Partition(partition));
-        // A node that is no home replaces one.
-        let hint_for = (!homes.contains(&by)).then(|| homes[0]);
+        let replicas = ring.preference_list(Partition(partition));
+        // A node that is no replica replaces one.
+        let hint_for = (!replicas.contains(&by)).then(|| replicas[0]);
         let disk = &node.disk;
         let old = hint_for.map_or_else(
             || disk.of(partition, &key),
-            |home| disk.hints.get(&(home, partition, key.clone())).copied().unwrap_or_default(),
+            |replica| disk.hints.get(&(replica, partition, key.clone())).copied().unwrap_or_default(),
         );
         let deletes = self.chance.percent(self.deletes.delete_percent);
         if epoch < disk.floor || (hint_for.is_none() && epoch < disk.fence(partition)) || (deletes && old.live == 0) {
@@ -273,7 +275,7 @@ impl World {
         let made = Made { key: (partition, key.clone()), dot, over, deletes, by: BTreeSet::new() };
         self.deletes.made.push(made);
         let own = Sent { to: by, from: by, epoch, hint_for, partition, key, state, write: Some(write), hint: None };
-        for to in homes.into_iter().filter(|home| *home != by && Some(*home) != hint_for) {
+        for to in replicas.into_iter().filter(|replica| *replica != by && Some(*replica) != hint_for) {
             let sent = Sent { to, key: own.key.clone(), hint_for: None, hint: None, ..own };
             if !self.send(sent) {
                 self.fallback(to, &own, &ring);
@@ -282,14 +284,14 @@ impl World {
         self.sent(own);
     }
 
-    /// A home has not answered. Some member keeps the write for it, or the coordinator itself if no other node can.
-    fn fallback(&mut self, home: NodeId, own: &Sent, ring: &dynamo_ring::Ring) {
+    /// A replica has not answered. Some member keeps the write for it, or the coordinator itself if no other node can.
+    fn fallback(&mut self, replica: NodeId, own: &Sent, ring: &dynamo_ring::Ring) {
         let reachable = self.reachable(own.from);
-        let homes = ring.preference_list(Partition(own.partition));
+        let replicas = ring.preference_list(Partition(own.partition));
         let mut others: Vec<NodeId> = ring.members().iter().map(|member| member.id).collect();
-        others.retain(|id| reachable.contains(id) && !homes.contains(id));
+        others.retain(|id| reachable.contains(id) && !replicas.contains(id));
         let to = if others.is_empty() { own.from } else { others[self.chance.below(others.len() as u64) as usize] };
-        let hint = Sent { to, key: own.key.clone(), hint_for: Some(home), hint: None, ..*own };
+        let hint = Sent { to, key: own.key.clone(), hint_for: Some(replica), hint: None, ..*own };
         if to == own.from {
             self.sent(hint);
         } else {
@@ -315,9 +317,9 @@ impl World {
         }
         match hint_for {
             None => self.take_in(to, partition, &key, state),
-            Some(home) => {
+            Some(replica) => {
                 let entry = self.nodes.get_mut(&to).unwrap();
-                let slot = entry.disk.hints.entry((home, partition, key.clone())).or_default();
+                let slot = entry.disk.hints.entry((replica, partition, key.clone())).or_default();
                 *slot = slot.join(state);
                 *entry.kept.entry(partition).or_default() += 1;
             }
@@ -338,10 +340,10 @@ impl World {
         for (id, node) in self.nodes.iter().filter(|(id, _)| !self.is_quarantined(**id)) {
             let (ring, reachable) = (node.ring_config.ring(), self.reachable(*id));
             for ((target, partition, key), state) in node.disk.hints.iter().take(6) {
-                let homes = ring.preference_list(Partition(*partition));
-                let heir = if homes.contains(target) { Some(*target) } else { None };
-                let heir = heir.or_else(|| homes.contains(id).then_some(*id));
-                let heir = heir.or_else(|| homes.iter().copied().find(|home| reachable.contains(home)));
+                let replicas = ring.preference_list(Partition(*partition));
+                let heir = if replicas.contains(target) { Some(*target) } else { None };
+                let heir = heir.or_else(|| replicas.contains(id).then_some(*id));
+                let heir = heir.or_else(|| replicas.iter().copied().find(|replica| reachable.contains(replica)));
                 let Some(to) = heir else { continue };
                 let hint = Some((node.process, *target));
                 let (epoch, key) = (ring.epoch(), key.clone());
@@ -365,13 +367,13 @@ impl World {
         }
     }
 
-    /// Everything at the homes of the newest ring: for each key the join over its homes.
-    fn at_homes(&self) -> BTreeMap<(u16, Vec<u8>), State> {
+    /// Everything at the replicas of the newest ring: for each key the join over its replicas.
+    fn at_replicas(&self) -> BTreeMap<(u16, Vec<u8>), State> {
         let ring_config = self.newest();
         let mut found = BTreeMap::<(u16, Vec<u8>), State>::new();
         for partition in ring_config.ring().partitions().iter() {
-            for home in ring_config.ring().preference_list(partition) {
-                for (key, state) in self.nodes[&home].disk.records.get(&partition.0).into_iter().flatten() {
+            for replica in ring_config.ring().preference_list(partition) {
+                for (key, state) in self.nodes[&replica].disk.records.get(&partition.0).into_iter().flatten() {
                     let joined = found.entry((partition.0, key.clone())).or_default();
                     *joined = joined.join(*state);
                 }
@@ -383,7 +385,7 @@ impl World {
     /// What was deleted, and is known to two nodes, stays deleted. What was put, is known to two nodes and was not
     /// replaced, is there.
     pub fn check_deletes(&self) {
-        let found = self.at_homes();
+        let found = self.at_replicas();
         found.keys().for_each(|(partition, key)| self.check_over(*partition, key));
         let mut replaced = BTreeMap::<&(u16, Vec<u8>), u64>::new();
         self.deletes.made.iter().for_each(|made| *replaced.entry(&made.key).or_default() |= made.over);
@@ -396,13 +398,13 @@ impl World {
         }
     }
 
-    /// Deleted keys that still take room at a home, and hints that are held by running members.
+    /// Deleted keys that still take room at a replica, and hints that are held by running members.
     pub fn tombstones(&self) -> (usize, usize) {
         let ring_config = self.newest();
         let mut tombstones = 0;
         for partition in ring_config.ring().partitions().iter() {
-            for home in ring_config.ring().preference_list(partition) {
-                let records = self.nodes[&home].disk.records.get(&partition.0).into_iter().flatten();
+            for replica in ring_config.ring().preference_list(partition) {
+                let records = self.nodes[&replica].disk.records.get(&partition.0).into_iter().flatten();
                 tombstones += records.filter(|(_, state)| state.live == 0).count();
             }
         }
@@ -410,10 +412,10 @@ impl World {
         (tombstones, members.map(|node| node.disk.hints.len()).sum())
     }
 
-    /// Names of this node's present incarnation, in keys at homes, that have no version left.
+    /// Names of this node's present incarnation, in keys at replicas, that have no version left.
     pub fn names_of(&self, number: u128, incarnation: u64) -> usize {
         let retired = [(number, incarnation)];
-        self.at_homes().iter().filter(|((_, key), state)| self.names(key, **state, &retired) != 0).count()
+        self.at_replicas().iter().filter(|((_, key), state)| self.names(key, **state, &retired) != 0).count()
     }
 
     pub fn incarnation_of(&self, number: u128) -> u64 {

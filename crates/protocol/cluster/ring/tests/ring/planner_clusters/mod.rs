@@ -140,14 +140,14 @@ pub fn off(ring: &Ring) -> f64 {
     off.fold(0.0, f64::max)
 }
 
-/// Partitions whose homes are not the owners of the next tokens.
+/// Partitions whose replicas are not the owners of the next tokens.
 pub fn skipping(ring: &Ring) -> usize {
     let count = ring.partitions().get() as usize;
     let owner = |token: usize| ring.owner(Partition((token % count) as u16)).id;
     (0..count)
         .filter(|start| {
-            let homes: BTreeSet<_> = ring.preference_list(Partition(*start as u16)).into_iter().collect();
-            homes != (*start..start + homes.len()).map(owner).collect()
+            let replicas: BTreeSet<_> = ring.preference_list(Partition(*start as u16)).into_iter().collect();
+            replicas != (*start..start + replicas.len()).map(owner).collect()
         })
         .count()
 }
@@ -164,7 +164,7 @@ pub fn gained(before: &Ring, after: &Ring) -> usize {
 /// A lower bound for the number of walks that skip a token, from counting alone. No ring of these members has fewer,
 /// whichever nodes own the tokens.
 ///
-/// - With as many zones as homes (or as many nodes), no walk skips only while zones follow each other in one order,
+/// - With as many zones as replicas (or as many nodes), no walk skips only while zones follow each other in one order,
 ///   over and over. If their number does not divide Q, that order breaks somewhere, and all walks over the break but
 ///   one skip: H - 1. (Found by trying all rings of up to 40 tokens.)
 /// - With fewer zones, one of them may be so small that all its nodes are in every list. These nodes come every H-th
@@ -174,21 +174,21 @@ pub fn gained(before: &Ring, after: &Ring) -> usize {
 ///   each.
 pub fn skips_forced(ring: &Ring) -> usize {
     let (members, count) = (ring.members(), ring.partitions().get() as usize);
-    let homes = members.len().min(ring.n().into());
+    let replicas = members.len().min(ring.n().into());
     let sizes: Vec<usize> = zones(members).into_values().collect();
     let sizes = if sizes.len() == 1 { vec![1; members.len()] } else { sizes };
-    let rounds = rounds(&sizes, homes);
-    let breaks = count % homes != 0;
+    let rounds = rounds(&sizes, replicas);
+    let breaks = count % replicas != 0;
     let taken = |rounds: usize| sizes.iter().map(|nodes| (*nodes).min(rounds)).sum::<usize>();
     let crowd = |nodes: &usize| {
-        let most = (*nodes).min(if taken(rounds) == homes { rounds } else { rounds + 1 });
-        let over = (nodes * homes).saturating_sub(count * most);
-        over.div_ceil((homes - most).max(1))
+        let most = (*nodes).min(if taken(rounds) == replicas { rounds } else { rounds + 1 });
+        let over = (nodes * replicas).saturating_sub(count * most);
+        over.div_ceil((replicas - most).max(1))
     };
     let crowded = sizes.iter().map(crowd).max().unwrap_or(0);
-    let small = sizes.iter().any(|nodes| *nodes <= rounds && *nodes < homes);
-    let seam = if breaks && (members.len() == homes || sizes.len() == homes) {
-        homes - 1
+    let small = sizes.iter().any(|nodes| *nodes <= rounds && *nodes < replicas);
+    let seam = if breaks && (members.len() == replicas || sizes.len() == replicas) {
+        replicas - 1
     } else {
         usize::from(breaks && small)
     };
@@ -196,9 +196,9 @@ pub fn skips_forced(ring: &Ring) -> usize {
 }
 
 /// How many nodes every list has of each zone that is large enough.
-pub fn rounds(sizes: &[usize], homes: usize) -> usize {
+pub fn rounds(sizes: &[usize], replicas: usize) -> usize {
     let taken = |rounds: usize| sizes.iter().map(|nodes| (*nodes).min(rounds)).sum::<usize>();
-    (0..=homes).rev().find(|rounds| taken(*rounds) <= homes).unwrap_or(0)
+    (0..=replicas).rev().find(|rounds| taken(*rounds) <= replicas).unwrap_or(0)
 }
 
 /// The largest part of its possible places that a zone has as its fair share. If it is nodes that have to be apart,

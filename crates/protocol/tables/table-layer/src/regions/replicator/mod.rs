@@ -49,7 +49,7 @@ const COPIERS: usize = 12;
 pub enum Route {
     /// Any.
     Any,
-    /// A home of this partition, if one answers.
+    /// A replica of this partition, if one answers.
     Partition(u16),
     /// Only the node with this number, below [`Surroundings::nodes`].
     Node(usize),

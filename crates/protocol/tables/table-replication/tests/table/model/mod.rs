@@ -1,7 +1,8 @@
 //! A model checker for the rules of docs/internals/TABLES.md. It visits every state of a small cluster.
 //!
 //! It checks the rules, and the simulator checks the code. Change a rule in both places. The model has no clocks and no
-//! reads at followers (rules 6 and 7), no cancelled ring changes, and at most three homes. Scripted tests cover these.
+//! reads at followers (rules 6 and 7), no cancelled ring changes, and at most three replicas. Scripted tests cover
+//! these.
 //!
 //! A follower in the model copies each item. `traces` checks that the real one leaves out only items that are equal.
 //! The model checks which receipts have survived, and `attempts` which attempts may use them.
@@ -19,17 +20,26 @@ use dynamo_test_long::long;
 use state::{Bounds, Flaw, State};
 use steps::Step;
 
-const ELECTIONS: Bounds =
-    Bounds { homes: 3, items: 1, pairs: false, elections: 2, writes: 1, reads: 0, wipes: 0, replaced: 0, flaw: None };
+const ELECTIONS: Bounds = Bounds {
+    replicas: 3,
+    items: 1,
+    pairs: false,
+    elections: 2,
+    writes: 1,
+    reads: 0,
+    wipes: 0,
+    replaced: 0,
+    flaw: None,
+};
 const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTIONS };
 const PAIRS: Bounds = Bounds { pairs: true, ..TWO_ITEMS };
 const READS: Bounds = Bounds { reads: 1, ..ELECTIONS };
 const WIPE: Bounds = Bounds { elections: 1, wipes: 1, ..ELECTIONS };
 const PAIRS_AND_WIPE: Bounds = Bounds { items: 2, pairs: true, ..WIPE };
-const TWO_HOMES: Bounds = Bounds { homes: 2, elections: 2, reads: 1, ..WIPE };
+const TWO_REPLICAS: Bounds = Bounds { replicas: 2, elections: 2, reads: 1, ..WIPE };
 const RING_CHANGE: Bounds = Bounds { replaced: 1, elections: 1, ..ELECTIONS };
 const PAIRS_AND_RING_CHANGE: Bounds = Bounds { items: 2, pairs: true, ..RING_CHANGE };
-const TWO_NEW_HOMES: Bounds = Bounds { replaced: 2, ..RING_CHANGE };
+const TWO_NEW_REPLICAS: Bounds = Bounds { replaced: 2, ..RING_CHANGE };
 
 /// The number of states, or the shortest way to a wrong answer.
 fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
@@ -57,7 +67,7 @@ fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
 #[long]
 #[test]
 fn no_order_of_events_gives_a_client_a_wrong_answer() {
-    let single = [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_HOMES, RING_CHANGE, TWO_NEW_HOMES];
+    let single = [ELECTIONS, TWO_ITEMS, READS, WIPE, TWO_REPLICAS, RING_CHANGE, TWO_NEW_REPLICAS];
     for bounds in single.into_iter().chain([PAIRS, PAIRS_AND_WIPE, PAIRS_AND_RING_CHANGE]) {
         let states = check(bounds).unwrap_or_else(|way| panic!("{bounds:?}: {way:#?}"));
         assert!(states > 10_000, "{bounds:?} gets stuck after {states} states");
@@ -68,7 +78,7 @@ fn no_order_of_events_gives_a_client_a_wrong_answer() {
 #[test]
 fn each_rule_is_needed() {
     for (flaw, bounds) in [
-        (Flaw::CountsHomesThatHaveMore, ELECTIONS),
+        (Flaw::CountsReplicasThatHaveMore, ELECTIONS),
         (Flaw::AppendsDespitePromise, ELECTIONS),
         (Flaw::CopiesOverNewerWrite, ELECTIONS),
         (Flaw::KeepsOwnNewerRecord, READS),
@@ -78,7 +88,7 @@ fn each_rule_is_needed() {
         (Flaw::ReadsWithoutRound, READS),
         (Flaw::BlankDiskFollowsAtOnce, WIPE),
         (Flaw::SealsBeforeLearnersHaveAll, RING_CHANGE),
-        (Flaw::SwitchesWithoutSeals, TWO_NEW_HOMES),
+        (Flaw::SwitchesWithoutSeals, TWO_NEW_REPLICAS),
         (Flaw::LeadsWithoutUndoing, PAIRS),
         (Flaw::DiscardsUndoOfEarlierCatchUp, PAIRS),
         (Flaw::CopiesFromTheFuture, PAIRS),

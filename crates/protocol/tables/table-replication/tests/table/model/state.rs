@@ -15,7 +15,7 @@ pub type Stamp = (u8, u8);
 /// How much may happen.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    pub homes: u8,
+    pub replicas: u8,
     /// One or two.
     pub items: u8,
     /// Whether each write changes both items.
@@ -25,7 +25,7 @@ pub struct Bounds {
     pub writes: u8,
     pub reads: u8,
     pub wipes: u8,
-    /// A ring change replaces so many homes by spares.
+    /// A ring change replaces so many replicas by spares.
     pub replaced: u8,
     pub flaw: Option<Flaw>,
 }
@@ -33,7 +33,7 @@ pub struct Bounds {
 /// A rule that is switched off.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Flaw {
-    CountsHomesThatHaveMore,
+    CountsReplicasThatHaveMore,
     AppendsDespitePromise,
     CopiesOverNewerWrite,
     KeepsOwnNewerRecord,
@@ -85,7 +85,7 @@ pub struct Term {
     pub last: Option<u8>,
     /// The leader's values after each write.
     pub values: [u8; WRITES + 1],
-    /// The writes of earlier leaders whose receipts this one accepts, if no home has forgotten anything.
+    /// The writes of earlier leaders whose receipts this one accepts, if no replica has forgotten anything.
     pub inherited: u8,
     /// The blank disks that may follow, and the earliest write at which their stream begins.
     pub vouched: u8,
@@ -141,11 +141,11 @@ impl Bounds {
     }
 
     pub fn nodes(self) -> u8 {
-        self.homes + self.replaced
+        self.replicas + self.replaced
     }
 
-    pub fn homes_of(self, ballot: u8) -> u8 {
-        ((1 << self.homes) - 1) << if ballot >= SEAL { self.replaced } else { 0 }
+    pub fn replicas_of(self, ballot: u8) -> u8 {
+        ((1 << self.replicas) - 1) << if ballot >= SEAL { self.replaced } else { 0 }
     }
 
     /// The bits of so many first writes.
@@ -164,11 +164,12 @@ impl Bounds {
     }
 
     pub fn is_majority(self, nodes: u8, ballot: u8) -> bool {
-        2 * (nodes & self.homes_of(ballot)).count_ones() > self.homes.into()
+        2 * (nodes & self.replicas_of(ballot)).count_ones() > self.replicas.into()
     }
 
     pub fn is_quorum(self, Votes { voters, blank }: Votes, ballot: u8) -> bool {
-        2 * voters.count_ones() + u32::from(blank != 0) > self.homes.into() || voters | blank == self.homes_of(ballot)
+        2 * voters.count_ones() + u32::from(blank != 0) > self.replicas.into()
+            || voters | blank == self.replicas_of(ballot)
     }
 }
 
@@ -202,12 +203,12 @@ impl Clients {
 }
 
 impl State {
-    /// Node 0 leads under ballot 1, and all homes are complete.
+    /// Node 0 leads under ballot 1, and all replicas are complete.
     pub fn first(bounds: Bounds) -> State {
-        let (mut state, mut owner, homes) = (State::default(), Owner::default(), usize::from(bounds.homes));
+        let (mut state, mut owner, replicas) = (State::default(), Owner::default(), usize::from(bounds.replicas));
         let disk = Disk { promised: 1, complete: (1, 0), applied: (1, 0), voter: true, ..Disk::default() };
-        state.disks[..homes].fill(disk);
-        owner.acked[..homes].fill(Some(0));
+        state.disks[..replicas].fill(disk);
+        owner.acked[..replicas].fill(Some(0));
         state.terms[1] = Term { used: true, last: Some(0), owner: Some(owner), ..Term::default() };
         state
     }

@@ -115,8 +115,8 @@ impl Place<'_> {
         self.term().values[usize::from(write)]
     }
 
-    fn is_home(&self) -> bool {
-        self.bounds.homes_of(self.ballot) >> self.node & 1 == 1
+    fn is_replica(&self) -> bool {
+        self.bounds.replicas_of(self.ballot) >> self.node & 1 == 1
     }
 
     fn is_owner(&mut self) -> bool {
@@ -167,7 +167,7 @@ impl Place<'_> {
     // Rule 1.
 
     fn run(&mut self) -> Option<()> {
-        require(self.is_home() && self.disk().promised < self.ballot)?;
+        require(self.is_replica() && self.disk().promised < self.ballot)?;
         require(self.ballot < SEAL || self.state.switched)?;
         self.promise(self.ballot);
         (self.term().used, self.term().owner) = (true, Some(Owner { node: self.node, ..Owner::default() }));
@@ -175,11 +175,11 @@ impl Place<'_> {
     }
 
     fn vote(&mut self) -> Option<()> {
-        require(self.accepts() && self.is_home())?;
+        require(self.accepts() && self.is_replica())?;
         self.promise(self.ballot);
         if let Term { last: None, owner: Some(candidate), .. } = *self.term() {
             let theirs = self.state.disks[usize::from(candidate.node)].complete;
-            if self.disk().complete <= theirs || self.bounds.has(Flaw::CountsHomesThatHaveMore) {
+            if self.disk().complete <= theirs || self.bounds.has(Flaw::CountsReplicasThatHaveMore) {
                 self.give_vote();
             }
         }
@@ -208,10 +208,10 @@ impl Place<'_> {
     fn follow(&mut self, from: u8) -> Option<()> {
         let stamp = (self.ballot, from);
         require(self.accepts() && from <= self.term().last? && stamp > self.disk().applied)?;
-        require(self.ballot < SEAL || self.is_home())?;
+        require(self.ballot < SEAL || self.is_replica())?;
         let vouched = self.term().vouched >> self.node & 1 == 1 && from >= self.term().vouched_from;
         // A learner has promised nothing that it could have forgotten, so the model saves the steps of vouching.
-        require(self.disk().voter || vouched || !self.is_home())?;
+        require(self.disk().voter || vouched || !self.is_replica())?;
         self.promise(self.ballot);
         (self.disk().applied, self.disk().to_compare) = (stamp, self.bounds.items);
         let earlier = self.disk().undo.filter(|_| !self.bounds.has(Flaw::DiscardsUndoOfEarlierCatchUp));
@@ -296,7 +296,7 @@ impl Place<'_> {
         Some(())
     }
 
-    // Rule 5. A home may confirm before the leader reads, as one does that forwards the read.
+    // Rule 5. A replica may confirm before the leader reads, as one does that forwards the read.
 
     fn go_on_reading(&mut self, last: u8) -> Option<()> {
         let (chosen, values, ballot) = (self.chosen()?, self.term().values, self.ballot);
@@ -317,7 +317,7 @@ impl Place<'_> {
     }
 
     fn confirm_read(&mut self) -> Option<()> {
-        require(self.accepts() && self.is_home() && self.disk().voter)?;
+        require(self.accepts() && self.is_replica() && self.disk().voter)?;
         self.state.clients.read.as_mut().filter(|read| read.ballot == self.ballot)?.confirmed |= 1 << self.node;
         Some(())
     }
@@ -333,14 +333,14 @@ impl Place<'_> {
         Some(())
     }
 
-    /// The blank homes that the leader has not vouched for.
+    /// The blank replicas that the leader has not vouched for.
     fn waiting_blank_disks(&mut self) -> u8 {
         let blank: u8 = self.state.disks.iter().enumerate().map(|(node, disk)| u8::from(!disk.voter) << node).sum();
-        blank & self.bounds.homes_of(self.ballot) & !self.term().vouched
+        blank & self.bounds.replicas_of(self.ballot) & !self.term().vouched
     }
 
     fn confirm_for_blank_disk(&mut self) -> Option<()> {
-        require(self.accepts() && self.is_home() && self.term().last.is_some() && !self.term().sent_seals)?;
+        require(self.accepts() && self.is_replica() && self.term().last.is_some() && !self.term().sent_seals)?;
         require(self.waiting_blank_disks() != 0).map(|()| self.give_vote())
     }
 
@@ -351,7 +351,7 @@ impl Place<'_> {
         let needed = if self.bounds.has(Flaw::SealsBeforeLearnersHaveAll) { 0 } else { last };
         let having = self.owner()?.having(needed);
         require(
-            (having >> self.bounds.homes).count_ones() == self.bounds.replaced.into()
+            (having >> self.bounds.replicas).count_ones() == self.bounds.replaced.into()
                 && self.bounds.is_majority(having, SEAL),
         )?;
         (self.term().sent_seals, self.owner()?.votes, self.disk().promised) = (true, Votes::default(), SEAL);
@@ -359,7 +359,7 @@ impl Place<'_> {
     }
 
     fn seal(&mut self) -> Option<()> {
-        require(self.term().sent_seals && self.accepts() && self.is_home())?;
+        require(self.term().sent_seals && self.accepts() && self.is_replica())?;
         self.promise(SEAL);
         self.give_vote();
         Some(())

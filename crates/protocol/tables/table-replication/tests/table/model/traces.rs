@@ -1,7 +1,7 @@
 //! Runs the real [`Trace`] on every pair of short histories of one leaf, each with any of its transitions missing.
 //!
 //! The leaf has two items with three values each. So states repeat, as they do when an item is created and deleted.
-//! Each home may show any state of its history: its later changes came after its tree was read, or were lost.
+//! Each replica may show any state of its history: its later changes came after its tree was read, or were lost.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ fn sum(leaf: Leaf) -> u64 {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Home {
+struct Replica {
     shown: Leaf,
     last: Leaf,
     /// Newest first.
@@ -28,34 +28,38 @@ struct Home {
     has_gap: bool,
 }
 
-/// All homes that have made up to so many changes since a common state.
-fn homes(changes: usize) -> Vec<Home> {
-    let mut all = vec![Home::default()];
-    for home in if changes > 0 { homes(changes - 1) } else { Vec::new() } {
+/// All replicas that have made up to so many changes since a common state.
+fn replicas(changes: usize) -> Vec<Replica> {
+    let mut all = vec![Replica::default()];
+    for replica in if changes > 0 { replicas(changes - 1) } else { Vec::new() } {
         for (item, step) in [(0, 1), (0, 2), (1, 1), (1, 2)] {
-            let mut last = home.last;
+            let mut last = replica.last;
             last[item] = (last[item] + step) % 3;
             let change =
-                Transition { slot: vec![item as u8].into(), leaf: 0, before: sum(home.last), after: sum(last) };
-            let history = [vec![change], home.history.clone()].concat();
-            for shown in [home.shown, last] {
-                all.push(Home { shown, last, history: history.clone(), ..home });
-                all.push(Home { shown, last, history: home.history.clone(), has_gap: true });
+                Transition { slot: vec![item as u8].into(), leaf: 0, before: sum(replica.last), after: sum(last) };
+            let history = [vec![change], replica.history.clone()].concat();
+            for shown in [replica.shown, last] {
+                all.push(Replica { shown, last, history: history.clone(), ..replica });
+                all.push(Replica { shown, last, history: replica.history.clone(), has_gap: true });
             }
         }
     }
     all
 }
 
-fn page(home: &Home, cursor: HistoryCursor, length: usize) -> HistoryPage {
+fn page(replica: &Replica, cursor: HistoryCursor, length: usize) -> HistoryPage {
     let skipped = (u32::MAX - cursor.frames) as usize;
-    let transitions = home.history.iter().skip(skipped).take(length).cloned().collect();
+    let transitions = replica.history.iter().skip(skipped).take(length).cloned().collect();
     let older = HistoryCursor { frames: cursor.frames - length as u32, ..cursor };
-    HistoryPage { transitions, since: Some(COMPLETE), older: (skipped + length < home.history.len()).then_some(older) }
+    HistoryPage {
+        transitions,
+        since: Some(COMPLETE),
+        older: (skipped + length < replica.history.len()).then_some(older),
+    }
 }
 
 /// The items that the trace fetches. `None` if it leaves the leaf to a comparison.
-fn fetched(follower: &Home, leader: &Home, page_length: usize) -> Option<BTreeSet<u8>> {
+fn fetched(follower: &Replica, leader: &Replica, page_length: usize) -> Option<BTreeSet<u8>> {
     let mut trace = Trace::new([LeafSums { leaf: 0, own: sum(follower.shown), leaders: sum(leader.shown) }], COMPLETE);
     let mut fetched = BTreeSet::new();
     loop {
@@ -71,7 +75,7 @@ fn fetched(follower: &Home, leader: &Home, page_length: usize) -> Option<BTreeSe
     }
 }
 
-fn check(followers: &[Home], leaders: &[Home]) {
+fn check(followers: &[Replica], leaders: &[Replica]) {
     let pairs = followers.iter().flat_map(|follower| leaders.iter().map(move |leader| (follower, leader)));
     for (follower, leader) in pairs.filter(|(follower, leader)| follower.shown != leader.shown) {
         let differing = (0..2).filter(|item| follower.shown[usize::from(*item)] != leader.shown[usize::from(*item)]);
@@ -86,12 +90,12 @@ fn check(followers: &[Home], leaders: &[Home]) {
 
 #[test]
 fn a_trace_fetches_each_item_that_differs_or_leaves_the_leaf_open() {
-    check(&homes(2), &homes(2));
+    check(&replicas(2), &replicas(2));
 }
 
 #[long]
 #[test]
 fn that_holds_for_longer_histories() {
-    check(&homes(3), &homes(2));
-    check(&homes(2), &homes(3));
+    check(&replicas(3), &replicas(2));
+    check(&replicas(2), &replicas(3));
 }

@@ -1,4 +1,4 @@
-//! Three homes of all partitions of the tables, in one process. Their messages are encoded and decoded, and take no
+//! Three replicas of all partitions of the tables, in one process. Their messages are encoded and decoded, and take no
 //! time.
 
 use std::sync::Arc;
@@ -22,18 +22,18 @@ use crate::parts;
 pub const START_US: u64 = 1_800_000_000_000_000;
 const SHAPE: Shape = Shape::new(3).unwrap();
 const TICK_US: u64 = 50_000;
-const HOMES: u32 = 3;
+const REPLICAS: u32 = 3;
 
-struct Home {
+struct Replica {
     id: NodeId,
     core: Core,
     tables: Tables,
     maintenance: Maintenance,
 }
 
-/// The homes, and their clock.
-pub struct Homes {
-    homes: Vec<Home>,
+/// The replicas, and their clock.
+pub struct Replicas {
+    replicas: Vec<Replica>,
     /// Microseconds since the start.
     pub now: u64,
     /// The number of requests so far.
@@ -50,8 +50,8 @@ fn of_table(result: Result<Outcome, StoreError>) -> TableOutcome {
     *outcome
 }
 
-impl Home {
-    fn new(id: NodeId, nonce: u64, config: &RingConfig) -> Home {
+impl Replica {
+    fn new(id: NodeId, nonce: u64, config: &RingConfig) -> Replica {
         let identity = Identity { node: id.0, incarnation: 1 };
         let store =
             CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape: SHAPE, leaf_notes: LEAF_NOTES };
@@ -69,30 +69,30 @@ impl Home {
         };
         let upkeep = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
         let maintenance = Maintenance::new(id, 0, config, &Kept::default(), upkeep, (0, 0)).expect("a first ring");
-        Home { id, core, tables: Tables::new(settings, Vec::new(), 0), maintenance }
+        Replica { id, core, tables: Tables::new(settings, Vec::new(), 0), maintenance }
     }
 }
 
-impl Default for Homes {
+impl Default for Replicas {
     /// Each partition has its leader.
-    fn default() -> Homes {
-        let members = Vec::from_iter((0..HOMES).map(|number| parts::member(number, number)));
-        let ring = Ring::bootstrap(HOMES as u8, partitions(), members.clone()).expect("a ring");
+    fn default() -> Replicas {
+        let members = Vec::from_iter((0..REPLICAS).map(|number| parts::member(number, number)));
+        let ring = Ring::bootstrap(REPLICAS as u8, partitions(), members.clone()).expect("a ring");
         let config = RingConfig::first(ring).with_logs().expect("it has few partitions");
-        let homes = (0..).zip(members).map(|(nonce, member)| Home::new(member.id, nonce, &config)).collect();
-        let mut homes = Homes { homes, now: 0, requests: 0 };
-        homes.wait(3_000_000);
-        homes
+        let replicas = (0..).zip(members).map(|(nonce, member)| Replica::new(member.id, nonce, &config)).collect();
+        let mut replica_nodes = Replicas { replicas, now: 0, requests: 0 };
+        replica_nodes.wait(3_000_000);
+        replica_nodes
     }
 }
 
-impl Homes {
+impl Replicas {
     /// Lets this many microseconds pass.
     pub fn wait(&mut self, us: u64) {
         for _ in 0..us.div_ceil(TICK_US) {
             self.now += TICK_US;
             let (now, fitness) = (self.now, Fitness { serving: true, writable: true, exhausted: false });
-            for Home { tables, maintenance, .. } in &mut self.homes {
+            for Replica { tables, maintenance, .. } in &mut self.replicas {
                 tables.set_wall_clock(ClockReading { wall_us: START_US + now, uptime_us: now }, now);
                 tables.exchange(maintenance, fitness, now);
                 tables.on_time(now);
@@ -101,13 +101,13 @@ impl Homes {
         }
     }
 
-    /// The first home coordinates the request.
+    /// The first replica coordinates the request.
     ///
     /// # Errors
     /// Those of the request.
     pub fn request(&mut self, request: Request) -> Result<Response, Error> {
         self.requests += 1;
-        self.homes[0].tables.begin(0, request, self.now);
+        self.replicas[0].tables.begin(0, request, self.now);
         self.settle().expect("nothing waits")
     }
 
@@ -115,25 +115,25 @@ impl Homes {
     fn settle(&mut self) -> Option<Result<Response, Error>> {
         let mut reply = None;
         while let Some((at, effect)) =
-            self.homes.iter_mut().enumerate().find_map(|(at, home)| Some((at, home.tables.next_effect()?)))
+            self.replicas.iter_mut().enumerate().find_map(|(at, replica)| Some((at, replica.tables.next_effect()?)))
         {
             reply = self.carry_out(at, effect).or(reply);
         }
         reply
     }
 
-    /// The place of a question names its call and the home that has asked.
+    /// The place of a question names its call and the replica that has asked.
     fn carry_out(&mut self, at: usize, effect: Effect) -> Option<Result<Response, Error>> {
-        let (Home { id, core, tables, .. }, now, homes) = (&mut self.homes[at], self.now, u64::from(HOMES));
+        let (Replica { id, core, tables, .. }, now, replicas) = (&mut self.replicas[at], self.now, u64::from(REPLICAS));
         match effect {
             Effect::Ask { to, call, question } => {
                 let (from, question) = (*id, Question::decode(question.encode()).expect("just encoded"));
-                let asked = self.homes.iter_mut().find(|home| home.id == to).expect("a member");
-                asked.tables.on_question(from, call * homes + at as u64, question, now);
+                let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
+                asked.tables.on_question(from, call * replicas + at as u64, question, now);
             }
             Effect::Answer { place, answer } => {
-                let asking = &mut self.homes[(place % homes) as usize];
-                asking.tables.on_answer(place / homes, Answer::decode(answer.encode()), now);
+                let asking = &mut self.replicas[(place % replicas) as usize];
+                asking.tables.on_answer(place / replicas, Answer::decode(answer.encode()), now);
             }
             Effect::Submit { ticket, partition, op } => {
                 let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));

@@ -29,7 +29,7 @@ impl Cost {
 /// What a ring is measured against.
 #[derive(Clone, Copy)]
 pub struct Measure<'a> {
-    /// By partition: its former homes, the same number for each partition. A node that has gone is [`VACANT`].
+    /// By partition: its former replicas, the same number for each partition. A node that has gone is [`VACANT`].
     pub before: &'a [u16],
     /// By node: its fair share, in replicas.
     pub fair: &'a [f64],
@@ -38,7 +38,7 @@ pub struct Measure<'a> {
 }
 
 /// A ring in which every node owns a token, with its cost.
-pub struct Homes<'a> {
+pub struct Placement<'a> {
     /// Nodes and zones.
     pub shape: &'a Shape,
     lists: Lists<'a>,
@@ -49,11 +49,11 @@ pub struct Homes<'a> {
     pub cost: Cost,
 }
 
-impl<'a> Homes<'a> {
+impl<'a> Placement<'a> {
     /// The ring with these owners.
     pub fn new(shape: &'a Shape, owners: Vec<u16>, measure: Measure<'a>) -> Self {
-        let lists = Lists::new(&shape.zone, shape.homes, owners, true);
-        let mut homes = Self {
+        let lists = Lists::new(&shape.zone, shape.replicas, owners, true);
+        let mut placement = Self {
             shape,
             lists,
             measure,
@@ -61,13 +61,13 @@ impl<'a> Homes<'a> {
             cost: Cost { excess: 0.0, gained: 0, skips: 0 },
         };
         for partition in 0..shape.tokens {
-            let list = homes.lists.of(partition).to_vec();
-            homes.cost.gained += homes.gained(partition, &list);
-            homes.cost.skips += usize::from(homes.lists.skips(partition));
-            list.into_iter().filter(|node| *node != VACANT).for_each(|node| homes.held[usize::from(node)] += 1);
+            let list = placement.lists.of(partition).to_vec();
+            placement.cost.gained += placement.gained(partition, &list);
+            placement.cost.skips += usize::from(placement.lists.skips(partition));
+            list.into_iter().filter(|node| *node != VACANT).for_each(|node| placement.held[usize::from(node)] += 1);
         }
-        homes.cost.excess = (0..shape.nodes()).map(|node| homes.excess(node)).sum();
-        homes
+        placement.cost.excess = (0..shape.nodes()).map(|node| placement.excess(node)).sum();
+        placement
     }
 
     /// By token: its owner.
@@ -95,33 +95,33 @@ impl<'a> Homes<'a> {
         self.lists.skips(partition)
     }
 
-    fn gained(&self, partition: usize, homes: &[u16]) -> usize {
+    fn gained(&self, partition: usize, replicas: &[u16]) -> usize {
         // A first ring has nothing before it, so nothing moves.
         let each = self.measure.before.len() / self.shape.tokens;
         if each == 0 {
             return 0;
         }
         let before = &self.measure.before[partition * each..][..each];
-        homes.iter().filter(|node| **node != VACANT && !before.contains(node)).count()
+        replicas.iter().filter(|node| **node != VACANT && !before.contains(node)).count()
     }
 
     /// Gives a token away.
     pub fn give(&mut self, token: usize, to: u16) -> Replaced {
         let replaced = self.lists.give(token, to);
-        for (partition, homes, skipped) in replaced.walks(self.shape.homes) {
-            self.hold(homes, -1);
-            self.cost.gained -= self.gained(partition, homes);
+        for (partition, replicas, skipped) in replaced.walks(self.shape.replicas) {
+            self.hold(replicas, -1);
+            self.cost.gained -= self.gained(partition, replicas);
             self.cost.skips -= usize::from(skipped);
-            let homes = self.lists.of(partition).to_vec();
-            self.hold(&homes, 1);
-            self.cost.gained += self.gained(partition, &homes);
+            let replicas = self.lists.of(partition).to_vec();
+            self.hold(&replicas, 1);
+            self.cost.gained += self.gained(partition, &replicas);
             self.cost.skips += usize::from(self.lists.skips(partition));
         }
         replaced
     }
 
-    fn hold(&mut self, homes: &[u16], by: i64) {
-        for node in homes.iter().filter(|node| **node != VACANT).map(|node| usize::from(*node)) {
+    fn hold(&mut self, replicas: &[u16], by: i64) {
+        for node in replicas.iter().filter(|node| **node != VACANT).map(|node| usize::from(*node)) {
             self.cost.excess -= self.excess(node);
             self.held[node] += by;
             self.cost.excess += self.excess(node);
@@ -141,10 +141,10 @@ impl<'a> Homes<'a> {
         let replaced: Vec<Replaced> = gifts.iter().map(|(token, to)| self.give(*token, *to)).collect();
         let cost = self.cost;
         for replaced in replaced.iter().rev() {
-            for (partition, homes, _) in replaced.walks(self.shape.homes) {
+            for (partition, replicas, _) in replaced.walks(self.shape.replicas) {
                 let now = self.lists.of(partition).to_vec();
                 self.hold(&now, -1);
-                self.hold(homes, 1);
+                self.hold(replicas, 1);
             }
             self.lists.undo(replaced);
         }

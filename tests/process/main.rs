@@ -4,9 +4,9 @@
 
 mod alerts;
 mod backups;
-mod doors;
 mod dynamodb_port;
 mod dynamodb_tables;
+mod listeners;
 mod output;
 mod regions;
 mod tables;

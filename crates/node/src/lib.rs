@@ -5,7 +5,7 @@
 //! | [`cli`], [`config`] | what a node starts from |
 //! | `lifecycle` | starts and stops a node ([`run`]) |
 //! | `local_node`, `service` | the state that all tasks and gRPC services share |
-//! | `front` | the four doors through which clients and administrators call, and their admission |
+//! | `front` | the four listeners through which clients and administrators call, and their admission |
 //! | `peers` | what other nodes can call |
 //! | `dynamodb` | runs the DynamoDB API on the tables |
 //! | `requests`, `handoff` | drive the request path and hinted handoff |

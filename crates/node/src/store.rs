@@ -23,7 +23,7 @@ pub enum Done {
     Request(Arc<LocalNode>, Waiter<OwnedPermit<ReplicaReply>>),
     /// To the tables, with their ticket.
     Table(Arc<LocalNode>, u64),
-    /// The same for a get of a bucket's item. No door has reserved memory for its value.
+    /// The same for a get of a bucket's item. No listener has reserved memory for its value.
     ItemOfBucket(Arc<LocalNode>, u64),
     /// To maintenance.
     Maintenance(Arc<Pending>),

@@ -58,5 +58,5 @@ pub async fn send(address: &str) {
     }
     futures_util::future::join_all(sockets.iter_mut().map(|socket| timeout(SENDING, socket.write_all(&calls)))).await;
     // The node reads what is still in the buffers.
-    tokio::time::sleep(super::doors::STALL).await;
+    tokio::time::sleep(super::listeners::STALL).await;
 }

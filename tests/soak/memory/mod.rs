@@ -2,8 +2,8 @@
 //! `DYNAMO_TEST_SECONDS` adds more of them. With `--nocapture` the test prints each node's peak in each round.
 
 mod crowd;
-mod doors;
 mod group;
+mod listeners;
 mod requests;
 
 use std::{
@@ -18,8 +18,8 @@ use serde_json::json;
 use tokio::{runtime::Runtime, task::JoinSet};
 
 use self::{
-    doors::{Doors, Reply},
     group::Group,
+    listeners::{Listeners, Reply},
     requests::{ITEMS, KEYS, KINDS, Kind, WIDE_KEYS, noise, put_item, siblings},
 };
 
@@ -67,9 +67,9 @@ impl Limited {
         limited
     }
 
-    fn doors(&self, node: usize, stalls: bool) -> Doors {
+    fn listeners(&self, node: usize, stalls: bool) -> Listeners {
         let name = &self.nodes.names()[node % NODES];
-        Doors { address: self.nodes.endpoint(name), dynamodb_address: self.nodes.dynamodb_address(name), stalls }
+        Listeners { address: self.nodes.endpoint(name), dynamodb_address: self.nodes.dynamodb_address(name), stalls }
     }
 
     fn fill(&self) {
@@ -83,23 +83,23 @@ impl Limited {
             "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}],
             "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"},
         });
-        let (doors, table) = (&self.doors(0, false), &table.to_string());
+        let (listeners, table) = (&self.listeners(0, false), &table.to_string());
         self.runtime.block_on(async {
-            served("CreateTable", || doors.dynamodb("CreateTable", table)).await;
+            served("CreateTable", || listeners.dynamodb("CreateTable", table)).await;
             for key in WIDE_KEYS {
                 for value in siblings(key) {
-                    served("a sibling", || doors.http("PUT", "default", key, &value)).await;
+                    served("a sibling", || listeners.http("PUT", "default", key, &value)).await;
                 }
             }
             let too_large = Vec::from_iter((0..4).flat_map(noise));
-            assert_eq!(doors.http("PUT", "default", WIDE_KEYS[0], &too_large).await, Err("TOO_MANY_SIBLINGS"));
+            assert_eq!(listeners.http("PUT", "default", WIDE_KEYS[0], &too_large).await, Err("TOO_MANY_SIBLINGS"));
             let put = async |number: usize| {
-                let (doors, key, value) = (self.doors(number, false), number.to_string(), noise(number));
-                served("a value", || doors.http("PUT", "last", &key, &value)).await;
-                served("a value in a table", || doors.http("PUT", "table", &key, &value)).await;
+                let (listeners, key, value) = (self.listeners(number, false), number.to_string(), noise(number));
+                served("a value", || listeners.http("PUT", "last", &key, &value)).await;
+                served("a value in a table", || listeners.http("PUT", "table", &key, &value)).await;
                 if number < ITEMS {
                     let item = put_item(number);
-                    served("an item", || doors.dynamodb("PutItem", &item)).await;
+                    served("an item", || listeners.dynamodb("PutItem", &item)).await;
                 }
             };
             stream::iter(0..KEYS).for_each_concurrent(4, put).await;
@@ -117,8 +117,8 @@ impl Limited {
             let (slow_percent, elsewhere_percent) = (chance.below(3) * 50, chance.below(2) * 50);
             for _ in 0..count {
                 let node = if chance.percent(elsewhere_percent) { chance.index(NODES) } else { target };
-                let (doors, number) = (self.doors(node, chance.percent(slow_percent)), chance.index(1 << 20));
-                let client = async move { (kind, tokio::time::timeout(PATIENCE, kind.send(&doors, number)).await) };
+                let (listeners, number) = (self.listeners(node, chance.percent(slow_percent)), chance.index(1 << 20));
+                let client = async move { (kind, tokio::time::timeout(PATIENCE, kind.send(&listeners, number)).await) };
                 clients.spawn_on(client, self.runtime.handle());
             }
         }
@@ -157,14 +157,14 @@ fn no_mix_of_valid_requests_kills_a_node_with_1_gib() {
         }
     }
 
-    limited.runtime.block_on(crowd::send(&limited.doors(0, false).address));
+    limited.runtime.block_on(crowd::send(&limited.listeners(0, false).address));
     limited.check("a crowd of connections has sent small calls to node-1");
-    let doors = limited.doors(1, false);
-    limited.runtime.block_on(served("what the crowd has written", || doors.http("GET", "last", "small", b"")));
+    let listeners = limited.listeners(1, false);
+    limited.runtime.block_on(served("what the crowd has written", || listeners.http("GET", "last", "small", b"")));
 
     for (number, (kind, _)) in KINDS.into_iter().enumerate() {
-        let doors = limited.doors(number, false);
-        limited.runtime.block_on(served(&format!("{kind:?}"), || kind.send(&doors, number)));
+        let listeners = limited.listeners(number, false);
+        limited.runtime.block_on(served(&format!("{kind:?}"), || kind.send(&listeners, number)));
     }
     let Limited { nodes, .. } = &limited;
     for (name, gauge) in nodes.names().iter().flat_map(|name| ["requests", "dynamodb"].map(|gauge| (name, gauge))) {

@@ -12,7 +12,7 @@ use dynamo_wire::v1::{
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 
-use super::doors::{Doors, Reply, failed};
+use super::listeners::{Listeners, Reply, failed};
 
 const MIB: usize = 1 << 20;
 /// Their siblings are noise, and control characters.
@@ -125,21 +125,22 @@ fn any_of<'a>(failures: impl Iterator<Item = Option<&'a dynamo_wire::v1::Failure
 
 impl Kind {
     /// Sends one request. `number` chooses its keys.
-    pub async fn send(self, doors: &Doors, number: usize) -> Reply {
+    pub async fn send(self, listeners: &Listeners, number: usize) -> Reply {
         let (wide, spread) = (WIDE_KEYS[number % 2], move |at: usize| (number + at) % KEYS);
         let kv = |channel| KvClient::new(channel).max_decoding_message_size(usize::MAX);
         let records = |channel| RecordsClient::new(channel).max_decoding_message_size(usize::MAX);
         match self {
-            Self::HttpGet => doors.http("GET", "default", wide, b"").await,
-            Self::HttpPut => doors.http("PUT", "last", &spread(0).to_string(), &noise(number)).await,
-            Self::HttpPutBesideSiblings => doors.http("PUT", "default", wide, b"small").await,
+            Self::HttpGet => listeners.http("GET", "default", wide, b"").await,
+            Self::HttpPut => listeners.http("PUT", "last", &spread(0).to_string(), &noise(number)).await,
+            Self::HttpPutBesideSiblings => listeners.http("PUT", "default", wide, b"small").await,
             Self::GrpcGet => {
                 let get = GetRequest { r: 3, ..get("default", wide) };
-                doors.grpc(async |channel| kv(channel).get(get).await).await.map(|_| String::new())
+                listeners.grpc(async |channel| kv(channel).get(get).await).await.map(|_| String::new())
             }
             Self::GrpcBatchGet => {
                 let gets = (0..1000).map(|at| get(["last", "table"][number % 2], spread(at))).collect();
-                let answer = doors.grpc(async |channel| kv(channel).batch_get(BatchGetRequest { gets }).await).await?;
+                let answer =
+                    listeners.grpc(async |channel| kv(channel).batch_get(BatchGetRequest { gets }).await).await?;
                 any_of(answer.results.iter().map(|its| match &its.result {
                     Some(batch_get_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
@@ -147,7 +148,8 @@ impl Kind {
             }
             Self::GrpcBatchPut => {
                 let puts = (number..number + 15).map(put).collect();
-                let answer = doors.grpc(async |channel| kv(channel).batch_put(BatchPutRequest { puts }).await).await?;
+                let answer =
+                    listeners.grpc(async |channel| kv(channel).batch_put(BatchPutRequest { puts }).await).await?;
                 any_of(answer.results.iter().map(|its| match &its.result {
                     Some(batch_put_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
@@ -158,30 +160,32 @@ impl Kind {
                     PartitionCount::try_from(64).unwrap().partition_of(Position::of(wide.as_bytes())).0.into();
                 let datasets = vec![Bucket { name: "default".into(), ..Bucket::default() }.into()];
                 let scan = ScanRequest { scan: number as u64, datasets, partition, ..ScanRequest::default() };
-                doors.grpc(async |channel| records(channel).scan(scan).await).await.map(|_| String::new())
+                listeners.grpc(async |channel| records(channel).scan(scan).await).await.map(|_| String::new())
             }
             Self::GrpcStore => {
                 // The key has these values, so the call reads it and writes nothing.
                 let record = Record { key: "noise".into(), values: siblings("noise"), ..Record::default() };
                 let dataset = Some(Bucket { name: "default".into(), ..Bucket::default() }.into());
                 let store = StoreRequest { dataset, records: vec![record], keep_existing: true };
-                let answer = doors.grpc(async |channel| records(channel).store(store).await).await?;
+                let answer = listeners.grpc(async |channel| records(channel).store(store).await).await?;
                 any_of(answer.results.iter().map(|its| its.failure.as_ref()))
             }
             Self::GrpcStatus => {
                 let status = async |channel| AdminClient::new(channel).status(StatusRequest::default()).await;
-                doors.grpc(status).await.map(|_| String::new())
+                listeners.grpc(status).await.map(|_| String::new())
             }
             Self::SessionGets => {
                 let one = |at| if at % 100 == 0 { get("default", wide) } else { get("last", spread(at)) };
-                doors.session((0..500).map(one).map(Request::Get)).await
+                listeners.session((0..500).map(one).map(Request::Get)).await
             }
-            Self::SessionGetsOfTable => doors.session((0..500).map(|at| Request::Get(get("table", spread(at))))).await,
-            Self::SessionPuts => doors.session((number..number + 24).map(put).map(Request::Put)).await,
-            Self::GetRecords => read_stream(doors, number).await,
+            Self::SessionGetsOfTable => {
+                listeners.session((0..500).map(|at| Request::Get(get("table", spread(at))))).await
+            }
+            Self::SessionPuts => listeners.session((number..number + 24).map(put).map(Request::Put)).await,
+            Self::GetRecords => read_stream(listeners, number).await,
             _ => {
                 let (operation, body) = self.call_of_api(number);
-                doors.dynamodb(operation, &body).await
+                listeners.dynamodb(operation, &body).await
             }
         }
     }
@@ -236,8 +240,8 @@ impl Kind {
     }
 }
 
-async fn read_stream(doors: &Doors, number: usize) -> Reply {
-    let quick = Doors { stalls: false, ..doors.clone() };
+async fn read_stream(listeners: &Listeners, number: usize) -> Reply {
+    let quick = Listeners { stalls: false, ..listeners.clone() };
     let call = async |operation, body: Value| {
         quick.streams(operation, &body.to_string()).await.map(|answer| answer.parse::<Value>().unwrap())
     };
@@ -246,5 +250,5 @@ async fn read_stream(doors: &Doors, number: usize) -> Reply {
     let shards = shards.as_array().filter(|shards| !shards.is_empty()).ok_or("no shards")?;
     let shard = &shards[number % shards.len()]["ShardId"];
     let start = json!({"StreamArn": arn, "ShardId": shard, "ShardIteratorType": "TRIM_HORIZON"});
-    doors.streams("GetRecords", &call("GetShardIterator", start).await?.to_string()).await
+    listeners.streams("GetRecords", &call("GetShardIterator", start).await?.to_string()).await
 }

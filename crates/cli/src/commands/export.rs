@@ -20,7 +20,7 @@ use crate::{
     output,
     patience::Patience,
     progress::{Progress, counted},
-    tables::{find::ApiEndpoint, store::Doors},
+    tables::{find::ApiEndpoint, store::Listeners},
 };
 
 const EXAMPLES: &str = "\
@@ -91,7 +91,7 @@ impl Command {
         };
         let started = Instant::now();
         let exported = export
-            .run(&Doors { endpoint: &self.endpoint, patience: self.patience, progress: &progress }, &progress)
+            .run(&Listeners { endpoint: &self.endpoint, patience: self.patience, progress: &progress }, &progress)
             .await;
         progress.finish();
         let summary = summary(&export.name, &exported?, started.elapsed().as_secs_f64(), self.output.json());

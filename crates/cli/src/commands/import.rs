@@ -16,7 +16,7 @@ use crate::{
     output,
     patience::Patience,
     progress::{Progress, counted},
-    tables::{find::ApiEndpoint, store::Doors},
+    tables::{find::ApiEndpoint, store::Listeners},
 };
 
 const EXAMPLES: &str = "\
@@ -115,12 +115,12 @@ impl Command {
             concurrency: self.concurrency.into(),
         };
         let progress = Progress::default();
-        let doors = Doors { endpoint: &self.endpoint, patience: self.patience, progress: &progress };
+        let listeners = Listeners { endpoint: &self.endpoint, patience: self.patience, progress: &progress };
         let paths = import.paths.clone();
         let mut ended = Ok(());
-        for import in import.for_each_table(&doors, &progress).await.inspect_err(|_| progress.finish())? {
+        for import in import.for_each_table(&listeners, &progress).await.inspect_err(|_| progress.finish())? {
             let started = Instant::now();
-            let imported = import.run(&doors, &progress).await;
+            let imported = import.run(&listeners, &progress).await;
             progress.finish();
             let imported = imported.map_err(|failure| or_definition(failure, &paths, &self.endpoint))?;
             let seconds = started.elapsed().as_secs_f64();

@@ -75,12 +75,12 @@ enum Beginning {
 }
 
 /// The port at which it reads the stream.
-enum Door {
+enum Listener {
     Clients(Records),
     Api(ApiStore),
 }
 
-impl Door {
+impl Listener {
     async fn read(&self, operation: Operation, parameters: &Value) -> Result<ReadStreamResponse, Failure> {
         let api = match self {
             Self::Api(api) => api,
@@ -133,7 +133,7 @@ impl Position {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let mut position = Position::load(self.resume.clone().map(Checkpoint), &self.table)?;
-        let door = self.connect().await?;
+        let listener = self.connect().await?;
         let mut stop = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let start = match self.from {
             Beginning::Now => Start::Now,
@@ -143,26 +143,26 @@ impl Command {
         // The bookmark behind the last record that was printed.
         let mut printed = position.saved.clone();
         let ended = tokio::select! {
-            ended = self.follow(&door, &mut follower, &mut printed, &mut position) => ended,
+            ended = self.follow(&listener, &mut follower, &mut printed, &mut position) => ended,
             _ = stop.told() => Ok(()),
         };
         position.save(&printed).and(ended)
     }
 
-    async fn connect(&self) -> Result<Door, Failure> {
+    async fn connect(&self) -> Result<Listener, Failure> {
         if let Some(api) = self.endpoint.named_api().await? {
             // A wrong URL or key shows at once.
             description::find(&api, &self.table).await?;
-            return Ok(Door::Api(ApiStore::new(api, self.patience.patience, &Progress::default())));
+            return Ok(Listener::Api(ApiStore::new(api, self.patience.patience, &Progress::default())));
         }
         let client = self.endpoint.cluster.connect().await?;
         find::note_unused_key(find::TO_USE_THE_KEY);
-        Ok(Door::Clients(self.patience.records(&client, &Progress::default())))
+        Ok(Listener::Clients(self.patience.records(&client, &Progress::default())))
     }
 
     async fn follow(
         &self,
-        door: &Door,
+        listener: &Listener,
         follower: &mut Follower,
         printed: &mut Bookmark,
         position: &mut Position,
@@ -171,7 +171,7 @@ impl Command {
         loop {
             match follower.next_step() {
                 NextStep::Call(operation, parameters) => {
-                    let response = door.read(operation, &parameters).await?;
+                    let response = listener.read(operation, &parameters).await?;
                     output::raw(self.lines(follower, &response)?.as_bytes())?;
                     printed.clone_from(follower.bookmark());
                 }

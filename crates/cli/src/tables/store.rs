@@ -46,14 +46,14 @@ const SEGMENTS: u32 = 16;
 const PUTS_AT_ONCE: usize = 8;
 
 /// Takes the API for a table if the user has named it, and else the clients' port.
-pub struct Doors<'a> {
+pub struct Listeners<'a> {
     pub endpoint: &'a ApiEndpoint,
     pub patience: Patience,
     pub progress: &'a Progress,
 }
 
 #[async_trait(?Send)]
-impl Stores for Doors<'_> {
+impl Stores for Listeners<'_> {
     async fn open(&self, name: &Name) -> Result<Arc<dyn Store>, Failure> {
         let is_table = matches!(name, Name::Table(_));
         if is_table && let Some(api) = self.endpoint.named_api().await? {

@@ -13,7 +13,7 @@
 //! | `partiql` | statements, which become the same conditions and updates |
 //! | `schema` | the keys of items in a table and in its local indexes |
 //! | `global_index` | the entries of items in global indexes |
-//! | `preview` | what a door can tell about a call without parsing it |
+//! | `preview` | what a listener can tell about a call without parsing it |
 //! | [`attempt`] | which calls are retries of each other |
 //! | `limits` | the limits of keys and tables that a call has to keep |
 //! | `program` | a write as the leader runs it |

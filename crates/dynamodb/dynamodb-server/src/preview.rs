@@ -1,6 +1,6 @@
-//! Tells a door what sort of work a call is, and which table it names first, without parsing the call.
+//! Tells a listener what sort of work a call is, and which table it names first, without parsing the call.
 //!
-//! Parsing takes the memory and the time that the door hands out. A preview decides only where a call waits. The
+//! Parsing takes the memory and the time that the listener hands out. A preview decides only where a call waits. The
 //! rights and the limits of a table are checked once the call is parsed, so a misleading body gains nothing there.
 
 use std::collections::BTreeMap;
@@ -44,8 +44,8 @@ const AUDITED: &[&str] = &[
 ];
 
 impl Operation {
-    /// What a door knows about a call. A flood of questions takes turns, too. The changes of definitions are few, and
-    /// must get through.
+    /// What a listener knows about a call. A flood of questions takes turns, too. The changes of definitions are few,
+    /// and must get through.
     pub fn intent(self, body: &[u8]) -> Intent<'_> {
         let (kind, dataset) = self.preview(body);
         let intent = Intent::new(self.name(), kind, dataset);

@@ -62,7 +62,7 @@ struct Fields<'a> {
     node: &'a str,
     caller: &'a str,
     from: Option<String>,
-    door: super::Door,
+    door: super::ListenerKind,
     operation: &'a str,
     dataset: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -139,7 +139,7 @@ fn line(node: &str, entry: &Entry<'_>, skipped: u64) -> String {
         node,
         caller: cut(visitor.caller.name(), NAME_CHARS),
         from: visitor.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
-        door: visitor.door,
+        door: visitor.listener,
         operation,
         dataset: cut(dataset, NAME_CHARS),
         detail: cut(detail, DETAIL_CHARS),

@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{Door, Visitor, admit_then, check, cluster_check, intent_of, intent_of_write};
+use super::{ListenerKind, Visitor, admit_then, check, cluster_check, intent_of, intent_of_write};
 use crate::{
     local_node::LocalNode,
     memory::Inflow,
@@ -65,7 +65,7 @@ impl Framed for SessionService {
         let cluster = &self.node.cluster.name;
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
-        let visitor = self.node.front.identify(Door::Frames, speaker, headers);
+        let visitor = self.node.front.identify(ListenerKind::Frames, speaker, headers);
         check(&self.node, &visitor, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));

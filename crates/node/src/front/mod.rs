@@ -1,15 +1,15 @@
-//! The front door. Every call of a client passes it, through one of four doors:
+//! The front end. Every call of a client passes it, through one of four listeners:
 //!
-//! | module | door |
+//! | module | listener |
 //! | --- | --- |
 //! | `grpc` | unary calls and listings, for data and for administration |
 //! | `frames` | the sessions of the client library |
 //! | `http` | buckets over HTTP with JSON |
 //! | `dynamodb` | the DynamoDB API, on a port of its own. The other three share the clients' `port` |
 //!
-//! A door finds out who calls (a [`Visitor`]) and what the call wants (an [`Intent`]), and asks [`admit`] for a
-//! [`Ticket`]. The functions that begin requests, move records or change the cluster take a ticket, so no door can go
-//! around this. [`dynamo_admission`] makes the decisions.
+//! A listener finds out who calls (a [`Visitor`]) and what the call wants (an [`Intent`]), and asks [`admit`] for a
+//! [`Ticket`]. The functions that begin requests, move records or change the cluster take a ticket, so no listener can
+//! go around this. [`dynamo_admission`] makes the decisions.
 //!
 //! | module | what it is for |
 //! | --- | --- |
@@ -56,7 +56,7 @@ pub use self::{
     queue::run_queue,
     slow_log::{RequestIds, SlowPart},
     ticket::Ticket,
-    visitor::{Door, Visitor},
+    visitor::{ListenerKind, Visitor},
 };
 use crate::{
     config::Config,
@@ -66,7 +66,7 @@ use crate::{
     tls::{Acceptor, NodeTls},
 };
 
-/// What the doors share.
+/// What the listeners share.
 pub struct Front {
     /// Identifies the callers of the clients' port. Without it, each of them may do everything.
     tls: Option<Arc<NodeTls>>,
@@ -132,7 +132,7 @@ impl Front {
     }
 }
 
-/// Why a call was not begun. Each door has its own form for this.
+/// Why a call was not begun. Each listener has its own form for this.
 #[derive(Debug)]
 pub enum Refusal {
     /// The caller lacks a right.
@@ -170,11 +170,11 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
     let node = node.clone();
     let refused = ("handshake", "Unauthenticated");
     acceptor.on_refusal(move |from| {
-        node.front.note_stranger(node.clock.now_us(), Caller::UNKNOWN, from, Door::Tls, refused)
+        node.front.note_stranger(node.clock.now_us(), Caller::UNKNOWN, from, ListenerKind::Tls, refused)
     })
 }
 
-/// Checks the caller's right alone. A door does this before it reads a message or a body.
+/// Checks the caller's right alone. A listener does this before it reads a message or a body.
 ///
 /// # Errors
 /// The caller may not make this call.
@@ -203,7 +203,7 @@ pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent
     turn.await.unwrap_or(Err(Refusal::Stopping))
 }
 
-/// The same for a door that does not wait. `then` gets the call back with the decision, and must not block.
+/// The same for a listener that does not wait. `then` gets the call back with the decision, and must not block.
 fn admit_then<T: Send + 'static>(
     node: &Arc<LocalNode>,
     visitor: &Arc<Visitor>,

@@ -1,4 +1,4 @@
-//! Serves the clients' port, which has the doors for gRPC, frames and HTTP.
+//! Serves the clients' port, which has the listeners for gRPC, frames and HTTP.
 
 use std::{sync::Arc, time::Duration};
 

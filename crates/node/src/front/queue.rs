@@ -20,7 +20,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Door, Refusal, Ticket};
+use super::{ListenerKind, Refusal, Ticket};
 use crate::{config::Config, local_node::LocalNode, memory::NodeMemory, net::budget::Budget};
 
 /// A call waits for this share of `timeouts.request_ms`. With the request itself, that is below a client's timeout.
@@ -81,11 +81,11 @@ impl Queue {
             return None;
         }
         let (visitor, now_us) = (ticket.visitor(), ticket.admitted_us());
-        let room_bytes = match visitor.door {
-            Door::Grpc => self.room_bytes[0],
-            Door::Http => self.room_bytes[1],
-            Door::DynamoDb => self.room_bytes[2],
-            Door::Frames | Door::Tls | Door::Inside => usize::MAX,
+        let room_bytes = match visitor.listener {
+            ListenerKind::Grpc => self.room_bytes[0],
+            ListenerKind::Http => self.room_bytes[1],
+            ListenerKind::DynamoDb => self.room_bytes[2],
+            ListenerKind::Frames | ListenerKind::Tls | ListenerKind::Inside => usize::MAX,
         };
         let mut claim = Claim::new(&visitor.caller, intent, room_bytes);
         let mut turns = self.turns.lock();
@@ -107,7 +107,7 @@ impl Queue {
         self.begin_next(turns, now_us);
     }
 
-    /// An admitted call has waited for memory. That is a queue behind the door, too.
+    /// An admitted call has waited for memory. That is a queue behind the listener, too.
     pub fn note_memory_wait(&self, us: u64) {
         self.memory_wait_us.fetch_max(us, Ordering::Relaxed);
     }

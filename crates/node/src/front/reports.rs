@@ -1,4 +1,5 @@
-//! Exchanges reports with the doors of the other nodes: the delay in the queues, and the units that calls have used.
+//! Exchanges reports with the listeners of the other nodes: the delay in the queues, and the units that calls have
+//! used.
 //!
 //! Nothing is sent while this node's window and limits are not in use. A peer that does not answer, or runs a release
 //! without reports, holds up no other.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use super::{
-    Door, Refusal, RequestIds, SlowPart, Visitor,
+    ListenerKind, Refusal, RequestIds, SlowPart, Visitor,
     audit::{Entry, Event},
     slow_log::SlowCall,
 };
@@ -59,9 +59,9 @@ impl Ticket {
         Self(Arc::new(Admitted { node: node.clone(), visitor: visitor.clone(), operation, kind, admitted_us, notes }))
     }
 
-    /// For work that a door has admitted earlier, or on another node: a forwarded write, or the rest of a deletion.
+    /// For work that a listener has admitted earlier, or on another node: a forwarded write, or the rest of a deletion.
     pub fn of_node(node: &Arc<LocalNode>, operation: &'static str, kind: Kind, dataset: &str) -> Self {
-        let visitor = Visitor::new(Caller::new("node", Arc::new(Rights::all())), None, Door::Inside);
+        let visitor = Visitor::new(Caller::new("node", Arc::new(Rights::all())), None, ListenerKind::Inside);
         Self::new(node, &visitor, &Intent::new(operation, kind, dataset))
     }
 
@@ -87,7 +87,7 @@ impl Ticket {
         is_limited.then_some(self)
     }
 
-    /// Names the call's bucket or tables, if the door has not known them.
+    /// Names the call's bucket or tables, if the listener has not known them.
     pub fn note_dataset(&self, dataset: &str) {
         self.0.notes.lock().dataset = dataset.as_bytes().into();
     }
@@ -124,7 +124,7 @@ impl Ticket {
     /// A call of the DynamoDB API has run, with so many requests to partitions.
     pub fn note_outcome(&self, Outcome { result, tables, report }: &Outcome, requests: usize) {
         let (front, caller, mut notes) = (&self.0.node.front, &self.0.visitor.caller, self.0.notes.lock());
-        // The door's preview of the name could be misled.
+        // The listener's preview of the name could be misled.
         match (&report.denied, &report.managed[..], &tables[..]) {
             (Some(table), ..) => notes.dataset = table.as_bytes().into(),
             (None, [], [table]) => notes.dataset = table.as_bytes().into(),
@@ -224,7 +224,7 @@ impl Drop for Admitted {
         let (now_us, (seat, waited_us)) = (node.clock.now_us(), notes.seat.take().unzip());
         seat.into_iter().for_each(|seat| node.front.queue.finish(now_us, seat, notes.cost));
         // Other calls wait by design, so only their requests can be slow.
-        let is_timed = visitor.door == Door::DynamoDb || self.kind.is_data();
+        let is_timed = visitor.listener == ListenerKind::DynamoDb || self.kind.is_data();
         let (part, ids) = (notes.slow.as_deref(), notes.ids.as_ref());
         let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
         if self.kind.is_data() && notes.began_us != u64::MAX {

@@ -1,4 +1,4 @@
-//! The metrics of the front door: used units and throttled calls by caller and table, and the state of the queue.
+//! The metrics of the front end: used units and throttled calls by caller and table, and the state of the queue.
 
 use std::{
     collections::HashMap,

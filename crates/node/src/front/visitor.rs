@@ -1,4 +1,4 @@
-//! A caller at a door.
+//! A caller at a listener.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -12,7 +12,7 @@ use crate::tls::Speaker;
 /// How a call has reached the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Door {
+pub enum ListenerKind {
     Grpc,
     Frames,
     Http,
@@ -23,11 +23,11 @@ pub enum Door {
     Inside,
 }
 
-/// Who calls, from where, and through which door.
+/// Who calls, from where, and through which listener.
 pub struct Visitor {
     pub caller: Caller,
     pub from: Option<SocketAddr>,
-    pub door: Door,
+    pub listener: ListenerKind,
     shown: Option<Shown>,
 }
 
@@ -40,9 +40,9 @@ struct Shown {
 }
 
 impl Visitor {
-    /// For a door that has identified the caller by itself.
-    pub fn new(caller: Caller, from: Option<SocketAddr>, door: Door) -> Arc<Self> {
-        Arc::new(Self { caller, from, door, shown: None })
+    /// For a listener that has identified the caller by itself.
+    pub fn new(caller: Caller, from: Option<SocketAddr>, listener: ListenerKind) -> Arc<Self> {
+        Arc::new(Self { caller, from, listener, shown: None })
     }
 }
 
@@ -53,17 +53,17 @@ impl Front {
         now_us: u64,
         name: &str,
         from: Option<SocketAddr>,
-        door: Door,
+        listener: ListenerKind,
         (operation, result): (&'static str, &str),
     ) {
-        let visitor = Visitor { caller: Caller::new(name, Arc::default()), from, door, shown: None };
+        let visitor = Visitor { caller: Caller::new(name, Arc::default()), from, listener, shown: None };
         self.audit.denied(now_us, &visitor, &Intent::new(operation, Kind::Look, ""), result);
     }
 
     /// Identifies a caller on the clients' port, by its certificate and its token.
-    pub fn identify(&self, door: Door, speaker: &Speaker, headers: &HeaderMap) -> Arc<Visitor> {
+    pub fn identify(&self, listener: ListenerKind, speaker: &Speaker, headers: &HeaderMap) -> Arc<Visitor> {
         let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);
-        self.visitor(door, speaker.address, speaker.names.clone(), token)
+        self.visitor(listener, speaker.address, speaker.names.clone(), token)
     }
 
     /// Identifies the caller again if the tokens have changed.
@@ -72,19 +72,19 @@ impl Front {
             && shown.tokens_number != tls.tokens_number()
         {
             let Shown { names, token, .. } = shown.clone();
-            *visitor = self.visitor(visitor.door, visitor.from, Some(names), token);
+            *visitor = self.visitor(visitor.listener, visitor.from, Some(names), token);
         }
     }
 
     fn visitor(
         &self,
-        door: Door,
+        listener: ListenerKind,
         from: Option<SocketAddr>,
         names: Option<Arc<[Name]>>,
         token: Option<Token>,
     ) -> Arc<Visitor> {
-        let Some(tls) = &self.tls else { return Visitor::new(self.anonymous.clone(), from, door) };
+        let Some(tls) = &self.tls else { return Visitor::new(self.anonymous.clone(), from, listener) };
         let shown = Shown { names: names.unwrap_or_default(), token, tokens_number: tls.tokens_number() };
-        Arc::new(Visitor { caller: tls.caller(&shown.names, shown.token.as_ref()), from, door, shown: Some(shown) })
+        Arc::new(Visitor { caller: tls.caller(&shown.names, shown.token.as_ref()), from, listener, shown: Some(shown) })
     }
 }

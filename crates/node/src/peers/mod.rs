@@ -1,5 +1,5 @@
 //! Serves the peers' port. Its services translate messages and decide nothing. They do not pass the
-//! [front door](crate::front): the work of a peer was admitted there, or keeps the cluster running.
+//! [front end](crate::front): the work of a peer was admitted there, or keeps the cluster running.
 
 mod compaction;
 mod gossip;

@@ -1,5 +1,5 @@
 //! Counts the memory of what a replica of tables has read. A read that finds none is dropped, and its coordinator asks
-//! again. The results of writes can't be dropped, so the doors reserve memory for them.
+//! again. The results of writes can't be dropped, so the listeners reserve memory for them.
 
 use dynamo_item::{Error, Response};
 use dynamo_store::{Outcome, StoreError, tables::Detail};

@@ -170,7 +170,9 @@ impl Fault {
                 let again = |at: usize| places[..at].contains(&places[at]);
                 places.len() == usize::from(nodes) && !(0..places.len()).any(again)
             }
-            Self::Overload { percent, doors } => *percent > 0 && doors.iter().max().is_some_and(|node| *node < nodes),
+            Self::Overload { percent, doors: listeners } => {
+                *percent > 0 && listeners.iter().max().is_some_and(|node| *node < nodes)
+            }
             Self::Reset { one, other } => one.max(other) < &nodes && one != other,
             Self::Cut { from, to, .. } | Self::Bad { from, to, .. } => {
                 from.iter().chain(to).all(|endpoint| *endpoint < endpoints)

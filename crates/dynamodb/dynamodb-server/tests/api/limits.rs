@@ -1,4 +1,4 @@
-//! What the API asks of the limits of keys and tables, and what it tells a door about a call.
+//! What the API asks of the limits of keys and tables, and what it tells a listener about a call.
 
 use dynamo_admission::{Demand, Direction, Kind, Limit, LimitId};
 use dynamo_dynamodb_server::{Meter, Operation, TableLimits};
@@ -118,7 +118,7 @@ fn a_batch_leaves_unprocessed_what_its_limit_does_not_allow() {
 }
 
 #[test]
-fn a_door_learns_the_table_and_the_sort_of_work_from_any_call() {
+fn a_listener_learns_the_table_and_the_sort_of_work_from_any_call() {
     for (name, mut parameters, writes) in calls() {
         let operation = Operation::from_target(&format!("DynamoDB_20120810.{name}")).unwrap();
         if !name.starts_with(['B', 'T', 'E']) {

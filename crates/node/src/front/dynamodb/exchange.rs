@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port};
 use crate::{
-    front::{self, Door, RequestIds, Ticket, Visitor},
+    front::{self, ListenerKind, RequestIds, Ticket, Visitor},
     net::{
         body::{Body, SMALL_BYTES},
         budget::{Overrun, Reservation},
@@ -169,7 +169,7 @@ impl Port {
     async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
         let Received { operation, caller, body, .. } = received;
         let intent = operation.intent(body);
-        Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, Door::DynamoDb), intent).await?)
+        Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, ListenerKind::DynamoDb), intent).await?)
     }
 
     async fn run(&self, ticket: &Ticket, received: Received, host: &str, arrived_us: u64) -> (Outcome, Reservation) {
@@ -217,7 +217,7 @@ impl Port {
                 node.clock.now_us(),
                 &name,
                 from,
-                Door::DynamoDb,
+                ListenerKind::DynamoDb,
                 (operation.unwrap_or_default(), error.name()),
             );
         }

@@ -1,5 +1,5 @@
-//! The door for the DynamoDB API, on a port of its own (docs/using/DYNAMODB.md). It gives HTTP, credentials and memory
-//! to the calls that [`crate::dynamodb`] runs.
+//! The listener for the DynamoDB API, on a port of its own (docs/using/DYNAMODB.md). It gives HTTP, credentials and
+//! memory to the calls that [`crate::dynamodb`] runs.
 //!
 //! | module | what it is for |
 //! | --- | --- |

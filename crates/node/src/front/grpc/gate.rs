@@ -14,7 +14,7 @@ use tonic::{Code, Status, service::Routes};
 
 use super::calls::{METRICS, intent_of, is_of_dynamodb_tables};
 use crate::{
-    front::{self, Door, Refusal, cluster_check},
+    front::{self, ListenerKind, Refusal, cluster_check},
     local_node::LocalNode,
     requests::reply::{named, status},
     telemetry::exposition::Metrics,
@@ -35,7 +35,7 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
         return status(refused).into_http();
     }
     let speaker = request.extensions_mut().remove::<Speaker>().unwrap_or_default();
-    let visitor = node.front.identify(Door::Grpc, &speaker, request.headers());
+    let visitor = node.front.identify(ListenerKind::Grpc, &speaker, request.headers());
     let intent = intent_of(request.uri().path());
     if is_of_dynamodb_tables(&intent)
         && let Err(refused) = node.front.check_tables()

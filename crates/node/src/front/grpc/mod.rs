@@ -1,4 +1,4 @@
-//! The door for gRPC. The `gate` checks each call before its message is read, by the table in `calls`. The services
+//! The listener for gRPC. The `gate` checks each call before its message is read, by the table in `calls`. The services
 //! translate messages and decide nothing. Those for records, losses and insight stand beside their state.
 
 pub mod admin;

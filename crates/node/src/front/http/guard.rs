@@ -15,7 +15,7 @@ use http::{
 
 use super::{HttpApi, problem::Problem, route::Operation};
 use crate::{
-    front::{self, Door, Visitor, cluster_check},
+    front::{self, ListenerKind, Visitor, cluster_check},
     tls::Speaker,
 };
 
@@ -43,7 +43,7 @@ impl HttpApi {
             let what = "the request has reached a loopback address under another name";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
-        let visitor = self.node.front.identify(Door::Http, &line.speaker, &head.headers);
+        let visitor = self.node.front.identify(ListenerKind::Http, &line.speaker, &head.headers);
         front::check(
             &self.node,
             &visitor,

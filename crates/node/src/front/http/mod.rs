@@ -1,4 +1,4 @@
-//! The door for buckets over HTTP with JSON (docs/using/BUCKETS.md#http). `openapi.yaml` describes the calls.
+//! The listener for buckets over HTTP with JSON (docs/using/BUCKETS.md#http). `openapi.yaml` describes the calls.
 //!
 //! | module | what it is for |
 //! | --- | --- |

@@ -1,8 +1,8 @@
-//! What a call wants, as far as a door can tell before the call runs.
+//! What a call wants, as far as a listener can tell before the call runs.
 
 use crate::Right;
 
-/// What a door knows about a call.
+/// What a listener knows about a call.
 #[derive(Debug, Clone, Copy)]
 pub struct Intent<'a> {
     /// Its name in logs: `get`, `put`, or that of a gRPC method or a DynamoDB operation.

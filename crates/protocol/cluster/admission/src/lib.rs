@@ -1,4 +1,4 @@
-//! What a node's front door decides about a call, whichever protocol has brought it. docs/internals/ADMISSION.md has
+//! What a node's front end decides about a call, whichever protocol has brought it. docs/internals/ADMISSION.md has
 //! the reasons.
 //!
 //! | module | subject |

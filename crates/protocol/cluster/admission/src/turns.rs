@@ -55,7 +55,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// `room_bytes` is the memory in which the calls of its door wait.
+    /// `room_bytes` is the memory in which the calls of its listener wait.
     pub fn new(caller: &Caller, intent: &Intent<'_>, room_bytes: usize) -> Self {
         // A question about a table does not wait behind its data.
         let dataset = xxh3_64_with_seed(intent.dataset.as_bytes(), u64::from(intent.kind == Kind::Look));
@@ -74,7 +74,7 @@ pub struct Seat {
     has_passed: bool,
 }
 
-/// The calls at the doors of one node. `W` is what the node keeps of a call that waits.
+/// The calls at the listeners of one node. `W` is what the node keeps of a call that waits.
 pub struct Turns<W> {
     patience_us: u64,
     waiting_max: usize,
@@ -378,7 +378,7 @@ impl<W> Turns<W> {
         self.flows.iter().map(|(id, flow)| (*id, flow.asked())).filter(|(_, asked)| *asked > 0)
     }
 
-    /// The flows at this door and some at others, each with what it has lately asked for there.
+    /// The flows at this listener and some at others, each with what it has lately asked for there.
     fn active(&self, now_us: u64) -> impl Iterator<Item = (FlowId, u64)> {
         self.own_flows().chain(self.window.reports(now_us).flat_map(|report| report.flows.iter().copied()))
     }

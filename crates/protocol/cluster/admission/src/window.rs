@@ -1,8 +1,8 @@
 //! The window: how much work a node lets run at once.
 //!
-//! All queues behind the doors are first come, first served. So the window shrinks while they are slow, and calls wait
-//! at the door instead, where they can take turns. It follows the delay in those queues, and not the time that calls
-//! take. A distant zone, an election or a lock makes calls slow too, and fewer calls would not help there.
+//! All queues behind the listeners are first come, first served. So the window shrinks while they are slow, and calls
+//! wait at the listener instead, where they can take turns. It follows the delay in those queues, and not the time that
+//! calls take. A distant zone, an election or a lock makes calls slow too, and fewer calls would not help there.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(crate) enum Target {
 pub struct Pressure {
     /// How long work waits in its queues.
     pub delay_us: u64,
-    /// The quietest flows at its doors, each with the work that it has lately asked for.
+    /// The quietest flows at its listeners, each with the work that it has lately asked for.
     pub flows: Vec<(FlowId, u64)>,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | module | what it drives |
 //! | --- | --- |
-//! | `door` | the turns of clients' calls |
+//! | `listener` | the turns of clients' calls |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
 //! | `api` | the DynamoDB API, and the background tasks of leaders |
@@ -17,10 +17,10 @@
 mod administered;
 mod api;
 mod buckets;
-mod door;
 mod edits;
 mod fault_branches;
 mod link;
+mod listener;
 mod losses;
 mod maintenance;
 mod maintenance_store;
@@ -45,8 +45,8 @@ use dynamo_version::ContextCodec;
 
 use self::{
     api::ApiTask,
-    door::{Door, Guest},
     link::Link,
+    listener::{Guest, Listener},
     maintenance::MaintenanceTask,
     requests::Requests,
     store::{Store, StoreNews},
@@ -54,7 +54,7 @@ use self::{
 };
 pub use self::{
     api::Owner,
-    door::{DoorEvent, Visit},
+    listener::{ListenerEvent, Visit},
     membership::stored_table,
     requests::SimHost,
 };
@@ -139,7 +139,7 @@ pub struct Node {
     shape: Rc<Shape>,
     store: Store,
     contexts: ContextCodec,
-    door: Door,
+    listener: Listener,
     requests: Requests,
     peers: Vec<PeerStatus>,
     /// By peer and class.
@@ -206,7 +206,7 @@ impl Node {
             me,
             life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
-            door: Door::new(),
+            listener: Listener::new(),
             requests: Requests::new(plan.cluster.durability),
             tables: TableTask::new(me, &started, &store, kernel),
             api: ApiTask::new(&shape, stream),
@@ -259,7 +259,7 @@ impl Node {
             }
             NodeEvent::GossipReceipt { peer } => self.gossip_heard(peer, kernel),
             NodeEvent::GossipFailed { peer, lost } => self.gossip_failed(peer, lost, kernel),
-            NodeEvent::Door(event) => self.on_door(*event, kernel),
+            NodeEvent::Listener(event) => self.on_listener(*event, kernel),
             NodeEvent::Look => self.look(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),

@@ -26,11 +26,11 @@ pub fn transactions(seed: u64, shape: &mut Chance) -> Plan {
     flooded(api::transactions(seed, shape), shape)
 }
 
-/// The flood comes through one door, or through all.
+/// The flood comes through one listener, or through all.
 fn flooded(mut plan: Plan, shape: &mut Chance) -> Plan {
     let all = Vec::from_iter(0..plan.cluster.nodes);
-    let doors = if shape.permille(750) { all } else { vec![tables::any_node(&plan, shape)] };
-    let overload = Fault::Overload { percent: *shape.pick(&[120, 300, 300, 600]), doors };
+    let listeners = if shape.permille(750) { all } else { vec![tables::any_node(&plan, shape)] };
+    let overload = Fault::Overload { percent: *shape.pick(&[120, 300, 300, 600]), doors: listeners };
     add(&mut plan, shape.between(3_000, 6_000), shape.between(6_000, 12_000), overload);
     plan
 }

@@ -9,7 +9,7 @@ use super::backups::{BackupEvent, Process};
 use crate::{
     api_plan::ApiCall,
     message::{Answer, ClientRequest, PeerRequest},
-    node::{Done, DoorEvent, Owner},
+    node::{Done, ListenerEvent, Owner},
     table_plan::TableRequest,
 };
 
@@ -83,8 +83,8 @@ pub enum NodeEvent {
     GossipReceipt { peer: u8 },
     /// There will be no receipt.
     GossipFailed { peer: u8, lost: Lost },
-    /// Something happens at the door.
-    Door(Box<DoorEvent>),
+    /// Something happens at the listener.
+    Listener(Box<ListenerEvent>),
     /// Check links and disk. Every tenth check also makes a round of gossip.
     Look,
     /// The store applies the operations that wait.

@@ -138,7 +138,7 @@ impl World {
             Fault::DiskFailing { node } => self.hosts[usize::from(*node)].disk.set_failing(false),
             Fault::DiskSlow { node, .. } => self.set_disk_speed(*node, 1),
             Fault::Clock { node, by_ms } => self.kernel.clock_error_ms[usize::from(*node)] -= by_ms,
-            Fault::Overload { doors, .. } => self.flood_ends(doors),
+            Fault::Overload { doors: listeners, .. } => self.flood_ends(listeners),
             Fault::Pause { .. } | Fault::Reset { .. } | Fault::BitFlips { .. } => {}
         }
     }

@@ -6,7 +6,7 @@ use crate::{fault::Fault, node::Visit};
 /// A flood's call takes this time on each of so many nodes.
 const WORK_US: u64 = 2_000;
 const COPIES: usize = 3;
-/// The doors have this long to find their windows. Afterwards no queue is longer than half the shortest timeout.
+/// The listeners have this long to find their windows. Afterwards no queue is longer than half the shortest timeout.
 const LEARN_US: u64 = 2_000_000;
 const BACKLOG_MAX_US: u64 = 500_000;
 /// This long after a flood, no call waits.
@@ -63,30 +63,30 @@ impl World {
     /// The next call of a flood. The flood does not wait for answers.
     pub(super) fn flood(&mut self, fault: u16) {
         let shape = self.kernel.shape.clone();
-        let Fault::Overload { percent, doors } = &shape.plan.faults[usize::from(fault)].what else { return };
+        let Fault::Overload { percent, doors: listeners } = &shape.plan.faults[usize::from(fault)].what else { return };
         if !self.active.contains(&fault) {
             return;
         }
         let (nodes, now, load) = (usize::from(shape.nodes()), self.kernel.now, &mut self.kernel.load);
         load.began.get_or_insert(now);
         load.calls += 1;
-        let (number, door) = (load.calls, doors[load.calls as usize % doors.len()]);
+        let (number, listener) = (load.calls, listeners[load.calls as usize % listeners.len()]);
         let pause_us = WORK_US * COPIES.min(nodes) as u64 * 100 / (nodes as u64 * u64::from(*percent));
         self.kernel.after(pause_us.max(1), Event::Flood { fault });
-        let host = &mut self.hosts[usize::from(door)];
+        let host = &mut self.hosts[usize::from(listener)];
         if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= now) {
             node.knock(Visit::Flood(number), &mut self.kernel);
         }
     }
 
-    pub(super) fn flood_ends(&mut self, doors: &[u8]) {
+    pub(super) fn flood_ends(&mut self, listeners: &[u8]) {
         let (kernel, nodes) = (&mut self.kernel, self.hosts.len() as u64);
         let Some(began) = kernel.load.began.take() else { return };
         let percent = std::mem::take(&mut kernel.load.worked_us) * 100 / (nodes * (kernel.now - began).max(1));
         let plan = &kernel.shape.plan;
         let is_only_fault = plan.faults.iter().all(|fault| matches!(fault.what, Fault::Overload { .. }));
         let least = if plan.operations() == 0 { ALONE_PERCENT } else { SHARED_PERCENT };
-        if is_only_fault && doors.len() as u64 == nodes && kernel.now > began + LEARN_US && percent < least {
+        if is_only_fault && listeners.len() as u64 == nodes && kernel.now > began + LEARN_US && percent < least {
             kernel.broken("overload", format!("a flood has got only {percent} % of the processors"));
         }
         kernel.after(CALM_US, Event::FloodIsOver);

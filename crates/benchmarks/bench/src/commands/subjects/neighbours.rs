@@ -25,7 +25,7 @@ const QUIET_RATE: f64 = 200.0;
 const QUIET_KEYS: u64 = 1000;
 const QUIET_CLIENTS: usize = 256;
 const LARGE_BYTES: usize = 300 << 10;
-/// The doors remember the quiet table for some seconds.
+/// The listeners remember the quiet table for some seconds.
 const FORGET_S: u64 = 3;
 /// The beginning of the quiet table beside a busy one.
 const FIRST_S: u64 = 2;

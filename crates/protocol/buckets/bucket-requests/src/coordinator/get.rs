@@ -226,7 +226,7 @@ impl Get {
     }
 }
 
-/// The memory stays reserved until the door has sent the answer, and drops its context.
+/// The memory stays reserved until the listener has sent the answer, and drops its context.
 #[inline]
 fn with_memory(mut found: ClientResponse, memory: &Claim) -> ClientResponse {
     let context = match &mut found {

@@ -232,7 +232,7 @@ impl WriteRequest {
         }
     }
 
-    /// The door that a client's value came through counts it while the write waits. Nothing counts a peer's.
+    /// The listener that a client's value came through counts it while the write waits. Nothing counts a peer's.
     fn may_wait(&self) -> bool {
         !self.forwarded || self.bytes() <= UNCOUNTED_BYTES
     }

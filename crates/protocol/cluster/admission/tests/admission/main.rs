@@ -1,4 +1,4 @@
-//! The decisions of the front door, against models of a cluster.
+//! The decisions of the front end, against models of a cluster.
 
 mod limits;
 mod rights;

@@ -1,4 +1,4 @@
-//! One door in front of a processor that works through its queue in order.
+//! One listener in front of a processor that works through its queue in order.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ const PATIENCE_US: u64 = 1_000_000;
 const UNIT_US: u64 = 100;
 const SECONDS: u64 = 10;
 
-/// Clients that each repeat one call. The door learns its cost only afterwards.
+/// Clients that each repeat one call. The listener learns its cost only afterwards.
 #[derive(Clone, Copy)]
 struct App {
     caller: &'static str,

@@ -35,7 +35,7 @@ pub trait LinkAdmission: Sync {
     fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>>;
 }
 
-/// For a node without a front door: each write begins at once.
+/// For a node without a front end: each write begins at once.
 pub struct AdmitAll;
 
 impl LinkAdmission for AdmitAll {

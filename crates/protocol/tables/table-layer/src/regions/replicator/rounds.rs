@@ -45,7 +45,7 @@ fn pauses_ms(entries: &[u64], period_ms: u64) -> Vec<u64> {
 }
 
 impl Replicator<'_> {
-    /// Rounds take no turns at the front door. All at once, they would put the deletions for a whole period of writes
+    /// Rounds take no turns at the front end. All at once, they would put the deletions for a whole period of writes
     /// in front of the clients.
     pub(super) async fn make_rounds(&self) {
         loop {

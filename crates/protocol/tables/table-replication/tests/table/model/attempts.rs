@@ -6,7 +6,7 @@
 /// Where a client's invocation ids come from.
 #[derive(Clone, Copy, PartialEq)]
 enum Generator {
-    /// The system's random source, so the two calls have different ids. The door lists such clients.
+    /// The system's random source, so the two calls have different ids. The listener lists such clients.
     System,
     /// A generator in the process, so the clone has the same id.
     Seeded,

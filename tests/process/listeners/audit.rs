@@ -3,7 +3,7 @@
 use dynamo_test_cluster::cluster::PATIENCE;
 use serde_json::{Value, json};
 
-use super::{DOORS, Door, GOOD, House, Put};
+use super::{GOOD, House, LISTENERS, Listener, Put};
 
 impl House {
     /// Waits for a line with these fields. Returns the fields of all lines.
@@ -31,12 +31,12 @@ async fn changes_and_refused_callers_get_a_line_and_a_flood_gets_few() {
     let change =
         |operation, dataset| json!({"event": "change", "operation": operation, "dataset": dataset, "result": "ok"});
     house.audited(change("Admin/CreateBucket", "things")).await;
-    for (door, name) in DOORS.into_iter().zip(["grpc", "frames", "http", "dynamodb"]) {
-        house.knocker.put(door, Put { who: Some("reader"), ..GOOD }).await;
-        house.knocker.put(door, Put { who: None, ..GOOD }).await;
+    for (listener, name) in LISTENERS.into_iter().zip(["grpc", "frames", "http", "dynamodb"]) {
+        house.knocker.put(listener, Put { who: Some("reader"), ..GOOD }).await;
+        house.knocker.put(listener, Put { who: None, ..GOOD }).await;
         // A second refusal of the same kind within a minute gets no line.
-        if matches!(door, Door::Grpc | Door::DynamoDb) {
-            let caller = if door == Door::Grpc { "token:read.reader" } else { "key:reader" };
+        if matches!(listener, Listener::Grpc | Listener::DynamoDb) {
+            let caller = if listener == Listener::Grpc { "token:read.reader" } else { "key:reader" };
             house.audited(json!({"event": "denied", "door": name, "caller": caller})).await;
         }
     }
@@ -44,7 +44,7 @@ async fn changes_and_refused_callers_get_a_line_and_a_flood_gets_few() {
     let arn = house.call("DescribeTable", &json!({"TableName": "things"})).await["Table"]["TableArn"].take();
     house.call("TagResource", &json!({"ResourceArn": arn, "Tags": [{"Key": "dynamo:audit", "Value": "writes"}]})).await;
     house.call("GetItem", &json!({"TableName": "things", "Key": {"k": {"S": "first"}}})).await;
-    assert_eq!(house.knocker.put(Door::DynamoDb, Put { bytes: 9, ..GOOD }).await.0, "ok");
+    assert_eq!(house.knocker.put(Listener::DynamoDb, Put { bytes: 9, ..GOOD }).await.0, "ok");
     let lines = house.audited(json!({"event": "data", "caller": "key:writer", "dataset": "things"})).await;
     let data = Vec::from_iter(lines.iter().filter(|line| line["event"] == "data"));
     assert!(matches!(data[..], [line] if line["operation"] == "PutItem"), "{data:?}");

@@ -1,4 +1,4 @@
-//! Holds all four doors against the same refusals.
+//! Holds all four listeners against the same refusals.
 
 mod audit;
 mod knock;
@@ -10,7 +10,7 @@ use dynamo_test_cluster::{
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
-use self::knock::{DOORS, Door, Knocker, Put, secret};
+use self::knock::{Knocker, LISTENERS, Listener, Put, secret};
 
 /// Three nodes with tokens and access keys of the same names, and a bucket and a table `things`.
 struct House {
@@ -40,9 +40,9 @@ impl House {
             "KeySchema": [{ "AttributeName": "k", "KeyType": "HASH" }],
             "AttributeDefinitions": [{ "AttributeName": "k", "AttributeType": "S" }],
         });
-        for door in DOORS {
+        for listener in LISTENERS {
             house
-                .until(door, Put { key: "first", ..GOOD }, "ok", async || house.call("CreateTable", &table).await)
+                .until(listener, Put { key: "first", ..GOOD }, "ok", async || house.call("CreateTable", &table).await)
                 .await;
         }
         house
@@ -53,28 +53,29 @@ impl House {
     }
 
     /// Repeats `before` and the put until that has this result. Returns the message.
-    async fn until<T>(&self, door: Door, put: Put<'_>, result: &str, before: impl AsyncFn() -> T) -> String {
+    async fn until<T>(&self, listener: Listener, put: Put<'_>, result: &str, before: impl AsyncFn() -> T) -> String {
         let mut last = (String::new(), String::new());
         let repeat = async {
             while last.0 != result {
                 before().await;
-                last = self.knocker.put(door, put).await;
+                last = self.knocker.put(listener, put).await;
             }
         };
         let is_in_time = tokio::time::timeout(dynamo_test_cluster::cluster::PATIENCE, repeat).await.is_ok();
-        assert!(is_in_time, "{door:?} never says {result}, but {last:?}");
+        assert!(is_in_time, "{listener:?} never says {result}, but {last:?}");
         last.1
     }
 
     /// Sends large puts until one is refused for its caller's share, while another caller's get has an answer that
     /// `will_do`. Returns the refusal's name, and the put's key.
-    async fn overload(&self, door: Door, will_do: fn(&Value) -> bool) -> (String, String) {
+    async fn overload(&self, listener: Listener, will_do: fn(&Value) -> bool) -> (String, String) {
         let began = std::time::Instant::now();
-        let mut rounds = (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{door:?}-{round}-{number}"))));
+        let mut rounds =
+            (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{listener:?}-{round}-{number}"))));
         loop {
-            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{door:?} refuses nothing, or all");
+            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{listener:?} refuses nothing, or all");
             let keys = rounds.next().unwrap();
-            let puts = join_all(keys.iter().map(|key| self.knocker.put(door, Put { key, bytes: 400_000, ..GOOD })));
+            let puts = join_all(keys.iter().map(|key| self.knocker.put(listener, Put { key, bytes: 400_000, ..GOOD })));
             let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });
             let (results, other) = tokio::join!(puts, self.knocker.call("reader", "GetItem", &get));
             assert!(!other.to_string().contains("its share"), "{other}");
@@ -92,7 +93,7 @@ impl House {
     }
 }
 
-/// What is wrong with a put, and what gRPC, frames, HTTP and the DynamoDB API call that. "-" skips a door.
+/// What is wrong with a put, and what gRPC, frames, HTTP and the DynamoDB API call that. "-" skips a listener.
 const REFUSALS: [(&str, Put<'_>, [&str; 4]); 6] = [
     (
         "no credentials",
@@ -138,28 +139,31 @@ const REFUSALS: [(&str, Put<'_>, [&str; 4]); 6] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_door_makes_the_same_refusals_and_writes_nothing() {
+async fn every_listener_makes_the_same_refusals_and_writes_nothing() {
     let house = House::new(&json!({})).await;
     for (wrong, put, names) in REFUSALS {
-        for (door, expected) in DOORS.into_iter().zip(names).filter(|(_, name)| *name != "-") {
-            let (name, message) = house.knocker.put(door, put).await;
-            assert_eq!(name, expected, "{wrong} at {door:?}: {message}");
+        for (listener, expected) in LISTENERS.into_iter().zip(names).filter(|(_, name)| *name != "-") {
+            let (name, message) = house.knocker.put(listener, put).await;
+            assert_eq!(name, expected, "{wrong} at {listener:?}: {message}");
             // DynamoDB's own texts do not say it.
-            assert!(door == Door::DynamoDb || message.contains("nothing was"), "{wrong} at {door:?}: {message}");
+            assert!(
+                listener == Listener::DynamoDb || message.contains("nothing was"),
+                "{wrong} at {listener:?}: {message}"
+            );
         }
     }
     house.check_unwritten(GOOD.key).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_door_refuses_an_overload_with_nothing_written_and_serves_other_callers() {
+async fn every_listener_refuses_an_overload_with_nothing_written_and_serves_other_callers() {
     // Eight calls may wait. A fast machine fills these places too, although no call would wait for too long there.
     let house = House::new(&json!({ "limits": { "inflight": 16 } })).await;
     let names = ["ResourceExhausted OVERLOADED", "OVERLOADED", "503 OVERLOADED", "400 ThrottlingException"];
-    for (door, expected) in DOORS.into_iter().zip(names) {
-        let (name, key) = house.overload(door, |get| get["Item"].is_object()).await;
+    for (listener, expected) in LISTENERS.into_iter().zip(names) {
+        let (name, key) = house.overload(listener, |get| get["Item"].is_object()).await;
         assert_eq!(name, expected);
-        house.until(door, Put { key: "after", ..GOOD }, "ok", async || ()).await;
+        house.until(listener, Put { key: "after", ..GOOD }, "ok", async || ()).await;
         house.check_unwritten(&key).await;
     }
 }
@@ -169,6 +173,6 @@ async fn a_call_that_waits_too_long_for_its_turn_is_refused() {
     let house = House::new(&json!({})).await;
     house.nodes.kill("node-1");
     house.nodes.restart_with("node-1", &["--set", "timeouts.request_ms=20", "--set", "timeouts.replica_ms=20"]);
-    // This door has room for all waiting calls, so only their time can run out.
-    assert_eq!(house.overload(Door::Frames, |_| true).await.0, "OVERLOADED");
+    // This listener has room for all waiting calls, so only their time can run out.
+    assert_eq!(house.overload(Listener::Frames, |_| true).await.0, "OVERLOADED");
 }

@@ -1,4 +1,4 @@
-//! Sends one put through any of the four doors, without a client that would repeat it.
+//! Sends one put through any of the four listeners, without a client that would repeat it.
 
 use std::{
     task::{Context, Poll},
@@ -20,14 +20,14 @@ use tokio::sync::mpsc;
 use tonic::{Extensions, Request, Status, metadata::MetadataMap, transport::Endpoint};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Door {
+pub enum Listener {
     Grpc,
     Frames,
     Http,
     DynamoDb,
 }
 
-pub const DOORS: [Door; 4] = [Door::Grpc, Door::Frames, Door::Http, Door::DynamoDb];
+pub const LISTENERS: [Listener; 4] = [Listener::Grpc, Listener::Frames, Listener::Http, Listener::DynamoDb];
 
 /// A put. `who` stands for a token, and for an access key.
 #[derive(Clone, Copy)]
@@ -63,8 +63,8 @@ impl Knocker {
         }
     }
 
-    /// Returns "ok", or the door's name for the refusal, and its message.
-    pub async fn put(&self, door: Door, put: Put<'_>) -> (String, String) {
+    /// Returns "ok", or the listener's name for the refusal, and its message.
+    pub async fn put(&self, listener: Listener, put: Put<'_>) -> (String, String) {
         let mut headers = HeaderMap::new();
         headers.extend(
             put.who.map(|who| (http::header::AUTHORIZATION, format!("Bearer {}", secret(who)).parse().unwrap())),
@@ -73,14 +73,14 @@ impl Knocker {
             .extend(put.cluster.map(|name| (http::HeaderName::from_static(CLUSTER_METADATA), name.parse().unwrap())));
         let (bucket, key, value) = (put.dataset.to_owned(), put.key.to_owned(), "v".repeat(put.bytes));
         let message = PutRequest { bucket, key: key.into(), value: value.clone().into(), ..PutRequest::default() };
-        let refusal = match door {
-            Door::Grpc => self.grpc(headers, message).await.err().map(named),
-            Door::Frames => self.frames(headers, message).await.unwrap_or_else(|status| Some(named(status))),
-            Door::Http => {
+        let refusal = match listener {
+            Listener::Grpc => self.grpc(headers, message).await.err().map(named),
+            Listener::Frames => self.frames(headers, message).await.unwrap_or_else(|status| Some(named(status))),
+            Listener::Http => {
                 let url = format!("https://{}/v1/buckets/{}/keys/{}", self.clients, put.dataset, put.key);
                 refusal_of(self.http.put(url).headers(headers).body(value), "code").await
             }
-            Door::DynamoDb => {
+            Listener::DynamoDb => {
                 let item = json!({ "TableName": put.dataset, "Item": { "k": { "S": put.key }, "v": { "S": value } } });
                 refusal_of(self.signed(put.who, "PutItem", &item), "__type").await
             }

@@ -1,4 +1,4 @@
-//! Clients for the four doors of a node. They keep little of an answer, and can stall before they read it.
+//! Clients for the four listeners of a node. They keep little of an answer, and can stall before they read it.
 
 use std::{
     pin::Pin,
@@ -53,13 +53,13 @@ pub fn failed(failure: &Failure) -> &'static str {
 
 /// One client of one node.
 #[derive(Clone)]
-pub struct Doors {
+pub struct Listeners {
     pub address: String,
     pub dynamodb_address: String,
     pub stalls: bool,
 }
 
-impl Doors {
+impl Listeners {
     async fn exchange(&self, address: &str, line: &str, headers: &str, body: &[u8]) -> Reply {
         let mut socket = TcpStream::connect(address).await.map_err(|_| "broken")?;
         let head = format!(

@@ -24,10 +24,10 @@ const WAITING_MAX: usize = 2048;
 const TICKS_IN_A_ROUND: u64 = 10;
 const ASKED_US: u64 = 1_000_000;
 const REPORT_US: u64 = 2_000_000;
-/// A door that several flows share keeps the delay below this.
+/// A listener that several flows share keeps the delay below this.
 const SLOW_US: u64 = 5_000;
 
-/// A call at the door.
+/// A call at the listener.
 pub enum Visit {
     Request(ClientRequest),
     Api { number: usize, operation: Operation, body: Bytes, arrived_ms: u64 },
@@ -42,8 +42,8 @@ pub enum Guest {
     Flood(u64),
 }
 
-/// What happens at a door.
-pub enum DoorEvent {
+/// What happens at a listener.
+pub enum ListenerEvent {
     Tick,
     /// A call has ended, so others may begin.
     Next,
@@ -56,7 +56,7 @@ pub enum DoorEvent {
     },
 }
 
-pub struct Door {
+pub struct Listener {
     /// Each call that waits, and whether it shares the flood's flow.
     turns: Turns<(Visit, bool)>,
     seats: BTreeMap<Guest, Seat>,
@@ -76,7 +76,7 @@ struct HeardDelay {
     delay_us: u64,
 }
 
-impl Door {
+impl Listener {
     pub fn new() -> Self {
         Self {
             turns: Turns::new(PATIENCE_US, WAITING_MAX),
@@ -129,14 +129,14 @@ impl Node {
         let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
         let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
         let (now_us, mut claim) = (kernel.clock_us(), Claim::new(&caller, &intent, usize::MAX));
-        match self.door.turns.try_begin(now_us, &mut claim) {
+        match self.listener.turns.try_begin(now_us, &mut claim) {
             Some(seat) => self.enter(visit, Some(seat), kernel),
             None => {
                 cover!("door.waited");
                 if let Visit::Api { number, .. } = visit {
                     kernel.api_goes_on(number);
                 }
-                if let Err(waiter) = self.door.turns.wait(now_us, claim, (visit, floods)) {
+                if let Err(waiter) = self.listener.turns.wait(now_us, claim, (visit, floods)) {
                     self.turn_away(waiter, kernel);
                 }
             }
@@ -145,7 +145,7 @@ impl Node {
     }
 
     fn enter(&mut self, visit: Visit, seat: Option<Seat>, kernel: &mut Kernel) {
-        self.door.seats.extend(seat.map(|seat| (visit.guest(), seat)));
+        self.listener.seats.extend(seat.map(|seat| (visit.guest(), seat)));
         match visit {
             Visit::Request(request) => self.on_client(request, kernel),
             Visit::Api { number, operation, body, arrived_ms } => {
@@ -153,7 +153,7 @@ impl Node {
             }
             Visit::Flood(number) => {
                 let after_us = kernel.work_for_flood(self.me);
-                self.at_door(after_us, DoorEvent::FloodCallEnds(number), kernel);
+                self.at_listener(after_us, ListenerEvent::FloodCallEnds(number), kernel);
             }
         }
     }
@@ -178,91 +178,91 @@ impl Node {
 
     /// A call has ended. That may be within the step of a request, which must not begin another one.
     pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
-        let Some(seat) = self.door.seats.remove(&guest) else { return };
+        let Some(seat) = self.listener.seats.remove(&guest) else { return };
         let cost = if matches!(guest, Guest::Flood(_)) { 16 } else { 1 };
-        self.door.turns.finish(kernel.clock_us(), seat, Cost(cost));
-        if self.door.turns.waiting() > 0 {
-            self.at_door(0, DoorEvent::Next, kernel);
+        self.listener.turns.finish(kernel.clock_us(), seat, Cost(cost));
+        if self.listener.turns.waiting() > 0 {
+            self.at_listener(0, ListenerEvent::Next, kernel);
         }
     }
 
-    pub(super) fn on_door(&mut self, event: DoorEvent, kernel: &mut Kernel) {
+    pub(super) fn on_listener(&mut self, event: ListenerEvent, kernel: &mut Kernel) {
         let now_us = kernel.clock_us();
         match event {
-            DoorEvent::Tick => self.door_tick(kernel),
-            DoorEvent::Next => {}
-            DoorEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
-            DoorEvent::Report { from, report, asks } => {
-                self.door.heard.insert(from, HeardDelay { at_us: now_us, delay_us: report.delay_us });
-                self.door.turns.on_report(now_us, id_of(from).0, report);
+            ListenerEvent::Tick => self.listener_tick(kernel),
+            ListenerEvent::Next => {}
+            ListenerEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
+            ListenerEvent::Report { from, report, asks } => {
+                self.listener.heard.insert(from, HeardDelay { at_us: now_us, delay_us: report.delay_us });
+                self.listener.turns.on_report(now_us, id_of(from).0, report);
                 if asks {
-                    self.door.asked_until_us = now_us + ASKED_US;
+                    self.listener.asked_until_us = now_us + ASKED_US;
                     self.report_to(from, false, kernel);
                     self.keep_ticking(kernel);
                 }
             }
         }
-        while let Some(((visit, _), seat)) = self.door.turns.next_turn() {
+        while let Some(((visit, _), seat)) = self.listener.turns.next_turn() {
             self.enter(visit, Some(seat), kernel);
         }
     }
 
     fn needs_ticks(&self, now_us: u64) -> bool {
-        self.door.turns.is_pressed(now_us) || now_us < self.door.asked_until_us
+        self.listener.turns.is_pressed(now_us) || now_us < self.listener.asked_until_us
     }
 
     fn keep_ticking(&mut self, kernel: &mut Kernel) {
-        if self.door.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
-            (self.door.ticks, self.door.tick_due) = (Some(0), kernel.now + TICK_US);
-            self.at_door(TICK_US, DoorEvent::Tick, kernel);
+        if self.listener.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
+            (self.listener.ticks, self.listener.tick_due) = (Some(0), kernel.now + TICK_US);
+            self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
         }
     }
 
-    fn door_tick(&mut self, kernel: &mut Kernel) {
-        let (now_us, ticks) = (kernel.clock_us(), self.door.ticks.take().expect("it ticks"));
+    fn listener_tick(&mut self, kernel: &mut Kernel) {
+        let (now_us, ticks) = (kernel.clock_us(), self.listener.ticks.take().expect("it ticks"));
         // A call's time also runs out while its node is paused.
-        if kernel.now > std::mem::replace(&mut self.door.tick_due, kernel.now + TICK_US) {
-            self.door.pause_counts_until_us = now_us + PATIENCE_US;
+        if kernel.now > std::mem::replace(&mut self.listener.tick_due, kernel.now + TICK_US) {
+            self.listener.pause_counts_until_us = now_us + PATIENCE_US;
         }
-        let was_paused = now_us < self.door.pause_counts_until_us;
-        for (visit, floods) in self.door.turns.tick(now_us, kernel.backlog_us(self.me)) {
+        let was_paused = now_us < self.listener.pause_counts_until_us;
+        for (visit, floods) in self.listener.turns.tick(now_us, kernel.backlog_us(self.me)) {
             if was_paused && !floods {
                 cover!("door.refused_after_pause");
             }
             self.turn_away((visit, floods || was_paused), kernel);
         }
-        if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.door.turns.is_pressed(now_us) {
+        if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.turns.is_pressed(now_us) {
             let peers = usize::from(self.shape.nodes()) - 1;
-            if self.door.has_slow_beside_silent(peers, now_us) {
+            if self.listener.has_slow_beside_silent(peers, now_us) {
                 cover!("door.slow_beside_silent");
             }
-            self.door.turns.on_asked(peers);
+            self.listener.turns.on_asked(peers);
             for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
                 self.report_to(peer, true, kernel);
             }
         }
         if !self.needs_ticks(now_us) {
-            return self.door.turns.rest();
+            return self.listener.turns.rest();
         }
-        self.door.ticks = Some(ticks + 1);
-        self.at_door(TICK_US, DoorEvent::Tick, kernel);
+        self.listener.ticks = Some(ticks + 1);
+        self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
     }
 
     /// It takes no random number, so that a run without a flood does not depend on reports.
     fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
-            let report = DoorEvent::Report { from: self.me, report: self.door.turns.report(), asks };
+            let report = ListenerEvent::Report { from: self.me, report: self.listener.turns.report(), asks };
             let (after_us, life) = (self.shape.plan.network.latency_us.into(), kernel.lives[usize::from(peer)]);
-            kernel.node_after(after_us, peer, life, NodeEvent::Door(Box::new(report)));
+            kernel.node_after(after_us, peer, life, NodeEvent::Listener(Box::new(report)));
         }
     }
 
-    fn at_door(&self, after_us: u64, event: DoorEvent, kernel: &mut Kernel) {
-        kernel.node_after(after_us, self.me, self.life, NodeEvent::Door(Box::new(event)));
+    fn at_listener(&self, after_us: u64, event: ListenerEvent, kernel: &mut Kernel) {
+        kernel.node_after(after_us, self.me, self.life, NodeEvent::Listener(Box::new(event)));
     }
 
     /// The number of calls that wait for their turn.
     pub fn calls_waiting(&self) -> usize {
-        self.door.turns.waiting()
+        self.listener.turns.waiting()
     }
 }

@@ -3,7 +3,7 @@
 use dynamo_admission::Access;
 use dynamo_item::{Condition, Stamp};
 use dynamo_table_layer::{
-    archive::desk::{self, BackupStage, OrderedBackup, RestoreSource},
+    archive::mailbox::{self, BackupStage, OrderedBackup, RestoreSource},
     streams::about_now_ms,
 };
 use serde_json::{Value as Json, json};
@@ -45,7 +45,7 @@ async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
     if !backend.are_tables_active().await? {
         return Ok(Vec::new());
     }
-    let all = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    let all = mailbox::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
     Ok(all.filter(|backup| backup.stage != BackupStage::Deleted).collect())
 }
 
@@ -54,7 +54,8 @@ pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
     let ((table, id), backend) = (parse_arn(arn)?, context.backend);
     context.check(access, table)?;
-    let found = if backend.are_tables_active().await? { desk::get::<OrderedBackup>(backend, id).await? } else { None };
+    let found =
+        if backend.are_tables_active().await? { mailbox::get::<OrderedBackup>(backend, id).await? } else { None };
     match found.filter(|(backup, _)| backup.table == table) {
         Some(found) if found.0.stage != BackupStage::Deleted => Ok(found),
         gone => {
@@ -112,12 +113,12 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
         encryption: table.definition.billing.encryption.clone(),
         stream: table.definition.stream().map(|stream| stream.view),
     };
-    desk::put(backend, &backup, Condition::Absent).await?;
+    mailbox::put(backend, &backup, Condition::Absent).await?;
     let until_ms = backend.now_ms() + if is_archived { 0 } else { WAIT_MS };
     loop {
         backend.sleep(2 * SPREAD_MS).await;
         // The order is stored, so a failure to look is none of the call.
-        let Ok(Some((newest, _))) = desk::get::<OrderedBackup>(backend, &backup.id).await else { break };
+        let Ok(Some((newest, _))) = mailbox::get::<OrderedBackup>(backend, &backup.id).await else { break };
         backup.created_ms = newest.created_ms;
         if newest.stage != BackupStage::Creating || backend.now_ms() >= until_ms {
             break;
@@ -139,7 +140,7 @@ pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<J
         return Err(in_use(&backup, "restored"));
     }
     let deleted = OrderedBackup { stage: BackupStage::Deleted, ..backup.clone() };
-    if backup.stage == BackupStage::Creating || !desk::put(backend, &deleted, Condition::Version(version)).await? {
+    if backup.stage == BackupStage::Creating || !mailbox::put(backend, &deleted, Condition::Version(version)).await? {
         return Err(in_use(&backup, "created"));
     }
     Ok(description(&deleted, context))

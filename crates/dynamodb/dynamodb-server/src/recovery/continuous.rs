@@ -2,7 +2,7 @@
 
 use dynamo_admission::Access;
 use dynamo_table_layer::{
-    archive::desk::{self, Window},
+    archive::mailbox::{self, Window},
     backend::Feature,
     definition::Definition,
     streams::about_now_ms,
@@ -31,7 +31,8 @@ pub(super) async fn windows(backend: &dyn Backend, name: &str) -> Result<Vec<(Wi
         let (from_us, until_us) = (window.from_us.next_multiple_of(1000), window.until_us.or(until_us)? / 1000 * 1000);
         (from_us <= until_us).then_some((Window { from_us, ..window }, until_us))
     };
-    let mut windows = Vec::from_iter(desk::list(backend, &format!("{name}/")).await?.into_iter().filter_map(with_end));
+    let mut windows =
+        Vec::from_iter(mailbox::list(backend, &format!("{name}/")).await?.into_iter().filter_map(with_end));
     windows.sort_by_key(|(window, _)| window.history);
     Ok(windows)
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_item::Condition;
 use dynamo_table_layer::{
-    archive::desk::{self, ArchiverState, Knock},
+    archive::mailbox::{self, ArchiverState, Knock},
     streams::about_now_ms,
 };
 use serde::Deserialize;
@@ -110,7 +110,7 @@ async fn find_table(context: &mut Context<'_>, input: &Input, access: Access) ->
 
 /// The archiver's last report, even an old one.
 async fn archiver(backend: &dyn Backend) -> Result<Option<ArchiverState>> {
-    Ok(desk::get(backend, "").await?.map(|(state, _)| state))
+    Ok(mailbox::get(backend, "").await?.map(|(state, _)| state))
 }
 
 async fn is_archiver_alive(backend: &dyn Backend) -> Result<bool> {
@@ -124,11 +124,11 @@ async fn require_archiver(backend: &dyn Backend) -> Result<()> {
             return Ok(());
         }
         if waited_ms == 0 {
-            desk::put(backend, &Knock {}, Condition::Always).await?;
+            mailbox::put(backend, &Knock {}, Condition::Always).await?;
         }
         backend.sleep(KNOCK_PAUSE_MS).await;
     }
-    desk::delete(backend, &Knock {}).await?;
+    mailbox::delete(backend, &Knock {}).await?;
     refuse!(
         "this call needs an archiver, and the cluster has none: nothing was changed; set spec.archive in its \
          DynamoBackupSchedule, or run `dynamo backup archive --to URL`, see \

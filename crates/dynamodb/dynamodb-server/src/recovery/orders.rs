@@ -4,7 +4,7 @@ use dynamo_item::{Condition, Stamp};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
-        desk::{self, ArchiverState, BackupStage, DeskRecord, Knock, OrderedBackup, Restore, Window},
+        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, Restore, Window},
         remove_cursors,
         transfer::{Transfer, TransferState},
     },
@@ -127,7 +127,7 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
     if !backend.are_tables_active().await? {
         return Ok(Orders::default());
     }
-    let known = desk::get::<ArchiverState>(backend, "").await?;
+    let known = mailbox::get::<ArchiverState>(backend, "").await?;
     let standing = |standing| Ok(Orders { standing, ..Orders::default() });
     let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
     match &known {
@@ -148,7 +148,7 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
         other => {
             let until_us = other.as_ref().and_then(|(its, _)| its.until_us);
             store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
-            desk::delete(backend, &Knock {}).await?;
+            mailbox::delete(backend, &Knock {}).await?;
         }
     }
     for done in report.done {
@@ -174,7 +174,7 @@ pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, want
     if !backend.are_tables_active().await? {
         return Ok(false);
     }
-    match desk::get::<ArchiverState>(backend, "").await? {
+    match mailbox::get::<ArchiverState>(backend, "").await? {
         Some((state, _)) => Ok(!state.is_alive(about_now_ms(backend))),
         None => is_needed(database, backend, wants_all).await,
     }
@@ -183,28 +183,29 @@ pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, want
 async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
     let tables = database.catalog.read_all(backend).await?;
     let is_asked_for = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
-    Ok(is_asked_for || desk::get::<Knock>(backend, "").await?.is_some())
+    Ok(is_asked_for || mailbox::get::<Knock>(backend, "").await?.is_some())
 }
 
-pub(super) async fn store(backend: &dyn Backend, record: &impl DeskRecord, version: Option<Stamp>) -> Result<()> {
-    let is_stored = desk::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
+pub(super) async fn store(backend: &dyn Backend, record: &impl MailboxRecord, version: Option<Stamp>) -> Result<()> {
+    let is_stored = mailbox::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
     if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
 }
 
 async fn replace_windows(backend: &dyn Backend, windows: &[Window]) -> Result<()> {
-    let known = Vec::from_iter(desk::list::<Window>(backend, "").await?.into_iter().map(|(window, _)| window));
+    let known = Vec::from_iter(mailbox::list::<Window>(backend, "").await?.into_iter().map(|(window, _)| window));
     for window in windows.iter().filter(|window| !known.contains(window)).collect::<Vec<_>>() {
-        desk::put(backend, window, Condition::Always).await?;
+        mailbox::put(backend, window, Condition::Always).await?;
     }
     let names = Vec::from_iter(windows.iter().map(Window::name));
     for window in known.iter().filter(|window| !names.contains(&window.name())).collect::<Vec<_>>() {
-        desk::delete(backend, window).await?;
+        mailbox::delete(backend, window).await?;
     }
     Ok(())
 }
 
 async fn end_backup(backend: &dyn Backend, id: &str, end: impl FnOnce(OrderedBackup) -> OrderedBackup) -> Result<()> {
-    match desk::get::<OrderedBackup>(backend, id).await?.filter(|(backup, _)| backup.stage == BackupStage::Creating) {
+    match mailbox::get::<OrderedBackup>(backend, id).await?.filter(|(backup, _)| backup.stage == BackupStage::Creating)
+    {
         Some((backup, version)) => store(backend, &end(backup), Some(version)).await,
         None => Ok(()),
     }
@@ -219,8 +220,8 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
             end_backup(backend, &id, end).await?;
         }
         Done::NoBackup(id) => {
-            if let Some((backup, _)) = desk::get::<OrderedBackup>(backend, &id).await? {
-                desk::delete(backend, &backup).await?;
+            if let Some((backup, _)) = mailbox::get::<OrderedBackup>(backend, &id).await? {
+                mailbox::delete(backend, &backup).await?;
             }
         }
         Done::Restore { table, id, failure } => {
@@ -241,8 +242,8 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
 
 async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     // The backups first, so that a table which is missing afterwards was deleted.
-    let backups = desk::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
-    let transfers = desk::list::<Transfer>(backend, "").await?;
+    let backups = mailbox::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    let transfers = mailbox::list::<Transfer>(backend, "").await?;
     let tables = database.catalog.read_all(backend).await?;
     let transfers = Some(settle::all(database, backend, transfers, &tables).await?);
     // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
@@ -273,11 +274,11 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
     if !backend.are_tables_active().await? {
         return Ok(());
     }
-    let holder = desk::get::<ArchiverState>(backend, "").await?;
+    let holder = mailbox::get::<ArchiverState>(backend, "").await?;
     if holder.is_some_and(|(holder, _)| !location.is_empty() && holder.location != location) {
         return Ok(());
     }
-    desk::delete(backend, &ArchiverState::default()).await?;
+    mailbox::delete(backend, &ArchiverState::default()).await?;
     replace_windows(backend, &[]).await?;
     settle::abandon(database, backend).await?;
     let switch_off = |definition: &mut Definition| {

@@ -4,7 +4,7 @@ use dynamo_admission::Access;
 use dynamo_table_layer::{
     archive::{
         self,
-        desk::{BackupStage, Restore, RestoreSource, Window},
+        mailbox::{BackupStage, Restore, RestoreSource, Window},
     },
     backend::Feature,
     definition::{Definition, Encryption},

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_item::{Condition, codec::Codec, region::Version};
 use dynamo_table_layer::{
     definition::{Definition, Encryption},
-    desk,
+    mailbox,
     regions::{
         Event, Global, Stage, StoredFloors,
         calls::{Batch, Found, Greeting, Inspection, Json, LinkCall, Reply, Shared},
@@ -94,7 +94,7 @@ async fn listen(
 ) -> Result<Vec<Found>> {
     let Some(tables) = tables else { return Ok(Vec::new()) };
     let catalog = &api.database.catalog;
-    let (peers, versions): (Vec<Peer>, Vec<_>) = desk::list::<Peer>(backend, "").await?.into_iter().unzip();
+    let (peers, versions): (Vec<Peer>, Vec<_>) = mailbox::list::<Peer>(backend, "").await?.into_iter().unzip();
     let position = peers.iter().position(|peer| peer.region == *from);
     let version = position.map(|at| versions[at]);
     let before = position.map(|at| peers[at].clone()).unwrap_or_default();
@@ -149,7 +149,7 @@ async fn listen(
     peer.tables.retain(|id, _| ids.contains(id));
     let lacks_tables = before.region.is_empty() && found.iter().any(|its| matches!(its, Found::Failure(_)));
     if peer != before && !lacks_tables {
-        desk::put(backend, &peer, version.map_or(Condition::Absent, Condition::Version)).await?;
+        mailbox::put(backend, &peer, version.map_or(Condition::Absent, Condition::Version)).await?;
     }
     Ok(found)
 }

@@ -9,7 +9,7 @@ use dynamo_table_layer::{
     backend::Feature,
     catalog,
     definition::Definition,
-    desk,
+    mailbox,
     regions::{
         Event, Global, SplitCause, Stage,
         calls::{AgeRule, Json, LocalCall, Survey, Surveyed},
@@ -139,14 +139,14 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
 }
 
 async fn store(backend: &dyn Backend, site: Site, is_first: bool) -> Result<Site> {
-    let (id, condition) = match desk::get::<Site>(backend, "").await? {
+    let (id, condition) = match mailbox::get::<Site>(backend, "").await? {
         Some((known, _)) if is_first && known.region == site.region => return Ok(known),
         Some((known, _)) if known.excludes(&site, about_now_ms(backend)) => return Ok(known),
         Some((known, version)) => (known.id, Condition::Version(version)),
         None => (backend.random(), Condition::Absent),
     };
     let site = Site { id, seen_ms: about_now_ms(backend), ..site };
-    if desk::put(backend, &site, condition).await? { Ok(site) } else { Err(DatabaseError::Contended.into()) }
+    if mailbox::put(backend, &site, condition).await? { Ok(site) } else { Err(DatabaseError::Contended.into()) }
 }
 
 /// Restarts a table after a possible loss, and opens it once all copies have arrived.
@@ -211,11 +211,11 @@ pub async fn order(database: &Database, backend: &dyn Backend, name: &str, event
 
 /// A removed region must not create the table again, if a client deletes it here before that region returns.
 async fn note_removal(backend: &dyn Backend, global: &Global, region: &str) -> Result<()> {
-    let Some((mut peer, version)) = desk::get::<Peer>(backend, region).await? else { return Ok(()) };
+    let Some((mut peer, version)) = mailbox::get::<Peer>(backend, region).await? else { return Ok(()) };
     let mut membership = global.membership.clone();
     membership.advance(region, Stage::Left);
     peer.note_departures(&membership, &global.region);
     // If a heartbeat of that region comes between, its next one does the same.
-    desk::put(backend, &peer, Condition::Version(version)).await?;
+    mailbox::put(backend, &peer, Condition::Version(version)).await?;
     Ok(())
 }

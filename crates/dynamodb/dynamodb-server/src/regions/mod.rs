@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use dynamo_table_layer::{
     definition::Definition,
-    desk,
+    mailbox,
     regions::{
         Global,
         calls::GlobalName,
@@ -51,12 +51,12 @@ pub const NO_RELAY_HEADER: &str = "x-dynamo-no-relay";
 
 /// The last report of the cluster's replicator. `None` if it has never had one.
 pub async fn site(backend: &dyn Backend) -> Result<Option<Site>> {
-    let record = if backend.are_tables_active().await? { desk::get::<Site>(backend, "").await? } else { None };
+    let record = if backend.are_tables_active().await? { mailbox::get::<Site>(backend, "").await? } else { None };
     Ok(record.map(|(site, _)| site))
 }
 
 async fn peers(backend: &dyn Backend) -> Result<Vec<Peer>> {
-    Ok(desk::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer).collect())
+    Ok(mailbox::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer).collect())
 }
 
 /// Refuses a call about the items of a table that this region has closed.

@@ -4,7 +4,7 @@
 //! An application that has failed over signs in the same way. So a description is always that of this cluster's table,
 //! and this cluster answers the other questions itself while that region is away. It never takes that region's changes.
 //!
-//! Nodes can't reach other regions. So a call waits at the desk until the replicator has brought its answer.
+//! Nodes can't reach other regions. So a call waits at the mailbox until the replicator has brought its answer.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use dynamo_admission::{Access, Kind, Rights};
 use dynamo_item::Condition;
 use dynamo_table_layer::{
-    desk::{self, DeskRecord},
+    mailbox::{self, MailboxRecord},
     regions::{Global, records::Relay},
     streams::about_now_ms,
 };
@@ -190,10 +190,10 @@ pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, patience
         body: text(body).into_owned(),
         answer: None,
     };
-    desk::put(backend, &relay, Condition::Always).await?;
+    mailbox::put(backend, &relay, Condition::Always).await?;
     let reply = wait_for_reply(backend, &relay, patience).await;
     // Otherwise the next survey removes it.
-    desk::delete(backend, &relay).await.ok();
+    mailbox::delete(backend, &relay).await.ok();
     reply
 }
 
@@ -202,7 +202,7 @@ async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, patience: Patience
     let mut last_look = Ok(Reply::Silence);
     while backend.now_ms() < until_ms && patience.lasts(backend, &relay.region).await? {
         backend.sleep(PAUSE_MS).await;
-        last_look = match desk::get::<Relay>(backend, &relay.name()).await {
+        last_look = match mailbox::get::<Relay>(backend, &relay.name()).await {
             Ok(found) => match found.and_then(|(relay, _)| relay.answer) {
                 Some(Ok(json)) => return Ok(Reply::Answer(json)),
                 Some(Err((name, message))) => return Ok(Reply::Refusal(carried_error(&name, message))),
@@ -229,9 +229,9 @@ fn carried_error(name: &str, message: String) -> ApiError {
 /// The calls for the replicator. It removes those whose callers are gone.
 pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
     let mut waiting = Vec::new();
-    for (relay, _) in desk::list::<Relay>(backend, "").await? {
+    for (relay, _) in mailbox::list::<Relay>(backend, "").await? {
         if about_now_ms(backend).abs_diff(relay.asked_ms) > 2 * WAIT_MS {
-            desk::delete(backend, &relay).await?;
+            mailbox::delete(backend, &relay).await?;
         } else if relay.answer.is_none() {
             waiting.push(relay);
         }
@@ -241,8 +241,8 @@ pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
 
 /// Returns whether the caller still waits.
 pub(super) async fn answer(backend: &dyn Backend, relay: Relay) -> Result<bool> {
-    let Some((_, version)) = desk::get::<Relay>(backend, &relay.name()).await? else { return Ok(false) };
-    Ok(desk::put(backend, &relay, Condition::Version(version)).await?)
+    let Some((_, version)) = mailbox::get::<Relay>(backend, &relay.name()).await? else { return Ok(false) };
+    Ok(mailbox::put(backend, &relay, Condition::Version(version)).await?)
 }
 
 /// Makes another region's call here, with rights to its table alone.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_table_layer::{
     definition::Definition,
-    desk,
+    mailbox,
     regions::{Global, REGIONS_MAX, Stage, check_region_name, records::Peer},
     streams::about_now_ms,
 };
@@ -259,7 +259,7 @@ async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Resul
         let advice = "set spec.region in its DynamoCluster, or run `dynamo replicate`, see docs/operating/REGIONS.md";
         return refusal("a table's replicas need a replicator, and the cluster has none".to_owned(), advice, false);
     };
-    let peers = desk::list::<Peer>(backend, "").await?;
+    let peers = mailbox::list::<Peer>(backend, "").await?;
     for region in new {
         let linked = || Vec::from_iter(site.links.iter().map(|link| link.region.as_str())).join(", ");
         match site.link(region).map(|link| &link.problem) {

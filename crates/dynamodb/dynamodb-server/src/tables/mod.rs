@@ -14,7 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_table_layer::{
-    backend::Feature, catalog, definition::Definition, delivery::catch_up_index, desk, regions::records::Site, streams,
+    backend::Feature, catalog, definition::Definition, delivery::catch_up_index, mailbox, regions::records::Site,
+    streams,
 };
 use futures_util::future::BoxFuture;
 use serde_json::{Value as Json, json};
@@ -50,7 +51,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
             let counts = describe::count(context.backend, &table).await;
             let mut description = describe::table(&table, &counts, context);
             if input.return_cluster == Some(true) {
-                let region = desk::get::<Site>(context.backend, "").await?.map(|(site, _)| site.region);
+                let region = mailbox::get::<Site>(context.backend, "").await?.map(|(site, _)| site.region);
                 description["Cluster"] = json!({ "PossibleLosses": context.backend.losses(), "Region": region });
             }
             json!({ "Table": description })

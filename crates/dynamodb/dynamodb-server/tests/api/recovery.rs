@@ -7,7 +7,7 @@ use dynamo_dynamodb_server::{
 use dynamo_item::{TableId, log::archive::OPEN};
 use dynamo_table_layer::archive::{
     Collector, Round, SpanEnd, collect,
-    desk::{ArchiverState, Window},
+    mailbox::{ArchiverState, Window},
 };
 use dynamo_test_long::long;
 

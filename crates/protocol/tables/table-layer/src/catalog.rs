@@ -50,7 +50,7 @@ struct Cached<S> {
     asked_ms: u64,
 }
 
-/// The partition of the catalog, and of the [desk](crate::desk).
+/// The partition of the catalog, and of the [mailbox](crate::mailbox).
 pub fn partition(backend: &dyn Backend) -> u16 {
     partition_of(backend.partitions(), PARTITION_KEY)
 }

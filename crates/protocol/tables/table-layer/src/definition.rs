@@ -7,7 +7,7 @@ use dynamo_item::{Error, Item, Key, Stamp, TableId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    archive::desk::Restore,
+    archive::mailbox::Restore,
     regions::{Global, ReplicaState, SettingTimes},
     streams::{Phase, Stream},
 };

@@ -14,7 +14,7 @@
 //! | [`streams`] | begins and ends streams, replaces their shards, and reads their records |
 //! | [`archive`] | collects the entries of logs for the archiver, and replays them up to a time |
 //! | [`regions`] | sends the writes of tables to other regions, and takes theirs |
-//! | [`desk`] | the records through which nodes talk with the archiver and the replicator |
+//! | [`mailbox`] | the records through which nodes talk with the archiver and the replicator |
 //! | [`transactions`] | coordinates transactions, and lets other requests wait for them |
 //! | [`tasks`] | the background tasks of a partition's leader |
 //!
@@ -28,9 +28,9 @@ pub mod catalog;
 mod database;
 pub mod definition;
 pub mod delivery;
-pub mod desk;
 mod error;
 pub mod indexes;
+pub mod mailbox;
 pub mod regions;
 pub mod streams;
 pub mod tasks;

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use dynamo_client::Records;
 use dynamo_dynamodb_server::recovery::{Orders, Report, Standing};
-use dynamo_table_layer::archive::desk::ArchiverState;
+use dynamo_table_layer::archive::mailbox::ArchiverState;
 use dynamo_wire::v1::{ArchiveRequest, Coverage, archive_request::Call};
 use tokio::{sync::watch, time::sleep};
 

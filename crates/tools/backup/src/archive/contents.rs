@@ -6,7 +6,7 @@ use dynamo_item::{
     clock::{AGREE_US, AHEAD_US},
     log::archive::{Doubt, OPEN},
 };
-use dynamo_table_layer::archive::desk::Window;
+use dynamo_table_layer::archive::mailbox::Window;
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use dynamo_client::Records;
 use dynamo_dynamodb_server::recovery::{Done, OrderedTable};
 use dynamo_table_layer::archive::{
     Mark,
-    desk::{Restore, RestoreSource},
+    mailbox::{Restore, RestoreSource},
 };
 use dynamo_wire::v1::Dataset;
 use jiff::Timestamp;

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use dynamo_table_layer::archive::desk::OrderedBackup;
+use dynamo_table_layer::archive::mailbox::OrderedBackup;
 use dynamo_wire::v1::Record;
 
 use super::{

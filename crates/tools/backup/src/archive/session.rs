@@ -8,7 +8,7 @@ use dynamo_dynamodb_server::recovery::{Done, OrderedTable, Orders, Report};
 use dynamo_item::{TableId, clock::AHEAD_US, codec::Codec, log::archive::OPEN};
 use dynamo_table_layer::archive::{
     ClockReport, Collect, Collected, Collector, Piece, Round, SpanEnd,
-    desk::{BackupStage, OrderedBackup},
+    mailbox::{BackupStage, OrderedBackup},
 };
 use dynamo_wire::v1::{ArchiveRequest, archive_request::Call};
 use futures_util::{StreamExt, stream::FuturesUnordered};

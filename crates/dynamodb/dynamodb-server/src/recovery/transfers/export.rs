@@ -2,7 +2,7 @@
 
 use dynamo_admission::Access;
 use dynamo_table_layer::archive::{
-    desk::Window,
+    mailbox::Window,
     transfer::{Export, Work},
 };
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use dynamo_admission::Access;
 use dynamo_table_layer::{
     archive::{
-        desk::Restore,
+        mailbox::Restore,
         transfer::{Compression, Csv, Import, Transfer, Work},
     },
     backend::Feature,

@@ -10,7 +10,7 @@ use dynamo_admission::is_in_folders;
 use dynamo_item::Condition;
 use dynamo_table_layer::{
     archive::{
-        desk::{self, DeskRecord},
+        mailbox::{self, MailboxRecord},
         transfer::{Settled, Transfer, TransferState, Work, touches},
     },
     streams::about_now_ms,
@@ -53,8 +53,8 @@ async fn known(backend: &dyn Backend, id: &str) -> Result<Vec<Known>> {
         return Ok(Vec::new());
     }
     // In this order, because a record moves from the first list to the second.
-    let running = desk::list::<Transfer>(backend, Transfer::name_of(id)).await?;
-    let settled = desk::list::<Settled>(backend, id).await?;
+    let running = mailbox::list::<Transfer>(backend, Transfer::name_of(id)).await?;
+    let settled = mailbox::list::<Settled>(backend, id).await?;
     let mut all = Vec::from_iter(settled.into_iter().map(|(its, _)| (its.transfer, Some(its.ended_ms))));
     all.extend(running.into_iter().filter(|(its, _)| its.id.starts_with(id)).map(|(its, _)| (its, None)));
     all.sort_by(|one, other| other.0.id.cmp(&one.0.id));
@@ -122,7 +122,7 @@ impl Order {
             let message = "this prefix overlaps the cluster's backups: nothing was started; use another folder";
             return Err(ApiError::new(ErrorKind::AccessDenied, message));
         }
-        if desk::list::<Transfer>(backend, "").await?.len() >= RUNNING_MAX {
+        if mailbox::list::<Transfer>(backend, "").await?.len() >= RUNNING_MAX {
             let message = format!("{RUNNING_MAX} exports and imports are unfinished: nothing was started; try later");
             return Err(ApiError::new(ErrorKind::LimitExceeded, message));
         }
@@ -143,7 +143,7 @@ impl Order {
             work,
             state: TransferState::default(),
         };
-        if desk::put(context.backend, &transfer, Condition::Absent).await? {
+        if mailbox::put(context.backend, &transfer, Condition::Absent).await? {
             return Ok((transfer, None));
         }
         self.earlier(context.backend).await?.ok_or_else(ApiError::strange_response)

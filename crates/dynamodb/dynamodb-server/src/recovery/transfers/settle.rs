@@ -7,7 +7,7 @@ use dynamo_item::{Condition, Stamp};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
-        desk::{self, Restore},
+        mailbox::{self, Restore},
         transfer::{Outcome, Settled, Transfer, TransferState, Work},
     },
     definition::Definition,
@@ -23,7 +23,7 @@ const SETTLED_MAX: usize = 5000;
 const ORPHAN_MS: u64 = 120_000;
 
 pub async fn advance(backend: &dyn Backend, id: &str, state: TransferState) -> Result<()> {
-    match desk::get::<Transfer>(backend, Transfer::name_of(id)).await? {
+    match mailbox::get::<Transfer>(backend, Transfer::name_of(id)).await? {
         Some((known, version)) if known.id == id && known.state.outcome.is_none() && known.state != state => {
             let outcome = lost_items(backend, &known).or(state.outcome);
             store(backend, &Transfer { state: TransferState { outcome, ..state }, ..known }, Some(version)).await
@@ -68,7 +68,7 @@ pub async fn all(
 
 /// Ends all transfers, because the cluster has no archiver from now on.
 pub async fn abandon(database: &Database, backend: &dyn Backend) -> Result<()> {
-    for (mut transfer, version) in desk::list::<Transfer>(backend, "").await? {
+    for (mut transfer, version) in mailbox::list::<Transfer>(backend, "").await? {
         let failure =
             Outcome::Failed("ArchiveEnded".to_owned(), "the cluster's owner has ended its archive".to_owned());
         transfer.state.outcome.get_or_insert(failure);
@@ -84,11 +84,11 @@ async fn settle(database: &Database, backend: &dyn Backend, transfer: Transfer) 
         end_import(database, backend, &transfer.table, transfer.table_id, is_filled).await?;
     }
     let settled = Settled { transfer, ended_ms: about_now_ms(backend) };
-    desk::put(backend, &settled, Condition::Absent).await?;
-    desk::delete(backend, &settled.transfer).await?;
-    for (newer, (old, _)) in desk::list::<Settled>(backend, "").await?.into_iter().rev().enumerate() {
+    mailbox::put(backend, &settled, Condition::Absent).await?;
+    mailbox::delete(backend, &settled.transfer).await?;
+    for (newer, (old, _)) in mailbox::list::<Settled>(backend, "").await?.into_iter().rev().enumerate() {
         if newer >= SETTLED_MAX || old.ended_ms + KEEP_MS < settled.ended_ms {
-            desk::delete(backend, &old).await?;
+            mailbox::delete(backend, &old).await?;
         }
     }
     Ok(())

@@ -5,13 +5,13 @@
 //! | `collect` | a node | reads a partition's new entries, and finds the time up to which they are all |
 //! | `collector` | the archiver | turns the answers of all partitions into pieces |
 //! | `replay` | a restore | takes the changes up to a time from the pieces |
-//! | [`desk`] | a node | the records through which the archiver and the API's calls talk |
+//! | [`mailbox`] | a node | the records through which the archiver and the API's calls talk |
 //!
 //! Two [tasks](crate::tasks) watch the archive's age, and take a cursor away that holds too much.
 
 mod collect;
 mod collector;
-pub mod desk;
+pub mod mailbox;
 mod replay;
 pub mod transfer;
 

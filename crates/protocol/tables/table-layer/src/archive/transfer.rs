@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::desk::{DeskRecord, Restore, RestoreSource};
+use super::mailbox::{MailboxRecord, Restore, RestoreSource};
 
 /// No ID of a backup begins like this.
 const IMPORT: &str = "import:";
@@ -148,7 +148,7 @@ impl Export {
     }
 }
 
-impl DeskRecord for Transfer {
+impl MailboxRecord for Transfer {
     const KIND: &'static str = "transfers";
 
     fn name(&self) -> String {
@@ -156,7 +156,7 @@ impl DeskRecord for Transfer {
     }
 }
 
-impl DeskRecord for Settled {
+impl MailboxRecord for Settled {
     const KIND: &'static str = "settled-transfers";
 
     fn name(&self) -> String {

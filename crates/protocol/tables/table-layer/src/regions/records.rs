@@ -1,4 +1,4 @@
-//! What a region stores about its links. These are records of the [desk](crate::desk), in [`TableId::REGIONS`].
+//! What a region stores about its links. These are records of the [mailbox](crate::mailbox), in [`TableId::REGIONS`].
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
 use super::{Member, Membership, Stage, StoredFloors, Watermark};
-use crate::desk::DeskRecord;
+use crate::mailbox::MailboxRecord;
 
 /// A replicator that has not reported for this long counts as gone.
 const SILENCE_MS: u64 = 15_000;
@@ -310,12 +310,12 @@ impl Progress {
     }
 }
 
-impl DeskRecord for Site {
+impl MailboxRecord for Site {
     const TABLE: TableId = TableId::REGIONS;
     const KIND: &'static str = "site";
 }
 
-impl DeskRecord for Peer {
+impl MailboxRecord for Peer {
     const TABLE: TableId = TableId::REGIONS;
     const KIND: &'static str = "peers";
 
@@ -324,7 +324,7 @@ impl DeskRecord for Peer {
     }
 }
 
-impl DeskRecord for Relay {
+impl MailboxRecord for Relay {
     const TABLE: TableId = TableId::REGIONS;
     const KIND: &'static str = "relays";
 

@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use super::task::{Next, Step, Task, Turn};
 use crate::{
     TableSchema,
-    archive::desk::{self, ArchiverState},
+    archive::mailbox::{self, ArchiverState},
     catalog::MARKER_MS,
     delivery::access::{LogAccess, Way},
     error::Result,
@@ -36,7 +36,7 @@ pub(super) struct ArchiveAge {
 impl<S: TableSchema> Task<S> for ArchiveAge {
     fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let state = desk::get::<ArchiverState>(turn.backend, "").await?.map(|(state, _)| state);
+            let state = mailbox::get::<ArchiverState>(turn.backend, "").await?.map(|(state, _)| state);
             let is_asked_for = || !turn.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
             let until_ms =
                 state.and_then(|its| its.until_us.map(|us| us / 1000).or(is_asked_for().then_some(its.seen_ms)));

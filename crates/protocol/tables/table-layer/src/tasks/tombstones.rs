@@ -12,8 +12,8 @@ use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
 use crate::{
     DatabaseError, TableSchema,
     backend::ResponseExt,
-    desk,
     error::Result,
+    mailbox,
     regions::{Global, StoredFloors, records::Peer},
 };
 
@@ -60,7 +60,8 @@ impl Tombstones {
         let record = turn.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
         let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
         if !self.global.is_alone() {
-            let peers = Vec::from_iter(desk::list::<Peer>(turn.backend, "").await?.into_iter().map(|(peer, _)| peer));
+            let peers =
+                Vec::from_iter(mailbox::list::<Peer>(turn.backend, "").await?.into_iter().map(|(peer, _)| peer));
             return Ok(fence.floor_us.min(StoredFloors::tombstone_limit_us(&peers, &self.global)));
         }
         let generation = self.global.membership.generation();

@@ -11,7 +11,7 @@ use crate::{Backend, DatabaseError, backend::ResponseExt, catalog, error::Result
 const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 
 /// A kind of record.
-pub trait DeskRecord: Serialize + DeserializeOwned + Send + Sync {
+pub trait MailboxRecord: Serialize + DeserializeOwned + Send + Sync {
     /// The table of all such records.
     const TABLE: TableId = TableId::RECOVERY;
     /// The partition key of all such records.
@@ -23,13 +23,13 @@ pub trait DeskRecord: Serialize + DeserializeOwned + Send + Sync {
     }
 }
 
-async fn request<T: DeskRecord>(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
+async fn request<T: MailboxRecord>(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
     let (partition, table) = (catalog::partition(backend), T::TABLE);
     backend.request(Request { partition, table, consistent: true, action }).await
 }
 
 /// The records of a kind whose names begin with a prefix, in order, each with its version.
-pub async fn list<T: DeskRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, Stamp)>> {
+pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, Stamp)>> {
     let (mut all, mut from) = (Vec::new(), Bytes::from(prefix.to_owned()));
     let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
     loop {
@@ -47,11 +47,11 @@ pub async fn list<T: DeskRecord>(backend: &dyn Backend, prefix: &str) -> Result<
 }
 
 /// The record with this name, and its version.
-pub async fn get<T: DeskRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, Stamp)>> {
+pub async fn get<T: MailboxRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, Stamp)>> {
     Ok(list::<T>(backend, name).await?.into_iter().find(|(record, _)| record.name() == name))
 }
 
-async fn write<T: DeskRecord>(backend: &dyn Backend, record: &T, mutation: Mutation) -> Result<bool> {
+async fn write<T: MailboxRecord>(backend: &dyn Backend, record: &T, mutation: Mutation) -> Result<bool> {
     let key = Key { partition_key: T::KIND.into(), sort_key: record.name().into() };
     match request::<T>(backend, Action::Write { key, mutation }).await? {
         Response::Written { applied, .. } => Ok(applied),
@@ -60,12 +60,12 @@ async fn write<T: DeskRecord>(backend: &dyn Backend, record: &T, mutation: Mutat
 }
 
 /// Stores a record. Returns whether the condition has held.
-pub async fn put<T: DeskRecord>(backend: &dyn Backend, record: &T, condition: Condition) -> Result<bool> {
+pub async fn put<T: MailboxRecord>(backend: &dyn Backend, record: &T, condition: Condition) -> Result<bool> {
     let value = serde_json::to_vec(record).expect("a record has only strings as keys").into();
     write(backend, record, Mutation::Put { condition, value }).await
 }
 
 /// Deletes a record.
-pub async fn delete<T: DeskRecord>(backend: &dyn Backend, record: &T) -> Result<()> {
+pub async fn delete<T: MailboxRecord>(backend: &dyn Backend, record: &T) -> Result<()> {
     write(backend, record, Mutation::Delete(Condition::Always)).await.map(drop)
 }

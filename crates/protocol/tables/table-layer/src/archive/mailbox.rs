@@ -4,7 +4,7 @@
 use dynamo_item::log::archive::Doubt;
 use serde::{Deserialize, Serialize};
 
-pub use crate::desk::{DeskRecord, delete, get, list, put};
+pub use crate::mailbox::{MailboxRecord, delete, get, list, put};
 use crate::{definition::Encryption, streams::View};
 
 /// An archiver that has not reported for this long counts as gone.
@@ -132,15 +132,15 @@ pub enum RestoreSource {
     Backup(String),
 }
 
-impl DeskRecord for ArchiverState {
+impl MailboxRecord for ArchiverState {
     const KIND: &'static str = "archiver";
 }
 
-impl DeskRecord for Knock {
+impl MailboxRecord for Knock {
     const KIND: &'static str = "knock";
 }
 
-impl DeskRecord for Window {
+impl MailboxRecord for Window {
     const KIND: &'static str = "windows";
 
     fn name(&self) -> String {
@@ -148,7 +148,7 @@ impl DeskRecord for Window {
     }
 }
 
-impl DeskRecord for OrderedBackup {
+impl MailboxRecord for OrderedBackup {
     const KIND: &'static str = "backups";
 
     fn name(&self) -> String {

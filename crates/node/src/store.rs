@@ -21,7 +21,7 @@ pub type LocalStore = Store<Done>;
 pub enum Done {
     /// To the request path.
     Request(Arc<LocalNode>, Waiter<OwnedPermit<ReplicaReply>>),
-    /// To the tables, with their ticket.
+    /// To the tables, with their permit.
     Table(Arc<LocalNode>, u64),
     /// The same for a get of a bucket's item. No listener has reserved memory for its value.
     ItemOfBucket(Arc<LocalNode>, u64),
@@ -66,17 +66,17 @@ impl Completion for Done {
 
     fn table_applied(&mut self, outcome: &TableOutcome) {
         // Only a client's write goes on before it is durable.
-        if let (Self::Table(node, ticket), false) = (self, matches!(outcome.detail, Detail::Done)) {
-            tables::step(node, |machine, now| machine.on_applied(*ticket, outcome, now));
+        if let (Self::Table(node, permit), false) = (self, matches!(outcome.detail, Detail::Done)) {
+            tables::step(node, |machine, now| machine.on_applied(*permit, outcome, now));
         }
     }
 
     fn done(self, result: Result<Outcome, StoreError>) {
         match self {
             Self::Request(node, waiter) => waiter.done(result, &mut NodeHost::new(&node)),
-            Self::Table(node, ticket) => tables::on_stored(&node, ticket, result),
-            Self::ItemOfBucket(node, ticket) => {
-                tables::on_stored(&node, ticket, result.and_then(|outcome| tables::counted_item(&node, outcome)));
+            Self::Table(node, permit) => tables::on_stored(&node, permit, result),
+            Self::ItemOfBucket(node, permit) => {
+                tables::on_stored(&node, permit, result.and_then(|outcome| tables::counted_item(&node, outcome)));
             }
             Self::Maintenance(pending) => pending.done(result),
             Self::Task(waiting) => drop(waiting.send(result)),

@@ -135,13 +135,13 @@ impl Replicas {
                 let asking = &mut self.replicas[(place % replicas) as usize];
                 asking.tables.on_answer(place / replicas, Answer::decode(answer.encode()), now);
             }
-            Effect::Submit { ticket, partition, op } => {
+            Effect::Submit { io_id, partition, op } => {
                 let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));
-                tables.on_applied(ticket, &outcome, now);
-                tables.on_stored(ticket, Ok(outcome), now);
+                tables.on_applied(io_id, &outcome, now);
+                tables.on_stored(io_id, Ok(outcome), now);
             }
-            Effect::Read { ticket, partition, read } => {
-                tables.on_stored(ticket, Ok(of_table(core.read(&Read::Table(partition, Box::new(read))))), now);
+            Effect::Read { io_id, partition, read } => {
+                tables.on_stored(io_id, Ok(of_table(core.read(&Read::Table(partition, Box::new(read))))), now);
             }
             Effect::Reply { result, .. } => return Some(result),
             Effect::Logged(_) | Effect::Observe(..) => {}

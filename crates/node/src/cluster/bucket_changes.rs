@@ -28,7 +28,7 @@ use super::{
     membership::Membership,
 };
 use crate::{
-    front::Ticket,
+    front::Permit,
     maintenance::{self, Asked, MaintenanceEvent},
 };
 
@@ -42,8 +42,8 @@ const COUNTERS_PAUSE: Duration = Duration::from_secs(1);
 
 impl Membership {
     /// Makes a change, and returns whether the buckets are different now.
-    pub async fn change_buckets(self: &Arc<Self>, ticket: &Ticket, change: BucketChange) -> Result<bool, Refused> {
-        self.prepare_buckets(ticket).await?;
+    pub async fn change_buckets(self: &Arc<Self>, permit: &Permit, change: BucketChange) -> Result<bool, Refused> {
+        self.prepare_buckets(permit).await?;
         let has_changed = self.ask_maintenance(change).await?;
         // Nodes that have left or wait to join serve clients, too.
         self.spread().await;
@@ -51,7 +51,7 @@ impl Membership {
     }
 
     /// Returns once the ring configuration has the buckets, or gets them with its first change.
-    pub async fn prepare_buckets(self: &Arc<Self>, _: &Ticket) -> Result<(), Refused> {
+    pub async fn prepare_buckets(self: &Arc<Self>, _: &Permit) -> Result<(), Refused> {
         let until = Instant::now() + PATIENCE;
         while self.node.cluster.view().config.buckets().is_none() && self.founding() != Founding::Due {
             match self.import_buckets().await {

@@ -8,27 +8,27 @@ use dynamo_maintenance::BucketChange;
 use dynamo_wire::v1::CreateBucketResponse;
 
 use super::{bucket_changes::conflict, features::Feature, membership::Membership};
-use crate::{front::Ticket, local_node::LocalNode, system::clock::Clock, tables};
+use crate::{front::Permit, local_node::LocalNode, system::clock::Clock, tables};
 
 /// Creates a bucket, unless it exists. The first table switches tables on.
 pub async fn create_bucket(
     node: &Arc<LocalNode>,
     membership: &Arc<Membership>,
-    ticket: &Ticket,
+    permit: &Permit,
     settings: BucketSettings,
 ) -> Result<CreateBucketResponse, Refused> {
-    ticket.note_dataset(&settings.name);
-    ticket.note_change(settings.to_wire().mode_name().to_owned());
+    permit.note_dataset(&settings.name);
+    permit.note_change(settings.to_wire().mode_name().to_owned());
     let done = |created: bool| {
         if !created {
-            ticket.note_unchanged();
+            permit.note_unchanged();
         }
         Ok(CreateBucketResponse { bucket: Some(settings.to_wire()), created })
     };
     if let Ok(existing) = node.buckets.get(&settings.name) {
         return if existing.to_wire() == settings.to_wire() { done(false) } else { Err(conflict(&existing)) };
     }
-    membership.prepare_buckets(ticket).await?;
+    membership.prepare_buckets(permit).await?;
     if settings.table {
         tables::activate(node, membership, Feature::Tables).await?;
     }
@@ -42,5 +42,5 @@ pub async fn create_bucket(
         generation: 0,
         state: BucketState::Live,
     };
-    done(membership.change_buckets(ticket, BucketChange::Create(bucket)).await?)
+    done(membership.change_buckets(permit, BucketChange::Create(bucket)).await?)
 }

@@ -55,8 +55,8 @@ impl Membership {
         if was_held || is_held {
             node.store.allow_compaction(is_held);
         }
-        let Some(Claim { ticket, .. }) = claim else { return };
-        let ask = async |rival| match self.show_ticket(rival, ticket).await {
+        let Some(Claim { ticket: permit, .. }) = claim else { return };
+        let ask = async |rival| match self.show_permit(rival, permit).await {
             Ok(claim) => node.compaction_turn.lock().on_answer(rival, claim),
             Err(_) => node.compaction_turn.lock().on_silence(rival, node.clock.now_us()),
         };
@@ -68,13 +68,13 @@ impl Membership {
         self.with(|gossip| all.into_iter().filter(|rival| gossip.state(*rival) != PeerState::Down).collect())
     }
 
-    async fn show_ticket(&self, rival: NodeId, ticket: u64) -> Result<Option<Claim>, Status> {
+    async fn show_permit(&self, rival: NodeId, permit: u64) -> Result<Option<Claim>, Status> {
         let cluster = self.node.cluster.name.clone();
-        let request = CompactionTurnRequest { cluster, from: id_to_wire(self.me()), ticket };
+        let request = CompactionTurnRequest { cluster, from: id_to_wire(self.me()), ticket: permit };
         let mut peer = CompactionTurnsClient::new(self.channel((&self.address(rival), Some(rival)))?);
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, peer.ask(request)).await;
         let answer = answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
-        Ok(answer.ticket.map(|ticket| Claim { ticket, is_held: answer.held }))
+        Ok(answer.ticket.map(|permit| Claim { ticket: permit, is_held: answer.held }))
     }
 }
 

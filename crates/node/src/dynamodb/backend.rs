@@ -28,7 +28,7 @@ use super::{observe::ApiMetrics, regions::RegionMetrics};
 use crate::{
     cluster::{features, membership::Membership},
     config::Config,
-    front::Ticket,
+    front::Permit,
     local_node::LocalNode,
     tables::{self, Trip},
 };
@@ -92,15 +92,15 @@ impl NodeApi {
         self.database().reports(self.now_ms())
     }
 
-    /// Runs a call with the rights of the ticket's caller.
-    pub async fn call(&self, ticket: &Ticket, operation: Operation, body: Bytes, setting: &Setting<'_>) -> Outcome {
+    /// Runs a call with the rights of the permit's caller.
+    pub async fn call(&self, permit: &Permit, operation: Operation, body: Bytes, setting: &Setting<'_>) -> Outcome {
         if operation.preview(&[]).0 == Kind::Change {
-            ticket.note_change(Operation::summary(&body));
+            permit.note_change(Operation::summary(&body));
         }
-        let call = Call { operation, body, rights: &ticket.visitor().caller.rights, meter: ticket.meter(), setting };
+        let call = Call { operation, body, rights: &permit.visitor().caller.rights, meter: permit.meter(), setting };
         let (outcome, (requests, slowest)) = Trip::count(self.api.call(self, call)).await;
-        ticket.note_outcome(&outcome, requests);
-        slowest.iter().for_each(|trip| trip.note_if_slow(ticket));
+        permit.note_outcome(&outcome, requests);
+        slowest.iter().for_each(|trip| trip.note_if_slow(permit));
         outcome
     }
 

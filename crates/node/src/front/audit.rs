@@ -98,7 +98,7 @@ impl Audit {
         }
     }
 
-    /// A caller was turned away before it had a ticket.
+    /// A caller was turned away before it had a permit.
     pub fn denied(&self, now_us: u64, visitor: &Visitor, intent: &Intent<'_>, result: &str) {
         let &Intent { operation, dataset, .. } = intent;
         self.note(

@@ -149,7 +149,7 @@ fn begin(
         Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
         Some(session_request::Request::Write(write)) => {
             return admit_then(node, visitor, write, intent_of_write, |node, write, admitted| match admitted {
-                Ok(ticket) => requests::begin_write(node, ticket, write, |answer| place.fill_write(answer)),
+                Ok(permit) => requests::begin_write(node, permit, write, |answer| place.fill_write(answer)),
                 Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
             });
         }
@@ -160,7 +160,7 @@ fn begin(
         }
     };
     admit_then(node, visitor, request, intent_of, |node, request, admitted| match admitted {
-        Ok(ticket) => requests::begin(node, request, ReplyTo::Client(ticket, Destination::Session(place))),
+        Ok(permit) => requests::begin(node, request, ReplyTo::Client(permit, Destination::Session(place))),
         Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
     });
 }

@@ -8,14 +8,14 @@
 //! | `dynamodb` | the DynamoDB API, on a port of its own. The other three share the clients' `port` |
 //!
 //! A listener finds out who calls (a [`Visitor`]) and what the call wants (an [`Intent`]), and asks [`admit`] for a
-//! [`Ticket`]. The functions that begin requests, move records or change the cluster take a ticket, so no listener can
+//! [`Permit`]. The functions that begin requests, move records or change the cluster take a permit, so no listener can
 //! go around this. [`dynamo_admission`] makes the decisions.
 //!
 //! | module | what it is for |
 //! | --- | --- |
 //! | `queue` | holds the calls that wait for their turn, and measures the node's delay |
 //! | `reports` | exchanges delays and used units with the other nodes |
-//! | `ticket` | tells `queue`, `usage`, `slow_log` and `audit` when a call has ended |
+//! | `permit` | tells `queue`, `usage`, `slow_log` and `audit` when a call has ended |
 //!
 //! Only calls are admitted. The requests that a call makes are not, so nothing here holds up the release of a lock.
 
@@ -25,11 +25,11 @@ pub mod dynamodb;
 mod frames;
 pub mod grpc;
 mod http;
+mod permit;
 pub mod port;
 mod queue;
 pub mod reports;
 mod slow_log;
-mod ticket;
 mod usage;
 mod visitor;
 
@@ -53,9 +53,9 @@ use self::{
     usage::UsageMetrics,
 };
 pub use self::{
+    permit::Permit,
     queue::run_queue,
     slow_log::{RequestIds, SlowPart},
-    ticket::Ticket,
     visitor::{ListenerKind, Visitor},
 };
 use crate::{
@@ -191,13 +191,13 @@ pub fn check(node: &LocalNode, visitor: &Visitor, intent: &Intent<'_>) -> Result
 ///
 /// # Errors
 /// The call may not begin.
-pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent<'_>) -> Result<Ticket, Refusal> {
+pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent<'_>) -> Result<Permit, Refusal> {
     check(node, visitor, &intent)?;
     let turn = {
-        let ticket = Ticket::new(node, visitor, &intent);
-        let Some(place) = node.front.queue.arrive(&ticket, &intent) else { return Ok(ticket) };
+        let permit = Permit::new(node, visitor, &intent);
+        let Some(place) = node.front.queue.arrive(&permit, &intent) else { return Ok(permit) };
         let (next, turn) = oneshot::channel();
-        place.wait(ticket, Next::Wake(next));
+        place.wait(permit, Next::Wake(next));
         turn
     };
     turn.await.unwrap_or(Err(Refusal::Stopping))
@@ -209,16 +209,16 @@ fn admit_then<T: Send + 'static>(
     visitor: &Arc<Visitor>,
     call: T,
     intent_of: impl FnOnce(&T) -> Intent<'_>,
-    then: impl FnOnce(&Arc<LocalNode>, T, Result<Ticket, Refusal>) + Send + 'static,
+    then: impl FnOnce(&Arc<LocalNode>, T, Result<Permit, Refusal>) + Send + 'static,
 ) {
     let intent = intent_of(&call);
     if let Err(refusal) = check(node, visitor, &intent) {
         return then(node, call, Err(refusal));
     }
-    let ticket = Ticket::new(node, visitor, &intent);
-    match node.front.queue.arrive(&ticket, &intent) {
-        None => then(node, call, Ok(ticket)),
-        Some(place) => place.wait(ticket, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
+    let permit = Permit::new(node, visitor, &intent);
+    match node.front.queue.arrive(&permit, &intent) {
+        None => then(node, call, Ok(permit)),
+        Some(place) => place.wait(permit, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
     }
 }
 
@@ -230,14 +230,14 @@ pub async fn admit_request(
     node: &Arc<LocalNode>,
     visitor: &Arc<Visitor>,
     request: &ClientRequest,
-) -> Result<Ticket, Refused> {
+) -> Result<Permit, Refused> {
     admit(node, visitor, intent_of(request)).await.map_err(|refusal| requests::counted(node, refusal.into()))
 }
 
 /// Admits a request to a bucket, and waits for its answer.
 async fn call(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, request: ClientRequest) -> Answer {
-    let ticket = admit_request(node, visitor, &request).await?;
-    requests::call(node, ticket, request).await
+    let permit = admit_request(node, visitor, &request).await?;
+    requests::call(node, permit, request).await
 }
 
 fn intent_of(request: &ClientRequest) -> Intent<'_> {

@@ -20,7 +20,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{ListenerKind, Refusal, Ticket};
+use super::{ListenerKind, Permit, Refusal};
 use crate::{config::Config, local_node::LocalNode, memory::NodeMemory, net::budget::Budget};
 
 /// A call waits for this share of `timeouts.request_ms`. With the request itself, that is below a client's timeout.
@@ -28,8 +28,8 @@ const PATIENCE_PERCENT: u64 = 80;
 /// The node measures its delay for this long after a peer has needed it.
 const ASKED_US: u64 = 1_000_000;
 
-type Decision = Result<Ticket, Refusal>;
-type Waiter = (Ticket, Next);
+type Decision = Result<Permit, Refusal>;
+type Waiter = (Permit, Next);
 type Begin = Box<dyn FnOnce(&Arc<LocalNode>, Decision) + Send>;
 
 /// Where the decision about a waiting call goes.
@@ -76,11 +76,11 @@ impl Queue {
     }
 
     /// Returns `None` if the call may begin now.
-    pub fn arrive(&self, ticket: &Ticket, intent: &Intent<'_>) -> Option<Place<'_>> {
+    pub fn arrive(&self, permit: &Permit, intent: &Intent<'_>) -> Option<Place<'_>> {
         if intent.cost == Cost::NONE {
             return None;
         }
-        let (visitor, now_us) = (ticket.visitor(), ticket.admitted_us());
+        let (visitor, now_us) = (permit.visitor(), permit.admitted_us());
         let room_bytes = match visitor.listener {
             ListenerKind::Grpc => self.room_bytes[0],
             ListenerKind::Http => self.room_bytes[1],
@@ -92,11 +92,11 @@ impl Queue {
         let (was_pressed, seat) = (turns.is_pressed(now_us), turns.try_begin(now_us, &mut claim));
         if !was_pressed && (seat.is_none() || turns.is_pressed(now_us)) {
             self.wake.notify_one();
-            ticket.node().front.has_news.notify_one();
+            permit.node().front.has_news.notify_one();
         }
         let Some(seat) = seat else { return Some(Place { queue: self, turns, claim }) };
         drop(turns);
-        ticket.take_seat(seat, now_us);
+        permit.take_seat(seat, now_us);
         None
     }
 
@@ -122,14 +122,14 @@ impl Queue {
     fn begin_next(&self, mut turns: MutexGuard<'_, Turns<Waiter>>, now_us: u64) {
         let begun: SmallVec<[_; 4]> = std::iter::from_fn(|| turns.next_turn()).collect();
         drop(turns);
-        for ((ticket, next), seat) in begun {
-            ticket.take_seat(seat, now_us);
-            self.decide(next, Ok(ticket));
+        for ((permit, next), seat) in begun {
+            permit.take_seat(seat, now_us);
+            self.decide(next, Ok(permit));
         }
     }
 
-    fn refuse(&self, (ticket, next): Waiter, refusal: Refusal) {
-        ticket.note_refusal(&refusal);
+    fn refuse(&self, (permit, next): Waiter, refusal: Refusal) {
+        permit.note_refusal(&refusal);
         self.decide(next, Err(refusal));
     }
 
@@ -138,7 +138,7 @@ impl Queue {
             Next::Run(begin) => (begin, decision),
             Next::Wake(waiting) => match waiting.send(decision) {
                 Ok(()) => return,
-                // Its client has left. Dropping the ticket here would begin the next call, and so on, without end.
+                // Its client has left. Dropping the permit here would begin the next call, and so on, without end.
                 Err(decision) => (Box::new(|_, decision| drop(decision)), decision),
             },
         };
@@ -147,8 +147,8 @@ impl Queue {
 }
 
 impl Place<'_> {
-    pub fn wait(mut self, ticket: Ticket, next: Next) {
-        let refused = self.turns.wait(ticket.admitted_us(), self.claim, (ticket, next)).err();
+    pub fn wait(mut self, permit: Permit, next: Next) {
+        let refused = self.turns.wait(permit.admitted_us(), self.claim, (permit, next)).err();
         drop(self.turns);
         refused.into_iter().for_each(|waiter| self.queue.refuse(waiter, Refusal::Overloaded));
     }

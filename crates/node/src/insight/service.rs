@@ -91,7 +91,7 @@ impl InsightService {
         let partition = partition_of(view.ring().partitions(), request.key()).into();
         let (caller, explained) = oneshot::channel();
         match front::admit_request(&self.node, &visitor, &request).await {
-            Ok(ticket) => requests::begin(&self.node, request, ReplyTo::Client(ticket, Destination::Explained(caller))),
+            Ok(permit) => requests::begin(&self.node, request, ReplyTo::Client(permit, Destination::Explained(caller))),
             Err(refused) => drop(caller.send((Err(refused), Vec::new()))),
         }
         let (answer, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
@@ -136,7 +136,7 @@ fn why_missing(status: &Status) -> String {
 #[tonic::async_trait]
 impl Insight for InsightService {
     async fn hot_keys(&self, request: Request<HotKeysRequest>) -> Result<Response<HotKeysResponse>, Status> {
-        let (ticket, request) = admitted(request);
+        let (permit, request) = admitted(request);
         checked_duration(&request)?;
         let mut report =
             HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
@@ -158,7 +158,7 @@ impl Insight for InsightService {
         let merged =
             |measure| merge(measure, rankings.iter().filter(|its| its.measure == measure), request.top as usize);
         report.rankings = MEASURES.map(merged).into();
-        let (view, rights) = (self.node.cluster.view(), &ticket.visitor().caller.rights);
+        let (view, rights) = (self.node.cluster.view(), &permit.visitor().caller.rights);
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
             key.homes = replica_nodes(view.ring(), key.partition);

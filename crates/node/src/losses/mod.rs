@@ -166,8 +166,8 @@ fn shown(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1::Po
 impl Losses for NodeService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
-        let ((ticket, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
-        ticket.note_change(format!("loss {id}"));
+        let ((permit, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
+        permit.note_change(format!("loss {id}"));
         self.node.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}

@@ -261,8 +261,8 @@ impl MaintenanceTask {
                     self.answered(id, None);
                 }
             }
-            MaintenanceEvent::Stored(ticket, done) => {
-                self.drive(|maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
+            MaintenanceEvent::Stored(io_id, done) => {
+                self.drive(|maintenance, at, effects| maintenance.on_stored(io_id, done, at, effects));
             }
             MaintenanceEvent::Asked(asked) => self.administer(asked),
             MaintenanceEvent::Newer(from) => self.drive(|maintenance, _, effects| maintenance.pull_from(from, effects)),
@@ -345,7 +345,7 @@ impl MaintenanceTask {
                         answer(id, place, &said);
                     }
                 }
-                Effect::Store { ticket, what } => Pending::begin(&self.node, &self.events, ticket, what),
+                Effect::Store { io_id, what } => Pending::begin(&self.node, &self.events, io_id, what),
                 Effect::Adopt { version, ring_config } => self.adopt(version, &ring_config),
                 Effect::Complete(complete) => self.node.cluster.set_complete(complete),
                 Effect::BucketsChanged { request, result } => {

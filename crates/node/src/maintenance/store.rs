@@ -32,7 +32,7 @@ impl Trees for LocalTrees<'_> {
 #[derive(Debug)]
 pub struct Pending {
     events: MaintenanceQueue,
-    ticket: u64,
+    io_id: u64,
     task: Mutex<Task>,
 }
 
@@ -44,14 +44,14 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, ticket: u64, ask: StoreAsk) {
+    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, io_id: u64, ask: StoreAsk) {
         let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
         let may_be_spent = node.store.counters().tombstones() > 0 || node.cluster.view().config.has_types();
         let (task, asked) = match Task::begin(ask, may_be_spent, mode_of) {
             Ok(begun) => begun,
-            Err(done) => return events.send(MaintenanceEvent::Stored(ticket, done)),
+            Err(done) => return events.send(MaintenanceEvent::Stored(io_id, done)),
         };
-        let pending = Arc::new(Pending { events: events.clone(), ticket, task: Mutex::new(task) });
+        let pending = Arc::new(Pending { events: events.clone(), io_id, task: Mutex::new(task) });
         for asked in asked {
             let done = Done::Maintenance(pending.clone());
             let taken = match asked {
@@ -71,7 +71,7 @@ impl Pending {
         }
         let done = self.task.lock().done(result);
         if let Some(done) = done {
-            self.events.send(MaintenanceEvent::Stored(self.ticket, done));
+            self.events.send(MaintenanceEvent::Stored(self.io_id, done));
         }
     }
 }

@@ -8,11 +8,11 @@ use dynamo_table_layer::archive::{Collect, collect, count};
 use dynamo_wire::v1::{ArchiveRequest, ArchiveResponse, archive_request::Call};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};
-use crate::front::Ticket;
+use crate::front::Permit;
 
 impl NodeRecords {
     /// The archiver does not yield to clients, because their writes make its work. Nor does it count as one.
-    pub(super) async fn archive(&self, ticket: &Ticket, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
+    pub(super) async fn archive(&self, permit: &Permit, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
         self.check_serving()?;
         let (database, backend) = (self.dynamodb.database(), &self.dynamodb.background());
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
@@ -33,7 +33,7 @@ impl NodeRecords {
                 orders.map(|orders| serde_json::to_vec(&orders).expect("orders are JSON").into())
             }
             Call::Release(location) => {
-                ticket.note_change("release the archive".to_owned());
+                permit.note_change("release the archive".to_owned());
                 recovery::release(database, backend, &location).await.map(|()| Bytes::new())
             }
         };

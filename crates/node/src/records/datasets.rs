@@ -22,14 +22,14 @@ use futures_util::future::join_all;
 use super::{NodeRecords, invalid};
 use crate::{
     cluster::{bucket_creation::create_bucket, features},
-    front::Ticket,
+    front::Permit,
     tables,
 };
 
 impl NodeRecords {
     pub(super) async fn describe(
         &self,
-        _: &Ticket,
+        _: &Permit,
         request: DescribeDatasetsRequest,
     ) -> Result<DescribeDatasetsResponse, Refused> {
         self.check_serving()?;
@@ -70,11 +70,11 @@ impl NodeRecords {
         })
     }
 
-    pub(super) async fn create(&self, ticket: &Ticket, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
-        ticket.note_dataset(dataset.name());
+    pub(super) async fn create(&self, permit: &Permit, dataset: Dataset) -> Result<CreateDatasetResponse, Refused> {
+        permit.note_dataset(dataset.name());
         self.check_serving()?;
         let (dataset, created) = match dataset.kind.ok_or_else(unknown_kind)? {
-            Kind::Bucket(bucket) => self.create_bucket(ticket, bucket).await?,
+            Kind::Bucket(bucket) => self.create_bucket(permit, bucket).await?,
             Kind::DynamodbTable(DynamoDbTable { name, definition, regions, .. }) => {
                 self.node.front.check_tables()?;
                 let created =
@@ -83,20 +83,20 @@ impl NodeRecords {
             }
         };
         if !created {
-            ticket.note_unchanged();
+            permit.note_unchanged();
         }
         Ok(CreateDatasetResponse { dataset: Some(dataset), created })
     }
 
     /// An existing bucket of the same mode keeps its other settings.
-    async fn create_bucket(&self, ticket: &Ticket, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
+    async fn create_bucket(&self, permit: &Permit, bucket: Bucket) -> Result<(Dataset, bool), Refused> {
         let wanted = settings_of(bucket, self.node.cluster.view().ring().n())?;
         if let Ok(found) = self.find_bucket(&wanted.name).await
             && found.gossip_mode() == wanted.gossip_mode()
         {
             return Ok((found.to_wire().into(), false));
         }
-        match create_bucket(&self.node, &self.membership, ticket, wanted).await {
+        match create_bucket(&self.node, &self.membership, permit, wanted).await {
             Ok(response) => Ok((response.bucket.unwrap_or_default().into(), response.created)),
             // The cluster has the most buckets that it can have. A client must not wait for that to pass.
             Err(Refused { code: ErrorCode::Overloaded, message }) => {

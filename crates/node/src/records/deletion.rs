@@ -15,7 +15,7 @@ use dynamo_wire::{
 use tokio::{sync::watch, time::sleep};
 
 use super::NodeRecords;
-use crate::front::Ticket;
+use crate::front::Permit;
 
 /// The node looks once in each `timeouts.request_ms`. The client has so many of these for itself.
 const LOOKS_BEFORE: u32 = 6;
@@ -72,22 +72,22 @@ impl NodeRecords {
 
     /// Ends early if another deleter is faster.
     async fn finish(&self, bucket: &BucketSettings) {
-        let ticket = Ticket::of_node(&self.node, "Buckets/FinishDeletion", Kind::Change, &bucket.name);
+        let permit = Permit::of_node(&self.node, "Buckets/FinishDeletion", Kind::Change, &bucket.name);
         let mut partitions_done = 0;
-        ticket.note_unchanged();
+        permit.note_unchanged();
         while self.to_finish().iter().any(|its| is_same(its, bucket)) {
-            let Err(problem) = self.delete(&ticket, bucket, &mut partitions_done).await else { break };
+            let Err(problem) = self.delete(&permit, bucket, &mut partitions_done).await else { break };
             self.show(bucket, partitions_done, Some(problem));
             sleep(self.pause()).await;
         }
         *self.deletion.lock() = None;
     }
 
-    async fn delete(&self, ticket: &Ticket, bucket: &BucketSettings, partitions_done: &mut u32) -> Result<(), Refused> {
+    async fn delete(&self, permit: &Permit, bucket: &BucketSettings, partitions_done: &mut u32) -> Result<(), Refused> {
         let (name, generation) = (&*bucket.name, bucket.generation);
         // The client may have left before all members refused the bucket's writes.
         self.membership
-            .change_buckets(ticket, BucketChange::BeginDeletion { name: name.to_owned(), generation })
+            .change_buckets(permit, BucketChange::BeginDeletion { name: name.to_owned(), generation })
             .await?;
         let dataset = Dataset::from(Bucket { name: generation_name(name, generation), ..bucket.to_wire() });
         let scan = rand::random::<u64>().max(1);
@@ -101,28 +101,28 @@ impl NodeRecords {
                 coverage: Coverage::AllNodes.into(),
                 ..ScanRequest::default()
             };
-            if !self.delete_found(ticket, request).await? {
+            if !self.delete_found(permit, request).await? {
                 *partitions_done += 1;
             }
         }
         self.membership
-            .change_buckets(ticket, BucketChange::FinishDeletion { name: name.to_owned(), generation })
+            .change_buckets(permit, BucketChange::FinishDeletion { name: name.to_owned(), generation })
             .await?;
-        ticket.note_change(String::new());
-        ticket.note_result("ok");
+        permit.note_change(String::new());
+        permit.note_result("ok");
         tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is deleted");
         Ok(())
     }
 
     /// Deletes what one scan of a partition finds. Returns whether it found anything.
-    async fn delete_found(&self, ticket: &Ticket, mut request: ScanRequest) -> Result<bool, Refused> {
+    async fn delete_found(&self, permit: &Permit, mut request: ScanRequest) -> Result<bool, Refused> {
         let mut has_found = false;
         loop {
-            let page = self.page(ticket, request.clone()).await?;
+            let page = self.page(permit, request.clone()).await?;
             // A record without values deletes what its context covers.
             for records in page.records.chunks(super::store::RECORDS_MAX) {
                 let (dataset, records) = (request.datasets.first().cloned(), records.to_vec());
-                let stored = self.store(ticket, StoreRequest { dataset, records, keep_existing: false }).await?;
+                let stored = self.store(permit, StoreRequest { dataset, records, keep_existing: false }).await?;
                 if let Some(failure) = stored.results.into_iter().find_map(|result| result.failure) {
                     return Err(Refused::new(ErrorCode::NotReady, failure.message));
                 }

@@ -13,18 +13,18 @@ use futures_util::{Stream, stream};
 use tokio::task::JoinSet;
 
 use super::{NodeRecords, invalid};
-use crate::front::Ticket;
+use crate::front::Permit;
 
 pub struct Listing {
     records: Arc<NodeRecords>,
     /// Asks for the next page.
     request: ScanRequest,
     partitions: u32,
-    ticket: Ticket,
+    permit: Permit,
 }
 
 impl Listing {
-    pub fn new(records: Arc<NodeRecords>, ticket: Ticket, request: ListKeysRequest) -> Result<Self, Refused> {
+    pub fn new(records: Arc<NodeRecords>, permit: Permit, request: ListKeysRequest) -> Result<Self, Refused> {
         let ListKeysRequest { bucket, prefix, mut cursor } = request;
         let partitions = records.node.cluster.view().ring().partitions().get();
         let partition = if cursor.is_empty() { Some(0) } else { cursor.try_get_u16().ok().map(u32::from) };
@@ -40,7 +40,7 @@ impl Listing {
             without_values: true,
             ..ScanRequest::default()
         };
-        Ok(Self { records, request, partitions, ticket })
+        Ok(Self { records, request, partitions, permit })
     }
 
     pub fn into_stream(self) -> impl Stream<Item = Result<ListKeysResponse, Refused>> + Send {
@@ -56,15 +56,15 @@ impl Listing {
     /// Reads the page in a task. The stream is not polled while its client pauses, and a page that stood still would
     /// keep its places from all other scans.
     async fn page(&self) -> Result<ScanResponse, Refused> {
-        let (records, ticket, request) = (self.records.clone(), self.ticket.clone(), self.request.clone());
+        let (records, permit, request) = (self.records.clone(), self.permit.clone(), self.request.clone());
         let mut task = JoinSet::new();
-        task.spawn(async move { records.page(&ticket, request).await });
+        task.spawn(async move { records.page(&permit, request).await });
         task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(Refused::lost()))
     }
 
     async fn next(&mut self) -> Result<ListKeysResponse, Refused> {
         let page = self.page().await?;
-        let mut visitor = self.ticket.visitor().clone();
+        let mut visitor = self.permit.visitor().clone();
         self.records.node.front.renew(&mut visitor);
         if !visitor.caller.rights.have(Right::List) {
             // Not `NotAllowed`: a client that has a newer token by now goes on with that one.

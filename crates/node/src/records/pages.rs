@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{NodeRecords, datasets::unknown_kind, overloaded};
 use crate::{
-    front::Ticket,
+    front::Permit,
     net::budget::Reservation,
     requests::{NodeHost, table_refusal},
 };
@@ -28,8 +28,8 @@ struct Outgrown(usize);
 
 impl NodeRecords {
     /// Reads one page, once the background rate allows it.
-    pub async fn page(&self, ticket: &Ticket, request: ScanRequest) -> Result<ScanResponse, Refused> {
-        ticket.note_bulk(&Vec::from_iter(request.datasets.iter().map(Dataset::name)).join(","));
+    pub async fn page(&self, permit: &Permit, request: ScanRequest) -> Result<ScanResponse, Refused> {
+        permit.note_bulk(&Vec::from_iter(request.datasets.iter().map(Dataset::name)).join(","));
         let page = self.page_in_turn(request).await;
         let count = if page.is_ok() { &self.metrics.pages } else { &self.metrics.pages_failed };
         count.increment(1);

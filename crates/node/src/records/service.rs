@@ -72,38 +72,38 @@ impl Records for RecordsService {
     type ListKeysStream = BoxStream<'static, Result<ListKeysResponse, Status>>;
 
     async fn list_keys(&self, request: Request<ListKeysRequest>) -> Answer<Self::ListKeysStream> {
-        let (ticket, request) = admitted(request);
-        let listing = Listing::new(self.0.clone(), ticket, request).map_err(status)?;
+        let (permit, request) = admitted(request);
+        let listing = Listing::new(self.0.clone(), permit, request).map_err(status)?;
         Ok(Response::new(TryStreamExt::map_err(listing.into_stream(), status).boxed()))
     }
 
     async fn describe_datasets(&self, request: Request<DescribeDatasetsRequest>) -> Answer<DescribeDatasetsResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.describe(&ticket, request).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.describe(&permit, request).await.map(Response::new).map_err(status)
     }
 
     async fn create_dataset(&self, request: Request<CreateDatasetRequest>) -> Answer<CreateDatasetResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.create(&ticket, request.dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.create(&permit, request.dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
     }
 
     async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.page(&ticket, request).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.page(&permit, request).await.map(Response::new).map_err(status)
     }
 
     async fn archive(&self, request: Request<ArchiveRequest>) -> Answer<ArchiveResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.archive(&ticket, request).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.archive(&permit, request).await.map(Response::new).map_err(status)
     }
 
     async fn read_stream(&self, request: Request<ReadStreamRequest>) -> Answer<ReadStreamResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.read_stream(&ticket, request).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.read_stream(&permit, request).await.map(Response::new).map_err(status)
     }
 
     async fn store(&self, request: Request<StoreRequest>) -> Answer<StoreResponse> {
-        let (ticket, request) = admitted(request);
-        self.0.store(&ticket, request).await.map(Response::new).map_err(status)
+        let (permit, request) = admitted(request);
+        self.0.store(&permit, request).await.map(Response::new).map_err(status)
     }
 }

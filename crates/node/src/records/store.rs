@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     config::LimitsConfig,
-    front::{self, Ticket},
+    front::{self, Permit},
     requests::{self, NodeHost, reply::failure, table_refusal},
 };
 
@@ -102,23 +102,23 @@ struct Group {
 
 /// Where the records of a call go.
 enum Target {
-    Bucket(Ticket, Arc<str>),
-    Table(Ticket, Arc<str>),
+    Bucket(Permit, Arc<str>),
+    Table(Permit, Arc<str>),
     DynamoDb(TableId, ItemFormat),
 }
 
 impl NodeRecords {
     /// Writes records. Each has a result of its own.
-    pub async fn store(&self, ticket: &Ticket, request: StoreRequest) -> Result<StoreResponse, Refused> {
+    pub async fn store(&self, permit: &Permit, request: StoreRequest) -> Result<StoreResponse, Refused> {
         let StoreRequest { dataset, records, keep_existing } = request;
         let name = dataset.as_ref().map_or("", Dataset::name).to_owned();
-        ticket.note_bulk(&name);
+        permit.note_bulk(&name);
         self.check_serving()?;
         check_batch(&records)?;
         let target = match dataset.and_then(|dataset| dataset.kind).ok_or_else(unknown_kind)? {
             Kind::Bucket(bucket) => match self.find_bucket(&bucket.name).await?.table {
-                true => Target::Table(ticket.clone(), bucket.name.into()),
-                false => Target::Bucket(ticket.clone(), bucket.name.into()),
+                true => Target::Table(permit.clone(), bucket.name.into()),
+                false => Target::Bucket(permit.clone(), bucket.name.into()),
             },
             Kind::DynamodbTable(table) => {
                 Target::DynamoDb(TableId(table.id), self.open_table(&table, Access::Write).await?)
@@ -127,7 +127,7 @@ impl NodeRecords {
         let until = Instant::now() + CALL_TIME;
         let groups = self.window.groups(self.in_order(&target, records)?);
         let stored = join_all(
-            groups.into_iter().map(|group| self.store_group((ticket, &name), &target, group, keep_existing, until)),
+            groups.into_iter().map(|group| self.store_group((permit, &name), &target, group, keep_existing, until)),
         );
         let mut results: Vec<_> = stored.await.into_iter().flatten().collect();
         results.sort_unstable_by_key(|(number, _)| *number);
@@ -151,7 +151,7 @@ impl NodeRecords {
     /// Each group takes a turn, as a batch of the same caller would.
     async fn store_group(
         &self,
-        (ticket, name): (&Ticket, &str),
+        (permit, name): (&Permit, &str),
         to: &Target,
         group: Group,
         keep: bool,
@@ -161,7 +161,7 @@ impl NodeRecords {
         let numbers: Vec<_> = group.records.iter().map(|placed| placed.number).collect();
         let cost = Cost::of(group.records.len(), 0, group.records.iter().map(|placed| placed.record.bytes()).sum());
         let turn =
-            front::admit(&self.node, ticket.visitor(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
+            front::admit(&self.node, permit.visitor(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
         let turn = turn.await.map_err(Refused::from);
         let shared = match (turn.as_ref().map_err(Refused::clone).and(self.check_serving()), to) {
             (Err(refused), _) => Err(refused),
@@ -216,8 +216,8 @@ impl NodeRecords {
     /// `shared` tells whether the step of the record's group has succeeded for it.
     async fn store_record(&self, to: &Target, record: Record, keep: bool, shared: bool) -> StoreResult {
         match to {
-            Target::Bucket(ticket, bucket) => self.store_in_bucket(ticket, bucket, record, keep, shared).await,
-            Target::Table(ticket, bucket) => self.store_in_table(ticket, bucket, record, keep).await,
+            Target::Bucket(permit, bucket) => self.store_in_bucket(permit, bucket, record, keep, shared).await,
+            Target::Table(permit, bucket) => self.store_in_table(permit, bucket, record, keep).await,
             Target::DynamoDb(..) if shared => Ok(Stored::Written),
             Target::DynamoDb(table, format) => self.store_item(*table, format, record, keep).await,
         }
@@ -225,7 +225,7 @@ impl NodeRecords {
 
     async fn store_in_bucket(
         &self,
-        ticket: &Ticket,
+        permit: &Permit,
         bucket: &str,
         record: Record,
         keep: bool,
@@ -235,13 +235,13 @@ impl NodeRecords {
         let mut answer = is_vacant.then(Restore::nothing_found);
         loop {
             answer = match restore.step(answer) {
-                RestoreStep::Request(request) => Some(requests::call(&self.node, ticket.clone(), request).await),
+                RestoreStep::Request(request) => Some(requests::call(&self.node, permit.clone(), request).await),
                 RestoreStep::Done(stored) => return stored,
             };
         }
     }
 
-    async fn store_in_table(&self, ticket: &Ticket, bucket: &str, record: Record, keep: bool) -> StoreResult {
+    async fn store_in_table(&self, permit: &Permit, bucket: &str, record: Record, keep: bool) -> StoreResult {
         check_one_value(&record)?;
         let Record { key, sort_key, values, .. } = record;
         if !sort_key.is_empty() {
@@ -250,18 +250,18 @@ impl NodeRecords {
         if values.is_empty() && !keep {
             // A bucket that is being deleted takes only plain deletes.
             let delete = DeleteRequest { bucket: bucket.to_owned(), key, ..DeleteRequest::default() };
-            return requests::call(&self.node, ticket.clone(), ClientRequest::Delete(delete))
+            return requests::call(&self.node, permit.clone(), ClientRequest::Delete(delete))
                 .await
                 .map(|_| Stored::Written);
         }
         let change = Some(values.first().cloned().map_or(Change::Delete(true), Change::Put));
         let condition = keep.then_some(write_request::Condition::IfAbsent(true));
         let write = WriteRequest { bucket: bucket.to_owned(), key: key.clone(), change, condition };
-        if requests::write(&self.node, ticket.clone(), write).await?.applied {
+        if requests::write(&self.node, permit.clone(), write).await?.applied {
             return Ok(Stored::Written);
         }
         let get = ClientRequest::Get(GetRequest { bucket: bucket.to_owned(), key, r: 0 });
-        Ok(match requests::call(&self.node, ticket.clone(), get).await? {
+        Ok(match requests::call(&self.node, permit.clone(), get).await? {
             ClientResponse::Get(found) if found.values == values => Stored::Equal,
             _ => Stored::Kept,
         })

@@ -7,7 +7,7 @@ use dynamo_dynamodb_server::{Operation, Setting};
 use dynamo_wire::v1::{ReadStreamRequest, ReadStreamResponse};
 
 use super::{NodeRecords, datasets::api_refusal, invalid};
-use crate::front::Ticket;
+use crate::front::Permit;
 
 /// The region in ARNs. It is the one that AWS's own tools know for a local database.
 const REGION: &str = "ddblocal";
@@ -15,7 +15,7 @@ const REGION: &str = "ddblocal";
 impl NodeRecords {
     pub(super) async fn read_stream(
         &self,
-        ticket: &Ticket,
+        permit: &Permit,
         request: ReadStreamRequest,
     ) -> Result<ReadStreamResponse, Refused> {
         self.check_serving()?;
@@ -23,7 +23,7 @@ impl NodeRecords {
         let operation = operation.map_err(|_| invalid("streams have no such operation", "upgrade the node"))?;
         let patience = Duration::from_micros(self.node.requests.settings.deadline_us);
         let _memory = self.node.memory.wait_for_request(operation.memory_bytes(&request.parameters), patience).await?;
-        match self.dynamodb.call(ticket, operation, request.parameters, &Setting::of_region(REGION)).await.result {
+        match self.dynamodb.call(permit, operation, request.parameters, &Setting::of_region(REGION)).await.result {
             Ok(answer) => Ok(ReadStreamResponse { answer, ..ReadStreamResponse::default() }),
             Err(error) if error.may_pass() => Err(api_refusal(error)),
             Err(error) => {

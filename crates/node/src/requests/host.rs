@@ -27,7 +27,7 @@ use super::{
     reply::{Destination, ReplyTo},
 };
 use crate::{
-    cluster::View, front::Ticket, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
+    cluster::View, front::Permit, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
     system::clock::Clock, tables,
 };
 
@@ -38,7 +38,7 @@ pub struct NodeHost<'a> {
     /// The bucket of the request that begins, which saves its first step a second lookup.
     bucket: Cell<Option<Arc<BucketSettings>>>,
     /// Of the request that this step has answered. The step reports after its answer that it was slow.
-    answered: Option<Ticket>,
+    answered: Option<Permit>,
 }
 
 impl<'a> NodeHost<'a> {

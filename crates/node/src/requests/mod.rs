@@ -33,7 +33,7 @@ use self::{
     reply::{Destination, ReplyTo},
     table::Table,
 };
-use crate::{front::Ticket, insight::Usage, local_node::LocalNode};
+use crate::{front::Permit, insight::Usage, local_node::LocalNode};
 
 /// How often the ticker visits the requests.
 const TICK: Duration = Duration::from_millis(1);
@@ -108,23 +108,23 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
 }
 
 /// The same for a caller that waits.
-pub async fn call(node: &Arc<LocalNode>, ticket: Ticket, request: ClientRequest) -> Answer {
+pub async fn call(node: &Arc<LocalNode>, permit: Permit, request: ClientRequest) -> Answer {
     let (caller, answer) = oneshot::channel();
-    begin(node, request, ReplyTo::Client(ticket, Destination::Call(caller)));
+    begin(node, request, ReplyTo::Client(permit, Destination::Call(caller)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// The same for a get whose caller holds the answers of other gets.
-pub async fn call_in_batch(node: &Arc<LocalNode>, ticket: Ticket, get: ClientRequest) -> Answer {
+pub async fn call_in_batch(node: &Arc<LocalNode>, permit: Permit, get: ClientRequest) -> Answer {
     let (caller, answer) = oneshot::channel();
-    begin(node, get, ReplyTo::Client(ticket, Destination::InBatch(caller)));
+    begin(node, get, ReplyTo::Client(permit, Destination::InBatch(caller)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// The same for a conditional write or an add.
-pub async fn write(node: &Arc<LocalNode>, ticket: Ticket, write: WriteRequest) -> Result<WriteResponse, Refused> {
+pub async fn write(node: &Arc<LocalNode>, permit: Permit, write: WriteRequest) -> Result<WriteResponse, Refused> {
     let (caller, answer) = oneshot::channel();
-    begin_write(node, ticket, write, |answer| drop(caller.send(answer)));
+    begin_write(node, permit, write, |answer| drop(caller.send(answer)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 

@@ -6,13 +6,13 @@ use dynamo_admission::Kind;
 use dynamo_bucket_requests::Observation;
 
 use crate::{
-    front::{SlowPart, Ticket},
+    front::{Permit, SlowPart},
     insight::Usage,
     local_node::LocalNode,
 };
 
-/// `ticket` is that of a client's request that the step has answered.
-pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, ticket: Option<&Ticket>) {
+/// `permit` is that of a client's request that the step has answered.
+pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, permit: Option<&Permit>) {
     let metrics = &node.metrics;
     match observation {
         Observation::Got { took_us, diverged } => {
@@ -23,14 +23,14 @@ pub fn observe(observation: Observation<'_>, node: &Arc<LocalNode>, ticket: Opti
         }
         Observation::Slow { operation, bucket, partition, took_us, late } => {
             let forwarded = || {
-                Ticket::of_node(
+                Permit::of_node(
                     node,
                     operation,
                     Kind::Write,
                     if bucket.is_empty() { dynamo_wire::DEFAULT_BUCKET } else { bucket },
                 )
             };
-            ticket.cloned().unwrap_or_else(forwarded).note_slow(SlowPart { partition, took_us, late: late.to_vec() });
+            permit.cloned().unwrap_or_else(forwarded).note_slow(SlowPart { partition, took_us, late: late.to_vec() });
         }
         Observation::Found { bucket, key, set, values, context_bytes } => {
             if node.sampler.is_on() {

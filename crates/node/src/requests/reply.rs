@@ -8,7 +8,7 @@ use dynamo_wire::v1::{
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 
-use crate::{front::Ticket, net::budget::Reservation};
+use crate::{front::Permit, net::budget::Reservation};
 
 /// The other gets of a batch hold their memory until the whole batch is answered, so waiting for long would not help.
 const BATCH_PATIENCE_US: u64 = 500_000;
@@ -16,7 +16,7 @@ const BATCH_PATIENCE_US: u64 = 500_000;
 /// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
     /// To a client whose request was admitted.
-    Client(Ticket, Destination),
+    Client(Permit, Destination),
     /// To the peer that forwarded the request.
     Peer {
         /// The peer's number for the request.
@@ -97,9 +97,9 @@ impl Drop for Place {
 }
 
 impl ReplyTo {
-    /// The ticket of a client's request.
-    pub fn ticket(&self) -> Option<&Ticket> {
-        if let Self::Client(ticket, _) = self { Some(ticket) } else { None }
+    /// The permit of a client's request.
+    pub fn permit(&self) -> Option<&Permit> {
+        if let Self::Client(permit, _) = self { Some(permit) } else { None }
     }
 
     /// How long the request may wait for memory, if its deadline allows it.
@@ -107,25 +107,25 @@ impl ReplyTo {
         if matches!(self, Self::Client(_, Destination::InBatch(_))) { BATCH_PATIENCE_US } else { u64::MAX }
     }
 
-    /// Gives the answer, and returns the ticket. The answer is dropped if the caller has closed its connection.
+    /// Gives the answer, and returns the permit. The answer is dropped if the caller has closed its connection.
     /// The timeline is made only if the caller wants it.
-    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Ticket> {
-        let (ticket, destination) = match self {
-            Self::Client(ticket, destination) => (ticket, destination),
+    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
+        let (permit, destination) = match self {
+            Self::Client(call_permit, destination) => (call_permit, destination),
             Self::Peer { id, place } => {
                 place.send(forwarded_reply(id, answer));
                 return None;
             }
         };
         if let Ok(ClientResponse::Get(found)) = &answer {
-            ticket.note_read(found.values.iter().map(|value| value.len()).sum());
+            permit.note_read(found.values.iter().map(|value| value.len()).sum());
         }
         match destination {
             Destination::Explained(caller) => drop(caller.send((answer, timeline()))),
             Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(answer)),
             Destination::Session(place) => place.fill(answer),
         }
-        Some(ticket)
+        Some(permit)
     }
 }
 

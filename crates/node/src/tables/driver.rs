@@ -79,8 +79,8 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
 }
 
 /// The store has finished an operation or a read.
-pub fn on_stored(node: &Arc<LocalNode>, ticket: u64, result: Result<Outcome, StoreError>) {
-    drive(node, |driver, now| driver.machine.on_stored(ticket, result.map(table_outcome), now));
+pub fn on_stored(node: &Arc<LocalNode>, io_id: u64, result: Result<Outcome, StoreError>) {
+    drive(node, |driver, now| driver.machine.on_stored(io_id, result.map(table_outcome), now));
 }
 
 fn table_outcome(outcome: Outcome) -> TableOutcome {
@@ -112,17 +112,17 @@ impl Driver {
                 let (call, place) = self.places.try_remove(place as usize)?;
                 place.send(answer.to_wire(call));
             }
-            Effect::Submit { ticket, partition, op } => {
-                let taken = node.store.submit(Op::Table(partition, op), Done::Table(node.clone(), ticket));
-                self.check_taken(ticket, taken, now);
+            Effect::Submit { io_id, partition, op } => {
+                let taken = node.store.submit(Op::Table(partition, op), Done::Table(node.clone(), io_id));
+                self.check_taken(io_id, taken, now);
             }
-            Effect::Read { ticket, partition, read } => {
+            Effect::Read { io_id, partition, read } => {
                 let is_of_bucket = matches!(&read, TableRead::Serve(request) if request.table.is_bucket());
                 let done = if is_of_bucket { Done::ItemOfBucket } else { Done::Table };
                 let read = Read::Table(partition, Box::new(read));
                 match node.store.at_hand(&read) {
-                    Some(result) => self.machine.on_stored(ticket, result.map(table_outcome), now),
-                    None => self.check_taken(ticket, node.store.read(read, done(node.clone(), ticket)), now),
+                    Some(result) => self.machine.on_stored(io_id, result.map(table_outcome), now),
+                    None => self.check_taken(io_id, node.store.read(read, done(node.clone(), io_id)), now),
                 }
             }
             Effect::Reply { caller, result, attempts } => {
@@ -134,9 +134,9 @@ impl Driver {
         None
     }
 
-    fn check_taken(&mut self, ticket: u64, taken: Result<(), (Done, Busy)>, now: u64) {
+    fn check_taken(&mut self, io_id: u64, taken: Result<(), (Done, Busy)>, now: u64) {
         if let Err((_, busy)) = taken {
-            self.machine.on_stored(ticket, Err(crate::store::error_of(busy)), now);
+            self.machine.on_stored(io_id, Err(crate::store::error_of(busy)), now);
         }
     }
 }

@@ -7,7 +7,7 @@ use dynamo_table_replication::Attempts;
 use dynamo_wire::v1::TimelineEvent;
 
 use crate::{
-    front::{SlowPart, Ticket},
+    front::{Permit, SlowPart},
     local_node::LocalNode,
     maintenance,
 };
@@ -40,11 +40,11 @@ impl Trip {
         let _ = TRIPS.try_with(|trips| trips.update(add));
     }
 
-    /// Tells the ticket, if the request may be the reason why its call is slow.
-    pub fn note_if_slow(&self, ticket: &Ticket) {
-        if ticket.is_slow() {
+    /// Tells the I/O id, if the request may be the reason why its call is slow.
+    pub fn note_if_slow(&self, io_id: &Permit) {
+        if io_id.is_slow() {
             let late = Vec::from_iter(self.late());
-            ticket.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
+            io_id.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
         }
     }
 

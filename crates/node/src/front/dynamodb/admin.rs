@@ -54,10 +54,10 @@ impl DynamoDbAdminService {
         }
         let (kind, dataset) = operation.preview(json.as_bytes());
         let intent = Intent::new(operation.name(), kind, dataset);
-        let ticket = front::admit(&self.api.node, visitor, intent).await?;
+        let permit = front::admit(&self.api.node, visitor, intent).await?;
         let site = dynamo_dynamodb_server::regions::site(&self.api.background()).await?;
         let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
-        let outcome = self.api.call(&ticket, operation, json.into(), &setting).await;
+        let outcome = self.api.call(&permit, operation, json.into(), &setting).await;
         outcome.result.map(|json| String::from_utf8_lossy(&json).into_owned())
     }
 }
@@ -65,7 +65,7 @@ impl DynamoDbAdminService {
 #[tonic::async_trait]
 impl DynamoDbAdmin for DynamoDbAdminService {
     async fn call(&self, request: Request<DynamoDbCallRequest>) -> Result<Response<DynamoDbCallResponse>, Status> {
-        let (ticket, DynamoDbCallRequest { operation, json }) = admitted(request);
+        let (permit, DynamoDbCallRequest { operation, json }) = admitted(request);
         let Some(operation) = OPERATIONS.into_iter().find(|known| known.name() == operation) else {
             let known = OPERATIONS.map(Operation::name).join(", ");
             return Err(Status::invalid_argument(format!("nothing was done: the operation must be one of {known}")));
@@ -75,7 +75,7 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         {
             return Err(Status::invalid_argument("nothing was done: GetItem reads only the tables of triggers here"));
         }
-        let result = match self.run(ticket.visitor(), operation, json).await {
+        let result = match self.run(permit.visitor(), operation, json).await {
             Ok(json) => dynamo_db_call_response::Result::Json(json),
             Err(error) => dynamo_db_call_response::Result::Error(DynamoDbError {
                 name: error.name().to_owned(),
@@ -100,8 +100,8 @@ impl DynamoDbAdmin for DynamoDbAdminService {
     }
 
     async fn suspend(&self, request: Request<SuspendRequest>) -> Result<Response<SuspendResponse>, Status> {
-        let (ticket, SuspendRequest { seconds }) = admitted(request);
-        ticket.note_change(format!("{seconds} s"));
+        let (permit, SuspendRequest { seconds }) = admitted(request);
+        permit.note_change(format!("{seconds} s"));
         if let Some(port) = &self.port {
             port.suspend(seconds.min(SUSPENDED_S_MAX));
         }
@@ -112,7 +112,7 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         &self,
         request: Request<DescribeArchiverRequest>,
     ) -> Result<Response<DescribeArchiverResponse>, Status> {
-        let (_ticket, DescribeArchiverRequest { all_tables }) = admitted(request);
+        let (_permit, DescribeArchiverRequest { all_tables }) = admitted(request);
         let silent = is_archiver_silent(self.api.database(), &self.api.background(), all_tables).await;
         let silent = silent.map_err(|error| Status::unavailable(error.message()))?;
         Ok(Response::new(DescribeArchiverResponse { silent }))

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     config::DynamoDbConfig,
-    front::Ticket,
+    front::Permit,
     local_node::LocalNode,
     tls::{Acceptor, now_s, wrong_at},
 };
@@ -159,9 +159,9 @@ impl Credentials {
 fn audit_changes(before: &[AccessKey], after: &[AccessKey], node: &Arc<LocalNode>) {
     for (operation, keys, others) in [("RemoveAccessKey", before, after), ("AddAccessKey", after, before)] {
         for key in keys.iter().filter(|key| !others.iter().any(|other| other.is_same_as(key))) {
-            let ticket = Ticket::of_node(node, operation, Kind::Change, "");
-            ticket.note_change(key.summary());
-            ticket.note_result("ok");
+            let permit = Permit::of_node(node, operation, Kind::Change, "");
+            permit.note_change(key.summary());
+            permit.note_result("ok");
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port};
 use crate::{
-    front::{self, ListenerKind, RequestIds, Ticket, Visitor},
+    front::{self, ListenerKind, Permit, RequestIds, Visitor},
     net::{
         body::{Body, SMALL_BYTES},
         budget::{Overrun, Reservation},
@@ -111,9 +111,9 @@ impl Port {
         let name = operation.as_ref().ok().map(|operation| operation.name());
         let (outcome, reservation) = match self.receive(head, operation, body).await {
             Ok(received) => match self.admit(&received, from).await {
-                Ok(ticket) => {
-                    ticket.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
-                    self.run(&ticket, received, header(head, "host"), began_us).await
+                Ok(permit) => {
+                    permit.note_arrival(began_us, RequestIds::new(id.clone(), &head.headers));
+                    self.run(&permit, received, header(head, "host"), began_us).await
                 }
                 Err(error) => (self.not_begun(received.operation, &received.body, error), Reservation::default()),
             },
@@ -166,13 +166,13 @@ impl Port {
         Ok(Received { operation, attempt, region: signed.region().to_owned(), may_relay, caller, body, reservation })
     }
 
-    async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Ticket, ApiError> {
+    async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Permit, ApiError> {
         let Received { operation, caller, body, .. } = received;
         let intent = operation.intent(body);
         Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, ListenerKind::DynamoDb), intent).await?)
     }
 
-    async fn run(&self, ticket: &Ticket, received: Received, host: &str, arrived_us: u64) -> (Outcome, Reservation) {
+    async fn run(&self, permit: &Permit, received: Received, host: &str, arrived_us: u64) -> (Outcome, Reservation) {
         let Received { operation, region, attempt, may_relay, body, reservation: for_body, .. } = received;
         let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
         let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
@@ -196,11 +196,11 @@ impl Port {
                     attempt,
                     arrived_ms: Some(arrived_us / 1000),
                 };
-                return (self.api.call(ticket, operation, body, &setting).await, reservation);
+                return (self.api.call(permit, operation, body, &setting).await, reservation);
             }
             Err(overrun) => overrun.into(),
         };
-        ticket.note_result(error.name());
+        permit.note_result(error.name());
         (self.not_begun(operation, &body, error), Reservation::default())
     }
 

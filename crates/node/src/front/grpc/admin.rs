@@ -165,7 +165,7 @@ impl Admin for NodeService {
         &self,
         request: Request<CreateBucketRequest>,
     ) -> Result<Response<CreateBucketResponse>, Status> {
-        let (ticket, CreateBucketRequest { bucket }) = admitted(request);
+        let (permit, CreateBucketRequest { bucket }) = admitted(request);
         let asked = bucket.unwrap_or_default();
         if let Some(data_type) = asked.data_type() {
             let why = format!("CreateBucket makes no bucket of {data_type}s: nothing was created; call Types.Create");
@@ -173,7 +173,7 @@ impl Admin for NodeService {
         }
         let n = self.node.cluster.view().ring().n();
         let settings = BucketSettings::from_wire(&asked, n).map_err(status)?;
-        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+        create_bucket(&self.node, &self.membership, &permit, settings).await.map(Response::new).map_err(status)
     }
 
     async fn list_buckets(&self, _: Request<ListBucketsRequest>) -> Result<Response<ListBucketsResponse>, Status> {

@@ -51,24 +51,24 @@ impl NodeService {
     }
 
     async fn begin(&self, request: Request<BucketDeletionRequest>) -> Result<(), Refused> {
-        let (ticket, BucketDeletionRequest { name, generation }) = admitted(request);
-        ticket.note_dataset(&name);
+        let (permit, BucketDeletionRequest { name, generation }) = admitted(request);
+        permit.note_dataset(&name);
         self.check_known(&name, generation)?;
-        self.membership.change_buckets(&ticket, BucketChange::BeginDeletion { name: name.clone(), generation }).await?;
+        self.membership.change_buckets(&permit, BucketChange::BeginDeletion { name: name.clone(), generation }).await?;
         tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is being deleted");
         Ok(())
     }
 
     async fn finish(&self, request: Request<BucketDeletionRequest>) -> Result<(), Refused> {
-        let (ticket, BucketDeletionRequest { name, generation }) = admitted(request);
-        ticket.note_dataset(&name);
+        let (permit, BucketDeletionRequest { name, generation }) = admitted(request);
+        permit.note_dataset(&name);
         self.check_known(&name, generation)?;
         if self.find(&name)?.is_some_and(|bucket| bucket.generation == generation && !bucket.deleting) {
             let why = format!("bucket {name:?} is not being deleted: nothing was changed; call BeginDeletion first");
             return Err(Refused::new(ErrorCode::BucketConflict, why));
         }
         self.membership
-            .change_buckets(&ticket, BucketChange::FinishDeletion { name: name.clone(), generation })
+            .change_buckets(&permit, BucketChange::FinishDeletion { name: name.clone(), generation })
             .await?;
         tracing::info!(target: "dynamo_node::membership", bucket = name, generation, "a bucket is deleted");
         Ok(())

@@ -52,12 +52,12 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
             request.extensions_mut().insert(visitor);
             next.run(request).await
         }
-        Ok(Some(ticket)) => {
-            request.extensions_mut().insert(ticket.clone());
+        Ok(Some(permit)) => {
+            request.extensions_mut().insert(permit.clone());
             let response = next.run(request).await;
             // A call that fails has its status in the headers, and any other behind its answer.
             let failure = Status::from_header_map(response.headers()).filter(|status| status.code() != Code::Ok);
-            ticket.note_result(failure.map_or("ok".to_owned(), |status| format!("{:?}", status.code())));
+            permit.note_result(failure.map_or("ok".to_owned(), |status| format!("{:?}", status.code())));
             response
         }
         Err(why) if request.uri().path() == METRICS => {

@@ -1,6 +1,6 @@
 //! The service for clients: unary calls, batches, and the description of the ring (§4.1, 6.4).
 //!
-//! It decides nothing. Each request gets its own ticket, also in a batch, and goes to [`requests::call`].
+//! It decides nothing. Each request gets its own permit, also in a batch, and goes to [`requests::call`].
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ impl NodeService {
 
     async fn get_in_batch(&self, visitor: &Arc<Visitor>, get: GetRequest) -> Answer {
         let request = ClientRequest::Get(get);
-        let ticket = front::admit_request(&self.node, visitor, &request).await?;
-        requests::call_in_batch(&self.node, ticket, request).await
+        let permit = front::admit_request(&self.node, visitor, &request).await?;
+        requests::call_in_batch(&self.node, permit, request).await
     }
 
     fn batch_fits(&self, items: usize) -> Result<(), Status> {

@@ -18,15 +18,15 @@ use std::sync::Arc;
 
 use tonic::Request;
 
-use super::{Ticket, Visitor};
+use super::{Permit, Visitor};
 
-/// The caller and the message of a call about data. Its service asks for a ticket for each key.
+/// The caller and the message of a call about data. Its service asks for a permit for each key.
 pub fn visit<T>(request: Request<T>) -> (Arc<Visitor>, T) {
     take(request)
 }
 
-/// The ticket and the message of any other call.
-pub fn admitted<T>(request: Request<T>) -> (Ticket, T) {
+/// The permit and the message of any other call.
+pub fn admitted<T>(request: Request<T>) -> (Permit, T) {
     take(request)
 }
 

@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use super::admitted;
 use crate::{
     dynamodb::NodeApi,
-    front::{self, Refusal, Ticket, Visitor},
+    front::{self, Permit, Refusal, Visitor},
     local_node::LocalNode,
     records::api_refusal,
     requests::reply::status,
@@ -49,7 +49,7 @@ impl LinkAdmission for LinkTurns<'_> {
             let intent = Intent { cost: Cost::of(items, 0, bytes), ..Intent::new("receive", Kind::Bulk, table) };
             let admit = || front::admit(self.node, self.visitor, intent);
             match admit.retry(TURN_RETRIES).when(|refusal| matches!(refusal, Refusal::Overloaded)).await {
-                Ok(ticket) => Ok(Box::new(ticket) as Box<dyn Send>),
+                Ok(permit) => Ok(Box::new(permit) as Box<dyn Send>),
                 Err(Refusal::Overloaded) => Err(Error::Overloaded),
                 Err(Refusal::Stopping | Refusal::Denied(_)) => Err(Error::NotReady),
             }
@@ -73,16 +73,16 @@ fn shown(mut status: RegionStatus, reads_tables: bool) -> Bytes {
 }
 
 impl RegionsService {
-    async fn serve_rejoin(&self, ticket: &Ticket, message: RegionMessage) -> Result<Bytes, ApiError> {
+    async fn serve_rejoin(&self, permit: &Permit, message: RegionMessage) -> Result<Bytes, ApiError> {
         let (ref table, call): (String, RejoinCall) = self.decoded(message)?;
         let scans = &self.0.node.scans;
-        ticket.note_dataset(table);
+        permit.note_dataset(table);
         match call {
-            RejoinCall::Begin { .. } => ticket.note_change("rejoin".to_owned()),
-            RejoinCall::Release(_) => ticket.note_change("delete the copy from before a rejoin".to_owned()),
-            RejoinCall::Keep => ticket.note_change("keep a split table".to_owned()),
+            RejoinCall::Begin { .. } => permit.note_change("rejoin".to_owned()),
+            RejoinCall::Release(_) => permit.note_change("delete the copy from before a rejoin".to_owned()),
+            RejoinCall::Keep => permit.note_change("keep a split table".to_owned()),
             RejoinCall::Compare { .. } => {
-                ticket.note_bulk(table);
+                permit.note_bulk(table);
                 scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
             }
         }
@@ -104,33 +104,33 @@ impl RegionsService {
 #[tonic::async_trait]
 impl Regions for RegionsService {
     async fn describe(&self, request: Request<RegionMessage>) -> Answer {
-        let (ticket, _) = admitted(request);
+        let (permit, _) = admitted(request);
         let status = regions::status(self.0.database(), &self.0.background()).await;
         let reads_tables =
-            ticket.visitor().caller.rights.have(Right::Backup) && self.0.node.front.check_tables().is_ok();
+            permit.visitor().caller.rights.have(Right::Backup) && self.0.node.front.check_tables().is_ok();
         answer(status.map(|status| shown(status, reads_tables)))
     }
 
     async fn order(&self, request: Request<RegionOrder>) -> Answer {
-        let (ticket, RegionOrder { table, order }) = admitted(request);
+        let (permit, RegionOrder { table, order }) = admitted(request);
         let (what, event) = match order {
             Some(Order::Remove(region)) => (format!("remove {region:.32} by force"), Event::Remove(region)),
             Some(Order::Repair(_)) => ("repair".to_owned(), Event::Restart(None)),
             Some(Order::Check(_)) => ("check".to_owned(), Event::Check),
             None => return Err(Status::invalid_argument("the node does not know the order: nothing was changed")),
         };
-        ticket.note_dataset(&table);
-        ticket.note_change(what);
+        permit.note_dataset(&table);
+        permit.note_change(what);
         answer(regions::order(self.0.database(), &self.0.background(), &table, &event).await.map(|()| Bytes::new()))
     }
 
     async fn rejoin(&self, request: Request<RegionMessage>) -> Answer {
-        let (ticket, message) = admitted(request);
-        answer(self.serve_rejoin(&ticket, message).await)
+        let (permit, message) = admitted(request);
+        answer(self.serve_rejoin(&permit, message).await)
     }
 
     async fn replicate(&self, request: Request<RegionMessage>) -> Answer {
-        let ((ticket, message), scans) = (admitted(request), &self.0.node.scans);
+        let ((permit, message), scans) = (admitted(request), &self.0.node.scans);
         let run = async {
             let call = self.decoded(message)?;
             // A copy shares the background rate of scans.
@@ -139,8 +139,8 @@ impl Regions for RegionsService {
                 scans.turn(|| Ok(())).await.map_err(|refused| ApiError::throttling(refused.message))?;
             }
             if let LocalCall::Decide { table: (name, _), event } = &call {
-                ticket.note_dataset(name);
-                ticket.note_change(event.0.summary());
+                permit.note_dataset(name);
+                permit.note_change(event.0.summary());
             }
             let answer = regions::serve_local(self.0.database(), &self.0.background(), call).await;
             answer.inspect(|body| scans.charge(if is_copy { body.len() } else { 0 }))
@@ -149,15 +149,15 @@ impl Regions for RegionsService {
     }
 
     async fn link(&self, request: Request<RegionMessage>) -> Answer {
-        let (ticket, message) = admitted(request);
+        let (permit, message) = admitted(request);
         let run = async {
             let call: LinkCall = self.decoded(message)?;
             let tables = call.tables_of_items().join(",");
             if !tables.is_empty() {
-                ticket.note_bulk(&tables);
+                permit.note_bulk(&tables);
             }
-            let turns = LinkTurns { node: &self.0.node, visitor: ticket.visitor() };
-            regions::serve_link(self.0.api(), &self.0.background(), call, &turns, &|change| ticket.note_change(change))
+            let turns = LinkTurns { node: &self.0.node, visitor: permit.visitor() };
+            regions::serve_link(self.0.api(), &self.0.background(), call, &turns, &|change| permit.note_change(change))
                 .await
         };
         answer(run.await)

@@ -30,7 +30,7 @@ use crate::{
         membership::{self, Membership},
         protocol_version,
     },
-    front::Ticket,
+    front::Permit,
     local_node::LocalNode,
     maintenance::{Asked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus, QuorumReadResult},
 };
@@ -103,7 +103,7 @@ impl RingService {
         Edits { ring_config, known, allow_fewer, accept_loss, needed, tokens_at_once, mismatch }
     }
 
-    async fn change(&self, _: &Ticket, expected: u64, ring_config: RingConfig) -> Result<u64, Status> {
+    async fn change(&self, _: &Permit, expected: u64, ring_config: RingConfig) -> Result<u64, Status> {
         let (reply, made) = oneshot::channel();
         self.maintenance.send(MaintenanceEvent::Asked(Asked::Change {
             expected,
@@ -308,8 +308,8 @@ impl RingAdmin for RingService {
     }
 
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
-        let (ticket, ApplyRequest { edits, version, allow_fewer_than_n, accept_loss }) = admitted(request);
-        ticket.note_change(summary(&edits, accept_loss));
+        let (permit, ApplyRequest { edits, version, allow_fewer_than_n, accept_loss }) = admitted(request);
+        permit.note_change(summary(&edits, accept_loss));
         let (status, known) = (self.status.load_full(), self.known());
         if version != 0 && version != status.version {
             return Err(Status::failed_precondition(ChangeError::Outdated { version: status.version }.to_string()));
@@ -317,16 +317,16 @@ impl RingAdmin for RingService {
         let held = self.held(&status.ring_config, &known, (allow_fewer_than_n, accept_loss));
         let (ring_config, steps) = match held.next(status.version, &edits_of(edits)?).map_err(status_of)? {
             Next::Nothing => {
-                ticket.note_unchanged();
+                permit.note_unchanged();
                 return Ok(Response::new(ApplyResponse { change: 0, steps: 0 }));
             }
             Next::Released(ring_config) => {
-                let change = self.change(&ticket, status.version, ring_config).await?;
+                let change = self.change(&permit, status.version, ring_config).await?;
                 return Ok(Response::new(ApplyResponse { change, steps: 0 }));
             }
             Next::Begun(ring_config, steps) => (ring_config, steps as u32),
         };
-        let change = match self.change(&ticket, status.version, ring_config).await {
+        let change = match self.change(&permit, status.version, ring_config).await {
             Ok(change) => change,
             Err(refused) => return Err(self.overtaken_by().unwrap_or(refused)),
         };
@@ -335,14 +335,14 @@ impl RingAdmin for RingService {
     }
 
     async fn cancel(&self, request: Request<CancelRequest>) -> Result<Response<CancelResponse>, Status> {
-        let (ticket, CancelRequest { change: asked }) = admitted(request);
-        ticket.note_change(format!("change {asked}"));
+        let (permit, CancelRequest { change: asked }) = admitted(request);
+        permit.note_change(format!("change {asked}"));
         // An epoch switch may happen at the same moment. Then this tries again with the newer ring.
         for _ in 0..20 {
             let status = self.status.load_full();
             let (ring_config, change) = edits::cancelled(&status.ring_config, asked).map_err(status_of)?;
             let steps = ring_config.change().map_or(0, |change| change.steps.len() as u32);
-            match self.change(&ticket, status.version, ring_config).await {
+            match self.change(&permit, status.version, ring_config).await {
                 Ok(_) => return Ok(Response::new(CancelResponse { change, steps })),
                 Err(refused) if refused.code() == tonic::Code::FailedPrecondition => {
                     tokio::time::sleep(Duration::from_millis(100)).await;

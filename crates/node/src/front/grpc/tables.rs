@@ -15,15 +15,15 @@ use crate::{
 #[tonic::async_trait]
 impl Tables for NodeService {
     async fn create(&self, request: Request<CreateTableRequest>) -> Result<Response<CreateBucketResponse>, Status> {
-        let (ticket, CreateTableRequest { name }) = admitted(request);
+        let (permit, CreateTableRequest { name }) = admitted(request);
         let settings = BucketSettings::table(&name).map_err(status)?;
-        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+        create_bucket(&self.node, &self.membership, &permit, settings).await.map(Response::new).map_err(status)
     }
 
     async fn write(&self, request: Request<WriteRequest>) -> Result<Response<WriteResponse>, Status> {
         let (visitor, write) = visit(request);
-        let ticket = front::admit(&self.node, &visitor, front::intent_of_write(&write)).await;
-        let ticket = ticket.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
-        requests::write(&self.node, ticket, write).await.map(Response::new).map_err(status)
+        let permit = front::admit(&self.node, &visitor, front::intent_of_write(&write)).await;
+        let call_permit = permit.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
+        requests::write(&self.node, call_permit, write).await.map(Response::new).map_err(status)
     }
 }

@@ -13,13 +13,13 @@ use crate::{cluster::bucket_creation::create_bucket, front, requests::reply::sta
 #[tonic::async_trait]
 impl Types for NodeService {
     async fn create(&self, request: Request<CreateBucketRequest>) -> Result<Response<CreateBucketResponse>, Status> {
-        let (ticket, CreateBucketRequest { bucket }) = admitted(request);
+        let (permit, CreateBucketRequest { bucket }) = admitted(request);
         let Some(bucket) = bucket.filter(|bucket| bucket.data_type().is_some()) else {
             let why = "the mode is neither set, map nor counter: nothing was created; call Admin.CreateBucket";
             return Err(status(Refused::new(ErrorCode::InvalidArgument, why)));
         };
         let settings = BucketSettings::from_wire(&bucket, self.node.cluster.view().ring().n()).map_err(status)?;
-        create_bucket(&self.node, &self.membership, &ticket, settings).await.map(Response::new).map_err(status)
+        create_bucket(&self.node, &self.membership, &permit, settings).await.map(Response::new).map_err(status)
     }
 
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchResponse>, Status> {

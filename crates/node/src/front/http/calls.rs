@@ -79,9 +79,9 @@ impl HttpApi {
 
     async fn request(&self, request: ClientRequest, Asker { visitor, ids }: Asker<'_>) -> Answer {
         let began_us = self.node.clock.now_us();
-        let ticket = front::admit_request(&self.node, visitor, &request).await?;
-        ticket.note_arrival(began_us, ids.clone());
-        requests::call(&self.node, ticket, request).await
+        let permit = front::admit_request(&self.node, visitor, &request).await?;
+        permit.note_arrival(began_us, ids.clone());
+        requests::call(&self.node, permit, request).await
     }
 
     fn is_typed(&self, bucket: &str) -> bool {
@@ -172,11 +172,11 @@ impl HttpApi {
         visitor: &Arc<Visitor>,
     ) -> Result<Value, Problem> {
         let intent = Intent::new("list", Kind::Bulk, &bucket).needing(Right::List);
-        let ticket = front::admit(&self.node, visitor, intent).await?;
+        let permit = front::admit(&self.node, visitor, intent).await?;
         let busy = |_| Problem::new(ErrorCode::Overloaded, "the node is busy with other listings", "try again later");
         let _place = self.listings.try_acquire().map_err(busy)?;
-        ticket.note_result("ok");
-        let listing = Listing::new(self.records.clone(), ticket, ListKeysRequest { bucket, prefix, cursor })?;
+        permit.note_result("ok");
+        let listing = Listing::new(self.records.clone(), permit, ListKeysRequest { bucket, prefix, cursor })?;
         let (mut pages, mut keys, until) = (pin!(listing.into_stream()), Vec::new(), Instant::now() + LISTING_TIME);
         loop {
             let page = pages.try_next().await?.unwrap_or_default();

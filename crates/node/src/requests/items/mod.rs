@@ -24,7 +24,7 @@ use dynamo_wire::v1::{
 use self::version::Contexts;
 use super::{NodeHost, reply::ReplyTo};
 use crate::{
-    front::Ticket,
+    front::Permit,
     local_node::LocalNode,
     net::budget::Reservation,
     tables::{self, Trip},
@@ -42,7 +42,7 @@ pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, reques
 /// the memory, and runs again with it `reserved`.
 fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: Option<(Reservation, usize)>) {
     let get = checked.as_ref().ok().filter(|(request, _)| !request.is_write()).cloned();
-    run(node, checked, reply.ticket().cloned(), plain_answer, move |mut answer, trip, node| {
+    run(node, checked, reply.permit().cloned(), plain_answer, move |mut answer, trip, node| {
         if let (Ok(ClientResponse::Get(GetResponse { values, context })), Some(get)) = (&mut answer, get)
             && let Some(value) = values.first_mut().filter(|value| value.len() > UNCOUNTED_BYTES)
         {
@@ -70,19 +70,19 @@ async fn get_with_memory(node: Arc<LocalNode>, get: (Request, Contexts), reply: 
 /// Begins a conditional write or an add. `reply` gets the answer on any thread, and must not block.
 pub fn begin_write(
     node: &Arc<LocalNode>,
-    ticket: Ticket,
+    permit: Permit,
     request: WriteRequest,
     reply: impl FnOnce(Result<WriteResponse, Refused>) + Send + 'static,
 ) {
     let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
     let checked = check_write(request, &NodeHost::new(node));
-    run(node, checked, Some(ticket), answer, |answer, _, _| reply(answer));
+    run(node, checked, Some(permit), answer, |answer, _, _| reply(answer));
 }
 
 fn run<T: 'static>(
     node: &Arc<LocalNode>,
     checked: Checked,
-    ticket: Option<Ticket>,
+    permit: Option<Permit>,
     answer: fn(Response, Contexts) -> Result<T, Refused>,
     reply: impl FnOnce(Result<T, Refused>, Option<Trip>, &Arc<LocalNode>) + Send + 'static,
 ) {
@@ -95,7 +95,7 @@ fn run<T: 'static>(
     };
     let shared = node.clone();
     tables::begin(node, request, move |result, trip| {
-        ticket.iter().for_each(|ticket| trip.note_if_slow(ticket));
+        permit.iter().for_each(|permit| trip.note_if_slow(permit));
         // A conflict between clients is ordinary use, so what `answer` refuses is not counted and raises no alert.
         let response = result.map_err(refusal).inspect_err(|refused| shared.metrics.refused(refused.code));
         reply(response.and_then(|response| answer(response, contexts)), Some(trip), &shared);

@@ -65,13 +65,13 @@ pub enum AnsweringEffect {
     ReadLeaf {
         /// The partition.
         partition: u16,
-        /// The leaf to read, and the ticket.
+        /// The leaf to read, and the I/O id.
         read: LeafRead,
     },
     /// Read states, then call [`Answering::on_records`].
     ReadRecords {
         /// Comes back with the states.
-        ticket: u32,
+        io_id: u32,
         /// The partition. A key of another one counts as damaged or absent.
         partition: u16,
         /// The keys.
@@ -82,7 +82,7 @@ pub enum AnsweringEffect {
     /// Read the partition's records in order of keys, then call [`Answering::on_page`].
     ReadPage {
         /// Comes back with the page.
-        ticket: u32,
+        io_id: u32,
         /// The partition.
         partition: u16,
         /// Only keys greater than this. None means from the first.
@@ -94,7 +94,7 @@ pub enum AnsweringEffect {
     /// [`Answering::on_merged`].
     Merge {
         /// Comes back when it is done.
-        ticket: u32,
+        io_id: u32,
         /// The partition.
         partition: u16,
         /// Do not merge if the ring has another epoch by then, or if the partition is sealed.
@@ -109,7 +109,7 @@ pub type AnsweringEffects = SmallVec<[AnsweringEffect; 2]>;
 
 #[derive(Debug)]
 enum Work {
-    /// Holds the responder's own ticket.
+    /// Holds the responder's own I/O id.
     Tree(Box<Responder>, u32),
     Fetch {
         keys: Vec<Key>,
@@ -146,8 +146,8 @@ impl Addressee {
 #[derive(Debug)]
 pub struct Answering {
     settings: AnsweringSettings,
-    tickets: u32,
-    /// By ticket.
+    io_ids: u32,
+    /// By I/O id.
     jobs: BTreeMap<u32, (Addressee, Work)>,
 }
 
@@ -155,7 +155,7 @@ impl Answering {
     /// An answering side that was asked nothing yet.
     pub fn new(settings: AnsweringSettings) -> Answering {
         let bytes_max = settings.bytes_max.max(1);
-        Answering { settings: AnsweringSettings { bytes_max, ..settings }, tickets: 0, jobs: BTreeMap::new() }
+        Answering { settings: AnsweringSettings { bytes_max, ..settings }, io_ids: 0, jobs: BTreeMap::new() }
     }
 
     /// How many questions wait for the store.
@@ -201,17 +201,17 @@ impl Answering {
                     return Err(PeerError::TooMuch);
                 }
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
-                let ticket = self.add(to, Work::Fetch { keys: keys.clone(), bytes_max });
-                effects.push(AnsweringEffect::ReadRecords { ticket, partition: call.partition, keys, bytes_max });
+                let io_id = self.add(to, Work::Fetch { keys: keys.clone(), bytes_max });
+                effects.push(AnsweringEffect::ReadRecords { io_id, partition: call.partition, keys, bytes_max });
             }
             Ask::Push(records) => {
-                let ticket = self.add(to, Work::Push { records: records.len() });
-                effects.push(AnsweringEffect::Merge { ticket, partition: call.partition, epoch, records });
+                let io_id = self.add(to, Work::Push { records: records.len() });
+                effects.push(AnsweringEffect::Merge { io_id, partition: call.partition, epoch, records });
             }
             Ask::Page { after, bytes_max } => {
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
-                let ticket = self.add(to, Work::Page { bytes_max });
-                effects.push(AnsweringEffect::ReadPage { ticket, partition: call.partition, after, bytes_max });
+                let io_id = self.add(to, Work::Page { bytes_max });
+                effects.push(AnsweringEffect::ReadPage { io_id, partition: call.partition, after, bytes_max });
             }
         }
         Ok(())
@@ -220,11 +220,11 @@ impl Answering {
     /// The answer to [`AnsweringEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
     pub fn on_leaf(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         page: Result<(Vec<Entry>, bool), StoreFailed>,
         effects: &mut AnsweringEffects,
     ) {
-        let Some((to, Work::Tree(mut responder, inner))) = self.take(ticket, |work| matches!(work, Work::Tree(..)))
+        let Some((to, Work::Tree(mut responder, inner))) = self.take(io_id, |work| matches!(work, Work::Tree(..)))
         else {
             return;
         };
@@ -238,13 +238,8 @@ impl Answering {
 
     /// The answer to [`AnsweringEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
     /// one.
-    pub fn on_records(
-        &mut self,
-        ticket: u32,
-        states: Result<Vec<Stored>, StoreFailed>,
-        effects: &mut AnsweringEffects,
-    ) {
-        let Some((to, Work::Fetch { keys, bytes_max })) = self.take(ticket, |work| matches!(work, Work::Fetch { .. }))
+    pub fn on_records(&mut self, io_id: u32, states: Result<Vec<Stored>, StoreFailed>, effects: &mut AnsweringEffects) {
+        let Some((to, Work::Fetch { keys, bytes_max })) = self.take(io_id, |work| matches!(work, Work::Fetch { .. }))
         else {
             return;
         };
@@ -256,8 +251,8 @@ impl Answering {
     }
 
     /// The answer to [`AnsweringEffect::ReadPage`].
-    pub fn on_page(&mut self, ticket: u32, page: Result<Page, StoreFailed>, effects: &mut AnsweringEffects) {
-        let Some((to, Work::Page { bytes_max })) = self.take(ticket, |work| matches!(work, Work::Page { .. })) else {
+    pub fn on_page(&mut self, io_id: u32, page: Result<Page, StoreFailed>, effects: &mut AnsweringEffects) {
+        let Some((to, Work::Page { bytes_max })) = self.take(io_id, |work| matches!(work, Work::Page { .. })) else {
             return;
         };
         let Ok(mut page) = page else { return to.reply(Reply::Refused(Refused::Failed), effects) };
@@ -272,8 +267,8 @@ impl Answering {
     }
 
     /// The answer to [`AnsweringEffect::Merge`]: everything is durable at this node, or it is not.
-    pub fn on_merged(&mut self, ticket: u32, merged: Result<(), MergeRefusal>, effects: &mut AnsweringEffects) {
-        let Some((mut to, Work::Push { records })) = self.take(ticket, |work| matches!(work, Work::Push { .. })) else {
+    pub fn on_merged(&mut self, io_id: u32, merged: Result<(), MergeRefusal>, effects: &mut AnsweringEffects) {
+        let Some((mut to, Work::Push { records })) = self.take(io_id, |work| matches!(work, Work::Push { .. })) else {
             return;
         };
         let reply = match merged {
@@ -301,14 +296,14 @@ impl Answering {
     }
 
     fn add(&mut self, to: Addressee, work: Work) -> u32 {
-        self.tickets = self.tickets.wrapping_add(1);
-        self.jobs.insert(self.tickets, (to, work));
-        self.tickets
+        self.io_ids = self.io_ids.wrapping_add(1);
+        self.jobs.insert(self.io_ids, (to, work));
+        self.io_ids
     }
 
-    fn take(&mut self, ticket: u32, fits: impl Fn(&Work) -> bool) -> Option<(Addressee, Work)> {
-        self.jobs.get(&ticket).filter(|(_, work)| fits(work))?;
-        self.jobs.remove(&ticket)
+    fn take(&mut self, io_id: u32, fits: impl Fn(&Work) -> bool) -> Option<(Addressee, Work)> {
+        self.jobs.get(&io_id).filter(|(_, work)| fits(work))?;
+        self.jobs.remove(&io_id)
     }
 
     /// Carries out what the responder wants, which is one effect at a time.
@@ -329,7 +324,7 @@ impl Answering {
             }
             Some(merkle::ResponderEffect::ReadLeaf(mut read)) => {
                 let partition = to.call.partition;
-                read.ticket = self.add(to, Work::Tree(responder, read.ticket));
+                read.io_id = self.add(to, Work::Tree(responder, read.io_id));
                 effects.push(AnsweringEffect::ReadLeaf { partition, read });
             }
             None => {}

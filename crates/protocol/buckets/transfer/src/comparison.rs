@@ -92,7 +92,7 @@ pub enum ComparisonEffect {
     /// Read this node's own states of these keys, to push them. Then call [`Comparison::on_records`].
     ReadRecords {
         /// Comes back with the states.
-        ticket: u32,
+        io_id: u32,
         /// The keys.
         keys: Vec<Key>,
         /// No further state is needed once there are this many bytes. The first one is needed in any case.
@@ -101,7 +101,7 @@ pub enum ComparisonEffect {
     /// Check each record like one that comes with a write, merge them all durably, then call [`Comparison::on_merged`].
     Merge {
         /// Comes back when it is done.
-        ticket: u32,
+        io_id: u32,
         /// The peer's records.
         records: Vec<Record>,
     },
@@ -351,7 +351,7 @@ impl Comparison {
     /// The answer to [`ComparisonEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
     pub fn on_leaf(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         page: Result<(Vec<Entry>, bool), StoreFailed>,
         now: u64,
         effects: &mut ComparisonEffects,
@@ -361,8 +361,8 @@ impl Comparison {
         }
         let mut told = merkle::Effects::new();
         match page {
-            Ok((entries, end)) => self.initiator.on_leaf_page(ticket, entries, end, now, &mut told),
-            Err(StoreFailed) => self.initiator.on_leaf_failed(ticket, &mut told),
+            Ok((entries, end)) => self.initiator.on_leaf_page(io_id, entries, end, now, &mut told),
+            Err(StoreFailed) => self.initiator.on_leaf_failed(io_id, &mut told),
         }
         self.drive(told, effects);
     }
@@ -371,7 +371,7 @@ impl Comparison {
     /// one.
     pub fn on_records(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         states: Result<Vec<Stored>, StoreFailed>,
         tree: &Tree,
         now: u64,
@@ -382,7 +382,7 @@ impl Comparison {
         }
         match states {
             Ok(states) => {
-                self.moves.on_records(ticket, states, &mut self.asker, now, effects);
+                self.moves.on_records(io_id, states, &mut self.asker, now, effects);
                 self.advance(tree, now, effects);
             }
             Err(StoreFailed) => self.finish(Ended::Failed, effects),
@@ -392,7 +392,7 @@ impl Comparison {
     /// The answer to [`ComparisonEffect::Merge`]: everything is durable at this node, or it is not.
     pub fn on_merged(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         merged: Result<(), MergeRefusal>,
         tree: &Tree,
         now: u64,
@@ -406,8 +406,8 @@ impl Comparison {
             Err(MergeRefusal::DiskFull | MergeRefusal::Failed) => return self.finish(Ended::Failed, effects),
         };
         match &mut self.phase {
-            Phase::Bulk(bulk) => bulk.on_merged(ticket, refused, &mut self.asker),
-            _ => self.moves.on_merged(ticket, refused, &mut self.asker),
+            Phase::Bulk(bulk) => bulk.on_merged(io_id, refused, &mut self.asker),
+            _ => self.moves.on_merged(io_id, refused, &mut self.asker),
         }
         self.advance(tree, now, effects);
     }

@@ -38,7 +38,7 @@ pub enum Effect {
     /// Apply changes in the order in which they are given.
     Store {
         /// The number of this operation.
-        ticket: u64,
+        io_id: u64,
         /// The operation.
         what: StoreAsk,
     },

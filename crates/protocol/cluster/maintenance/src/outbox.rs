@@ -9,12 +9,12 @@ use crate::{
     effect::{Effect, Effects, StoreAsk},
     message::Question,
     repair::jobs::Owner,
-    tombstones::RoundTicket,
+    tombstones::RoundIo,
 };
 
 /// The purpose of a disk operation.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Ticket {
+pub(crate) enum PendingIo {
     Registry(Write),
     LearntFence,
     LearntValue,
@@ -27,7 +27,7 @@ pub(crate) enum Ticket {
     Nonces,
     Job(Owner),
     Forgot(u16),
-    Round(RoundTicket),
+    Round(RoundIo),
     Release,
     /// With the administrator's request that waits for it.
     Losses(Option<u64>),
@@ -52,7 +52,7 @@ pub(crate) enum Asked {
 /// The effects of the present event, and the questions and disk operations that are still open.
 pub(crate) struct Outbox {
     effects: Effects,
-    tickets: BTreeMap<u64, Ticket>,
+    pending_io: BTreeMap<u64, PendingIo>,
     asked: BTreeMap<u64, (NodeId, Asked)>,
     next_number: u64,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Numbers begin at random, so that an answer to a question of an earlier boot matches no question of this one.
     pub(crate) fn new(random: u64) -> Self {
-        Self { effects: Effects::new(), tickets: BTreeMap::new(), asked: BTreeMap::new(), next_number: random >> 1 }
+        Self { effects: Effects::new(), pending_io: BTreeMap::new(), asked: BTreeMap::new(), next_number: random >> 1 }
     }
 
     pub(crate) fn push(&mut self, effect: Effect) {
@@ -77,14 +77,14 @@ impl Outbox {
         self.asked.values().any(|asked| *asked == (to, what))
     }
 
-    pub(crate) fn store(&mut self, owner: Ticket, what: StoreAsk) {
+    pub(crate) fn store(&mut self, owner: PendingIo, what: StoreAsk) {
         self.next_number += 1;
-        self.tickets.insert(self.next_number, owner);
-        self.effects.push(Effect::Store { ticket: self.next_number, what });
+        self.pending_io.insert(self.next_number, owner);
+        self.effects.push(Effect::Store { io_id: self.next_number, what });
     }
 
     pub(crate) fn is_sealing(&self) -> bool {
-        self.tickets.values().any(|ticket| matches!(ticket, Ticket::Sealed(..)))
+        self.pending_io.values().any(|pending| matches!(pending, PendingIo::Sealed(..)))
     }
 
     /// Closes a question. Returns the node that was asked, and the purpose.
@@ -93,8 +93,8 @@ impl Outbox {
     }
 
     /// Closes a disk operation. Returns its purpose.
-    pub(crate) fn stored(&mut self, ticket: u64) -> Option<Ticket> {
-        self.tickets.remove(&ticket)
+    pub(crate) fn stored(&mut self, io_id: u64) -> Option<PendingIo> {
+        self.pending_io.remove(&io_id)
     }
 
     /// Hands the collected effects to the driver.

@@ -77,7 +77,7 @@ pub struct Difference {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeafRead {
     /// Comes back with the page.
-    pub ticket: u32,
+    pub io_id: u32,
     /// Which leaf.
     pub leaf: u32,
     /// Only keys greater than this.

@@ -112,7 +112,7 @@ pub struct Initiator {
     epoch: u64,
     shape: Shape,
     settings: Settings,
-    tickets: u32,
+    io_ids: u32,
     /// Nodes still to be compared. The last element is the first in the order of leaves.
     pending: Vec<Node>,
     cursor: Cursor,
@@ -130,7 +130,7 @@ impl Initiator {
             epoch,
             shape,
             settings: settings.clamped(),
-            tickets: 0,
+            io_ids: 0,
             pending: vec![Node { level: 0, index: 0 }],
             cursor: from,
             state: State::New,
@@ -200,10 +200,10 @@ impl Initiator {
     }
 
     /// The answer to [`Effect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty page is an
-    /// end, too. A page with another ticket is ignored.
-    pub fn on_leaf_page(&mut self, ticket: u32, mut entries: Vec<Entry>, end: bool, now: u64, effects: &mut Effects) {
+    /// end, too. A page with another I/O id is ignored.
+    pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, now: u64, effects: &mut Effects) {
         match std::mem::replace(&mut self.state, State::Finished) {
-            State::Reading { read, mut pages } if read.ticket == ticket => {
+            State::Reading { read, mut pages } if read.io_id == io_id => {
                 let end = read.fit(&mut entries, end);
                 pages.push(LeafPage { leaf: read.leaf, after: read.after, entries, end });
                 self.read_or_send(pages, now, effects);
@@ -213,8 +213,8 @@ impl Initiator {
     }
 
     /// The leaf could not be read. The exchange ends. The driver decides whether to try again.
-    pub fn on_leaf_failed(&mut self, ticket: u32, effects: &mut Effects) {
-        if matches!(&self.state, State::Reading { read, .. } if read.ticket == ticket) {
+    pub fn on_leaf_failed(&mut self, io_id: u32, effects: &mut Effects) {
+        if matches!(&self.state, State::Reading { read, .. } if read.io_id == io_id) {
             self.finish(Ending::Failed, effects);
         }
     }
@@ -281,8 +281,8 @@ impl Initiator {
             return;
         };
         let after = if leaf == self.cursor.leaf { self.cursor.after.clone() } else { None };
-        self.tickets = self.tickets.wrapping_add(1);
-        let read = LeafRead { ticket: self.tickets, leaf, after, entries_max, bytes_max };
+        self.io_ids = self.io_ids.wrapping_add(1);
+        let read = LeafRead { io_id: self.io_ids, leaf, after, entries_max, bytes_max };
         effects.push(Effect::ReadLeaf(read.clone()));
         self.state = State::Reading { read, pages };
     }

@@ -46,14 +46,14 @@ struct Job {
 #[derive(Debug)]
 pub struct Responder {
     settings: Settings,
-    tickets: u32,
+    io_ids: u32,
     job: Option<(LeafRead, Job)>,
 }
 
 impl Responder {
     /// A responder that waits for a request.
     pub fn new(settings: Settings) -> Responder {
-        Responder { settings: settings.clamped(), tickets: 0, job: None }
+        Responder { settings: settings.clamped(), io_ids: 0, job: None }
     }
 
     /// Whether no request is being worked on.
@@ -103,9 +103,9 @@ impl Responder {
     }
 
     /// The answer to [`ResponderEffect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty page
-    /// is an end, too. A page with another ticket is ignored.
-    pub fn on_leaf_page(&mut self, ticket: u32, mut entries: Vec<Entry>, end: bool, effects: &mut ResponderEffects) {
-        let Some((read, mut job)) = self.job.take_if(|(read, _)| read.ticket == ticket) else { return };
+    /// is an end, too. A page with another I/O id is ignored.
+    pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, effects: &mut ResponderEffects) {
+        let Some((read, mut job)) = self.job.take_if(|(read, _)| read.io_id == io_id) else { return };
         let end = read.fit(&mut entries, end);
         match job.compare(entries, end) {
             Step::ReadOn => self.read(job, effects),
@@ -118,8 +118,8 @@ impl Responder {
     }
 
     /// The leaf could not be read. The peer is told. `epoch` is this node's.
-    pub fn on_leaf_failed(&mut self, ticket: u32, epoch: u64, effects: &mut ResponderEffects) {
-        if let Some((_, job)) = self.job.take_if(|(read, _)| read.ticket == ticket) {
+    pub fn on_leaf_failed(&mut self, io_id: u32, epoch: u64, effects: &mut ResponderEffects) {
+        if let Some((_, job)) = self.job.take_if(|(read, _)| read.io_id == io_id) {
             Responder::refuse(job.call, epoch, Reason::Failed, effects);
         }
     }
@@ -147,11 +147,11 @@ impl Responder {
     }
 
     fn read(&mut self, job: Job, effects: &mut ResponderEffects) {
-        self.tickets = self.tickets.wrapping_add(1);
+        self.io_ids = self.io_ids.wrapping_add(1);
         // If the range ends within the leaf, one key more than expected shows that the range is over.
         let expected = if job.page.end { usize::MAX } else { job.page.entries.len() - job.compared + 1 };
         let read = LeafRead {
-            ticket: self.tickets,
+            io_id: self.io_ids,
             leaf: job.page.leaf,
             after: job.own.clone(),
             entries_max: self.settings.entries_max.min(expected),

@@ -31,7 +31,7 @@ pub enum Effect {
     /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
     Submit {
         /// The operation's number.
-        ticket: u64,
+        io_id: u64,
         /// The partition.
         partition: u16,
         /// The operation.
@@ -40,7 +40,7 @@ pub enum Effect {
     /// Read the store. Report the result with [`on_stored`](crate::Tables::on_stored).
     Read {
         /// The read's number.
-        ticket: u64,
+        io_id: u64,
         /// The partition.
         partition: u16,
         /// The question.

@@ -174,7 +174,7 @@ pub(crate) struct Call {
     bytes: usize,
 }
 
-pub(crate) struct Ticket {
+pub(crate) struct PendingIo {
     pub partition: u16,
     pub waiter: Waiter,
     /// For an operation: when it was submitted. `None` for a read.
@@ -208,7 +208,7 @@ pub(crate) struct Node {
     pub copies: CopyQueue,
     pub receipts: Receipts,
     pub calls: BTreeMap<u64, Call>,
-    pub tickets: BTreeMap<u64, Ticket>,
+    pub pending_io: BTreeMap<u64, PendingIo>,
     /// The results for this node's coordinator.
     pub served: VecDeque<(u64, Served)>,
     pub effects: VecDeque<Effect>,
@@ -218,7 +218,7 @@ pub(crate) struct Node {
 impl Node {
     pub fn new(settings: Settings, now: u64) -> Node {
         let (fitness, verified, sealing, stalled, peers, copies) = Default::default();
-        let (calls, tickets, served, effects, counter) = Default::default();
+        let (calls, pending_io, served, effects, counter) = Default::default();
         Node {
             settings,
             now,
@@ -238,7 +238,7 @@ impl Node {
             copies,
             receipts: Receipts::new(settings.receipt_bytes),
             calls,
-            tickets,
+            pending_io,
             served,
             effects,
             counter,
@@ -300,7 +300,7 @@ impl Node {
     }
 
     fn store_wait_us(&self) -> u64 {
-        let oldest = self.tickets.values().find_map(|ticket| ticket.submitted);
+        let oldest = self.pending_io.values().find_map(|pending| pending.submitted);
         oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
     }
 
@@ -343,26 +343,26 @@ impl Node {
     }
 
     pub fn submit(&mut self, partition: u16, op: TableOp, waiter: Waiter) {
-        let ticket = self.open_ticket(Ticket { partition, waiter, submitted: Some(self.now) });
-        self.effects.push_back(Effect::Submit { ticket, partition, op });
+        let io_id = self.begin_io(PendingIo { partition, waiter, submitted: Some(self.now) });
+        self.effects.push_back(Effect::Submit { io_id, partition, op });
     }
 
     pub fn read(&mut self, partition: u16, read: TableRead, waiter: Waiter) {
-        let ticket = self.open_ticket(Ticket { partition, waiter, submitted: None });
-        self.effects.push_back(Effect::Read { ticket, partition, read });
+        let io_id = self.begin_io(PendingIo { partition, waiter, submitted: None });
+        self.effects.push_back(Effect::Read { io_id, partition, read });
     }
 
-    fn open_ticket(&mut self, ticket: Ticket) -> u64 {
-        self.copies.running += usize::from(matches!(ticket.waiter, Waiter::CatchUp { .. }));
+    fn begin_io(&mut self, pending: PendingIo) -> u64 {
+        self.copies.running += usize::from(matches!(pending.waiter, Waiter::CatchUp { .. }));
         let number = self.fresh();
-        self.tickets.insert(number, ticket);
+        self.pending_io.insert(number, pending);
         number
     }
 
-    pub fn close_ticket(&mut self, ticket: u64) -> Option<Ticket> {
-        let ticket = self.tickets.remove(&ticket)?;
-        self.copies.running -= usize::from(matches!(ticket.waiter, Waiter::CatchUp { .. }));
-        Some(ticket)
+    pub fn end_io(&mut self, io_id: u64) -> Option<PendingIo> {
+        let pending = self.pending_io.remove(&io_id)?;
+        self.copies.running -= usize::from(matches!(pending.waiter, Waiter::CatchUp { .. }));
+        Some(pending)
     }
 
     pub fn observe(&mut self, partition: u16, event: Event) {

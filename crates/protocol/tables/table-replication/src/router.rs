@@ -20,7 +20,7 @@ use crate::{
     coordinator::Coordinator,
     emptiness::Searches,
     message::{Answer, Health, Question, Served},
-    node::{Asked, Call, Node, Origin, Ticket, Waiter},
+    node::{Asked, Call, Node, Origin, PendingIo, Waiter},
     peers::SILENCE_US,
     replica::Replica,
     replica_group::ReplicaGroup,
@@ -331,10 +331,10 @@ impl Tables {
     }
 
     /// The operating system has an [`Effect::Submit`]. The calls must come in the order of the operations.
-    pub fn on_applied(&mut self, ticket: u64, outcome: &TableOutcome, now: u64) {
+    pub fn on_applied(&mut self, io_id: u64, outcome: &TableOutcome, now: u64) {
         self.set_time(now);
-        if let Some(Ticket { partition, waiter: Waiter::Write { ballot, unapplied }, .. }) =
-            self.node.tickets.get_mut(&ticket)
+        if let Some(PendingIo { partition, waiter: Waiter::Write { ballot, unapplied }, .. }) =
+            self.node.pending_io.get_mut(&io_id)
             && let (Some(replica), Some(write)) = (self.replicas.get_mut(partition), unapplied.take())
         {
             replica.on_written(*ballot, write, outcome, &mut self.node);
@@ -344,20 +344,20 @@ impl Tables {
     /// An [`Effect::Submit`] or an [`Effect::Read`] is over.
     pub fn on_stored(&mut self, number: u64, result: Result<TableOutcome, StoreError>, now: u64) {
         self.set_time(now);
-        let Some(ticket) = self.node.close_ticket(number) else { return };
+        let Some(pending) = self.node.end_io(number) else { return };
         let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
-        match ticket.waiter {
+        match pending.waiter {
             Waiter::Scrub => self.scrubber.on_page(detail),
             Waiter::Emptiness { run, origin } => return self.tell_emptiness(run, origin, detail),
             _ => {}
         }
-        let Some(replica) = self.replicas.get_mut(&ticket.partition) else { return };
-        if let (Ok(outcome), Some(_)) = (&result, ticket.submitted) {
+        let Some(replica) = self.replicas.get_mut(&pending.partition) else { return };
+        if let (Ok(outcome), Some(_)) = (&result, pending.submitted) {
             replica.on_durable(number, outcome.state);
         }
-        let has_tidied = matches!(ticket.waiter, Waiter::Tidy)
+        let has_tidied = matches!(pending.waiter, Waiter::Tidy)
             && result.as_ref().is_ok_and(|outcome| matches!(outcome.detail, Detail::Done | Detail::Forgot { .. }));
-        replica.on_stored(ticket.waiter, result, &mut self.node);
+        replica.on_stored(pending.waiter, result, &mut self.node);
         replica.assert_invariants(&self.node);
         if has_tidied && self.tidying.has_room() {
             self.tidying.charge(TIDY_BYTES);

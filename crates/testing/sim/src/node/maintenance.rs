@@ -267,7 +267,7 @@ impl Node {
                         kernel.send_reply(place, reply);
                     }
                 }
-                Effect::Store { ticket, what } => self.maintenance_stores(ticket, what, kernel),
+                Effect::Store { io_id, what } => self.maintenance_stores(io_id, what, kernel),
                 Effect::Adopt { version, ring_config } => self.adopt(version, ring_config, kernel),
                 Effect::Complete(complete) => {
                     if complete.iter().zip(&*self.complete).any(|(now, before)| *now && !*before) {

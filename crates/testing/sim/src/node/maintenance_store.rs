@@ -16,19 +16,19 @@ use crate::{
 
 impl Node {
     /// Lets the store do it. Maintenance gets the result.
-    pub(super) fn maintenance_stores(&mut self, ticket: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
+    pub(super) fn maintenance_stores(&mut self, io_id: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
         self.tell_of(&mut ask, kernel);
         let (_, tombstones, _) = self.store.load();
         let may_be_spent = tombstones > 0 || self.shape.plan.typed;
         let (task, asked) = match Task::begin(ask, may_be_spent, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
-            Err(done) => return self.maintenance_stored(ticket, done, kernel),
+            Err(done) => return self.maintenance_stored(io_id, done, kernel),
         };
-        self.maintenance.tasks.insert(ticket, task);
+        self.maintenance.tasks.insert(io_id, task);
         for asked in asked {
             match asked {
-                Asked::Op(op) => self.submit(op, Done::Maintenance { ticket }, kernel),
-                Asked::Read(read) => self.read(&read, Done::Maintenance { ticket }, kernel),
+                Asked::Op(op) => self.submit(op, Done::Maintenance { io_id }, kernel),
+                Asked::Read(read) => self.read(&read, Done::Maintenance { io_id }, kernel),
             }
         }
     }
@@ -92,14 +92,14 @@ impl Node {
     /// The store has finished one of the operations.
     pub(super) fn maintenance_engine_done(
         &mut self,
-        ticket: u64,
+        io_id: u64,
         result: Result<Outcome, StoreError>,
         kernel: &mut Kernel,
     ) {
-        let Some(task) = self.maintenance.tasks.get_mut(&ticket) else { return };
+        let Some(task) = self.maintenance.tasks.get_mut(&io_id) else { return };
         let failed = result.as_ref().err().map(ToString::to_string);
         let Some(done) = task.done(result) else { return };
-        self.maintenance.tasks.remove(&ticket);
+        self.maintenance.tasks.remove(&io_id);
         match (&done, failed) {
             (StoreDone::Failed, Some(error)) => {
                 cover!("maintenance.store_failed");
@@ -117,10 +117,10 @@ impl Node {
             }
             _ => {}
         }
-        self.maintenance_stored(ticket, done, kernel);
+        self.maintenance_stored(io_id, done, kernel);
     }
 
-    pub(super) fn maintenance_stored(&mut self, ticket: u64, done: StoreDone, kernel: &mut Kernel) {
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
+    pub(super) fn maintenance_stored(&mut self, io_id: u64, done: StoreDone, kernel: &mut Kernel) {
+        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(io_id, done, at, effects));
     }
 }

@@ -84,9 +84,9 @@ pub enum Done {
     /// Nothing waits for it.
     Nobody,
     /// Maintenance asked for it.
-    Maintenance { ticket: u64 },
+    Maintenance { io_id: u64 },
     /// The tables asked for it.
-    Table { ticket: u64 },
+    Table { io_id: u64 },
 }
 
 /// The identity on a disk: the node, the incarnation, and the boot number.
@@ -265,7 +265,7 @@ impl Node {
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
             NodeEvent::TableTick => self.tables_time(kernel),
-            NodeEvent::TableRead { ticket, read } => self.tables_read(ticket, &read, kernel),
+            NodeEvent::TableRead { io_id, read } => self.tables_read(io_id, &read, kernel),
             NodeEvent::ApiPoll(owner) => self.poll_api(owner, kernel),
             NodeEvent::ApiTimer(number) => self.api_timer(number, kernel),
             NodeEvent::ApiWork => self.api_work(kernel),
@@ -346,8 +346,8 @@ impl Node {
         for one in news {
             match one {
                 StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
-                StoreNews::TableApplied { ticket, outcome } => {
-                    self.drive_tables(kernel, |tables, now| tables.on_applied(ticket, &outcome, now));
+                StoreNews::TableApplied { io_id, outcome } => {
+                    self.drive_tables(kernel, |tables, now| tables.on_applied(io_id, &outcome, now));
                 }
                 StoreNews::Done { done, result } => self.done(done, result, kernel),
             }
@@ -357,9 +357,9 @@ impl Node {
     fn done(&mut self, done: Done, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
         match done {
             Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
-            Done::Table { ticket } => self.tables_stored(ticket, result, kernel),
+            Done::Table { io_id } => self.tables_stored(io_id, result, kernel),
             Done::Nobody => {}
-            Done::Maintenance { ticket } => self.maintenance_engine_done(ticket, result, kernel),
+            Done::Maintenance { io_id } => self.maintenance_engine_done(io_id, result, kernel),
         }
     }
 

@@ -56,7 +56,7 @@ pub enum StoreNews {
     },
     /// The operating system has a client's write to a table.
     TableApplied {
-        ticket: u64,
+        io_id: u64,
         outcome: Box<TableOutcome>,
     },
     Done {
@@ -223,10 +223,10 @@ impl Store {
         if let (Ok(Outcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
             news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
         }
-        if let (Ok(Outcome::Table(outcome)), Done::Table { ticket }) = (&result, &done)
+        if let (Ok(Outcome::Table(outcome)), Done::Table { io_id }) = (&result, &done)
             && !matches!(outcome.detail, Detail::Done)
         {
-            news.push(StoreNews::TableApplied { ticket: *ticket, outcome: outcome.clone() });
+            news.push(StoreNews::TableApplied { io_id: *io_id, outcome: outcome.clone() });
         }
         match result {
             Ok(outcome) if sync => self.unsynced.push((done, outcome)),

@@ -98,7 +98,7 @@ pub enum NodeEvent {
     /// Check the tables.
     TableTick,
     /// The store begins a read for the tables.
-    TableRead { ticket: u64, read: Box<Read> },
+    TableRead { io_id: u64, read: Box<Read> },
     /// A future of the DynamoDB API was woken.
     ApiPoll(Owner),
     /// The pause of the background tasks is over.

@@ -7,7 +7,7 @@ use crate::question::{Ask, Question};
 
 #[derive(Debug)]
 pub(super) struct Asker {
-    /// Names the partition and the comparison. Its step is the last ticket.
+    /// Names the partition and the comparison. Its step is the last I/O id.
     call: Call,
     pub(super) epoch: u64,
     pub(super) settings: ComparisonSettings,
@@ -25,14 +25,14 @@ impl Asker {
     }
 
     /// A new number for each thing that is asked for. It tells late or repeated answers from those that are awaited.
-    pub(super) fn ticket(&mut self) -> u32 {
+    pub(super) fn io_id(&mut self) -> u32 {
         self.call.step = self.call.step.wrapping_add(1);
         self.call.step
     }
 
-    /// Asks under a new ticket.
+    /// Asks under a new I/O id.
     pub(super) fn ask(&mut self, ask: Ask, effects: &mut ComparisonEffects) -> u32 {
-        let step = self.ticket();
+        let step = self.io_id();
         let call = Call { step, ..self.call };
         self.send(Question { call, epoch: self.epoch, ask }, effects);
         step

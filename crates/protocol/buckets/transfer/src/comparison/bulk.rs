@@ -13,14 +13,14 @@ use crate::question::{Ask, Page, Record, fitting};
 
 #[derive(Debug)]
 struct Asked {
-    ticket: u32,
+    io_id: u32,
     reserved: u32,
     due: u64,
 }
 
 #[derive(Debug)]
 struct Merging {
-    ticket: u32,
+    io_id: u32,
     keys: u32,
     bytes: u64,
     up_to: Option<Key>,
@@ -64,20 +64,20 @@ impl Bulk {
             return false;
         }
         let Some(reserved) = asker.reserve() else { return true };
-        let ticket = asker.ask(Ask::Page { after: self.after.clone(), bytes_max: reserved }, effects);
-        self.asked = Some(Asked { ticket, reserved, due: asker.due(now) });
+        let io_id = asker.ask(Ask::Page { after: self.after.clone(), bytes_max: reserved }, effects);
+        self.asked = Some(Asked { io_id, reserved, due: asker.due(now) });
         false
     }
 
     /// The page that was asked for. Returns whether it had anything.
     pub(super) fn on_page(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         page: Page,
         asker: &mut Asker,
         effects: &mut ComparisonEffects,
     ) -> Result<bool, PeerError> {
-        let Some(Asked { reserved, .. }) = self.asked.take_if(|asked| asked.ticket == ticket) else { return Ok(false) };
+        let Some(Asked { reserved, .. }) = self.asked.take_if(|asked| asked.io_id == io_id) else { return Ok(false) };
         let Page { records, damaged, go_on } = page;
         if fitting(records.iter().map(Record::bytes), reserved) < records.len() {
             return Err(PeerError::TooMuch);
@@ -90,20 +90,20 @@ impl Bulk {
         self.after.clone_from(&go_on);
         let found = damaged > 0 || !records.is_empty();
         let done = records.is_empty();
-        let ticket = asker.ticket();
-        self.merging.push_back(Merging { ticket, keys: records.len() as u32, bytes, up_to: go_on, done });
+        let io_id = asker.io_id();
+        self.merging.push_back(Merging { io_id, keys: records.len() as u32, bytes, up_to: go_on, done });
         if done {
             self.take_merged();
         } else {
-            effects.push(ComparisonEffect::Merge { ticket, records });
+            effects.push(ComparisonEffect::Merge { io_id, records });
         }
         Ok(found)
     }
 
     /// A page was merged, except for `refused` of its records.
-    pub(super) fn on_merged(&mut self, ticket: u32, refused: u32, asker: &mut Asker) {
-        let of_ticket = |merging: &&mut Merging| merging.ticket == ticket && !merging.done;
-        let Some(merging) = self.merging.iter_mut().find(of_ticket) else { return };
+    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, asker: &mut Asker) {
+        let of_io_id = |merging: &&mut Merging| merging.io_id == io_id && !merging.done;
+        let Some(merging) = self.merging.iter_mut().find(of_io_id) else { return };
         merging.done = true;
         self.lost += u64::from(refused);
         asker.moved.fetched += u64::from(merging.keys.saturating_sub(refused));

@@ -49,7 +49,7 @@ enum Stage {
 
 #[derive(Debug)]
 struct Unit {
-    ticket: u32,
+    io_id: u32,
     stage: Stage,
     items: Vec<Item>,
 }
@@ -101,13 +101,13 @@ impl Moves {
             let count = self.queue.len().min(asker.settings.fetch_keys);
             let items: Vec<Item> = self.queue.drain(..count).collect();
             let keys: Vec<Key> = items.iter().filter(|item| item.want).map(|item| item.key.clone()).collect();
-            self.units.push(Unit { ticket: 0, stage: Stage::ToPush, items });
+            self.units.push(Unit { io_id: 0, stage: Stage::ToPush, items });
             let at = self.units.len() - 1;
             if keys.is_empty() {
                 self.read(at, reserved, asker, effects);
             } else {
                 let unit = &mut self.units[at];
-                unit.ticket = asker.ask(Ask::Fetch { keys, bytes_max: reserved }, effects);
+                unit.io_id = asker.ask(Ask::Fetch { keys, bytes_max: reserved }, effects);
                 unit.stage = Stage::Fetching { reserved, due: asker.due(now) };
             }
         }
@@ -116,21 +116,21 @@ impl Moves {
 
     fn read(&mut self, at: usize, reserved: u32, asker: &mut Asker, effects: &mut ComparisonEffects) {
         let unit = &mut self.units[at];
-        unit.ticket = asker.ticket();
+        unit.io_id = asker.io_id();
         unit.stage = Stage::Reading { reserved };
         let keys = unit.items.iter().map(|item| item.key.clone()).collect();
-        effects.push(ComparisonEffect::ReadRecords { ticket: unit.ticket, keys, bytes_max: reserved });
+        effects.push(ComparisonEffect::ReadRecords { io_id: unit.io_id, keys, bytes_max: reserved });
     }
 
     /// The peer's states of the first of the keys that a unit wants.
     pub(super) fn on_fetched(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         states: Vec<Stored>,
         asker: &mut Asker,
         effects: &mut ComparisonEffects,
     ) -> Result<(), PeerError> {
-        let Some(at) = self.position(ticket, |stage| matches!(stage, Stage::Fetching { .. })) else { return Ok(()) };
+        let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Fetching { .. })) else { return Ok(()) };
         let mut unit = self.units.swap_remove(at);
         let Stage::Fetching { reserved, .. } = unit.stage else { unreachable!("just seen") };
         let wanted: Vec<usize> = (0..unit.items.len()).filter(|&at| unit.items[at].want).collect();
@@ -168,15 +168,15 @@ impl Moves {
         }
         let bytes = records.iter().map(Record::bytes).sum();
         unit.stage = Stage::Merging { keys: records.len() as u32, bytes };
-        unit.ticket = asker.ticket();
-        effects.push(ComparisonEffect::Merge { ticket: unit.ticket, records });
+        unit.io_id = asker.io_id();
+        effects.push(ComparisonEffect::Merge { io_id: unit.io_id, records });
         self.units.push(unit);
         Ok(())
     }
 
     /// The records that a unit fetched were merged, except for `refused` of them.
-    pub(super) fn on_merged(&mut self, ticket: u32, refused: u32, asker: &mut Asker) {
-        let Some(at) = self.position(ticket, |stage| matches!(stage, Stage::Merging { .. })) else { return };
+    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, asker: &mut Asker) {
+        let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Merging { .. })) else { return };
         let unit = self.units.swap_remove(at);
         let Stage::Merging { keys, bytes } = unit.stage else { unreachable!("just seen") };
         self.lost += u64::from(refused);
@@ -197,13 +197,13 @@ impl Moves {
     /// This node's own states of the first of the keys that a unit offers.
     pub(super) fn on_records(
         &mut self,
-        ticket: u32,
+        io_id: u32,
         states: Vec<Stored>,
         asker: &mut Asker,
         now: u64,
         effects: &mut ComparisonEffects,
     ) {
-        let Some(at) = self.position(ticket, |stage| matches!(stage, Stage::Reading { .. })) else { return };
+        let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Reading { .. })) else { return };
         let mut unit = self.units.swap_remove(at);
         let Stage::Reading { reserved } = unit.stage else { unreachable!("just seen") };
         assert!(
@@ -229,14 +229,14 @@ impl Moves {
         asker.budget.settle(reserved, bytes);
         if !records.is_empty() {
             unit.stage = Stage::Pushing { keys: records.len() as u32, damaged, bytes, due: asker.due(now) };
-            unit.ticket = asker.ask(Ask::Push(records), effects);
+            unit.io_id = asker.ask(Ask::Push(records), effects);
             self.units.push(unit);
         }
     }
 
     /// The peer merged the records that a unit pushed, except for `refused` of them.
-    pub(super) fn on_pushed(&mut self, ticket: u32, refused: u32, asker: &mut Asker) -> Result<(), PeerError> {
-        let Some(at) = self.position(ticket, |stage| matches!(stage, Stage::Pushing { .. })) else { return Ok(()) };
+    pub(super) fn on_pushed(&mut self, io_id: u32, refused: u32, asker: &mut Asker) -> Result<(), PeerError> {
+        let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Pushing { .. })) else { return Ok(()) };
         let unit = self.units.swap_remove(at);
         let Stage::Pushing { keys, damaged, bytes, .. } = unit.stage else { unreachable!("just seen") };
         let taken = keys.checked_sub(refused).ok_or(PeerError::Contradiction)?;
@@ -247,8 +247,8 @@ impl Moves {
         Ok(())
     }
 
-    fn position(&self, ticket: u32, stage: impl Fn(&Stage) -> bool) -> Option<usize> {
-        self.units.iter().position(|unit| unit.ticket == ticket && stage(&unit.stage))
+    fn position(&self, io_id: u32, stage: impl Fn(&Stage) -> bool) -> Option<usize> {
+        self.units.iter().position(|unit| unit.io_id == io_id && stage(&unit.stage))
     }
 
     fn put_back(&mut self, later: Vec<Item>) {

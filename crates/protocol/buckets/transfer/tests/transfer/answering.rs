@@ -187,11 +187,11 @@ fn a_store_that_cannot_be_read_is_told_as_such() {
     for question in [fetch(), pages(), page()] {
         ask(&mut answering, 1, question, view(&store.tree));
     }
-    for ticket in 1..=3 {
+    for io_id in 1..=3 {
         let mut effects = AnsweringEffects::new();
-        answering.on_records(ticket, Err(StoreFailed), &mut effects);
-        answering.on_leaf(ticket, Err(StoreFailed), &mut effects);
-        answering.on_page(ticket, Err(StoreFailed), &mut effects);
+        answering.on_records(io_id, Err(StoreFailed), &mut effects);
+        answering.on_leaf(io_id, Err(StoreFailed), &mut effects);
+        answering.on_page(io_id, Err(StoreFailed), &mut effects);
         assert_eq!(reply(&effects).reply, Reply::Refused(Refused::Failed));
     }
     assert_eq!(answering.jobs(), 0);
@@ -292,15 +292,15 @@ proptest! {
                 match effect {
                     AnsweringEffect::Reply { .. } => replies += 1,
                     AnsweringEffect::ReadLeaf { read, .. } => {
-                        answering.on_leaf(read.ticket, Ok(store.leaf(&read)), &mut pending)
+                        answering.on_leaf(read.io_id, Ok(store.leaf(&read)), &mut pending)
                     }
-                    AnsweringEffect::ReadRecords { ticket, keys, .. } => {
-                        answering.on_records(ticket, Ok(store.records(&keys, false)), &mut pending);
+                    AnsweringEffect::ReadRecords { io_id, keys, .. } => {
+                        answering.on_records(io_id, Ok(store.records(&keys, false)), &mut pending);
                     }
-                    AnsweringEffect::ReadPage { ticket, after, .. } => {
-                        answering.on_page(ticket, Ok(store.page(after.as_ref(), false)), &mut pending);
+                    AnsweringEffect::ReadPage { io_id, after, .. } => {
+                        answering.on_page(io_id, Ok(store.page(after.as_ref(), false)), &mut pending);
                     }
-                    AnsweringEffect::Merge { ticket, .. } => answering.on_merged(ticket, Ok(()), &mut pending),
+                    AnsweringEffect::Merge { io_id, .. } => answering.on_merged(io_id, Ok(()), &mut pending),
                 }
             }
             prop_assert_eq!((replies, answering.jobs()), (usize::from(told.is_ok()), 0));

@@ -51,8 +51,8 @@ impl Asking {
             match effect {
                 ComparisonEffect::Ask(question) => self.questions.push(question),
                 ComparisonEffect::ReadLeaf(read) => self.leaf(&read),
-                ComparisonEffect::ReadRecords { ticket, keys, .. } => self.reads.push((ticket, keys)),
-                ComparisonEffect::Merge { ticket, records } => self.merges.push((ticket, records)),
+                ComparisonEffect::ReadRecords { io_id, keys, .. } => self.reads.push((io_id, keys)),
+                ComparisonEffect::Merge { io_id, records } => self.merges.push((io_id, records)),
                 ComparisonEffect::Hungry => self.hungry = true,
                 ComparisonEffect::Finished(outcome) => self.outcome = Some(outcome),
             }
@@ -62,7 +62,7 @@ impl Asking {
     fn leaf(&mut self, read: &LeafRead) {
         let of_leaf = self.store.states.iter().filter(|(key, _)| shape().leaf_of(hash(key)) == read.leaf);
         let entries = of_leaf.map(|(key, set)| Entry { key: key.clone(), digest: hash(set) }).collect();
-        self.told(|comparison, _, effects| comparison.on_leaf(read.ticket, Ok((entries, true)), 0, effects));
+        self.told(|comparison, _, effects| comparison.on_leaf(read.io_id, Ok((entries, true)), 0, effects));
     }
 
     /// Answers the oldest question.
@@ -73,14 +73,14 @@ impl Asking {
     }
 
     fn merged(&mut self, merged: Result<(), MergeRefusal>) {
-        let (ticket, records) = self.merges.remove(0);
+        let (io_id, records) = self.merges.remove(0);
         records.iter().for_each(|record| self.store.merge(&record.key, &record.set));
-        self.told(|comparison, store, effects| comparison.on_merged(ticket, merged, &store.tree, 0, effects));
+        self.told(|comparison, store, effects| comparison.on_merged(io_id, merged, &store.tree, 0, effects));
     }
 
     fn read(&mut self, states: Result<Vec<Stored>, StoreFailed>) {
-        let (ticket, _) = self.reads.remove(0);
-        self.told(|comparison, store, effects| comparison.on_records(ticket, states, &store.tree, 0, effects));
+        let (io_id, _) = self.reads.remove(0);
+        self.told(|comparison, store, effects| comparison.on_records(io_id, states, &store.tree, 0, effects));
     }
 
     /// The peer says that all keys of this node differ or are missing, in each leaf that has keys here.

@@ -9,7 +9,7 @@ use crate::{
     cluster::NodeView,
     consensus::registry::KNOWN_KEY,
     effect::StoreAsk,
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
 };
 
 /// How long a node may be fenced for a ring that it does not know before it asks the register, in microseconds.
@@ -123,7 +123,7 @@ impl Adoption {
         }
         let epoch = ring_config.ring().epoch();
         self.fenced_to = self.fenced_to.max(epoch);
-        out.store(Ticket::LearntFence, StoreAsk::Fence { partitions, epoch, floor });
+        out.store(PendingIo::LearntFence, StoreAsk::Fence { partitions, epoch, floor });
     }
 
     /// The write of the fence has ended.
@@ -155,7 +155,7 @@ impl Adoption {
     fn store_value(&self, out: &mut Outbox) {
         let Some(learning) = &self.learning else { return };
         let value = learning.value.encode().into();
-        out.store(Ticket::LearntValue, StoreAsk::Put { key: KNOWN_KEY, value });
+        out.store(PendingIo::LearntValue, StoreAsk::Put { key: KNOWN_KEY, value });
     }
 
     /// Looks for a ring that this node has fenced for and does not know. A node may crash between fencing and storing a

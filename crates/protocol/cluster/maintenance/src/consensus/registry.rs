@@ -100,7 +100,7 @@ pub enum RegistryEffect {
 /// A write of the registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Write {
-    /// The voter's state, with its ticket.
+    /// The voter's state, with its I/O id.
     State(u64),
     /// The first incarnations.
     Incarnations,
@@ -373,11 +373,11 @@ impl Registry {
     /// A write is durable, or has failed.
     pub fn on_kept(&mut self, write: Write, kept: bool, now: u64, effects: &mut Vec<RegistryEffect>) {
         match (write, kept) {
-            (Write::State(ticket), true) => {
-                self.pending_states = self.pending_states.split_off(&ticket);
-                self.durable = self.pending_states.remove(&ticket).or(self.durable.take());
+            (Write::State(io_id), true) => {
+                self.pending_states = self.pending_states.split_off(&io_id);
+                self.durable = self.pending_states.remove(&io_id).or(self.durable.take());
                 let mut out = Vec::new();
-                self.acceptor.on_persisted(ticket, &mut out);
+                self.acceptor.on_persisted(io_id, &mut out);
                 self.carry_out(out, now, effects);
             }
             (Write::State(_), false) => {
@@ -518,10 +518,10 @@ impl Registry {
     fn carry_out(&mut self, out: Vec<AcceptorEffect>, now: u64, effects: &mut Vec<RegistryEffect>) {
         for effect in out {
             match effect {
-                AcceptorEffect::Persist { ticket, state } => {
+                AcceptorEffect::Persist { io_id, state } => {
                     let value = state.encode().into();
-                    self.pending_states.insert(ticket, state);
-                    effects.push(RegistryEffect::Put { write: Write::State(ticket), key: STATE_KEY, value });
+                    self.pending_states.insert(io_id, state);
+                    effects.push(RegistryEffect::Put { write: Write::State(io_id), key: STATE_KEY, value });
                 }
                 AcceptorEffect::Reply { call, reply } => effects.push(RegistryEffect::Voted { call, reply }),
                 AcceptorEffect::Minted(ballot) => self.minted(ballot, now, effects),

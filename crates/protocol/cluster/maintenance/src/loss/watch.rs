@@ -22,7 +22,7 @@ use crate::{
     consensus::registry::Registry,
     effect::{ChangeError, Effect, StoreAsk},
     message::Question,
-    outbox::{Asked, Outbox, Ticket},
+    outbox::{Asked, Outbox, PendingIo},
     stale_disk::rollback::{Found, RollbackDetector},
 };
 
@@ -205,7 +205,7 @@ impl LossWatch {
         {
             self.forgotten = Some(forgotten);
             let epoch = node.ring_config.ring().epoch() + 1;
-            out.store(Ticket::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, floor: epoch });
+            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, floor: epoch });
         }
     }
 
@@ -474,7 +474,7 @@ impl LossWatch {
         self.unwritten = false;
         let mut value = vec![FORMAT];
         self.stored.put(&mut value);
-        out.store(Ticket::Losses(request), StoreAsk::Put { key: LOSSES_KEY, value: value.into() });
+        out.store(PendingIo::Losses(request), StoreAsk::Put { key: LOSSES_KEY, value: value.into() });
     }
 
     fn wall_ms(&self, now: u64) -> u64 {

@@ -11,7 +11,7 @@ use crate::{
     cluster::{NodeView, Peers},
     effect::{Effect, StoreAsk},
     input::Situation,
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
     repair::{
         fill::Fill,
         jobs::{Job, Why},
@@ -148,7 +148,7 @@ impl Completeness {
     fn store_flags(&self, node: &NodeView, out: &mut Outbox) {
         self.publish(node.verified, out);
         let value = encode_complete(node.incarnation, &self.complete);
-        out.store(Ticket::Complete, StoreAsk::Put { key: COMPLETE_KEY, value });
+        out.store(PendingIo::Complete, StoreAsk::Put { key: COMPLETE_KEY, value });
     }
 }
 

@@ -58,7 +58,7 @@ pub struct Job {
     pub why: Why,
 }
 
-/// The kind of a disk operation. Each kind has its own tickets.
+/// The kind of a disk operation. Each kind has its own I/O ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A leaf's keys.
@@ -74,7 +74,7 @@ pub enum Kind {
 /// The comparison to which a disk operation belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Owner {
-    /// A comparison that this node began, with that comparison's own ticket.
+    /// A comparison that this node began, with that comparison's own I/O id.
     Asking(u32, Kind, u32),
     /// A comparison that a peer began.
     Answering(Kind, u32),
@@ -298,35 +298,35 @@ impl Jobs {
         effects: &mut Vec<JobEffect>,
     ) {
         match owner {
-            Owner::Asking(id, kind, ticket) => self.step(id, effects, |running, out| {
+            Owner::Asking(id, kind, io_id) => self.step(id, effects, |running, out| {
                 let comparison = &mut running.comparison;
                 with_tree(trees, running.job.partition, |tree| match (kind, done.clone()) {
                     (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
-                        comparison.on_leaf(ticket, Ok((entries, end)), now, out);
+                        comparison.on_leaf(io_id, Ok((entries, end)), now, out);
                     }
-                    (Kind::Leaf, _) => comparison.on_leaf(ticket, Err(StoreFailed), now, out),
+                    (Kind::Leaf, _) => comparison.on_leaf(io_id, Err(StoreFailed), now, out),
                     (Kind::Records, StoreDone::Records(states)) => {
-                        comparison.on_records(ticket, Ok(states), tree, now, out);
+                        comparison.on_records(io_id, Ok(states), tree, now, out);
                     }
-                    (Kind::Records | Kind::Page, _) => comparison.on_records(ticket, Err(StoreFailed), tree, now, out),
-                    (Kind::Merge, StoreDone::Merged(merged)) => comparison.on_merged(ticket, merged, tree, now, out),
-                    (Kind::Merge, _) => comparison.on_merged(ticket, Err(MergeRefusal::Failed), tree, now, out),
+                    (Kind::Records | Kind::Page, _) => comparison.on_records(io_id, Err(StoreFailed), tree, now, out),
+                    (Kind::Merge, StoreDone::Merged(merged)) => comparison.on_merged(io_id, merged, tree, now, out),
+                    (Kind::Merge, _) => comparison.on_merged(io_id, Err(MergeRefusal::Failed), tree, now, out),
                 });
             }),
-            Owner::Answering(kind, ticket) => {
+            Owner::Answering(kind, io_id) => {
                 let mut out = AnsweringEffects::new();
                 let answering = &mut self.answering;
                 match (kind, done) {
                     (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
-                        answering.on_leaf(ticket, Ok((entries, end)), &mut out);
+                        answering.on_leaf(io_id, Ok((entries, end)), &mut out);
                     }
-                    (Kind::Leaf, _) => answering.on_leaf(ticket, Err(StoreFailed), &mut out),
-                    (Kind::Records, StoreDone::Records(states)) => answering.on_records(ticket, Ok(states), &mut out),
-                    (Kind::Records, _) => answering.on_records(ticket, Err(StoreFailed), &mut out),
-                    (Kind::Page, StoreDone::Page(page)) => answering.on_page(ticket, Ok(page), &mut out),
-                    (Kind::Page, _) => answering.on_page(ticket, Err(StoreFailed), &mut out),
-                    (Kind::Merge, StoreDone::Merged(merged)) => answering.on_merged(ticket, merged, &mut out),
-                    (Kind::Merge, _) => answering.on_merged(ticket, Err(MergeRefusal::Failed), &mut out),
+                    (Kind::Leaf, _) => answering.on_leaf(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Records, StoreDone::Records(states)) => answering.on_records(io_id, Ok(states), &mut out),
+                    (Kind::Records, _) => answering.on_records(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Page, StoreDone::Page(page)) => answering.on_page(io_id, Ok(page), &mut out),
+                    (Kind::Page, _) => answering.on_page(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Merge, StoreDone::Merged(merged)) => answering.on_merged(io_id, merged, &mut out),
+                    (Kind::Merge, _) => answering.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
                 }
                 answered(out, effects);
             }
@@ -376,18 +376,18 @@ impl Jobs {
             match effect {
                 ComparisonEffect::Ask(question) => effects.push(JobEffect::Ask { to: peer, job: id, question }),
                 ComparisonEffect::ReadLeaf(read) => {
-                    let owner = Owner::Asking(id, Kind::Leaf, read.ticket);
+                    let owner = Owner::Asking(id, Kind::Leaf, read.io_id);
                     effects.push(JobEffect::Store { owner, what: leaf(partition, read) });
                 }
-                ComparisonEffect::ReadRecords { ticket, keys, bytes_max } => {
+                ComparisonEffect::ReadRecords { io_id, keys, bytes_max } => {
                     let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                     let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
-                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Records, ticket), what });
+                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Records, io_id), what });
                 }
-                ComparisonEffect::Merge { ticket, records } => {
+                ComparisonEffect::Merge { io_id, records } => {
                     let epoch = running.epoch;
                     let what = StoreAsk::Merge { partition, epoch, records };
-                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Merge, ticket), what });
+                    effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Merge, io_id), what });
                 }
                 ComparisonEffect::Hungry => running.hungry = true,
                 ComparisonEffect::Finished(outcome) => {
@@ -410,21 +410,21 @@ fn answered(out: AnsweringEffects, effects: &mut Vec<JobEffect>) {
         effects.push(match effect {
             AnsweringEffect::Reply { call_id, answer, .. } => JobEffect::Answer { call: call_id, answer },
             AnsweringEffect::ReadLeaf { partition, read } => {
-                JobEffect::Store { owner: Owner::Answering(Kind::Leaf, read.ticket), what: leaf(partition, read) }
+                JobEffect::Store { owner: Owner::Answering(Kind::Leaf, read.io_id), what: leaf(partition, read) }
             }
-            AnsweringEffect::ReadRecords { ticket, partition, keys, bytes_max } => {
+            AnsweringEffect::ReadRecords { io_id, partition, keys, bytes_max } => {
                 let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
                 let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Answering(Kind::Records, ticket), what }
+                JobEffect::Store { owner: Owner::Answering(Kind::Records, io_id), what }
             }
-            AnsweringEffect::ReadPage { ticket, partition, after, bytes_max } => {
+            AnsweringEffect::ReadPage { io_id, partition, after, bytes_max } => {
                 let after = after.map(|key| Bytes::from(key.into_vec()));
                 let what = StoreAsk::Page { partition, after, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Answering(Kind::Page, ticket), what }
+                JobEffect::Store { owner: Owner::Answering(Kind::Page, io_id), what }
             }
-            AnsweringEffect::Merge { ticket, partition, epoch, records } => {
+            AnsweringEffect::Merge { io_id, partition, epoch, records } => {
                 let what = StoreAsk::Merge { partition, epoch, records };
-                JobEffect::Store { owner: Owner::Answering(Kind::Merge, ticket), what }
+                JobEffect::Store { owner: Owner::Answering(Kind::Merge, io_id), what }
             }
         });
     }

@@ -13,7 +13,7 @@ use crate::{
     deadlines,
     effect::{StoreAsk, StoreDone},
     input::Situation,
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
     repair::completeness::Completeness,
 };
 
@@ -76,7 +76,7 @@ impl Scrub {
         let first = u32::from(*self.first.get_or_insert(random));
         let partition = ((first + u32::from(self.done)) % node.ring_config.ring().partitions().get()) as u16;
         let after = self.after.clone();
-        out.store(Ticket::Scrubbed, StoreAsk::Scrub { partition, after, bytes_max: PAGE_BYTES });
+        out.store(PendingIo::Scrubbed, StoreAsk::Scrub { partition, after, bytes_max: PAGE_BYTES });
     }
 
     /// A page was read, or could not be read. Returns the keys of its damaged records.
@@ -130,6 +130,6 @@ impl Scrub {
         if replica {
             completeness.on_loss(node, partition, others, out);
         }
-        out.store(Ticket::Fenced, StoreAsk::Mend { key });
+        out.store(PendingIo::Fenced, StoreAsk::Mend { key });
     }
 }

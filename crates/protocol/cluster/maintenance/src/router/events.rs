@@ -13,10 +13,10 @@ use crate::{
     effect::{Effect, Effects, StoreDone},
     input::Situation,
     message::{Answer, Question},
-    outbox::{Asked, Ticket},
+    outbox::{Asked, PendingIo},
     repair::throttle::Incoming,
     router::Maintenance,
-    tombstones::{RoundTicket, listing, removal},
+    tombstones::{RoundIo, listing, removal},
     topology::release,
 };
 
@@ -197,38 +197,38 @@ impl Maintenance {
     }
 
     /// The store has done what [`Effect::Store`] asked for.
-    pub fn on_stored(&mut self, ticket: u64, done: StoreDone, at: &Situation<'_>, effects: &mut Effects) {
-        let Some(owner) = self.outbox.stored(ticket) else { return };
+    pub fn on_stored(&mut self, io_id: u64, done: StoreDone, at: &Situation<'_>, effects: &mut Effects) {
+        let Some(owner) = self.outbox.stored(io_id) else { return };
         let kept = done == StoreDone::Kept;
         match owner {
-            Ticket::Registry(write) => {
+            PendingIo::Registry(write) => {
                 let mut out = Vec::new();
                 self.registry.on_kept(write, kept, at.now, &mut out);
                 self.registered(out, at);
             }
-            Ticket::LearntFence => self.adoption.on_fenced(kept, at.now, &mut self.outbox),
-            Ticket::LearntValue => self.adopt(kept, at),
-            Ticket::Sealed(epoch, partitions) => {
+            PendingIo::LearntFence => self.adoption.on_fenced(kept, at.now, &mut self.outbox),
+            PendingIo::LearntValue => self.adopt(kept, at),
+            PendingIo::Sealed(epoch, partitions) => {
                 self.adoption.on_seal_written(kept, at.now);
                 if kept {
                     self.handover.on_sealed(&self.view(), epoch, partitions);
                 }
             }
             // After a failure this is stored again with its next change.
-            Ticket::Complete | Ticket::Fenced => {}
-            Ticket::Marks => self.rollback.marks_kept(kept, &mut self.outbox),
-            Ticket::Clear => self.quarantine.clear_kept(kept),
-            Ticket::Nonces => self.rollback.nonces_kept(kept),
-            Ticket::Losses(request) => self.losses.on_stored(request, kept, self.version(), &mut self.outbox),
-            Ticket::Job(owner) => {
+            PendingIo::Complete | PendingIo::Fenced => {}
+            PendingIo::Marks => self.rollback.marks_kept(kept, &mut self.outbox),
+            PendingIo::Clear => self.quarantine.clear_kept(kept),
+            PendingIo::Nonces => self.rollback.nonces_kept(kept),
+            PendingIo::Losses(request) => self.losses.on_stored(request, kept, self.version(), &mut self.outbox),
+            PendingIo::Job(owner) => {
                 let mut out = Vec::new();
                 self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
                 self.job_effects(out, at);
             }
-            Ticket::Forgot(partition) => self.surrendered.forgot(&self.view(), &self.handover, partition, done, at),
-            Ticket::Round(ticket) => self.round_stored(ticket, done, at),
-            Ticket::Release => self.propose_own(release::proposal(&self.view(), &self.surrendered, &done, at), at),
-            Ticket::Scrubbed => {
+            PendingIo::Forgot(partition) => self.surrendered.forgot(&self.view(), &self.handover, partition, done, at),
+            PendingIo::Round(pending) => self.round_stored(pending, done, at),
+            PendingIo::Release => self.propose_own(release::proposal(&self.view(), &self.surrendered, &done, at), at),
+            PendingIo::Scrubbed => {
                 for key in self.scrub.scrubbed(&self.view(), &mut self.slices, done, at) {
                     self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
                 }
@@ -238,21 +238,21 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    fn round_stored(&mut self, ticket: RoundTicket, done: StoreDone, at: &Situation<'_>) {
+    fn round_stored(&mut self, pending: RoundIo, done: StoreDone, at: &Situation<'_>) {
         let node = &self.view();
-        match ticket {
-            RoundTicket::Page(round) => {
+        match pending {
+            RoundIo::Page(round) => {
                 let page = listing::page(done, &mut self.slices);
                 if let Some(listing) = self.participant.listing_of(round) {
                     listing.listed(node, page, &mut self.outbox);
                 }
             }
-            RoundTicket::Held { call, version, partition, digests } => {
+            RoundIo::Held { call, version, partition, digests } => {
                 listing::held_here(node, call, (version, partition, digests), done, &mut self.outbox);
             }
-            RoundTicket::Promise(round) => self.participant.promised(node, &self.surrendered, round, done, at),
-            RoundTicket::Passed(round) => self.participant.passed(node, &self.surrendered, round, done, at),
-            RoundTicket::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
+            RoundIo::Promise(round) => self.participant.promised(node, &self.surrendered, round, done, at),
+            RoundIo::Passed(round) => self.participant.passed(node, &self.surrendered, round, done, at),
+            RoundIo::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
         }
     }
 

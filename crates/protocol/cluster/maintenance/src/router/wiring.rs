@@ -9,7 +9,7 @@ use crate::{
     effect::{ChangeError, Effect, StoreAsk},
     input::Situation,
     message::{Answer, Question},
-    outbox::{Asked, Ticket},
+    outbox::{Asked, PendingIo},
     repair::{
         jobs::{Job, JobEffect, Why},
         throttle::{self, Incoming, Pass},
@@ -121,7 +121,7 @@ impl Maintenance {
                     self.outbox.push(Effect::Answer { call, answer: Answer::Attested { incarnation } });
                 }
                 RegistryEffect::Put { write, key, value } => {
-                    self.outbox.store(Ticket::Registry(write), StoreAsk::Put { key, value });
+                    self.outbox.store(PendingIo::Registry(write), StoreAsk::Put { key, value });
                 }
                 RegistryEffect::QuorumRead { request, result } => {
                     self.outbox.push(Effect::QuorumRead { request, result })
@@ -269,7 +269,7 @@ impl Maintenance {
                     throttle::charge_answer(&mut self.slices, &self.handover, &answer, at.now);
                     self.outbox.push(Effect::Answer { call, answer: Answer::Compare(answer) });
                 }
-                JobEffect::Store { owner, what } => self.outbox.store(Ticket::Job(owner), what),
+                JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {
                     self.slices.give_back(job.why.class(), left);
                     self.job_ended(job, outcome, at);

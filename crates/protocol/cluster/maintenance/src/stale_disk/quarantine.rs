@@ -27,7 +27,7 @@ use crate::{
     effect::StoreAsk,
     input::Situation,
     message::Question,
-    outbox::{Asked, Outbox, Ticket},
+    outbox::{Asked, Outbox, PendingIo},
 };
 
 /// The key under which the store keeps which incarnation of the disk is cleared.
@@ -139,7 +139,7 @@ impl Quarantine {
         }
         if std::mem::take(&mut self.unwritten) {
             let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
-            out.store(Ticket::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
+            out.store(PendingIo::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
         }
         if self.suspect && !self.to_be_emptied {
             return self.ask_what_is_newest(node, peers, at, out);

@@ -28,7 +28,7 @@ use crate::{
     effect::{Effect, StoreAsk},
     input::Situation,
     message::{Answer, Question},
-    outbox::{Asked, Outbox, Ticket},
+    outbox::{Asked, Outbox, PendingIo},
     stale_disk::nonces::{NONCES_KEY, Nonces},
 };
 
@@ -344,7 +344,7 @@ impl RollbackDetector {
         if self.nonce_kept.is_none() {
             self.nonce_kept = Some(false);
             let value = self.nonces.encode();
-            out.store(Ticket::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
+            out.store(PendingIo::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
         }
         // Commits of marks don't count, or two idle nodes would keep each other writing.
         let hurries =
@@ -383,7 +383,7 @@ impl RollbackDetector {
     fn store_marks(&mut self, out: &mut Outbox) {
         self.unwritten = false;
         let value = encode_marks(&self.marks);
-        out.store(Ticket::Marks, StoreAsk::Put { key: STARTS_KEY, value });
+        out.store(PendingIo::Marks, StoreAsk::Put { key: STARTS_KEY, value });
     }
 }
 

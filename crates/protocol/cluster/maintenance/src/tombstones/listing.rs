@@ -12,8 +12,8 @@ use crate::{
     effect::{Effect, StoreAsk, StoreDone},
     input::Situation,
     message::{Answer, Question},
-    outbox::{Asked, Outbox, Ticket},
-    tombstones::{Item, Items, RoundReply, RoundTicket, retired},
+    outbox::{Asked, Outbox, PendingIo},
+    tombstones::{Item, Items, RoundIo, RoundReply, retired},
 };
 
 /// How many bytes of records are read at once. No question has more keys than such a page.
@@ -108,7 +108,7 @@ impl Listing {
         self.reading = true;
         let after = self.after.clone();
         let ask = StoreAsk::Spent { partition, after, retired, bytes_max: PAGE_BYTES };
-        out.store(Ticket::Round(RoundTicket::Page(self.round)), ask);
+        out.store(PendingIo::Round(RoundIo::Page(self.round)), ask);
     }
 
     /// A page was read. Asks the other replicas about its spent records.
@@ -176,8 +176,8 @@ pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: 
     }
     let keys = items.iter().map(|item| item.key.clone()).collect();
     let digests = items.iter().map(|item| item.digest).collect();
-    let ticket = Ticket::Round(RoundTicket::Held { call, version, partition, digests });
-    out.store(ticket, StoreAsk::Digests { partition, keys });
+    let pending = PendingIo::Round(RoundIo::Held { call, version, partition, digests });
+    out.store(pending, StoreAsk::Digests { partition, keys });
 }
 
 pub(crate) fn held_here(

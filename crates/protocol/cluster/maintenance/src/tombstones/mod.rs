@@ -30,7 +30,7 @@ pub(crate) use self::message::{decode_same, encode_same};
 
 /// The purpose of a disk operation.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum RoundTicket {
+pub(crate) enum RoundIo {
     /// A page of the owner's listing, for this round.
     Page(u64),
     /// A question of another replica: its call, the version, the partition and the digests.

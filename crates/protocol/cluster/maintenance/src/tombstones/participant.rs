@@ -8,8 +8,8 @@ use crate::{
     cluster::NodeView,
     effect::{StoreAsk, StoreDone},
     input::{Situation, with_tree},
-    outbox::{Outbox, Ticket},
-    tombstones::{RoundAsk, RoundReply, RoundTicket, Stage, listing::Listing, removal::Removal},
+    outbox::{Outbox, PendingIo},
+    tombstones::{RoundAsk, RoundIo, RoundReply, Stage, listing::Listing, removal::Removal},
     topology::surrendered::SurrenderedPartitions,
 };
 
@@ -132,7 +132,7 @@ impl Participant {
         match &part.promise {
             Promise::Not => {
                 part.promise = Promise::Asked;
-                out.store(Ticket::Round(RoundTicket::Promise(round)), StoreAsk::Hinted);
+                out.store(PendingIo::Round(RoundIo::Promise(round)), StoreAsk::Hinted);
             }
             Promise::Asked => {}
             Promise::Given { clear, .. } => (reply.done, reply.partitions) = (true, clear.clone()),
@@ -148,7 +148,7 @@ impl Participant {
             Passed::Not => {
                 part.passed = Passed::Asked;
                 // The floor is durable by now, and what was applied before it is counted.
-                out.store(Ticket::Round(RoundTicket::Passed(round)), StoreAsk::Hinted);
+                out.store(PendingIo::Round(RoundIo::Passed(round)), StoreAsk::Hinted);
             }
             Passed::Asked => {}
             Passed::Said(still) => (reply.done, reply.partitions) = (true, still.clone()),

@@ -9,8 +9,8 @@ use crate::{
     effect::{Effect, StoreAsk, StoreDone},
     input::Situation,
     message::{Answer, Question},
-    outbox::{Asked, Outbox, Ticket},
-    tombstones::{Figures, Item, Items, RoundTicket, retired},
+    outbox::{Asked, Outbox, PendingIo},
+    tombstones::{Figures, Item, Items, RoundIo, retired},
 };
 
 /// The pause between two passes over what is to be removed, in microseconds.
@@ -83,7 +83,7 @@ impl Removal {
             if replica == node.me {
                 let retired = retired(&node.ring_config);
                 let ask = StoreAsk::Collect { partition, items, retired };
-                out.store(Ticket::Round(RoundTicket::Removed(None)), ask);
+                out.store(PendingIo::Round(RoundIo::Removed(None)), ask);
             } else {
                 let items = Items { version, partition, items };
                 out.ask(replica, Asked::Collect, Question::Collect(items));
@@ -128,5 +128,5 @@ pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: 
         return out.push(Effect::Answer { call, answer: Answer::Unable });
     }
     let ask = StoreAsk::Collect { partition, items, retired: retired(&node.ring_config) };
-    out.store(Ticket::Round(RoundTicket::Removed(Some(call))), ask);
+    out.store(PendingIo::Round(RoundIo::Removed(Some(call))), ask);
 }

@@ -9,7 +9,7 @@ use crate::{
     TableReport,
     cluster::{NodeView, Peers},
     effect::StoreAsk,
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
     repair::{
         completeness::Completeness,
         fill::Fill,
@@ -112,7 +112,7 @@ impl Handover {
         let partitions: Vec<u16> = mine.filter(|partition| !self.sealed.contains(partition)).collect();
         if !partitions.is_empty() && !out.is_sealing() && disk_ready {
             let ask = StoreAsk::Fence { partitions: partitions.clone(), epoch: epoch + 1, floor: 0 };
-            out.store(Ticket::Sealed(epoch, partitions), ask);
+            out.store(PendingIo::Sealed(epoch, partitions), ask);
         }
     }
 

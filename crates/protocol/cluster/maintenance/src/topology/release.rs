@@ -7,7 +7,7 @@ use crate::{
     cluster::NodeView,
     effect::{StoreAsk, StoreDone},
     input::{Situation, with_tree},
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
     topology::surrendered::SurrenderedPartitions,
 };
 
@@ -31,7 +31,7 @@ impl Release {
     ) {
         if at.now >= self.next_release && may_be_released(node, surrendered, at) {
             self.next_release = at.now.saturating_add(RELEASE_US);
-            out.store(Ticket::Release, StoreAsk::Hinted);
+            out.store(PendingIo::Release, StoreAsk::Hinted);
         }
     }
 }

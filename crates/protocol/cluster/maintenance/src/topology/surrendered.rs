@@ -14,7 +14,7 @@ use crate::{
     cluster::{NodeView, Peers},
     effect::{StoreAsk, StoreDone},
     input::{Situation, with_tree},
-    outbox::{Outbox, Ticket},
+    outbox::{Outbox, PendingIo},
     repair::jobs::{Job, Why},
     topology::handover::Handover,
 };
@@ -185,9 +185,9 @@ impl SurrenderedPartitions {
         let fenced = std::mem::replace(&mut entry.fenced, epoch) == epoch;
 
         if !fenced {
-            out.store(Ticket::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, floor: 0 });
+            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, floor: 0 });
         }
-        out.store(Ticket::Forgot(partition), StoreAsk::Forget { partition, epoch, limit });
+        out.store(PendingIo::Forgot(partition), StoreAsk::Forget { partition, epoch, limit });
         Some(partition)
     }
 }

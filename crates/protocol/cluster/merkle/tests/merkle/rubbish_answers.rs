@@ -52,7 +52,7 @@ impl Asking {
                 Effect::Finished(ending) => self.ending = Some(ending),
                 Effect::ReadLeaf(read) => {
                     let (page, end) = self.store.page(&read);
-                    self.initiator.on_leaf_page(read.ticket, page, end, 0, &mut more);
+                    self.initiator.on_leaf_page(read.io_id, page, end, 0, &mut more);
                 }
                 Effect::Want(found) | Effect::Offer(found) => {
                     assert!(found.len() <= ENTRIES_MAX);
@@ -254,10 +254,10 @@ fn a_store_that_cannot_be_read_ends_it() {
     effects.clear();
     initiator.on_reply(Reply { call, answer: Answer::Nodes(vec![1]) }, &store.tree, 0, &mut effects).expect("honest");
     let Effect::ReadLeaf(read) = effects.remove(0) else { panic!("reads") };
-    initiator.on_leaf_failed(read.ticket + 1, &mut effects);
-    initiator.on_leaf_page(read.ticket + 1, vec![], true, 0, &mut effects);
+    initiator.on_leaf_failed(read.io_id + 1, &mut effects);
+    initiator.on_leaf_page(read.io_id + 1, vec![], true, 0, &mut effects);
     assert!(effects.is_empty());
-    initiator.on_leaf_failed(read.ticket, &mut effects);
+    initiator.on_leaf_failed(read.io_id, &mut effects);
     assert_eq!(effects.to_vec(), [Effect::Finished(Ending::Failed)]);
 }
 

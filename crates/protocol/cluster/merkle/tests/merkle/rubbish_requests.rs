@@ -100,7 +100,7 @@ fn pages_that_begin_within_their_leaves_are_answered_in_their_ranges() {
         while let Some(ResponderEffect::ReadLeaf(read)) = effects.first().cloned() {
             effects.clear();
             let (page, end) = store.page(&read);
-            responder.on_leaf_page(read.ticket, page, end, &mut effects);
+            responder.on_leaf_page(read.io_id, page, end, &mut effects);
         }
         let Some(ResponderEffect::Send(Reply { answer: Answer::Pages(diffs), .. })) = effects.pop() else {
             panic!("replies")
@@ -135,9 +135,9 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
     };
     let mut effects = ResponderEffects::new();
     let (entries, end) = store.page(&first);
-    responder.on_leaf_page(first.ticket, entries.clone(), end, &mut effects);
+    responder.on_leaf_page(first.io_id, entries.clone(), end, &mut effects);
     assert!(effects.is_empty());
-    responder.on_leaf_page(second.ticket, entries, end, &mut effects);
+    responder.on_leaf_page(second.io_id, entries, end, &mut effects);
     let [ResponderEffect::Send(reply)] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(reply.call.exchange, 4);
     effects.clear();
@@ -152,10 +152,10 @@ fn a_store_that_cannot_be_read_is_a_refusal() {
     let request = request(Ask::Pages(vec![page(0, &[], true)]));
     responder.on_request(request, 1, Some(&store.tree), &mut effects).expect("honest");
     let ResponderEffect::ReadLeaf(read) = effects.remove(0) else { panic!("reads") };
-    responder.on_leaf_failed(read.ticket + 1, 1, &mut effects);
-    responder.on_leaf_page(read.ticket + 1, vec![], true, &mut effects);
+    responder.on_leaf_failed(read.io_id + 1, 1, &mut effects);
+    responder.on_leaf_page(read.io_id + 1, vec![], true, &mut effects);
     assert!(effects.is_empty() && !responder.is_idle());
-    responder.on_leaf_failed(read.ticket, 1, &mut effects);
+    responder.on_leaf_failed(read.io_id, 1, &mut effects);
     let answer = Answer::Refused { epoch: 1, reason: Reason::Failed };
     assert_eq!(effects.to_vec(), [ResponderEffect::Send(Reply { call, answer })]);
 }
@@ -170,7 +170,7 @@ fn a_store_that_gives_keys_out_of_order_is_a_broken_invariant() {
     let ResponderEffect::ReadLeaf(read) = &effects[0] else { panic!("reads") };
     let (mut entries, end) = store.page(read);
     entries.reverse();
-    responder.on_leaf_page(read.ticket, entries, end, &mut ResponderEffects::new());
+    responder.on_leaf_page(read.io_id, entries, end, &mut ResponderEffects::new());
 }
 
 proptest! {
@@ -188,7 +188,7 @@ proptest! {
             let mut reads = 0;
             while let Some(ResponderEffect::ReadLeaf(read)) = effects.pop() {
                 let (page, end) = store.page(&read);
-                responder.on_leaf_page(read.ticket, page, end, &mut effects);
+                responder.on_leaf_page(read.io_id, page, end, &mut effects);
                 reads += 1;
             }
             prop_assert!(reads < 100 && responder.is_idle());

@@ -25,7 +25,7 @@ pub enum AcceptorEffect {
     /// in the order given. A state may be left out if a later one is written.
     Persist {
         /// The number of this write.
-        ticket: u64,
+        io_id: u64,
         /// The state to write.
         state: State,
     },
@@ -45,7 +45,7 @@ pub enum AcceptorEffect {
 pub struct Acceptor {
     state: State,
     /// The newest write that was asked for.
-    ticket: u64,
+    io_id: u64,
     /// The newest write that is done.
     persisted: u64,
     /// Answers that may be sent once a write is done, oldest first.
@@ -62,7 +62,7 @@ impl Acceptor {
     /// like that.
     pub fn new(me: Voter, state: Option<State>) -> Acceptor {
         let state = state.filter(|state| state.me == me).unwrap_or_else(|| State::new(me));
-        Acceptor { state, ticket: 0, persisted: 0, waiting: VecDeque::new() }
+        Acceptor { state, io_id: 0, persisted: 0, waiting: VecDeque::new() }
     }
 
     /// What the voter has promised and accepted, including what is still being written.
@@ -139,24 +139,24 @@ impl Acceptor {
 
     /// A write is on stable storage, and so are those before it. Do not call this after a failed write. Drop the voter
     /// instead, and make another one with what the disk holds.
-    pub fn on_persisted(&mut self, ticket: u64, effects: &mut Vec<AcceptorEffect>) {
-        self.persisted = self.persisted.max(ticket.min(self.ticket));
-        let ready = self.waiting.iter().take_while(|(ticket, _)| *ticket <= self.persisted).count();
+    pub fn on_persisted(&mut self, io_id: u64, effects: &mut Vec<AcceptorEffect>) {
+        self.persisted = self.persisted.max(io_id.min(self.io_id));
+        let ready = self.waiting.iter().take_while(|(io_id, _)| *io_id <= self.persisted).count();
         effects.extend(self.waiting.drain(..ready).map(|(_, effect)| effect));
     }
 
     fn persist(&mut self, effects: &mut Vec<AcceptorEffect>) {
-        self.ticket += 1;
-        effects.push(AcceptorEffect::Persist { ticket: self.ticket, state: self.state.clone() });
+        self.io_id += 1;
+        effects.push(AcceptorEffect::Persist { io_id: self.io_id, state: self.state.clone() });
     }
 
     /// Sends an effect when everything that it depends on is on disk. Refusals wait as well, because they name a
     /// promise.
     fn say(&mut self, effect: AcceptorEffect, effects: &mut Vec<AcceptorEffect>) {
-        if self.persisted == self.ticket {
+        if self.persisted == self.io_id {
             effects.push(effect);
         } else {
-            self.waiting.push_back((self.ticket, effect));
+            self.waiting.push_back((self.io_id, effect));
         }
     }
 }

@@ -21,9 +21,9 @@ fn ask(voter: &mut Acceptor, counter: u64, ask: Ask) -> Vec<AcceptorEffect> {
     effects
 }
 
-fn persisted(voter: &mut Acceptor, ticket: u64) -> Vec<AcceptorEffect> {
+fn persisted(voter: &mut Acceptor, io_id: u64) -> Vec<AcceptorEffect> {
     let mut effects = Vec::new();
-    voter.on_persisted(ticket, &mut effects);
+    voter.on_persisted(io_id, &mut effects);
     effects
 }
 
@@ -34,7 +34,7 @@ fn reply(counter: u64, answer: Answer) -> AcceptorEffect {
 /// The state that the voter wants on disk. It must not have answered yet.
 fn only_persist(effects: Vec<AcceptorEffect>) -> (u64, State) {
     match <[AcceptorEffect; 1]>::try_from(effects) {
-        Ok([AcceptorEffect::Persist { ticket, state }]) => (ticket, state),
+        Ok([AcceptorEffect::Persist { io_id, state }]) => (io_id, state),
         other => panic!("{other:?}"),
     }
 }
@@ -83,9 +83,9 @@ fn a_sent_reply_survives_a_crash() {
 #[test]
 fn an_accepted_attempt_is_promised_too() {
     let mut voter = Acceptor::new(ME, None);
-    let (ticket, state) = only_persist(ask(&mut voter, 4, Ask::Accept(value("a"))));
+    let (io_id, state) = only_persist(ask(&mut voter, 4, Ask::Accept(value("a"))));
     assert_eq!(state.promised(), ballot(4));
-    persisted(&mut voter, ticket);
+    persisted(&mut voter, io_id);
     assert_eq!(ask(&mut voter, 3, Ask::Prepare), [reply(3, Answer::Refused { promised: ballot(4) })]);
     assert_eq!(ask(&mut voter, 4, Ask::Accept(value("a"))), [reply(4, Answer::Accepted)]);
     let second = ask(&mut voter, 4, Ask::Accept(value("b")));
@@ -123,9 +123,9 @@ fn ballots_are_reported_once_they_are_on_the_disk_and_never_come_twice() {
     let mut voter = Acceptor::new(ME, Some(state));
     let mut effects = Vec::new();
     voter.mint(None, &mut effects).expect("a ballot");
-    let (ticket, _) = only_persist(effects);
+    let (io_id, _) = only_persist(effects);
     let second = Ballot { counter: 2, proposer: ME };
-    assert_eq!(persisted(&mut voter, ticket), [AcceptorEffect::Minted(second)]);
+    assert_eq!(persisted(&mut voter, io_id), [AcceptorEffect::Minted(second)]);
     ask(&mut voter, 9, Ask::Prepare);
     let mut effects = Vec::new();
     voter.mint(Some(ballot(7)), &mut effects).expect("a ballot");

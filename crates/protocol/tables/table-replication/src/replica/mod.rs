@@ -53,7 +53,7 @@ pub(crate) struct Replica {
     lineage: Lineage,
     /// It rises when a promise is given to the store, so it may be ahead of the disk.
     promised: Ballot,
-    /// What is durable, and the ticket of the operation that said so.
+    /// What is durable, and the I/O id of the operation that said so.
     durable: (ReplicaState, u64),
     /// The other node that leads or is about to, and until when that is believed.
     trusted: Option<(NodeId, u64)>,
@@ -289,9 +289,9 @@ impl Replica {
     }
 
     /// An operation is durable, with all before it. The results of operations may come in any order.
-    pub fn on_durable(&mut self, ticket: u64, state: ReplicaState) {
-        if ticket > self.durable.1 {
-            self.durable = (state, ticket);
+    pub fn on_durable(&mut self, io_id: u64, state: ReplicaState) {
+        if io_id > self.durable.1 {
+            self.durable = (state, io_id);
         }
     }
 

@@ -176,20 +176,20 @@ impl Node {
     }
 
     fn next_effect(&mut self, now: u64) -> Option<Effect> {
-        for (ticket, read) in self.reads.extract_if(.., |_| !self.reader_busy) {
-            self.results.push((ticket, table_outcome(self.core.read(&read))));
+        for (io_id, read) in self.reads.extract_if(.., |_| !self.reader_busy) {
+            self.results.push((io_id, table_outcome(self.core.read(&read))));
         }
-        for (ticket, outcome) in self.results.extract_if(.., |_| !self.results_late) {
-            self.tables.on_stored(ticket, Ok(outcome), now);
+        for (io_id, outcome) in self.results.extract_if(.., |_| !self.results_late) {
+            self.tables.on_stored(io_id, Ok(outcome), now);
         }
-        for (ticket, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
+        for (io_id, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
             if op.needs() > self.room {
-                self.tables.on_stored(ticket, Err(StoreError::DiskFull), now);
+                self.tables.on_stored(io_id, Err(StoreError::DiskFull), now);
                 continue;
             }
             let outcome = table_outcome(self.core.apply(vec![op]).remove(0));
-            self.tables.on_applied(ticket, &outcome, now);
-            self.tables.on_stored(ticket, Ok(outcome), now);
+            self.tables.on_applied(io_id, &outcome, now);
+            self.tables.on_stored(io_id, Ok(outcome), now);
         }
         self.tables.next_effect()
     }
@@ -386,9 +386,9 @@ impl Cluster {
             Effect::Answer { place, answer } => {
                 self.network.push_back(Message { answer: Some(answer), ..self.places.remove(&place).unwrap() });
             }
-            Effect::Submit { ticket, partition, op } => node.operations.push((ticket, Op::Table(partition, op))),
-            Effect::Read { ticket, partition, read } => {
-                node.reads.push((ticket, Read::Table(partition, Box::new(read))));
+            Effect::Submit { io_id, partition, op } => node.operations.push((io_id, Op::Table(partition, op))),
+            Effect::Read { io_id, partition, read } => {
+                node.reads.push((io_id, Read::Table(partition, Box::new(read))));
             }
             Effect::Reply { caller, result, .. } => drop(self.replies.insert(caller, result)),
             Effect::Logged(_) => unreachable!("a bucket has no log"),

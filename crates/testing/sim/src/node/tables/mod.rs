@@ -143,13 +143,13 @@ impl Node {
         self.drive_tables(kernel, |tables, now| tables.on_stream_end(id_of(peer), class, lost, now));
     }
 
-    pub(super) fn tables_stored(&mut self, ticket: u64, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
-        self.drive_tables(kernel, |tables, now| tables.on_stored(ticket, result.map(table_outcome), now));
+    pub(super) fn tables_stored(&mut self, io_id: u64, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
+        self.drive_tables(kernel, |tables, now| tables.on_stored(io_id, result.map(table_outcome), now));
     }
 
     /// A read has waited for its thread. Writes may overtake it before this, and before its result arrives.
-    pub(super) fn tables_read(&mut self, ticket: u64, read: &Read, kernel: &mut Kernel) {
-        let (done, result) = (Done::Table { ticket }, Box::new(self.read_table(read)));
+    pub(super) fn tables_read(&mut self, io_id: u64, read: &Read, kernel: &mut Kernel) {
+        let (done, result) = (Done::Table { io_id }, Box::new(self.read_table(read)));
         kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::Read { done, result });
     }
 
@@ -206,17 +206,17 @@ impl Node {
                 let (place, call) = self.tables.places.remove(&place).expect("each question gets one answer");
                 kernel.send_reply(place, answer.to_wire(call));
             }
-            Effect::Submit { ticket, partition, op } => {
-                self.submit(Op::Table(partition, op), Done::Table { ticket }, kernel)
+            Effect::Submit { io_id, partition, op } => {
+                self.submit(Op::Table(partition, op), Done::Table { io_id }, kernel)
             }
-            Effect::Read { ticket, partition, read } => {
+            Effect::Read { io_id, partition, read } => {
                 let is_get = matches!(&read, TableRead::Serve(request) if matches!(request.action, Action::Get(_)));
                 let read = Box::new(Read::Table(partition, Box::new(read)));
                 if is_get && self.disk_chance.permille(CACHED_PERMILLE) {
                     let result = self.read_table(&read).map(table_outcome);
-                    return self.tables.machine.on_stored(ticket, result, kernel.clock_us());
+                    return self.tables.machine.on_stored(io_id, result, kernel.clock_us());
                 }
-                kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::TableRead { ticket, read });
+                kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::TableRead { io_id, read });
             }
             Effect::Reply { caller, result, .. } if caller & BACKUP_CALLER != 0 => {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));

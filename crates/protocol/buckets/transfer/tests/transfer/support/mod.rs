@@ -314,17 +314,15 @@ impl World {
         match effect {
             ComparisonEffect::ReadLeaf(read) => {
                 let page = self.mine.leaf(&read);
-                self.ask(|comparison, _, now, effects| comparison.on_leaf(read.ticket, Ok(page), now, effects));
+                self.ask(|comparison, _, now, effects| comparison.on_leaf(read.io_id, Ok(page), now, effects));
             }
-            ComparisonEffect::ReadRecords { ticket, keys, .. } => {
+            ComparisonEffect::ReadRecords { io_id, keys, .. } => {
                 let states = self.mine.records(&keys, few);
-                self.ask(|comparison, tree, now, effects| {
-                    comparison.on_records(ticket, Ok(states), tree, now, effects)
-                });
+                self.ask(|comparison, tree, now, effects| comparison.on_records(io_id, Ok(states), tree, now, effects));
             }
-            ComparisonEffect::Merge { ticket, records } => {
+            ComparisonEffect::Merge { io_id, records } => {
                 let merged = self.mine.take(&records);
-                self.ask(|comparison, tree, now, effects| comparison.on_merged(ticket, merged, tree, now, effects));
+                self.ask(|comparison, tree, now, effects| comparison.on_merged(io_id, merged, tree, now, effects));
             }
             ComparisonEffect::Ask(_) | ComparisonEffect::Hungry | ComparisonEffect::Finished(_) => unreachable!("seen"),
         }
@@ -334,16 +332,16 @@ impl World {
         let mut effects = AnsweringEffects::new();
         match effect {
             AnsweringEffect::ReadLeaf { read, .. } => {
-                self.answering.on_leaf(read.ticket, Ok(self.theirs.leaf(&read)), &mut effects);
+                self.answering.on_leaf(read.io_id, Ok(self.theirs.leaf(&read)), &mut effects);
             }
-            AnsweringEffect::ReadRecords { ticket, keys, .. } => {
-                self.answering.on_records(ticket, Ok(self.theirs.records(&keys, few)), &mut effects);
+            AnsweringEffect::ReadRecords { io_id, keys, .. } => {
+                self.answering.on_records(io_id, Ok(self.theirs.records(&keys, few)), &mut effects);
             }
-            AnsweringEffect::ReadPage { ticket, after, .. } => {
-                self.answering.on_page(ticket, Ok(self.theirs.page(after.as_ref(), few)), &mut effects);
+            AnsweringEffect::ReadPage { io_id, after, .. } => {
+                self.answering.on_page(io_id, Ok(self.theirs.page(after.as_ref(), few)), &mut effects);
             }
-            AnsweringEffect::Merge { ticket, records, .. } => {
-                self.answering.on_merged(ticket, self.theirs.take(&records), &mut effects);
+            AnsweringEffect::Merge { io_id, records, .. } => {
+                self.answering.on_merged(io_id, self.theirs.take(&records), &mut effects);
             }
             AnsweringEffect::Reply { .. } => unreachable!("seen"),
         }

@@ -79,7 +79,7 @@ struct Node {
 enum Event {
     Question { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
     Answer { to: NodeId, process: u64, call: u64, answer: Option<Bytes> },
-    Stored { node: NodeId, process: u64, ticket: u64, done: StoreDone },
+    Stored { node: NodeId, process: u64, io_id: u64, done: StoreDone },
     Tick(NodeId),
     Gossip,
     Restart(NodeId),
@@ -363,10 +363,10 @@ impl World {
                     None => self.at(500 * MS, Event::Answer { to, process, call, answer: None }),
                 }
             }
-            Effect::Store { ticket, what } => {
+            Effect::Store { io_id, what } => {
                 let done = self.store(node, what);
                 let delay = 50 + self.chance.below(2 * MS);
-                self.at(delay, Event::Stored { node, process, ticket, done });
+                self.at(delay, Event::Stored { node, process, io_id, done });
             }
             Effect::Adopt { version, ring_config } => {
                 let why = format!(
@@ -414,9 +414,9 @@ impl World {
                     self.drive(to, |maintenance, at, effects| maintenance.on_answer(own, answer, at, effects));
                 }
             }
-            Event::Stored { node, process, ticket, done } => {
+            Event::Stored { node, process, io_id, done } => {
                 if self.nodes[&node].process == process {
-                    self.drive(node, |maintenance, at, effects| maintenance.on_stored(ticket, done, at, effects));
+                    self.drive(node, |maintenance, at, effects| maintenance.on_stored(io_id, done, at, effects));
                 }
             }
             Event::Tick(node) => {

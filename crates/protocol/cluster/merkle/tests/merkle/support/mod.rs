@@ -188,7 +188,7 @@ impl Exchange {
             Some(Event::Answering(ResponderEffect::ReadLeaf(read))) => {
                 self.report.reads += 1;
                 let (page, end) = self.page(theirs, &read);
-                self.answer(|responder, effects| responder.on_leaf_page(read.ticket, page, end, effects));
+                self.answer(|responder, effects| responder.on_leaf_page(read.io_id, page, end, effects));
             }
             Some(Event::Request(bytes)) => {
                 let Ok(Message::Request(request)) = Message::decode(&bytes) else { panic!("was a request") };
@@ -226,7 +226,7 @@ impl Exchange {
             Effect::ReadLeaf(read) => {
                 self.report.reads += 1;
                 let (page, end) = self.page(mine, &read);
-                self.ask(|initiator, effects| initiator.on_leaf_page(read.ticket, page, end, 0, effects));
+                self.ask(|initiator, effects| initiator.on_leaf_page(read.io_id, page, end, 0, effects));
             }
             Effect::Want(found) => {
                 for difference in found.iter().filter(|_| self.repair) {

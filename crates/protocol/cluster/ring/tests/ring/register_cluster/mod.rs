@@ -83,7 +83,7 @@ impl Cluster {
         node.on_request(0, request, &mut effects);
         while let Some(effect) = effects.pop() {
             match effect {
-                AcceptorEffect::Persist { ticket, .. } => node.on_persisted(ticket, &mut effects),
+                AcceptorEffect::Persist { io_id, .. } => node.on_persisted(io_id, &mut effects),
                 AcceptorEffect::Reply { reply, .. } => replies.push(reply),
                 AcceptorEffect::Minted(_) => {}
             }

@@ -222,11 +222,11 @@ impl World {
     fn carry_out(&mut self, node: usize, effects: Vec<AcceptorEffect>) {
         for effect in effects {
             match effect {
-                AcceptorEffect::Persist { ticket, state } => {
-                    self.nodes[node].writes.push_back((ticket, state));
+                AcceptorEffect::Persist { io_id, state } => {
+                    self.nodes[node].writes.push_back((io_id, state));
                     if self.broken == Broken::ReplyBeforePersist {
                         let mut more = Vec::new();
-                        self.nodes[node].acceptor.on_persisted(ticket, &mut more);
+                        self.nodes[node].acceptor.on_persisted(io_id, &mut more);
                         self.carry_out(node, more);
                     }
                 }
@@ -254,21 +254,21 @@ impl World {
             return;
         }
         let done = 1 + self.chance.index(count);
-        let ticket = self.put_on_disk(node, done);
+        let io_id = self.put_on_disk(node, done);
         let mut effects = Vec::new();
-        self.nodes[node].acceptor.on_persisted(ticket, &mut effects);
+        self.nodes[node].acceptor.on_persisted(io_id, &mut effects);
         self.carry_out(node, effects);
     }
 
-    /// Puts this many writes on the disk. Returns the ticket of the last one.
+    /// Puts this many writes on the disk. Returns the I/O id of the last one.
     fn put_on_disk(&mut self, node: usize, count: usize) -> u64 {
         let mut last = 0;
-        for (ticket, state) in self.nodes[node].writes.drain(..count).collect::<Vec<_>>() {
+        for (io_id, state) in self.nodes[node].writes.drain(..count).collect::<Vec<_>>() {
             if let Some(accepted) = state.accepted() {
                 self.judge.on_disk(state.me(), accepted);
             }
             self.nodes[node].disk = Some(state.encode());
-            last = ticket;
+            last = io_id;
         }
         last
     }

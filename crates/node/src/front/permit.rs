@@ -17,7 +17,7 @@ use crate::local_node::LocalNode;
 /// The call has ended when the last clone is dropped. Each of its requests holds one until it is answered, so a client
 /// that leaves does not end its call.
 #[derive(Clone)]
-pub struct Ticket(Arc<Admitted>);
+pub struct Permit(Arc<Admitted>);
 
 struct Admitted {
     node: Arc<LocalNode>,
@@ -51,7 +51,7 @@ impl Notes {
     }
 }
 
-impl Ticket {
+impl Permit {
     pub(super) fn new(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: &Intent<'_>) -> Self {
         let (&Intent { operation, kind, cost, .. }, admitted_us) = (intent, node.clock.now_us());
         let (dataset, event) = (intent.dataset.as_bytes().into(), (kind == Kind::Change).then_some(Event::Change));
@@ -202,7 +202,7 @@ impl Ticket {
     }
 }
 
-impl Meter for Ticket {
+impl Meter for Permit {
     fn table_limits(&self) -> TableLimits {
         self.0.node.front.table_limits
     }

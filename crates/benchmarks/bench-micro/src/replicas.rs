@@ -131,7 +131,7 @@ impl Replicas {
                 let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
                 asked.tables.on_question(from, call * replicas + at as u64, question, now);
             }
-            Effect::Answer { place, answer } => {
+            Effect::Answer { reply_id: place, answer } => {
                 let asking = &mut self.replicas[(place % replicas) as usize];
                 asking.tables.on_answer(place / replicas, Answer::decode(answer.encode()), now);
             }

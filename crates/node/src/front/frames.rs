@@ -30,7 +30,7 @@ use crate::{
         graceful_close::{GracefulClose, Open},
     },
     requests,
-    requests::reply::{Destination, Place, ReplyTo, WriteKind, status},
+    requests::reply::{Destination, ReplyPermit, ReplyTo, WriteKind, status},
     tls::Speaker,
 };
 
@@ -118,8 +118,8 @@ impl Incoming for Requests {
             self.answers = None;
         }
         let Some(answers) = self.answers.clone() else { return };
-        let place = answers.try_reserve_owned().expect("`poll_ready` has seen one");
-        begin(&self.node, &self.visitor, request, (place, memory));
+        let permit = answers.try_reserve_owned().expect("`poll_ready` has seen one");
+        begin(&self.node, &self.visitor, request, (permit, memory));
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -132,7 +132,7 @@ fn begin(
     node: &Arc<LocalNode>,
     visitor: &Arc<Visitor>,
     request: SessionRequest,
-    (place, memory): (mpsc::OwnedPermit<SessionResponse>, Option<Reservation>),
+    (permit, memory): (mpsc::OwnedPermit<SessionResponse>, Option<Reservation>),
 ) {
     let SessionRequest { id, request } = request;
     let kind = match request {
@@ -140,7 +140,7 @@ fn begin(
         Some(session_request::Request::Update(_)) => WriteKind::Update,
         _ => WriteKind::Put,
     };
-    let place = Place::new(id, kind, place, memory);
+    let reply_permit = ReplyPermit::new(id, kind, permit, memory);
     let request = match request {
         Some(session_request::Request::Get(get)) => ClientRequest::Get(get),
         Some(session_request::Request::Fetch(fetch)) => ClientRequest::Fetch(fetch),
@@ -149,18 +149,18 @@ fn begin(
         Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
         Some(session_request::Request::Write(write)) => {
             return admit_then(node, visitor, write, intent_of_write, |node, write, admitted| match admitted {
-                Ok(permit) => requests::begin_write(node, permit, write, |answer| place.fill_write(answer)),
-                Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
+                Ok(permit) => requests::begin_write(node, permit, write, |answer| reply_permit.fill_write(answer)),
+                Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
             });
         }
         None => {
             let why = "a session request without get, put or delete: nothing was done; is the client newer than the \
                        node?";
-            return place.fill(Err(requests::counted(node, Refused::new(ErrorCode::InvalidArgument, why))));
+            return reply_permit.fill(Err(requests::counted(node, Refused::new(ErrorCode::InvalidArgument, why))));
         }
     };
     admit_then(node, visitor, request, intent_of, |node, request, admitted| match admitted {
-        Ok(permit) => requests::begin(node, request, ReplyTo::Client(permit, Destination::Session(place))),
-        Err(refusal) => place.fill(Err(requests::counted(node, refusal.into()))),
+        Ok(permit) => requests::begin(node, request, ReplyTo::Client(permit, Destination::Session(reply_permit))),
+        Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
     });
 }

@@ -52,7 +52,7 @@ pub(super) struct Queue {
 }
 
 /// The right of a call to wait. It holds up all other calls, so use it at once.
-pub(super) struct Place<'a> {
+pub(super) struct QueuePermit<'a> {
     queue: &'a Queue,
     turns: MutexGuard<'a, Turns<Waiter>>,
     claim: Claim,
@@ -76,7 +76,7 @@ impl Queue {
     }
 
     /// Returns `None` if the call may begin now.
-    pub fn arrive(&self, permit: &Permit, intent: &Intent<'_>) -> Option<Place<'_>> {
+    pub fn arrive(&self, permit: &Permit, intent: &Intent<'_>) -> Option<QueuePermit<'_>> {
         if intent.cost == Cost::NONE {
             return None;
         }
@@ -94,7 +94,7 @@ impl Queue {
             self.wake.notify_one();
             permit.node().front.has_news.notify_one();
         }
-        let Some(seat) = seat else { return Some(Place { queue: self, turns, claim }) };
+        let Some(seat) = seat else { return Some(QueuePermit { queue: self, turns, claim }) };
         drop(turns);
         permit.take_seat(seat, now_us);
         None
@@ -146,7 +146,7 @@ impl Queue {
     }
 }
 
-impl Place<'_> {
+impl QueuePermit<'_> {
     pub fn wait(mut self, permit: Permit, next: Next) {
         let refused = self.turns.wait(permit.admitted_us(), self.claim, (permit, next)).err();
         drop(self.turns);

@@ -51,7 +51,7 @@ pub enum MaintenanceEvent {
         /// The question.
         question: Bytes,
         /// The reserved place for the answer in the stream.
-        place: OwnedPermit<ReplicaReply>,
+        permit: OwnedPermit<ReplicaReply>,
     },
     /// A peer has answered.
     Reply(ReplicaReply),
@@ -248,7 +248,7 @@ impl MaintenanceTask {
 
     fn take(&mut self, news: MaintenanceEvent) {
         match news {
-            MaintenanceEvent::Question { from, id, question, place } => self.questioned(from, id, &question, place),
+            MaintenanceEvent::Question { from, id, question, permit } => self.questioned(from, id, &question, permit),
             MaintenanceEvent::Reply(ReplicaReply { id, reply }) => {
                 let answer = match reply {
                     Some(Reply::Keep(KeepAnswer { answer })) => Answer::decode(&answer).ok(),
@@ -285,17 +285,17 @@ impl MaintenanceTask {
         }
     }
 
-    fn questioned(&mut self, from: NodeId, id: u64, question: &Bytes, place: OwnedPermit<ReplicaReply>) {
+    fn questioned(&mut self, from: NodeId, id: u64, question: &Bytes, permit: OwnedPermit<ReplicaReply>) {
         let question = match Question::decode(question) {
             Ok(question) => question,
             Err(error) => {
                 tracing::warn!(target: "dynamo_node::keeping", %from, %error, "a peer's question can't be read");
-                return answer(id, place, &Answer::Unable);
+                return answer(id, permit, &Answer::Unable);
             }
         };
         self.next_place += 1;
         let call = self.next_place;
-        self.places.insert(call, (id, place));
+        self.places.insert(call, (id, permit));
         self.drive(|maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
     }
 
@@ -341,8 +341,8 @@ impl MaintenanceTask {
             match effect {
                 Effect::Ask { to, call, question } => self.ask(to, call, question),
                 Effect::Answer { call, answer: said } => {
-                    if let Some((id, place)) = self.places.remove(&call) {
-                        answer(id, place, &said);
+                    if let Some((id, permit)) = self.places.remove(&call) {
+                        answer(id, permit, &said);
                     }
                 }
                 Effect::Store { io_id, what } => Pending::begin(&self.node, &self.events, io_id, what),
@@ -432,8 +432,8 @@ pub fn view(network: &Network, membership: &Membership, version: u64, ring_confi
     View::new(ring_config.clone(), peers, network.me())
 }
 
-fn answer(id: u64, place: OwnedPermit<ReplicaReply>, answer: &Answer) {
-    place.send(ReplicaReply { id, reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })) });
+fn answer(id: u64, permit: OwnedPermit<ReplicaReply>, answer: &Answer) {
+    permit.send(ReplicaReply { id, reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })) });
 }
 
 /// The newest ring configuration that this node's disk knows to be chosen.

@@ -26,7 +26,7 @@ use tonic::{
     transport::server::{Connected, TcpIncoming},
 };
 
-use super::places::{Place, Places, is_time};
+use super::connection_limit::{ConnectionLimit, ConnectionPermit, is_time};
 use crate::tls::{Acceptor, NotIn, Socket, Speaker};
 
 /// TCP checks an idle connection after this time. HTTP/2 has pings of its own, but only after the client has started
@@ -70,7 +70,7 @@ pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<Connection>> + Send>>;
 /// The connections of one port, at most `limit` at a time. Each further one is accepted and closed at once, so that
 /// its client learns of the limit now. In a full backlog it would wait for a timeout.
 pub fn accepted(listener: TcpListener, port: &'static str, limit: usize) -> impl Stream<Item = Connection> + Send {
-    let places = Places::new(port, limit);
+    let places = ConnectionLimit::new(port, limit);
     let accepted = TcpIncoming::from(listener).with_nodelay(Some(true)).with_keepalive(Some(KEEPALIVE));
     accepted.filter_map(move |accepted| {
         let admitted = accepted.map(|stream| admit(stream, &places));
@@ -233,19 +233,19 @@ fn is_of_the_connection(error: &io::Error) -> bool {
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
 }
 
-fn admit(stream: TcpStream, places: &Arc<Places>) -> Option<Connection> {
-    let (place, speaker) = (places.take()?, Speaker { names: None, address: stream.peer_addr().ok() });
-    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), speaker, place })
+fn admit(stream: TcpStream, limit: &Arc<ConnectionLimit>) -> Option<Connection> {
+    let (permit, speaker) = (limit.take()?, Speaker { names: None, address: stream.peer_addr().ok() });
+    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), speaker, permit })
 }
 
-/// An accepted connection. When it ends, another one can take its place.
+/// An accepted connection. When it ends, another one can take its permit.
 pub struct Connection {
     /// Bytes that were read to detect the protocol. The next reader gets them first.
     ahead: Bytes,
     stream: Socket,
     speaker: Speaker,
     /// Dropped last, after the socket is closed.
-    place: Place,
+    permit: ConnectionPermit,
 }
 
 impl Connection {
@@ -281,7 +281,7 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.place.may_read()?;
+        self.permit.may_read()?;
         if self.ahead.is_empty() {
             return Pin::new(&mut self.stream).poll_read(cx, buf);
         }

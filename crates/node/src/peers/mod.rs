@@ -20,7 +20,7 @@ use crate::{
     insight::InsightService,
     local_node::LocalNode,
     memory,
-    net::{connections::incoming, graceful_close::GracefulClose, grpc::server, places::PEER_PORT},
+    net::{connection_limit::PEER_PORT, connections::incoming, graceful_close::GracefulClose, grpc::server},
     records::{self, NodeRecords},
     service::NodeService,
     system::files_open::FilesOpen,

@@ -136,8 +136,8 @@ impl Incoming for Requests {
         // From here on the store's queue counts it.
         let _arrived = self.inflow.take();
         let Some(replies) = self.replies.clone() else { return };
-        let place = replies.try_reserve_owned().expect("`poll_ready` has seen one");
-        replica::serve(self.from, request, place, &mut NodeHost::new(&self.node));
+        let permit = replies.try_reserve_owned().expect("`poll_ready` has seen one");
+        replica::serve(self.from, request, permit, &mut NodeHost::new(&self.node));
     }
 
     fn ended(&mut self) -> Result<(), Status> {

@@ -27,8 +27,8 @@ const CALLS: usize = 32;
 /// Room for a batch of the client library, or for a scan with the most fingerprints.
 const BATCH_BYTES: usize = 2 << 20;
 
-/// Each kind has its own places, so listings whose readers have paused don't keep a backup out.
-struct Places {
+/// Each kind has its own permits, so listings whose readers have paused don't keep a backup out.
+struct Permits {
     listings: Arc<Semaphore>,
     stores: Arc<Semaphore>,
     archive: Arc<Semaphore>,
@@ -42,22 +42,22 @@ pub fn routes(records: Arc<NodeRecords>) -> Routes {
     let record_bytes = limits.value_bytes.saturating_mul(limits.siblings_max).min(PEER_MESSAGE_BYTES);
     let message_bytes = limits.message_bytes.max(record_bytes + BATCH_BYTES);
     let service = RecordsServer::new(RecordsService(records)).max_decoding_message_size(message_bytes);
-    let places = || Arc::new(Semaphore::new(CALLS));
-    let places = Arc::new(Places { listings: places(), stores: places(), archive: places(), others: places() });
+    let permits = || Arc::new(Semaphore::new(CALLS));
+    let places = Arc::new(Permits { listings: permits(), stores: permits(), archive: permits(), others: permits() });
     Routes::new(service).into_axum_router().route_layer(from_fn_with_state(places, limit)).into()
 }
 
-/// A call has its place from before its message is read until its answer is sent.
-async fn limit(State(places): State<Arc<Places>>, call: http::Request<Body>, next: Next) -> http::Response<Body> {
+/// A call has its permit from before its message is read until its answer is sent.
+async fn limit(State(permits): State<Arc<Permits>>, call: http::Request<Body>, next: Next) -> http::Response<Body> {
     let places = match call.uri().path() {
-        "/dynamo.v1.Records/ListKeys" => &places.listings,
-        "/dynamo.v1.Records/Store" => &places.stores,
-        "/dynamo.v1.Records/Archive" => &places.archive,
-        _ => &places.others,
+        "/dynamo.v1.Records/ListKeys" => &permits.listings,
+        "/dynamo.v1.Records/Store" => &permits.stores,
+        "/dynamo.v1.Records/Archive" => &permits.archive,
+        _ => &permits.others,
     };
-    let Ok(place) = places.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
+    let Ok(permit) = places.clone().try_acquire_owned() else { return status(overloaded()).into_http() };
     let holding = move |frame| {
-        let _held = &place;
+        let _held = &permit;
         frame
     };
     next.run(call).await.map(|body| Body::new(body.map_frame(holding)))

@@ -126,7 +126,7 @@ impl Surroundings for NodeHost<'_> {
 
 impl Host for NodeHost<'_> {
     type Caller = ReplyTo;
-    type Place = OwnedPermit<ReplicaReply>;
+    type ReplyPermit = OwnedPermit<ReplicaReply>;
 
     // A step has a host of its own, which loads the view under the lock. So the ring never goes backwards for
     // the request, on whichever threads its steps run.
@@ -162,29 +162,29 @@ impl Host for NodeHost<'_> {
         self.view().link(to, class).ok_or(Unsent)?.send(request)
     }
 
-    fn reply(&mut self, place: Self::Place, mut reply: ReplicaReply) {
+    fn reply(&mut self, permit: Self::ReplyPermit, mut reply: ReplicaReply) {
         if let Some(Reply::State(state)) = &mut reply.reply
             && !self.node.memory.hold_reply(&mut state.set)
         {
             let (reason, message) = (Reason::Overloaded.into(), Refused::no_memory().message);
             reply.reply = Some(Reply::Refusal(ReplicaRefusal { reason, message, epoch: 0 }));
         }
-        place.send(reply);
+        permit.send(reply);
     }
 
-    fn forwarded_by(place: Self::Place, id: u64) -> ReplyTo {
-        ReplyTo::Peer { id, place }
+    fn forwarded_by(permit: Self::ReplyPermit, id: u64) -> ReplyTo {
+        ReplyTo::Peer { id, permit }
     }
 
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place) {
-        self.node.maintenance.send(MaintenanceEvent::Question { from, id, question, place });
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, permit: Self::ReplyPermit) {
+        self.node.maintenance.send(MaintenanceEvent::Question { from, id, question, permit });
     }
 
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Self::Place) {
-        tables::on_question(self.node, from, question, place);
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, permit: Self::ReplyPermit) {
+        tables::on_question(self.node, from, question, permit);
     }
 
-    fn submit(&mut self, op: Op, waiter: Waiter<Self::Place>) {
+    fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>) {
         if let Op::Merge { key, set, .. } = &op
             && set.len() > BUFFERED_BYTES
         {
@@ -195,7 +195,7 @@ impl Host for NodeHost<'_> {
         }
     }
 
-    fn read(&mut self, read: Read, waiter: Waiter<Self::Place>) {
+    fn read(&mut self, read: Read, waiter: Waiter<Self::ReplyPermit>) {
         if let Err((done, busy)) = self.node.store.read(read, Done::Request(self.node.clone(), waiter)) {
             done.not_taken(busy);
         }

@@ -13,7 +13,7 @@ use crate::{front::Permit, net::budget::Reservation};
 /// The other gets of a batch hold their memory until the whole batch is answered, so waiting for long would not help.
 const BATCH_PATIENCE_US: u64 = 500_000;
 
-/// Where an answer goes. The place for it is reserved beforehand, so that giving the answer never waits.
+/// Where an answer goes. The permit for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
     /// To a client whose request was admitted.
     Client(Permit, Destination),
@@ -21,8 +21,8 @@ pub enum ReplyTo {
     Peer {
         /// The peer's number for the request.
         id: u64,
-        /// The reserved place in the stream's queue.
-        place: mpsc::OwnedPermit<ReplicaReply>,
+        /// The reserved permit in the stream's queue.
+        permit: mpsc::OwnedPermit<ReplicaReply>,
     },
 }
 
@@ -35,12 +35,12 @@ pub enum Destination {
     /// The same with the request's timeline.
     Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
     /// To a client's session.
-    Session(Place),
+    Session(ReplyPermit),
 }
 
-/// The reserved place for an answer in a session's queue. If it is dropped without an answer, the client gets an error
+/// The reserved permit for an answer in a session's queue. If it is dropped without an answer, the client gets an error
 /// that says so. Otherwise the client would believe at the end of the session that the request was never begun.
-pub struct Place {
+pub struct ReplyPermit {
     /// The client's number for the request.
     id: u64,
     kind: WriteKind,
@@ -57,8 +57,8 @@ pub enum WriteKind {
     Update,
 }
 
-impl Place {
-    /// The place for the answer to the client's request `id`.
+impl ReplyPermit {
+    /// The permit for the answer to the client's request `id`.
     pub fn new(
         id: u64,
         kind: WriteKind,
@@ -88,7 +88,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ReplyPermit {
     fn drop(&mut self) {
         if self.permit.is_some() {
             self.send(session_response::Response::Failure(failure(Refused::lost())));
@@ -112,8 +112,8 @@ impl ReplyTo {
     pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
         let (permit, destination) = match self {
             Self::Client(call_permit, destination) => (call_permit, destination),
-            Self::Peer { id, place } => {
-                place.send(forwarded_reply(id, answer));
+            Self::Peer { id, permit: reply_permit } => {
+                reply_permit.send(forwarded_reply(id, answer));
                 return None;
             }
         };
@@ -123,7 +123,7 @@ impl ReplyTo {
         match destination {
             Destination::Explained(caller) => drop(caller.send((answer, timeline()))),
             Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(answer)),
-            Destination::Session(place) => place.fill(answer),
+            Destination::Session(reply_permit) => reply_permit.fill(answer),
         }
         Some(permit)
     }

@@ -72,7 +72,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
                 }
                 reply(result, Trip { partition, took_us, attempts });
             }
-            Later::Answer((call, place), answer) => drop(place.send(counted_reply(node, call, answer))),
+            Later::Answer((call, permit), answer) => drop(permit.send(counted_reply(node, call, answer))),
             Later::Logged(logged) => node.tables.database.on_logged(logged, now / 1000),
         }
     }
@@ -103,14 +103,14 @@ impl Driver {
                 }
             }
             Effect::Answer {
-                place,
+                reply_id,
                 answer: answer @ (Answer::Served(_) | Answer::Difference { .. } | Answer::History(_)),
             } => {
-                return Some(Later::Answer(self.places.try_remove(place as usize)?, answer));
+                return Some(Later::Answer(self.places.try_remove(reply_id as usize)?, answer));
             }
-            Effect::Answer { place, answer } => {
-                let (call, place) = self.places.try_remove(place as usize)?;
-                place.send(answer.to_wire(call));
+            Effect::Answer { reply_id, answer } => {
+                let (call, permit) = self.places.try_remove(reply_id as usize)?;
+                permit.send(answer.to_wire(call));
             }
             Effect::Submit { io_id, partition, op } => {
                 let taken = node.store.submit(Op::Table(partition, op), Done::Table(node.clone(), io_id));

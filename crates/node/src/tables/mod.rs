@@ -166,12 +166,12 @@ pub fn step(node: &Arc<LocalNode>, event: impl FnOnce(&mut Tables, u64)) {
 }
 
 /// A peer has sent a question.
-pub fn on_question(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, place: OwnedPermit<ReplicaReply>) {
+pub fn on_question(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: OwnedPermit<ReplicaReply>) {
     let Some(question) = Question::decode(message.body) else {
-        return drop(place.send(Answer::Refused.to_wire(message.call)));
+        return drop(permit.send(Answer::Refused.to_wire(message.call)));
     };
     drive(node, |driver, now| {
-        let place = driver.places.insert((message.call, place));
+        let place = driver.places.insert((message.call, permit));
         driver.machine.on_question(from, place as u64, question, now);
     });
 }

@@ -50,7 +50,7 @@ pub struct PeerRequest {
 
 /// Where the reply to a peer goes: a stream, as long as it has this generation.
 #[derive(Debug, Clone, Copy)]
-pub struct Place {
+pub struct ReplyStream {
     pub stream: u16,
     pub generation: u32,
 }

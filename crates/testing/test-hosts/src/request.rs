@@ -202,7 +202,7 @@ impl Surroundings for Cluster {
 
 impl Host for Cluster {
     type Caller = Caller;
-    type Place = usize;
+    type ReplyPermit = usize;
 
     fn start(&mut self, request: Request<Caller>) {
         self.last_id += 1;
@@ -246,7 +246,7 @@ impl Host for Cluster {
     fn forwarded_by(peer: usize, id: u64) -> Caller {
         Caller::Peer(peer, id)
     }
-    fn ask_tables(&mut self, _: NodeId, _: dynamo_wire::v1::TableMessage, _: Self::Place) {
+    fn ask_tables(&mut self, _: NodeId, _: dynamo_wire::v1::TableMessage, _: Self::ReplyPermit) {
         unreachable!("these nodes have no tables")
     }
 

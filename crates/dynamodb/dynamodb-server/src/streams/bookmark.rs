@@ -29,13 +29,13 @@ pub struct Bookmark {
     /// The stream's ARN. Empty until it is found.
     pub stream: String,
     /// Empty until the stream was described.
-    shards: BTreeMap<String, Place>,
+    shards: BTreeMap<String, ShardCursor>,
 }
 
 /// How far a reader is in one shard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Place {
+pub enum ShardCursor {
     /// It has not begun. Records that are trimmed meanwhile do not count as missed.
     At(Start),
     /// In front of the record with this sequence number.
@@ -49,7 +49,7 @@ pub enum Place {
 /// The parent of each shard that a stream lists.
 pub type Parents = BTreeMap<String, Option<String>>;
 
-impl Place {
+impl ShardCursor {
     fn is_begun(&self) -> bool {
         matches!(self, Self::Before(_) | Self::After(_))
     }
@@ -89,23 +89,23 @@ impl Bookmark {
 
     /// Whether a reader that resumes here gets each change from now on.
     pub fn is_fixed(&self) -> bool {
-        !self.shards.is_empty() && self.shards.values().all(|place| *place != Place::At(Start::Now))
+        !self.shards.is_empty() && self.shards.values().all(|cursor| *cursor != ShardCursor::At(Start::Now))
     }
 
     /// Moves the place in a shard, unless the stream no longer lists that shard.
-    pub fn advance(&mut self, shard: &str, place: Place) {
-        self.shards.get_mut(shard).into_iter().for_each(|known| *known = place.clone());
+    pub fn advance(&mut self, shard: &str, cursor: ShardCursor) {
+        self.shards.get_mut(shard).into_iter().for_each(|known| *known = cursor.clone());
     }
 
     /// Whether the reader has read this whole shard.
     pub fn is_done(&self, shard: &str) -> bool {
-        self.shards.get(shard) == Some(&Place::Done)
+        self.shards.get(shard) == Some(&ShardCursor::Done)
     }
 
     /// Whether it lies at a watermark or behind it, in all shards.
     pub fn has_reached(&self, watermark: &Watermark) -> bool {
-        let is_passed = |(id, place): (&String, &Place)| {
-            shard_number(id).is_some_and(|its| place.share() >= watermark.share_of(its))
+        let is_passed = |(id, cursor): (&String, &ShardCursor)| {
+            shard_number(id).is_some_and(|its| cursor.share() >= watermark.share_of(its))
         };
         // A listing that has a shard also has all earlier ones, unless they are trimmed.
         let knows_all = self.shards.keys().any(|id| shard_number(id) >= Some(watermark.last_shard()));
@@ -122,21 +122,21 @@ impl Bookmark {
         let listed = BTreeMap::from_iter(ids.filter_map(|id| Some((shard_number(id)?, id))));
         self.shards.retain(|id, _| shard_number(id).is_none_or(|shard| watermark.share_of(shard) != Share::All));
         for (&shard, &id) in &listed {
-            let place = match watermark.share_of(shard) {
+            let cursor = match watermark.share_of(shard) {
                 Share::Nothing => continue,
-                Share::UpTo(position) => Place::After(Sequence { shard, position }.to_string()),
-                Share::All => Place::Done,
+                Share::UpTo(position) => ShardCursor::After(Sequence { shard, position }.to_string()),
+                Share::All => ShardCursor::Done,
             };
-            if self.shards.get(id).is_none_or(|known| known.share() < place.share()) {
-                self.shards.insert(id.to_owned(), place);
+            if self.shards.get(id).is_none_or(|known| known.share() < cursor.share()) {
+                self.shards.insert(id.to_owned(), cursor);
             }
         }
         watermark.ends.iter().any(|end| !listed.contains_key(&end.shard))
     }
 
     /// The unfinished shards whose parents are finished.
-    pub fn ready<'a>(&'a self, parents: &'a Parents) -> impl Iterator<Item = (&'a String, &'a Place)> {
-        let is_done = |shard: &String| self.shards.get(shard).is_none_or(|place| *place == Place::Done);
+    pub fn ready<'a>(&'a self, parents: &'a Parents) -> impl Iterator<Item = (&'a String, &'a ShardCursor)> {
+        let is_done = |shard: &String| self.shards.get(shard).is_none_or(|cursor| *cursor == ShardCursor::Done);
         let may_begin = move |shard: &String| parents.get(shard).is_some_and(|its| its.as_ref().is_none_or(is_done));
         self.shards.iter().filter(move |(shard, _)| !is_done(shard) && may_begin(shard))
     }
@@ -148,23 +148,23 @@ impl Bookmark {
         let id = |shard: &Json| text(&shard["ShardId"]).unwrap_or_default();
         let parents = Parents::from_iter(listed.iter().map(|shard| (id(shard), text(&shard["ParentShardId"]))));
         let known = std::mem::take(&mut self.shards);
-        let mut has_missed = known.iter().any(|(id, place)| place.is_begun() && !parents.contains_key(id));
+        let mut has_missed = known.iter().any(|(id, cursor)| cursor.is_begun() && !parents.contains_key(id));
         for shard in listed {
             let (id, is_closed) = (id(shard), !shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null());
             let parent = parents[&id].as_ref();
-            let is_parent_begun = parent.and_then(|parent| self.shards.get(parent)).is_some_and(Place::is_begun);
-            let place = match known.get(&id) {
+            let is_parent_begun = parent.and_then(|parent| self.shards.get(parent)).is_some_and(ShardCursor::is_begun);
+            let cursor = match known.get(&id) {
                 // The parent's records are older, and they were not trimmed.
-                Some(Place::At(Start::Oldest)) if is_parent_begun => Place::start_of(shard),
+                Some(ShardCursor::At(Start::Oldest)) if is_parent_begun => ShardCursor::start_of(shard),
                 Some(place) => place.clone(),
-                None if known.is_empty() && start == Start::Now && is_closed => Place::Done,
-                None if known.is_empty() => Place::At(start),
+                None if known.is_empty() && start == Start::Now && is_closed => ShardCursor::Done,
+                None if known.is_empty() => ShardCursor::At(start),
                 None => {
                     has_missed |= parent.is_some_and(|its| !known.contains_key(its) && !parents.contains_key(its));
-                    Place::start_of(shard)
+                    ShardCursor::start_of(shard)
                 }
             };
-            self.shards.insert(id, place);
+            self.shards.insert(id, cursor);
         }
         (parents, has_missed)
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::{Value as Json, json};
 
 use super::{
-    bookmark::{Bookmark, Parents, Place, Start},
+    bookmark::{Bookmark, Parents, ShardCursor, Start},
     shard_reader::{ShardReader, StreamProblem},
 };
 use crate::Operation;
@@ -70,8 +70,8 @@ impl Follower {
     }
 
     fn begin_round(&mut self) -> NextStep {
-        for (shard, place) in self.bookmark.ready(&self.parents) {
-            self.readers.entry(shard.clone()).or_insert_with(|| ShardReader { place: place.clone(), iterator: None });
+        for (shard, cursor) in self.bookmark.ready(&self.parents) {
+            self.readers.entry(shard.clone()).or_insert_with(|| ShardReader { cursor: cursor.clone(), iterator: None });
             self.round.push_back(shard.clone());
         }
         if self.round.is_empty() && self.is_disabled {
@@ -114,9 +114,9 @@ impl Follower {
         let reader = self.readers.get_mut(&shard).expect("each shard of a round has a reader");
         let (had_iterator, records) = (reader.iterator.is_some(), reader.on_answer(answer)?);
         self.has_progressed |= !records.is_empty() || !had_iterator || reader.iterator.is_none();
-        self.bookmark.advance(&shard, reader.place.clone());
+        self.bookmark.advance(&shard, reader.cursor.clone());
         self.round.pop_front();
-        if reader.place == Place::Done {
+        if reader.cursor == ShardCursor::Done {
             self.readers.remove(&shard);
             self.listing = Some(Vec::new());
         }

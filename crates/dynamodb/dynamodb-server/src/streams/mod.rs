@@ -14,7 +14,7 @@ use dynamo_table_layer::streams::ended::{self, Readable};
 use serde::Deserialize;
 
 pub use self::{
-    bookmark::{Bookmark, Parents, Place, Start},
+    bookmark::{Bookmark, Parents, ShardCursor, Start},
     follower::{Follower, NextStep},
     shard_reader::{ShardReader, StreamProblem},
     watermark::Watermark,

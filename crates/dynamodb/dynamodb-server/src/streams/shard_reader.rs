@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::{
-    bookmark::{Place, Start},
+    bookmark::{ShardCursor, Start},
     names::ShardIterator,
 };
 use crate::Operation;
@@ -23,7 +23,7 @@ pub enum StreamProblem {
 #[derive(Debug, Clone)]
 pub struct ShardReader {
     /// It lies behind all records that [`ShardReader::on_answer`] has returned.
-    pub place: Place,
+    pub cursor: ShardCursor,
     /// The iterator for that place, if it has one.
     pub iterator: Option<String>,
 }
@@ -34,11 +34,11 @@ impl ShardReader {
         if let Some(iterator) = &self.iterator {
             return (Operation::GetRecords, json!({ "ShardIterator": iterator }));
         }
-        let (kind, number) = match &self.place {
-            Place::Before(number) => ("AT_SEQUENCE_NUMBER", Some(number)),
-            Place::After(number) => ("AFTER_SEQUENCE_NUMBER", Some(number)),
-            Place::At(Start::Oldest) => ("TRIM_HORIZON", None),
-            Place::At(Start::Now) | Place::Done => ("LATEST", None),
+        let (kind, number) = match &self.cursor {
+            ShardCursor::Before(number) => ("AT_SEQUENCE_NUMBER", Some(number)),
+            ShardCursor::After(number) => ("AFTER_SEQUENCE_NUMBER", Some(number)),
+            ShardCursor::At(Start::Oldest) => ("TRIM_HORIZON", None),
+            ShardCursor::At(Start::Now) | ShardCursor::Done => ("LATEST", None),
         };
         let mut call = json!({ "StreamArn": stream, "ShardId": shard, "ShardIteratorType": kind });
         number.into_iter().for_each(|number| call["SequenceNumber"] = number.as_str().into());
@@ -69,8 +69,8 @@ impl ShardReader {
         let last =
             own.map(|its| its.after.to_string()).or_else(|| text(&records.last()?["dynamodb"]["SequenceNumber"]));
         match last {
-            _ if self.iterator.is_none() => self.place = Place::Done,
-            Some(number) => self.place = Place::After(number),
+            _ if self.iterator.is_none() => self.cursor = ShardCursor::Done,
+            Some(number) => self.cursor = ShardCursor::After(number),
             None => {}
         }
         Ok(records)

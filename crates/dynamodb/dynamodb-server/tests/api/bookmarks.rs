@@ -1,6 +1,6 @@
 //! How a bookmark takes the shards that a stream lists.
 
-use dynamo_dynamodb_server::streams::{Bookmark, Place, Start};
+use dynamo_dynamodb_server::streams::{Bookmark, ShardCursor, Start};
 use serde_json::{Value as Json, json};
 
 fn shard(id: &str, parent: Option<&str>, first: &str) -> Json {
@@ -15,8 +15,8 @@ fn a_child_of_another_server_begins_with_its_first_record_and_after_its_parent()
     let (parents, has_missed) = bookmark.on_shards(&listed, Start::Now);
     assert!(!has_missed);
     for next in ["b", "c", "a"] {
-        assert_eq!(Vec::from_iter(bookmark.ready(&parents)), [(&next.to_owned(), &Place::At(Start::Oldest))]);
-        bookmark.advance(next, Place::Done);
+        assert_eq!(Vec::from_iter(bookmark.ready(&parents)), [(&next.to_owned(), &ShardCursor::At(Start::Oldest))]);
+        bookmark.advance(next, ShardCursor::Done);
     }
     assert!(bookmark.on_shards(&[shard("e", Some("d"), first)], Start::Oldest).1, "d was never seen");
 }
@@ -28,8 +28,8 @@ fn a_shard_that_goes_while_it_waits_behind_its_parent_is_missed() {
     let mut bookmark = Bookmark::new("t");
     bookmark.on_shards(&listed, Start::Oldest);
     assert!(!bookmark.clone().on_shards(&listed[2..], Start::Oldest).1, "it has not begun");
-    bookmark.advance("a", Place::Before("1".to_owned()));
+    bookmark.advance("a", ShardCursor::Before("1".to_owned()));
     bookmark.on_shards(&listed, Start::Oldest);
-    bookmark.advance("a", Place::Done);
+    bookmark.advance("a", ShardCursor::Done);
     assert!(bookmark.on_shards(&listed[2..], Start::Oldest).1);
 }

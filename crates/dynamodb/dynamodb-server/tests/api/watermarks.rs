@@ -1,6 +1,6 @@
 //! A watermark lies behind all acknowledged writes, or is refused.
 
-use dynamo_dynamodb_server::streams::{Bookmark, Place, Start, Watermark};
+use dynamo_dynamodb_server::streams::{Bookmark, ShardCursor, Start, Watermark};
 use dynamo_item::{Action, Error, Request, transaction::Step};
 
 use crate::{
@@ -66,7 +66,7 @@ fn a_bookmark_skips_to_a_watermark_and_never_back() {
     let place: Watermark = format!("{LABEL}/2-7").parse().unwrap();
     let mut bookmark = Bookmark::in_stream("t", &format!("arn/stream/{LABEL}"));
     bookmark.on_shards(&listed[..1], Start::Oldest);
-    bookmark.advance("s-0", Place::After(sequence(0, 1)));
+    bookmark.advance("s-0", ShardCursor::After(sequence(0, 1)));
     assert!(bookmark.clone().skip_to(&place, &listed[3..]), "records behind the place are trimmed");
     for position in [7, 9] {
         assert!(!bookmark.skip_to(&place, &listed[2..]), "only records in front of it are trimmed");
@@ -74,9 +74,9 @@ fn a_bookmark_skips_to_a_watermark_and_never_back() {
         assert!(!has_missed);
         assert_eq!(
             Vec::from_iter(bookmark.ready(&parents)),
-            [(&"s-2".to_owned(), &Place::After(sequence(2, position)))]
+            [(&"s-2".to_owned(), &ShardCursor::After(sequence(2, position)))]
         );
-        bookmark.advance("s-2", Place::After(sequence(2, 9)));
+        bookmark.advance("s-2", ShardCursor::After(sequence(2, 9)));
     }
     for ends in ["", "1", "2-1,1-1", "1-1,", "-1-1"] {
         assert!(format!("{LABEL}/{ends}").parse::<Watermark>().is_err(), "{ends}");

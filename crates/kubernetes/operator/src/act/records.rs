@@ -146,7 +146,7 @@ impl Writer<'_> {
     pub async fn record_zones(&self) -> Result<(), Failure> {
         let (zones, name) = (&self.seen.zones, self.cluster_name());
         let counts = self.cluster.spec.nodes_by_zone(zones.len());
-        let zone = |(zone, replicas): (&render::ZonePlace, u32)| ZoneStatus {
+        let zone = |(zone, replicas): (&render::PlacedZone, u32)| ZoneStatus {
             name: zone.name.clone(),
             node_label_value: zone.label_value.clone().unwrap_or_default(),
             replicas,

@@ -25,8 +25,8 @@ const SETS: &str = "statefulsets";
 impl Writer<'_> {
     fn rendered(&self, zone: &str, replicas: u32, storage_bytes: u64) -> Result<StatefulSet, Failure> {
         let unknown = || ActError::Impossible(format!("zone {zone} is not known: no StatefulSet was written"));
-        let place = self.seen.place(zone).ok_or_else(unknown)?;
-        Ok(render::stateful_set(&self.basis(), place, replicas, PARKED, storage_bytes))
+        let placed = self.seen.place(zone).ok_or_else(unknown)?;
+        Ok(render::stateful_set(&self.basis(), placed, replicas, PARKED, storage_bytes))
     }
 
     pub async fn create_set(&self, name: &str, zone: &str, replicas: u32, storage: u64) -> Result<(), Failure> {
@@ -101,7 +101,7 @@ impl Writer<'_> {
     /// Without a StatefulSet, no pod that fails comes back.
     async fn can_be_remade(&self, name: &str) -> Result<(), Failure> {
         let view = &self.seen.observed.sets[name];
-        let storage = self.seen.place(&view.zone).map_or(view.storage_bytes, |place| place.storage_bytes);
+        let storage = self.seen.place(&view.zone).map_or(view.storage_bytes, |zone| zone.storage_bytes);
         let next = self.rendered(&view.zone, view.replicas, storage)?;
         let asked = PostParams { dry_run: true, ..PostParams::default() };
         match self.api::<StatefulSet>().create(&asked, &next).await {

@@ -4,13 +4,13 @@
 use dynamo_crd::{DynamoCluster, names};
 use kube::ResourceExt;
 
-use crate::render::ZonePlace;
+use crate::render::PlacedZone;
 
 /// Returns the clash with an older cluster, if there is one. This cluster is then not tended, and the older one is
 /// not affected.
 pub fn with_an_older(
     cluster: &DynamoCluster,
-    zones: &[ZonePlace],
+    zones: &[PlacedZone],
     others: impl Iterator<Item = impl AsRef<DynamoCluster>>,
 ) -> Option<names::Clash> {
     let zones: Vec<&str> = zones.iter().map(|zone| zone.name.as_str()).collect();
@@ -50,9 +50,9 @@ mod tests {
         Arc::new(cluster)
     }
 
-    fn place(name: &str) -> ZonePlace {
+    fn place(name: &str) -> PlacedZone {
         let name = name.to_owned();
-        ZonePlace { name, label_value: None, is_tied: true, weight: 1, storage_bytes: 1, storage_class: None }
+        PlacedZone { name, label_value: None, is_tied: true, weight: 1, storage_bytes: 1, storage_class: None }
     }
 
     #[test]

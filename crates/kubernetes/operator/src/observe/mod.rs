@@ -45,7 +45,7 @@ use crate::{
     context::{ClusterId, Context, id_of},
     identity, losses,
     old_release::{self, TooOld},
-    render::{Basis, CONTAINER, Release, ZonePlace, retired},
+    render::{Basis, CONTAINER, PlacedZone, Release, retired},
     ring::{Heard, Security, StrangerError, Target, by_own_word, ring_view},
 };
 
@@ -68,9 +68,9 @@ pub struct Seen {
     /// What exists.
     pub observed: Observed,
     /// The zones, in the order in which they are filled.
-    pub zones: Vec<ZonePlace>,
+    pub zones: Vec<PlacedZone>,
     /// Zones that the cluster is leaving.
-    pub former: Vec<ZonePlace>,
+    pub former: Vec<PlacedZone>,
     /// The nodes' name for their cluster.
     pub name: String,
     /// This operator's release, with the version that the cluster was founded with.
@@ -159,8 +159,8 @@ impl Seen {
     }
 
     /// A zone by its name, whether it is wanted or being left.
-    pub fn place(&self, zone: &str) -> Option<&ZonePlace> {
-        self.zones.iter().chain(&self.former).find(|place| place.name == zone)
+    pub fn place(&self, zone: &str) -> Option<&PlacedZone> {
+        self.zones.iter().chain(&self.former).find(|placed| placed.name == zone)
     }
 }
 
@@ -204,7 +204,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
         Shown::Plaintext | Shown::Tls(_) => targets(&id, &objects.pods),
     };
     let ring = ask(context, &id, (&targets, &security), &mut observed).await?;
-    let is_former = |zone: &&String| zones.iter().all(|place| place.name != **zone);
+    let is_former = |zone: &&String| zones.iter().all(|placed| placed.name != **zone);
     let former: BTreeSet<String> = leaving(&id.1, &observed).iter().filter(is_former).cloned().collect();
     let former = former.iter().map(|zone| places.former_place(zone)).collect::<Result<_, _>>()?;
     let wanted = {
@@ -238,7 +238,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
     })
 }
 
-fn places<'a>(context: &Context, cluster: &'a DynamoCluster, objects: &'a Objects) -> zones::Places<'a> {
+fn places<'a>(context: &Context, cluster: &'a DynamoCluster, objects: &'a Objects) -> zones::PlacementInputs<'a> {
     let machines = context.caches.machines.all().unwrap_or_default();
     let volumes = context.caches.volumes.all();
     let place = |(pod, claim): (&PodId, &Arc<PersistentVolumeClaim>)| {
@@ -250,7 +250,7 @@ fn places<'a>(context: &Context, cluster: &'a DynamoCluster, objects: &'a Object
         };
         Some((pod.clone(), place))
     };
-    zones::Places {
+    zones::PlacementInputs {
         cluster,
         objects,
         volumes: objects.claims.iter().filter_map(place).collect(),

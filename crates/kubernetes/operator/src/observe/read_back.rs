@@ -7,7 +7,7 @@ use dynamo_operator_planner::PodId;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 
-use super::{Objects, min_available, retired_incarnations, views, zones::Places};
+use super::{Objects, min_available, retired_incarnations, views, zones::PlacementInputs};
 use crate::render::{budget, retired, samples, stateful_set, template};
 
 /// An object as the API server returns it, with numbers and quantities in its form.
@@ -40,7 +40,7 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
             let of_pod = Objects { pods: [(id, Arc::new(pod))].into(), ..Objects::default() };
             for objects in [of_set, of_pod] {
                 let (volumes, labels) = (BTreeMap::new(), BTreeMap::new());
-                let places = Places { cluster: &sample.cluster, objects: &objects, volumes, labels };
+                let places = PlacementInputs { cluster: &sample.cluster, objects: &objects, volumes, labels };
                 assert_eq!(places.place(&zone.name).unwrap().label_value, zone.label_value, "{name}");
             }
         }

@@ -20,10 +20,10 @@ use k8s_openapi::api::{
 };
 use kube::ResourceExt;
 
-use crate::{observe::Objects, render::ZonePlace};
+use crate::{observe::Objects, render::PlacedZone};
 
 /// The inputs for finding out where each zone is.
-pub struct Places<'a> {
+pub struct PlacementInputs<'a> {
     /// The resource.
     pub cluster: &'a DynamoCluster,
     /// Its objects.
@@ -35,12 +35,12 @@ pub struct Places<'a> {
     pub labels: BTreeMap<String, String>,
 }
 
-impl Places<'_> {
+impl PlacementInputs<'_> {
     /// The cluster's zones, in the order in which they are filled.
     ///
     /// # Errors
     /// A size in the spec is invalid.
-    pub fn zones(&self, observed: &Observed) -> Result<Vec<ZonePlace>, QuantityError> {
+    pub fn zones(&self, observed: &Observed) -> Result<Vec<PlacedZone>, QuantityError> {
         let named = &self.cluster.spec.zones;
         if !named.is_empty() {
             return named.iter().map(|zone| Ok(self.kept_there(self.as_named(zone)?))).collect();
@@ -53,28 +53,28 @@ impl Places<'_> {
     ///
     /// # Errors
     /// A size in the spec is invalid.
-    pub fn place(&self, name: &str) -> Result<ZonePlace, QuantityError> {
-        let mut place = self.as_named(&Zone::named(name))?;
-        place.label_value = self.label_value(name);
-        Ok(self.kept_there(place))
+    pub fn place(&self, name: &str) -> Result<PlacedZone, QuantityError> {
+        let mut zone = self.as_named(&Zone::named(name))?;
+        zone.label_value = self.label_value(name);
+        Ok(self.kept_there(zone))
     }
 
     /// Unties the zone's pods from it as long as any of them has a volume outside. Such a pod has to run where its
     /// volume is.
-    fn kept_there(&self, mut place: ZonePlace) -> ZonePlace {
-        let set = names::stateful_set(&self.cluster.name_any(), &place.name);
+    fn kept_there(&self, mut zone: PlacedZone) -> PlacedZone {
+        let set = names::stateful_set(&self.cluster.name_any(), &zone.name);
         let is_unknown = |(pod, labels): (&PodId, &BTreeSet<String>)| pod.set == set && labels.is_empty();
         // If it is not known where a volume is, its pod goes on as it runs now.
         let may_be_outside =
             !self.rendered(&set).is_empty() && !self.is_tied(&set) && self.volumes.iter().any(is_unknown);
-        place.is_tied = !may_be_outside && self.elsewhere(&place).is_empty();
-        place
+        zone.is_tied = !may_be_outside && self.elsewhere(&zone).is_empty();
+        zone
     }
 
     /// The pods whose volumes are outside of the zone, if their StatefulSet is not tied to it.
-    pub fn elsewhere(&self, place: &ZonePlace) -> BTreeSet<PodId> {
-        let set = names::stateful_set(&self.cluster.name_any(), &place.name);
-        let Some(label) = place.label_value.as_ref().filter(|_| !self.is_tied(&set)) else { return BTreeSet::new() };
+    pub fn elsewhere(&self, zone: &PlacedZone) -> BTreeSet<PodId> {
+        let set = names::stateful_set(&self.cluster.name_any(), &zone.name);
+        let Some(label) = zone.label_value.as_ref().filter(|_| !self.is_tied(&set)) else { return BTreeSet::new() };
         let is_outside = |labels: &BTreeSet<String>| !labels.is_empty() && !labels.contains(label);
         let outside = self.volumes.iter().filter(|(pod, labels)| pod.set == set && is_outside(labels));
         outside.map(|(pod, _)| pod.clone()).collect()
@@ -91,9 +91,9 @@ impl Places<'_> {
         self.objects.sets.get(set).and_then(|set| pod_spec(set)).into_iter().chain(pods).collect()
     }
 
-    fn as_named(&self, zone: &Zone) -> Result<ZonePlace, QuantityError> {
+    fn as_named(&self, zone: &Zone) -> Result<PlacedZone, QuantityError> {
         let spec = &self.cluster.spec;
-        Ok(ZonePlace {
+        Ok(PlacedZone {
             name: dns_safe(&zone.name),
             label_value: zone.label_value().map(str::to_owned),
             is_tied: true,
@@ -108,12 +108,12 @@ impl Places<'_> {
     ///
     /// # Errors
     /// A size in the spec is invalid.
-    pub fn former_place(&self, name: &str) -> Result<ZonePlace, QuantityError> {
-        let mut place = self.place(name)?;
+    pub fn former_place(&self, name: &str) -> Result<PlacedZone, QuantityError> {
+        let mut zone = self.place(name)?;
         if self.never_ran(&names::stateful_set(&self.cluster.name_any(), name)) {
-            place.label_value = None;
+            zone.label_value = None;
         }
-        Ok(place)
+        Ok(zone)
     }
 
     /// StatefulSets whose pods must run in their zone, but never got a machine or a volume there.
@@ -231,21 +231,21 @@ mod tests {
         assert!(hosts(BTreeMap::new(), &spec).is_empty());
     }
 
-    fn places<'a>(cluster: &'a DynamoCluster, objects: &'a Objects) -> Places<'a> {
-        Places { cluster, objects, volumes: BTreeMap::new(), labels: BTreeMap::new() }
+    fn places<'a>(cluster: &'a DynamoCluster, objects: &'a Objects) -> PlacementInputs<'a> {
+        PlacementInputs { cluster, objects, volumes: BTreeMap::new(), labels: BTreeMap::new() }
     }
 
     #[test]
     fn zones_are_those_of_the_machines_at_the_founding_and_the_recorded_ones_from_then_on() {
         let (spec, objects) = (cluster(vec![]), Objects::default());
         let labels = [("b".to_owned(), "b".to_owned()), (dns_safe("EU_1"), "EU_1".to_owned())].into();
-        let places = Places { labels, ..places(&spec, &objects) };
+        let places = PlacementInputs { labels, ..places(&spec, &objects) };
         let closed = HostView { closed: true, ..host("control-plane") };
         let hosts = [("one", host("b")), ("two", host("EU_1")), ("three", host("b")), ("four", closed)];
         let hosts = hosts.map(|(name, host)| (name.to_owned(), host)).into();
         let mut observed = Observed { hosts: Some(hosts), ..Observed::default() };
         let found = places.zones(&observed).unwrap();
-        let names: Vec<_> = found.iter().map(|place| (place.name.clone(), place.label_value.clone())).collect();
+        let names: Vec<_> = found.iter().map(|zone| (zone.name.clone(), zone.label_value.clone())).collect();
         assert_eq!(names, [("b".into(), Some("b".into())), (dns_safe("EU_1"), Some("EU_1".into()))]);
         observed.recorded_zones = vec!["b".to_owned()];
         assert_eq!(places.zones(&observed).unwrap().len(), 1);
@@ -284,8 +284,8 @@ mod tests {
         let (cluster, ..) = rendered("EU_1");
         let objects = Objects::default();
         let volumes = BTreeMap::from([(id, BTreeSet::from(["EU_1".to_owned()]))]);
-        let place = Places { volumes, ..places(&cluster, &objects) }.place("east").unwrap();
-        assert_eq!(place.label_value.as_deref(), Some("EU_1"));
+        let zone = PlacementInputs { volumes, ..places(&cluster, &objects) }.place("east").unwrap();
+        assert_eq!(zone.label_value.as_deref(), Some("EU_1"));
     }
 
     /// A node could not start in its zone and started elsewhere. Then its zone was named again.
@@ -297,9 +297,9 @@ mod tests {
             cluster.spec.zones = vec![Zone::named("east")];
             let objects = Objects { sets: [("shop-east".to_owned(), set)].into(), ..Objects::default() };
             let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-            let places = Places { volumes: [(id.clone(), labels)].into(), ..places(&cluster, &objects) };
-            let place = places.zones(&Observed::default()).unwrap().remove(0);
-            (place.is_tied, places.elsewhere(&place).len())
+            let places = PlacementInputs { volumes: [(id.clone(), labels)].into(), ..places(&cluster, &objects) };
+            let zone = places.zones(&Observed::default()).unwrap().remove(0);
+            (zone.is_tied, places.elsewhere(&zone).len())
         };
         assert_eq!(seen("", &["west"]), (false, 1));
         assert_eq!(seen("", &["west", "east"]), (true, 0), "it is reached from both");
@@ -340,7 +340,7 @@ mod tests {
         assert!(places(&cluster, &once).stranded().is_empty());
         // It has a volume there, and will find it again.
         let volumes = BTreeMap::from([(id.clone(), BTreeSet::new())]);
-        let bound = Places { volumes, ..places(&cluster, &never) };
+        let bound = PlacementInputs { volumes, ..places(&cluster, &never) };
         assert!(bound.stranded().is_empty() && bound.former_place("east").unwrap().label_value.is_some());
     }
 }

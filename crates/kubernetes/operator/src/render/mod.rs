@@ -68,7 +68,7 @@ pub const AUDIENCE: &str = "dynamo-operator";
 
 /// A zone, with everything that was decided about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ZonePlace {
+pub struct PlacedZone {
     /// Its name, as it appears in the names of objects.
     pub name: String,
     /// The value of its machines' zone label. `None`: its pods may run on any machine.
@@ -116,7 +116,7 @@ pub struct Basis<'a> {
     /// has another uid, but keeps this name.
     pub name: &'a str,
     /// The zones.
-    pub zones: &'a [ZonePlace],
+    pub zones: &'a [PlacedZone],
     /// The members of the first ring.
     pub founders: &'a Founders,
     /// The release that this operator deploys.

@@ -21,7 +21,7 @@ use k8s_openapi::{
 };
 
 use super::{
-    AUDIENCE, Basis, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT, ZonePlace,
+    AUDIENCE, Basis, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT, PlacedZone,
     config, overrides, retired, template,
 };
 
@@ -49,7 +49,7 @@ pub fn image(basis: &Basis<'_>) -> String {
     basis.release.image(&basis.cluster.spec)
 }
 
-pub(super) fn pods(basis: &Basis<'_>, zone: &ZonePlace, own_labels: &BTreeMap<String, String>) -> PodTemplateSpec {
+pub(super) fn pods(basis: &Basis<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> PodTemplateSpec {
     let wanted = &basis.cluster.spec.pod_template;
     let mut labels = wanted.labels.clone();
     labels.extend(own_labels.clone());
@@ -85,7 +85,7 @@ pub(super) fn some<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
     (all != C::default()).then_some(all)
 }
 
-fn container(basis: &Basis<'_>, zone: &ZonePlace) -> Container {
+fn container(basis: &Basis<'_>, zone: &PlacedZone) -> Container {
     Container {
         name: CONTAINER.to_owned(),
         image: Some(image(basis)),
@@ -107,7 +107,7 @@ fn container(basis: &Basis<'_>, zone: &ZonePlace) -> Container {
 
 /// What differs from node to node. It is in the environment, so that the command that runs before a pod stops gets
 /// it, too. Kubernetes fills in the pod's name.
-fn environment(basis: &Basis<'_>, zone: &ZonePlace) -> Vec<EnvVar> {
+fn environment(basis: &Basis<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
     let pod = "$(POD_NAME)";
     let mut pattern = basis.cluster.spec.clients.clone();
     pattern.advertise = pattern.advertise.as_deref().map(plain);
@@ -133,7 +133,7 @@ fn environment(basis: &Basis<'_>, zone: &ZonePlace) -> Vec<EnvVar> {
 /// of a zone exists as long as the zone has pods, because a StatefulSet keeps its lowest numbers. The name of the
 /// Service would cover all nodes, but then a node that is alone could not tell that it is.
 fn seeds(basis: &Basis<'_>) -> String {
-    let first = |zone: &ZonePlace| basis.address(&names::pod(&basis.resource(), &zone.name, 0), PEER_PORT);
+    let first = |zone: &PlacedZone| basis.address(&names::pod(&basis.resource(), &zone.name, 0), PEER_PORT);
     let first: Vec<String> = basis.zones.iter().map(first).collect();
     format!("[{}]", first.join(", "))
 }
@@ -316,7 +316,7 @@ fn signer_token() -> Volume {
     Volume { name: "signer".to_owned(), projected: Some(projected), ..Volume::default() }
 }
 
-fn node_selector(basis: &Basis<'_>, zone: &ZonePlace) -> BTreeMap<String, String> {
+fn node_selector(basis: &Basis<'_>, zone: &PlacedZone) -> BTreeMap<String, String> {
     let mut labels = basis.cluster.spec.pod_template.node_selector.clone();
     let value = zone.label_value.clone().filter(|_| zone.is_tied);
     labels.extend(value.map(|value| (names::LABEL_NODE_ZONE.to_owned(), value)));
@@ -325,7 +325,7 @@ fn node_selector(basis: &Basis<'_>, zone: &ZonePlace) -> BTreeMap<String, String
 
 /// Puts the nodes of a zone on different machines. If there are fewer zones than replicas, this is required, because
 /// replicas of a key then share a zone. Otherwise it is only preferred.
-fn affinity(basis: &Basis<'_>, zone: &ZonePlace, own_labels: &BTreeMap<String, String>) -> Affinity {
+fn affinity(basis: &Basis<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> Affinity {
     let spec = &basis.cluster.spec;
     let mut affinity = spec.pod_template.affinity.clone().unwrap_or_default();
     if let Some(value) = zone.label_value.as_ref().filter(|_| !zone.is_tied) {

@@ -6,12 +6,12 @@ use dynamo_crd::DynamoCluster;
 use dynamo_operator_planner::Founders;
 use serde_json::{Value, json};
 
-use super::{Basis, Kind, Release, Rendered, ZonePlace, budget, objects, stateful_set};
+use super::{Basis, Kind, PlacedZone, Release, Rendered, budget, objects, stateful_set};
 
 /// A cluster, with everything that was decided about it.
 pub(crate) struct Sample {
     pub cluster: DynamoCluster,
-    pub zones: Vec<ZonePlace>,
+    pub zones: Vec<PlacedZone>,
     pub founders: Founders,
     pub release: Release,
 }
@@ -34,9 +34,9 @@ impl Sample {
         let spec = &cluster.spec;
         let discovered = ["a", "b", "c"].map(dynamo_crd::Zone::named).to_vec();
         let listed = if spec.zones.is_empty() { &discovered } else { &spec.zones };
-        let zones: Vec<ZonePlace> = listed
+        let zones: Vec<PlacedZone> = listed
             .iter()
-            .map(|zone| ZonePlace {
+            .map(|zone| PlacedZone {
                 name: zone.name.clone(),
                 label_value: zone.label_value().map(str::to_owned),
                 is_tied: true,

@@ -19,13 +19,13 @@ use k8s_openapi::{
     },
 };
 
-use super::{Basis, DATA, LABEL_TEMPLATE, ZonePlace, claim_metadata, pod, template};
+use super::{Basis, DATA, LABEL_TEMPLATE, PlacedZone, claim_metadata, pod, template};
 
 /// Renders a zone's StatefulSet. Pods from the number `partition` on may be recreated, and new volumes get
 /// `storage_bytes`.
 pub fn stateful_set(
     basis: &Basis<'_>,
-    zone: &ZonePlace,
+    zone: &PlacedZone,
     replicas: u32,
     partition: u32,
     storage_bytes: u64,
@@ -74,7 +74,7 @@ fn selector(cluster: &str, labels: &BTreeMap<String, String>) -> BTreeMap<String
 fn claim(
     basis: &Basis<'_>,
     labels: &BTreeMap<String, String>,
-    zone: &ZonePlace,
+    zone: &PlacedZone,
     size: Quantity,
 ) -> PersistentVolumeClaim {
     let storage = &basis.cluster.spec.storage;

@@ -39,7 +39,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{act::ActError, render::ZonePlace};
+use crate::{act::ActError, render::PlacedZone};
 pub use conditions::STARTING;
 pub use ready::sum_up;
 
@@ -103,7 +103,7 @@ pub struct Told<'a> {
     /// The plan.
     pub plan: &'a Plan,
     /// The zones.
-    pub zones: &'a [ZonePlace],
+    pub zones: &'a [PlacedZone],
     /// Facts about each node.
     pub nodes: &'a BTreeMap<PodId, NodeFacts>,
     /// Facts about the ring change that is under way.
@@ -284,11 +284,11 @@ fn coarse(done: u32, of: u32) -> u32 {
 
 fn zones(told: &Told<'_>, nodes: &[dynamo_crd::status::NodeStatus]) -> Vec<ZoneStatus> {
     let counts = told.cluster.spec.nodes_by_zone(told.zones.len().max(1));
-    let zone = |(place, replicas): (&ZonePlace, u32)| ZoneStatus {
-        name: place.name.clone(),
-        node_label_value: place.label_value.clone().unwrap_or_default(),
+    let zone = |(placed, replicas): (&PlacedZone, u32)| ZoneStatus {
+        name: placed.name.clone(),
+        node_label_value: placed.label_value.clone().unwrap_or_default(),
         replicas,
-        ready_replicas: number(nodes::serving(nodes.iter().filter(|node| node.zone == place.name))),
+        ready_replicas: number(nodes::serving(nodes.iter().filter(|node| node.zone == placed.name))),
     };
     told.zones.iter().zip(counts).map(zone).collect()
 }

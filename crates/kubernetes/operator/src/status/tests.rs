@@ -16,7 +16,7 @@ struct Given {
     wanted: Wanted,
     observed: Observed,
     plan: Plan,
-    zones: Vec<ZonePlace>,
+    zones: Vec<PlacedZone>,
     nodes: BTreeMap<PodId, NodeFacts>,
     change: Option<ChangeFacts>,
     troubles: Vec<Trouble>,
@@ -58,7 +58,7 @@ fn given() -> Given {
     }
     ring.replicas = [["a", "b", "c"].map(pod).into()].into();
     observed.ring = Some(ring);
-    let place = |name: &str| ZonePlace {
+    let zone = |name: &str| PlacedZone {
         name: name.to_owned(),
         label_value: Some(name.to_owned()),
         is_tied: true,
@@ -66,7 +66,7 @@ fn given() -> Given {
         storage_bytes: 1,
         storage_class: None,
     };
-    let zones = ["a", "b", "c"].map(place).into();
+    let zones = ["a", "b", "c"].map(zone).into();
     let plan = Plan::default();
     Given {
         cluster,

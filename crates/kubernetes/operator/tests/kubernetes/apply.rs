@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use dynamo_crd::{DynamoCluster, names};
 use dynamo_operator::{
     apply::{APPLIED, ApplyError, Changed, Live, beside, difference, mounted_by},
-    render::{Basis, Kind, Release, Rendered, ZonePlace, budget, config_map_name, objects, stateful_set, template},
+    render::{Basis, Kind, PlacedZone, Release, Rendered, budget, config_map_name, objects, stateful_set, template},
 };
 use dynamo_test_apiserver::{ControlPlane, Mark, Writes};
 use k8s_openapi::api::{

@@ -63,7 +63,7 @@ pub trait Host: Surroundings {
     /// Where the answer to a client's request goes.
     type Caller;
     /// Where the reply to a peer's request goes.
-    type Place;
+    type ReplyPermit;
 
     /// Gives the request an id, calls [`Request::start`], and keeps the request until it has ended.
     fn start(&mut self, request: Request<Self::Caller>);
@@ -83,19 +83,19 @@ pub trait Host: Surroundings {
     /// Queues a request for a peer. Its reply comes later, or else the end of the stream.
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent>;
     /// Replies to a peer. Each request gets one reply.
-    fn reply(&mut self, place: Self::Place, reply: ReplicaReply);
+    fn reply(&mut self, permit: Self::ReplyPermit, reply: ReplicaReply);
     /// The caller of a write that a peer has forwarded. It is answered with
     /// [`forwarded_reply`](crate::forwarded_reply).
-    fn forwarded_by(place: Self::Place, id: u64) -> Self::Caller;
+    fn forwarded_by(permit: Self::ReplyPermit, id: u64) -> Self::Caller;
     /// Passes a peer's question to maintenance, which replies to it.
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Self::Place);
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, permit: Self::ReplyPermit);
     /// Passes a peer's question to the tables, which reply to it.
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Self::Place);
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, permit: Self::ReplyPermit);
 
     /// Queues a change of the store. The waiter gets the result later, even if the queue is full.
-    fn submit(&mut self, op: Op, waiter: Waiter<Self::Place>);
+    fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>);
     /// Queues a read of the store. The waiter gets the result later, even if the queue is full.
-    fn read(&mut self, read: Read, waiter: Waiter<Self::Place>);
+    fn read(&mut self, read: Read, waiter: Waiter<Self::ReplyPermit>);
     /// Reads at once if the record is in memory. Waking a reading thread would cost several times as much.
     fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>>;
 

@@ -37,8 +37,8 @@ pub enum Rejection {
     Incomplete,
 }
 
-/// Serves one request of a peer. The reply goes to `place`, at once or when the store is done.
-pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, host: &mut H) {
+/// Serves one request of a peer. The reply goes to `permit`, at once or when the store is done.
+pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, permit: H::ReplyPermit, host: &mut H) {
     let ReplicaRequest { id, epoch, request } = request;
     if epoch > host.ring().epoch() {
         host.notify(Notice::NewerRing(from));
@@ -48,14 +48,14 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, ho
             Ok((key, hint_for)) => {
                 let ReplicaWrite { set, digest, sync, last_write_wins, .. } = write;
                 let mode = if last_write_wins { Mode::LastWriteWins } else { Mode::Siblings };
-                let waiter = Waiter::Peer(place, id, Written::new(host, sync, hint_for));
+                let waiter = Waiter::Peer(permit, id, Written::new(host, sync, hint_for));
                 return host.submit(Op::Merge { key, set, digest, mode, hint_for, epoch, sync }, waiter);
             }
             Err(rejection) => rejection,
         },
         Some(Request::Read(read)) => match check_read(from, epoch, &read, host) {
             Ok(read) => {
-                let waiter = Waiter::Peer(place, id, Written::default());
+                let waiter = Waiter::Peer(permit, id, Written::default());
                 return match host.read_cached(&read) {
                     Some(result) => waiter.done(result, host),
                     None => host.read(read, waiter),
@@ -64,19 +64,19 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, place: H::Place, ho
             Err(rejection) => rejection,
         },
         Some(Request::Put(put)) => {
-            return coordinator::begin(ClientRequest::Forwarded(put), H::forwarded_by(place, id), host);
+            return coordinator::begin(ClientRequest::Forwarded(put), H::forwarded_by(permit, id), host);
         }
         Some(Request::Update(ForwardedUpdate { update, restores })) => {
             let request = ClientRequest::ForwardedUpdate { update: update.unwrap_or_default(), restores };
-            return coordinator::begin(request, H::forwarded_by(place, id), host);
+            return coordinator::begin(request, H::forwarded_by(permit, id), host);
         }
-        Some(Request::Table(question)) => return host.ask_tables(from, question, place),
-        Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, place),
+        Some(Request::Table(question)) => return host.ask_tables(from, question, permit),
+        Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, permit),
         None => Rejection::Invalid("a replica request of a kind that this node does not know".to_owned()),
     };
     host.observe(Observation::Rejected(&rejection));
     let refusal = rejection.into_wire(epoch, host);
-    host.reply(place, ReplicaReply { id, reply: Some(Reply::Refusal(refusal)) });
+    host.reply(permit, ReplicaReply { id, reply: Some(Reply::Refusal(refusal)) });
 }
 
 /// Returns the record to write, and the replica for which it is a hint.

@@ -17,7 +17,7 @@ use crate::{
     replica,
 };
 
-/// What waits for an operation of the store. `P` is [`Host::Place`].
+/// What waits for an operation of the store. `P` is [`Host::ReplyPermit`].
 #[derive(Debug, Clone)]
 pub enum Waiter<P> {
     /// A write that this node coordinates waits for its version, and then for its own copy.
@@ -69,7 +69,7 @@ impl<P> Waiter<P> {
     }
 
     /// The operation has finished.
-    pub fn done(self, result: Result<Outcome, StoreError>, host: &mut impl Host<Place = P>) {
+    pub fn done(self, result: Result<Outcome, StoreError>, host: &mut impl Host<ReplyPermit = P>) {
         let from = host.me();
         match self {
             Self::Mint(attempt, written) | Self::Write(attempt, written) => {

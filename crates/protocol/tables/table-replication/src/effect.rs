@@ -23,7 +23,7 @@ pub enum Effect {
     /// Answer a peer. Each question gets one answer.
     Answer {
         /// The driver's number for the question.
-        place: u64,
+        reply_id: u64,
         /// The answer.
         answer: Answer,
     },

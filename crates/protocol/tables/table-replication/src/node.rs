@@ -112,7 +112,7 @@ pub(crate) enum Waiter {
     },
     /// A peer waits for the status.
     Status {
-        place: u64,
+        reply_id: u64,
     },
     /// The write's number and origin are taken out when it is applied.
     Write {
@@ -135,16 +135,16 @@ pub(crate) enum Waiter {
     /// A follower waits for the leader's tree or records.
     Source {
         ballot: Ballot,
-        place: u64,
+        reply_id: u64,
         sought: Sought,
     },
     Follow {
         session: u64,
-        place: u64,
+        reply_id: u64,
     },
     Append {
         session: u64,
-        place: u64,
+        reply_id: u64,
     },
     CatchUp {
         session: u64,
@@ -331,14 +331,14 @@ impl Node {
         Some(call)
     }
 
-    pub fn answer(&mut self, place: u64, answer: Answer) {
-        self.effects.push_back(Effect::Answer { place, answer });
+    pub fn answer(&mut self, reply_id: u64, answer: Answer) {
+        self.effects.push_back(Effect::Answer { reply_id, answer });
     }
 
     pub fn finish(&mut self, origin: Origin, served: Served) {
         match origin {
             Origin::Here(request) => self.served.push_back((request, served)),
-            Origin::Peer(place) => self.answer(place, Answer::Served(served)),
+            Origin::Peer(reply_id) => self.answer(reply_id, Answer::Served(served)),
         }
     }
 

@@ -209,8 +209,8 @@ impl Tables {
         self.node.effects.push_back(Effect::Reply { caller, result: Err(error), attempts: None });
     }
 
-    /// A peer's question. [`Effect::Answer`] returns `place`.
-    pub fn on_question(&mut self, from: NodeId, place: u64, question: Question, now: u64) {
+    /// A peer's question. [`Effect::Answer`] returns `reply_id`.
+    pub fn on_question(&mut self, from: NodeId, reply_id: u64, question: Question, now: u64) {
         self.set_time(now);
         let node = &mut self.node;
         node.peers.on_question(from, node.now);
@@ -235,23 +235,23 @@ impl Tables {
                     Some(replica) => {
                         // The coordinator may have heard of a write before a distant leader has told this replica.
                         replica.learn_chosen(at_least);
-                        return replica.serve(request, at_least, witness, Origin::Peer(place), node);
+                        return replica.serve(request, at_least, witness, Origin::Peer(reply_id), node);
                     }
                 })
             }
             Question::Emptiness { table, run } => {
-                let waiter = Waiter::Emptiness { run, origin: Origin::Peer(place) };
+                let waiter = Waiter::Emptiness { run, origin: Origin::Peer(reply_id) };
                 return node.read(run.first, TableRead::Emptiness { table, run }, waiter);
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
                 Some(replica) if node.verified => {
-                    replica.on_ask(from, place, ask, node);
+                    replica.on_ask(from, reply_id, ask, node);
                     return replica.assert_invariants(node);
                 }
                 _ => Answer::Refused,
             },
         };
-        node.answer(place, answer);
+        node.answer(reply_id, answer);
     }
 
     /// The answer to an [`Effect::Ask`]. `None` if it can't be read.
@@ -374,7 +374,7 @@ impl Tables {
         let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
         match origin {
             Origin::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
-            Origin::Peer(place) => node.answer(place, Answer::Emptiness { epoch, views }),
+            Origin::Peer(reply_id) => node.answer(reply_id, Answer::Emptiness { epoch, views }),
         }
     }
 

@@ -24,7 +24,7 @@ use super::{Node, Outlived, losses::ACCEPT_REQUEST, store::Store, tables::SWITCH
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
-    message::{About, PeerRequest, Place},
+    message::{About, PeerRequest, ReplyStream},
     operator::{MARK as MARK_OF_OPERATORS, News},
     world::{Kernel, NodeEvent, Shape, id_of, index_of, say},
 };
@@ -33,7 +33,7 @@ use crate::{
 pub struct MaintenanceTask {
     pub(super) machine: Maintenance,
     /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
-    places: BTreeMap<u64, (Place, u64)>,
+    places: BTreeMap<u64, (ReplyStream, u64)>,
     next_place: u64,
     calls: OpenCalls,
     /// Only for a known-bad variant: what counts as the answer to a question if none comes.
@@ -145,7 +145,13 @@ impl Node {
     }
 
     /// Takes a question from a peer.
-    pub(super) fn maintenance_asked(&mut self, from: u8, place: (Place, u64), question: &Bytes, kernel: &mut Kernel) {
+    pub(super) fn maintenance_asked(
+        &mut self,
+        from: u8,
+        place: (ReplyStream, u64),
+        question: &Bytes,
+        kernel: &mut Kernel,
+    ) {
         let question = Question::decode(question).expect("a node has encoded it");
         self.maintenance.next_place += 1;
         let call = self.maintenance.next_place;

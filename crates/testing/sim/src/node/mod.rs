@@ -63,7 +63,7 @@ use crate::{
     coverage::cover,
     disk::SimDisk,
     history::WriteId,
-    message::Place,
+    message::ReplyStream,
     world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, say},
 };
 
@@ -80,7 +80,7 @@ const SYNC_US: (u64, u64) = (400, 2_500);
 #[derive(Debug, Clone)]
 pub enum Done {
     /// The request path waits for it. `mints` names the write whose version the operation creates.
-    Request { waiter: Waiter<Place>, mints: Option<WriteId> },
+    Request { waiter: Waiter<ReplyStream>, mints: Option<WriteId> },
     /// Nothing waits for it.
     Nobody,
     /// Maintenance asked for it.

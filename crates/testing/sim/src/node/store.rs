@@ -25,7 +25,7 @@ use crate::{
     disk::SimDisk,
     history::WriteId,
     known_bad::{BadTable, KnownBad},
-    message::Place,
+    message::ReplyStream,
     plan::{DurabilityPlan, Plan},
     world::{EPOCH_MS, Kernel, id_of},
 };
@@ -50,7 +50,7 @@ const LEAF_NOTES: u16 = 12;
 pub enum StoreNews {
     /// A request's version is minted, and the operating system has it.
     Applied {
-        waiter: Waiter<Place>,
+        waiter: Waiter<ReplyStream>,
         write: WriteId,
         applied: Applied,
     },

@@ -22,7 +22,7 @@ use crate::{
     disk::{Image, SimDisk, new_disk},
     history::WriteId,
     known_bad::KnownBad,
-    message::{PeerRequest, Place},
+    message::{PeerRequest, ReplyStream},
     node::{Identity, Node, NotStarted, Outlived, stored_table},
     plan::DurabilityPlan,
 };
@@ -372,7 +372,7 @@ impl World {
         let again = |request| Event::StreamRequest { stream, generation, request };
         if let Some(((node, request), kernel)) = self.awake(server, again, request) {
             kernel.network.stream(stream).unanswered += 1;
-            node.serve(Place { stream, generation }, *request, kernel);
+            node.serve(ReplyStream { stream, generation }, *request, kernel);
         }
     }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     chance::Chance,
     coverage::cover,
-    message::{PeerRequest, Place},
+    message::{PeerRequest, ReplyStream},
     network::Fate,
 };
 
@@ -57,7 +57,7 @@ impl Kernel {
     }
 
     /// Puts a reply into the stream on which the request came, if that stream still exists.
-    pub fn send_reply(&mut self, Place { stream, generation }: Place, reply: ReplicaReply) {
+    pub fn send_reply(&mut self, ReplyStream { stream, generation }: ReplyStream, reply: ReplicaReply) {
         if self.network.stream(stream).generation != generation {
             return;
         }
@@ -69,7 +69,7 @@ impl Kernel {
     pub fn end_stream(&mut self, stream: u16) {
         let state = self.network.stream(stream);
         state.ending = true;
-        let place = Place { stream, generation: state.generation };
+        let place = ReplyStream { stream, generation: state.generation };
         self.send_reply(place, ReplicaReply { id: 0, reply: Some(Reply::End(ReplicaEnd {})) });
     }
 

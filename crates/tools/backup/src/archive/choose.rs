@@ -95,12 +95,12 @@ impl<'a> Chooser<'a> {
 
     /// For a time: the newest history that has it. Otherwise the newest one, unless that has nothing yet.
     fn history(&self, warnings: &mut Vec<String>) -> Result<History> {
-        let (mut histories, place) = (self.contents.histories(), self.place);
+        let (mut histories, location) = (self.contents.histories(), self.place);
         if let Some(number) = self.options.history {
             let Some(named) = histories.into_iter().find(|history| history.number == number) else {
                 refuse!(
                     NoSuchBackup,
-                    "the archive in {place} has no history {number}: {UNTOUCHED}; see `dynamo backup list`"
+                    "the archive in {location} has no history {number}: {UNTOUCHED}; see `dynamo backup list`"
                 );
             };
             return Ok(named);
@@ -137,7 +137,7 @@ impl<'a> Chooser<'a> {
     }
 
     fn refuse_unknown<T>(&self, table: Option<&String>, history: u32) -> Result<T> {
-        let (place, what) = (self.place, table.map_or("any table".to_owned(), |name| format!("the table {name}")));
+        let (location, what) = (self.place, table.map_or("any table".to_owned(), |name| format!("the table {name}")));
         let has_it =
             |span: &&Span| table.is_none_or(|name| *name == span.table) && !self.contents.periods(span).is_empty();
         if let Some(Span { history: other, cluster, .. }) = self.contents.spans.iter().rfind(has_it) {
@@ -147,7 +147,10 @@ impl<'a> Chooser<'a> {
                  of the cluster {cluster}, see `dynamo backup list`"
             );
         }
-        refuse!(NoSuchBackup, "the archive in {place} has no history of {what}: {UNTOUCHED}; see `dynamo backup list`")
+        refuse!(
+            NoSuchBackup,
+            "the archive in {location} has no history of {what}: {UNTOUCHED}; see `dynamo backup list`"
+        )
     }
 
     fn tables(&self, history: &History) -> Result<BTreeMap<&'a String, Vec<Reach<'a>>>> {

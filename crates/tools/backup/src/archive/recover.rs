@@ -114,8 +114,8 @@ impl Archive {
                 format!("{UNTOUCHED}, because it may be the history of a chosen table; put it back, or delete it");
             return Err(self.inner.unusable(object, *flaw, &advice));
         }
-        let place = self.outer.location.to_string();
-        let choice = choose(&contents, options, &place)?;
+        let location = self.outer.location.to_string();
+        let choice = choose(&contents, options, &location)?;
         if options.rename.is_some() && options.tables.len() != 1 {
             refuse!(BadOption, "--as needs exactly one --table: {UNTOUCHED}");
         }

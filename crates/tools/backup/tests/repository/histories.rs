@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use crate::{
     cluster::{Content, Memory, bucket, table},
     from, keep_last, named, only,
-    store::Place,
+    store::TestLocation,
 };
 
 fn change(cluster: &Memory, random: &mut StdRng) {
@@ -31,11 +31,11 @@ fn change(cluster: &Memory, random: &mut StdRng) {
 }
 
 /// Restores into a cluster of another shape that has data.
-async fn restore_over_data(place: &Place, id: &str, saved: &Content, random: &mut StdRng) {
+async fn restore_over_data(location: &TestLocation, id: &str, saved: &Content, random: &mut StdRng) {
     let target = Memory::new("other", 1 << random.random_range(0..5));
     (0..2).for_each(|_| change(&target, random));
     let (mut expected, winner) = (target.content(), if random.random() { Winner::Backup } else { Winner::Cluster });
-    let (restore, delete_new) = (place.read_only().plan_restore(&target, &from(id)).await.unwrap(), random.random());
+    let (restore, delete_new) = (location.read_only().plan_restore(&target, &from(id)).await.unwrap(), random.random());
     for plan in &restore.plan().datasets {
         let name = format!("{}{}", if plan.target.dynamodb { "@" } else { "" }, plan.target.name);
         let is_new = |key: &(String, _, _)| key.0 == name && !saved.contains_key(key);
@@ -59,8 +59,8 @@ async fn restore_over_data(place: &Place, id: &str, saved: &Content, random: &mu
 }
 
 async fn run_history(random: &mut StdRng) {
-    let (mut place, cluster) = (Place::new(), Memory::new("shop", 1 << random.random_range(0..5)));
-    place.limits.compare_bytes = 1 << random.random_range(11..17);
+    let (mut location, cluster) = (TestLocation::new(), Memory::new("shop", 1 << random.random_range(0..5)));
+    location.limits.compare_bytes = 1 << random.random_range(11..17);
     let mut model = BTreeMap::new();
     for step in 0..20 {
         change(&cluster, random);
@@ -69,24 +69,24 @@ async fn run_history(random: &mut StdRng) {
         content.retain(|key, _| selection.buckets.is_empty() || key.0 == "users");
         let options = CreateOptions { selection, full: random.random_ratio(1, 10), ..named(&id) };
         if random.random_ratio(1, 3) {
-            let (repository, gate) = place.stopping_after(random.random_range(3..90));
+            let (repository, gate) = location.stopping_after(random.random_range(3..90));
             gate.stops(repository.create(&cluster, &options)).await;
             gate.open();
             repository.unlock().await;
         } else {
-            let created = place.repository().create(&cluster, &options).await.unwrap();
+            let created = location.repository().create(&cluster, &options).await.unwrap();
             assert_eq!((created.backup.keys(), created.warnings), (content.len() as u64, Vec::new()));
-            assert_eq!(place.content(&id).await, content);
+            assert_eq!(location.content(&id).await, content);
         }
         model.insert(id, content);
         if random.random_ratio(1, 4) {
-            assert_eq!(place.repository().prune(&keep_last(random.random_range(0..4))).await.unwrap().problem, None);
+            assert_eq!(location.repository().prune(&keep_last(random.random_range(0..4))).await.unwrap().problem, None);
         }
     }
-    for kept in place.repository().prune(&keep_last(3)).await.unwrap().kept {
-        restore_over_data(&place, &kept.id, &model[&kept.id], random).await;
+    for kept in location.repository().prune(&keep_last(3)).await.unwrap().kept {
+        restore_over_data(&location, &kept.id, &model[&kept.id], random).await;
     }
-    assert!(place.read_only().verify(None, &drop).await.unwrap().damage.is_empty());
+    assert!(location.read_only().verify(None, &drop).await.unwrap().damage.is_empty());
 }
 
 #[long]

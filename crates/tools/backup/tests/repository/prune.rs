@@ -7,62 +7,66 @@ use dynamo_backup::{CreateOptions, PruneOptions, State};
 use crate::{
     cluster::{Memory, bucket},
     from, keep_last, named, only,
-    store::Place,
+    store::TestLocation,
 };
 
 /// The backups a, b and c, which share no part.
-async fn three_backups() -> (Place, Memory) {
-    let (place, cluster) = (Place::new(), Memory::shop(2, 0));
+async fn three_backups() -> (TestLocation, Memory) {
+    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 0));
     for id in ["a", "b", "c"] {
         cluster.fill("carts", 0..20, id);
-        place.back_up(&cluster, id).await;
+        location.back_up(&cluster, id).await;
     }
-    (place, cluster)
+    (location, cluster)
 }
 
 #[tokio::test]
 async fn any_rule_keeps_a_backup_and_a_dry_run_tells_the_same() {
-    let (place, _) = three_backups().await;
+    let (location, _) = three_backups().await;
     let cases: [(_, _, &[&str]); 4] =
         [(None, None, &[]), (Some(1), Some(3600), &[]), (Some(2), Some(0), &["a"]), (None, Some(0), &["a", "b"])];
     for (keep_last, seconds, removed) in cases {
-        let (place, before) = (place.copy(), place.part_bytes().await);
+        let (test_location, before) = (location.copy(), location.part_bytes().await);
         let rules = PruneOptions {
             keep_last,
             keep_within: seconds.map(Duration::from_secs),
             dry_run: true,
             forget_missing: false,
         };
-        let foretold = place.read_only().prune(&rules).await.unwrap();
-        let pruned = place.repository().prune(&PruneOptions { dry_run: false, ..rules }).await.unwrap();
+        let foretold = test_location.read_only().prune(&rules).await.unwrap();
+        let pruned = test_location.repository().prune(&PruneOptions { dry_run: false, ..rules }).await.unwrap();
         assert_eq!(pruned.removed, removed);
-        assert_eq!(pruned.freed_bytes, before - place.part_bytes().await);
+        assert_eq!(pruned.freed_bytes, before - test_location.part_bytes().await);
         assert_eq!(format!("{foretold:?}"), format!("{pruned:?}"));
     }
 }
 
 #[tokio::test]
 async fn the_last_good_backup_of_each_dataset_stays_whatever_the_rules_say() {
-    let (place, cluster) = three_backups().await;
-    let old = place.names("parts").await;
+    let (location, cluster) = three_backups().await;
+    let old = location.names("parts").await;
     cluster.fill("carts", 0..20, "d");
-    place.back_up(&cluster, "damaged").await;
-    place.files.delete(place.names("parts").await.iter().find(|new| !old.contains(new)).unwrap()).await.unwrap();
+    location.back_up(&cluster, "damaged").await;
+    location.files.delete(location.names("parts").await.iter().find(|new| !old.contains(new)).unwrap()).await.unwrap();
     cluster.0.lock().partial = true;
-    place.back_up(&cluster, "partial").await;
+    location.back_up(&cluster, "partial").await;
     cluster.0.lock().partial = false;
     cluster.add(bucket("users"));
-    place.repository().create(&cluster, &CreateOptions { selection: only("users"), ..named("users") }).await.unwrap();
-    assert_eq!(place.repository().prune(&keep_last(3)).await.unwrap().removed, ["a"]);
-    let pruned = place.repository().prune(&keep_last(0)).await.unwrap();
+    location
+        .repository()
+        .create(&cluster, &CreateOptions { selection: only("users"), ..named("users") })
+        .await
+        .unwrap();
+    assert_eq!(location.repository().prune(&keep_last(3)).await.unwrap().removed, ["a"]);
+    let pruned = location.repository().prune(&keep_last(0)).await.unwrap();
     assert_eq!(pruned.removed, ["b", "damaged", "partial"]);
     assert_eq!(pruned.kept[0].reason, "the last good backup of bucket carts in cluster shop");
-    assert_eq!(place.states().await, [State::Good; 2]);
+    assert_eq!(location.states().await, [State::Good; 2]);
 }
 
 #[tokio::test]
 async fn foreign_files_stay() {
-    let (place, _) = three_backups().await;
+    let (location, _) = three_backups().await;
     let foreign = [
         "notes.txt",
         "ledger/2024.finished",
@@ -74,19 +78,19 @@ async fn foreign_files_stay() {
         "manifests/._a.0123456789abcdef.manifest",
     ];
     for name in foreign {
-        place.files.put(name, "mine".into()).await.unwrap();
+        location.files.put(name, "mine".into()).await.unwrap();
     }
-    assert!(place.much_later().prune(&keep_last(1)).await.unwrap().objects > 0);
-    let left = place.names("").await;
+    assert!(location.much_later().prune(&keep_last(1)).await.unwrap().objects > 0);
+    let left = location.names("").await;
     assert!(foreign.iter().all(|name| left.iter().any(|own| own == name)), "{left:?}");
 }
 
 #[tokio::test]
 async fn a_backup_stays_while_it_is_restored() {
-    let ((place, _), target) = (three_backups().await, Memory::new("new", 4));
-    let restore = place.repository().plan_restore(&target, &from("a")).await.unwrap();
-    assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().removed, ["b"]);
+    let ((location, _), target) = (three_backups().await, Memory::new("new", 4));
+    let restore = location.repository().plan_restore(&target, &from("a")).await.unwrap();
+    assert_eq!(location.repository().prune(&keep_last(1)).await.unwrap().removed, ["b"]);
     assert_eq!(restore.apply(&target, None, false).await.unwrap().keys, 20);
     restore.close().await;
-    assert_eq!(place.repository().prune(&keep_last(1)).await.unwrap().removed, ["a"]);
+    assert_eq!(location.repository().prune(&keep_last(1)).await.unwrap().removed, ["a"]);
 }

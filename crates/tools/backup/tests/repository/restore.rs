@@ -9,22 +9,22 @@ use crate::{
     assert_refused,
     cluster::{Memory, bucket, table},
     from, only,
-    store::Place,
+    store::TestLocation,
 };
 
-async fn saved(cluster: &Memory) -> Place {
-    let place = Place::new();
-    place.back_up(cluster, "a").await;
-    place
+async fn saved(cluster: &Memory) -> TestLocation {
+    let location = TestLocation::new();
+    location.back_up(cluster, "a").await;
+    location
 }
 
 #[tokio::test]
 async fn a_restore_over_data_shows_the_differences_and_needs_a_winner() {
     let cluster = Memory::shop(4, 100);
-    let place = saved(&cluster).await;
+    let location = saved(&cluster).await;
     cluster.erase("carts", 0..3);
     cluster.fill("carts", 95..107, "second");
-    let restore = place.read_only().plan_restore(&cluster, &from("a")).await.unwrap();
+    let restore = location.read_only().plan_restore(&cluster, &from("a")).await.unwrap();
     assert_eq!(restore.plan().datasets[0].counts, Counts { unchanged: 92, changed: 5, deleted: 3, new: 7 });
     assert_refused(restore.apply(&cluster, None, false).await, Refusal::NotEmpty, "--winner");
     assert_eq!(cluster.0.lock().writes, 0);
@@ -38,10 +38,10 @@ async fn a_restore_over_data_shows_the_differences_and_needs_a_winner() {
 #[tokio::test]
 async fn an_interrupted_restore_writes_only_the_rest() {
     let (cluster, target) = (Memory::shop(4, 200), Memory::new("new", 16));
-    let place = saved(&cluster).await;
+    let location = saved(&cluster).await;
     for fails_from in [Some(5), None] {
         target.0.lock().fails_from = fails_from;
-        let restore = place.read_only().plan_restore(&target, &from("a")).await.unwrap();
+        let restore = location.read_only().plan_restore(&target, &from("a")).await.unwrap();
         assert_eq!(restore.apply(&target, Some(Winner::Backup), false).await.is_ok(), fails_from.is_none());
         assert!(!target.content().is_empty());
     }
@@ -55,10 +55,10 @@ async fn one_bucket_is_restored_under_another_name_with_its_settings() {
     let users = Bucket { name: "users".into(), mode: BucketMode::LastWriteWins.into(), r: 1, w: 3, strict: true };
     cluster.add(users.clone());
     cluster.fill("users", 0..10, "user");
-    let (place, renamed) = (saved(&cluster).await, RestoreOptions { rename: Some("old".into()), ..from("a") });
-    assert_refused(place.restore(&renamed).await, Refusal::BadOption, "exactly one");
+    let (location, renamed) = (saved(&cluster).await, RestoreOptions { rename: Some("old".into()), ..from("a") });
+    assert_refused(location.restore(&renamed).await, Refusal::BadOption, "exactly one");
     let options = RestoreOptions { selection: only("users"), ..renamed };
-    let restore = place.read_only().plan_restore(&cluster, &options).await.unwrap();
+    let restore = location.read_only().plan_restore(&cluster, &options).await.unwrap();
     assert_eq!(restore.apply(&cluster, None, true).await.unwrap().keys, 10);
     assert!(restore.check(&cluster, None, true).await.unwrap().matches);
     assert_eq!(cluster.0.lock().description.datasets[2], Bucket { name: "old".into(), ..users }.into());
@@ -69,54 +69,54 @@ async fn one_bucket_is_restored_under_another_name_with_its_settings() {
 async fn the_default_is_the_newest_backup_that_has_the_bucket_and_a_partial_one_has_to_be_named() {
     let (cluster, newest) = (Memory::shop(4, 10), RestoreOptions::default());
     cluster.0.lock().partial = true;
-    let place = saved(&cluster).await;
-    assert_refused(place.restore(&newest).await, Refusal::Incomplete, "--backup a");
-    assert_eq!(place.content("a").await.len(), 10);
+    let location = saved(&cluster).await;
+    assert_refused(location.restore(&newest).await, Refusal::Incomplete, "--backup a");
+    assert_eq!(location.content("a").await.len(), 10);
     for (id, keys, partial) in [("z", 20, false), ("y", 30, false), ("x", 40, true)] {
         cluster.fill("carts", 0..keys, "first");
         cluster.0.lock().partial = partial;
-        place.back_up(&cluster, id).await;
+        location.back_up(&cluster, id).await;
     }
     assert_refused(
-        place.restore(&newest).await,
+        location.restore(&newest).await,
         Refusal::Incomplete,
         "--backup x, or take the older one with --backup y",
     );
     cluster.0.lock().partial = false;
-    place.back_up(&cluster, "u").await;
+    location.back_up(&cluster, "u").await;
     cluster.0.lock().remove("carts");
-    place.back_up(&cluster, "w").await;
-    assert_eq!(place.restore(&RestoreOptions { selection: only("carts"), ..newest }).await.unwrap().len(), 40);
+    location.back_up(&cluster, "w").await;
+    assert_eq!(location.restore(&RestoreOptions { selection: only("carts"), ..newest }).await.unwrap().len(), 40);
     let misspelt = RestoreOptions { selection: only("cart"), ..from("y") };
-    assert_refused(place.restore(&misspelt).await, Refusal::NoSuchBackup, "it has bucket carts");
-    assert_refused(place.restore(&from("v")).await, Refusal::NoSuchBackup, "no backup v");
+    assert_refused(location.restore(&misspelt).await, Refusal::NoSuchBackup, "it has bucket carts");
+    assert_refused(location.restore(&from("v")).await, Refusal::NoSuchBackup, "no backup v");
 }
 
 #[tokio::test]
 async fn a_target_that_does_not_fit_is_refused_in_the_plan() {
     let cluster = Memory::shop(4, 100);
     cluster.add(table("orders", "id"));
-    let place = saved(&cluster).await;
+    let location = saved(&cluster).await;
     let targets = [(); 4].map(|()| Memory::new("new", 2));
     targets[0].add(Bucket::table("carts"));
     targets[1].add(table("orders", "number"));
     targets[2].0.lock().description.key_bytes_max = 5;
     targets[3].0.lock().description.value_bytes_max = 7;
     for (target, words) in targets.iter().zip(["mode table", "number", "limits.key_bytes", "limits.value_bytes"]) {
-        assert_refused(place.repository().plan_restore(target, &from("a")).await, Refusal::Conflict, words);
+        assert_refused(location.repository().plan_restore(target, &from("a")).await, Refusal::Conflict, words);
     }
-    assert!(place.names("locks").await.is_empty());
+    assert!(location.names("locks").await.is_empty());
     let node = NodeStatus { name: "n1".into(), disk_free_bytes: 1000, ..NodeStatus::default() };
     let with_nodes = |count| RestoreOptions { nodes: vec![node.clone(); count], ..from("a") };
-    assert_refused(place.restore(&with_nodes(3)).await, Refusal::NoSpace, "n1");
-    place.restore(&with_nodes(6)).await.unwrap();
+    assert_refused(location.restore(&with_nodes(3)).await, Refusal::NoSpace, "n1");
+    location.restore(&with_nodes(6)).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_refused_key_is_named_and_does_not_stop_the_others() {
-    let (place, target) = (saved(&Memory::shop(4, 101)).await, Memory::new("new", 2));
+    let (location, target) = (saved(&Memory::shop(4, 101)).await, Memory::new("new", 2));
     target.add(Bucket { w: 1, ..bucket("carts") });
-    let restore = place.read_only().plan_restore(&target, &from("a")).await.unwrap();
+    let restore = location.read_only().plan_restore(&target, &from("a")).await.unwrap();
     assert!(restore.plan().warnings[0].contains("keeps its settings"));
     target.0.lock().description.value_bytes_max = 8;
     assert!(restore.apply(&target, None, false).await.unwrap_err().to_string().contains("key-100 in the bucket carts"));

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::{
     cluster::{Memory, table},
     from,
-    store::Place,
+    store::TestLocation,
 };
 
 /// Half of the items have one partition key.
@@ -33,9 +33,9 @@ fn orders(partitions: u32, numbers: Range<u32>) -> Memory {
 #[tokio::test]
 async fn a_comparison_scans_each_item_of_a_table_once_however_little_memory_it_has() {
     let source = orders(4, 0..2_000);
-    let place = Place::new();
-    place.back_up(&source, "a").await;
-    let repository = place.read_only().with_limits(Limits { compare_bytes: 20_000, ..Limits::default() });
+    let location = TestLocation::new();
+    location.back_up(&source, "a").await;
+    let repository = location.read_only().with_limits(Limits { compare_bytes: 20_000, ..Limits::default() });
     for partitions in [1, 4, 32] {
         let target = orders(partitions, 300..2_500);
         let restore = repository.plan_restore(&target, &from("a")).await.unwrap();
@@ -49,7 +49,7 @@ async fn a_comparison_scans_each_item_of_a_table_once_however_little_memory_it_h
 
 #[tokio::test]
 async fn a_restore_shows_life_after_each_batch_of_a_part() {
-    let repository = Place::new().repository().with_limits(Limits::default());
+    let repository = TestLocation::new().repository().with_limits(Limits::default());
     let options = CreateOptions { id: Some("a".into()), ..CreateOptions::default() };
     repository.create(&orders(1, 0..5_000), &options).await.unwrap();
     let target = Arc::new(orders(1, 0..0));
@@ -66,7 +66,7 @@ async fn a_restore_shows_life_after_each_batch_of_a_part() {
 async fn a_comparison_scans_each_of_two_million_items_in_a_partition_once() {
     let cluster = orders(1, 0..2_000_000);
     cluster.0.lock().page_bytes = 16 << 10;
-    let repository = Place::new().repository().with_limits(Limits::default());
+    let repository = TestLocation::new().repository().with_limits(Limits::default());
     repository.create(&cluster, &CreateOptions { id: Some("a".into()), ..CreateOptions::default() }).await.unwrap();
     cluster.0.lock().scanned = 0;
     let restore = repository.plan_restore(&cluster, &from("a")).await.unwrap();
@@ -78,8 +78,9 @@ async fn a_comparison_scans_each_of_two_million_items_in_a_partition_once() {
 async fn a_backup_asks_two_partitions_for_each_node_at_once_as_far_as_its_memory_allows() {
     let cluster = Memory::shop(64, 0);
     for (nodes, memory_mib, lanes) in [(0, 1024, 4), (3, 1024, 6), (100, 1024, 16), (24, 4096, 48), (24, 100, 4)] {
-        let repository =
-            Place::new().repository().with_limits(Limits { memory_bytes: memory_mib << 20, ..Limits::default() });
+        let repository = TestLocation::new()
+            .repository()
+            .with_limits(Limits { memory_bytes: memory_mib << 20, ..Limits::default() });
         cluster.0.lock().description.nodes = nodes;
         cluster.0.lock().is_frozen = true;
         // The paused clock moves only when all lanes wait.

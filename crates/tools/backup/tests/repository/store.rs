@@ -23,13 +23,13 @@ use crate::{
     from, named,
 };
 
-pub struct Place {
+pub struct TestLocation {
     store: Arc<InMemory>,
     pub files: Location,
     pub limits: Limits,
 }
 
-impl Place {
+impl TestLocation {
     pub fn new() -> Self {
         Self::of(InMemory::new(), Limits { part_bytes: 400, part_records: 20, ..Limits::default() })
     }
@@ -209,11 +209,11 @@ impl ObjectStore for View {
 
 #[tokio::test]
 async fn a_listing_goes_on_behind_a_page_that_has_failed() {
-    let place = Place::new();
+    let test_location = TestLocation::new();
     for number in 0..95 {
-        place.files.put(&format!("archive/pieces/{number:03}"), "piece".into()).await.unwrap();
+        test_location.files.put(&format!("archive/pieces/{number:03}"), "piece".into()).await.unwrap();
     }
-    let (location, gate) = place.with_failing_pages();
+    let (location, gate) = test_location.with_failing_pages();
     let listed = location.child("archive").list("pieces").await.unwrap();
     assert!(listed.into_iter().map(|object| object.name).eq((0..95).map(|number| format!("pieces/{number:03}"))));
     assert_eq!(gate.begun.load(Relaxed), 10);

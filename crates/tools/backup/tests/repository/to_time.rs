@@ -17,14 +17,14 @@ use crate::{
     cluster::{Content, Memory, table},
     damage::sha256,
     named, only,
-    store::Place,
+    store::TestLocation,
 };
 
 const TABLES: [&str; 2] = ["orders", "users"];
 
 /// A cluster with two tables and a bucket, and its archive. Each table has a base of its own.
 struct Archiving {
-    place: Place,
+    location: TestLocation,
     cluster: Memory,
     now: Timestamp,
     pieces: u64,
@@ -44,15 +44,15 @@ fn key_of(table: &str, number: u32) -> Bytes {
 impl Archiving {
     /// It begins so many seconds ago, with 100 items in each table, and with the backup `before`.
     async fn since(seconds: i64) -> Self {
-        let place = Place::new();
+        let location = TestLocation::new();
         let cluster = Memory::shop(4, 10);
         let now = Timestamp::now() - SignedDuration::from_secs(seconds);
         for name in TABLES {
             cluster.add(table(name, "id"));
             (0..100).for_each(|number| cluster.set(&format!("@{name}"), key_of(name, number), vec!["base".into()]));
         }
-        place.back_up(&cluster, "before").await;
-        let bases = Repository::new(place.files.child("archive")).with_limits(place.limits);
+        location.back_up(&cluster, "before").await;
+        let bases = Repository::new(location.files.child("archive")).with_limits(location.limits);
         for (id, name) in TABLES.into_iter().enumerate() {
             let selection = Selection { tables: vec![name.to_owned()], buckets: Vec::new() };
             bases.create(&cluster, &CreateOptions { selection, ..named(&format!("base-{name}")) }).await.unwrap();
@@ -65,9 +65,9 @@ impl Archiving {
                 "first_piece": 0, "bases": [base], "end": null,
             });
             let object = format!("archive/spans/{id:016x}.span");
-            place.files.put(&object, sealed(span.to_string().as_bytes())).await.unwrap();
+            location.files.put(&object, sealed(span.to_string().as_bytes())).await.unwrap();
         }
-        Self { place, cluster, now, pieces: 0, position: 0 }
+        Self { location, cluster, now, pieces: 0, position: 0 }
     }
 
     /// A second in which both tables get this value for some keys, or lose them.
@@ -92,7 +92,7 @@ impl Archiving {
         let head = (self.pieces, plain.len() as u32).encode();
         let body = [&head[..], &zstd::bulk::compress(&plain, 1).unwrap()].concat();
         let object = format!("archive/pieces/{:012}-{until_us}-{:016x}.piece", self.pieces, 0);
-        self.place.files.put(&object, sealed(&body)).await.unwrap();
+        self.location.files.put(&object, sealed(&body)).await.unwrap();
         self.pieces += 1;
     }
 
@@ -108,7 +108,7 @@ impl Archiving {
 
     async fn plan(&self, target: &Memory, time: Option<Timestamp>, limits: Limits) -> Recovery {
         let options = RecoverOptions { time, tables: TABLES.map(String::from).into(), ..RecoverOptions::default() };
-        self.place.read_only().with_limits(limits).archive().plan_recovery(target, &options).await.unwrap()
+        self.location.read_only().with_limits(limits).archive().plan_recovery(target, &options).await.unwrap()
     }
 }
 
@@ -185,7 +185,7 @@ async fn the_new_keys_of_a_bucket_stay_in_the_cluster_that_may_have_written_them
     archiving.round(0..0, None).await;
     let other = Memory::shop(4, 12);
     other.0.lock().description.cluster = "other".into();
-    let archive = archiving.place.read_only().archive();
+    let archive = archiving.location.read_only().archive();
     for (cluster, delete_new, deleted) in [(&archiving.cluster, true, 0), (&other, false, 0), (&other, true, 2)] {
         let recovery = archive.plan_recovery(cluster, &RecoverOptions::default()).await.unwrap();
         assert_eq!(recovery.plan().others.as_ref().unwrap().datasets[0].counts.new, 2);
@@ -198,13 +198,13 @@ async fn the_new_keys_of_a_bucket_stay_in_the_cluster_that_may_have_written_them
 async fn buckets_do_not_come_from_an_older_backup_unasked_if_the_newest_is_partial_or_has_only_some() {
     let mut archiving = Archiving::since(0).await;
     archiving.round(0..0, None).await;
-    let archive = archiving.place.read_only().archive();
+    let archive = archiving.location.read_only().archive();
     let bucket = CreateOptions { selection: only("carts"), ..named("bucket") };
-    archiving.place.repository().create(&archiving.cluster, &bucket).await.unwrap();
+    archiving.location.repository().create(&archiving.cluster, &bucket).await.unwrap();
     let planned = archive.plan_recovery(&Memory::new("new", 2), &RecoverOptions::default()).await;
     assert_refused(planned, Refusal::Incomplete, "the backup bucket has a newer state of the bucket carts");
     archiving.cluster.0.lock().partial = true;
-    archiving.place.back_up(&archiving.cluster, "rescue").await;
+    archiving.location.back_up(&archiving.cluster, "rescue").await;
     let planned = archive.plan_recovery(&Memory::new("new", 2), &RecoverOptions::default()).await;
     assert_refused(planned, Refusal::Incomplete, "--backup rescue, or take the older one with --backup before");
 }
@@ -214,16 +214,16 @@ async fn the_latest_state_is_in_the_archive_unless_a_backup_of_its_tables_began_
     let everything = Selection::default();
     let mut current = Archiving::since(0).await;
     current.round(0..1, None).await;
-    let archive = current.place.read_only().archive();
+    let archive = current.location.read_only().archive();
     assert!(matches!(archive.newest(&everything).await.unwrap(), Newest::Archive(_)));
     assert_eq!(archive.newest(&only("carts")).await.unwrap(), Newest::NoArchive);
 
     let mut stopped = Archiving::since(3600).await;
     stopped.round(0..1, None).await;
-    let archive = stopped.place.read_only().archive();
+    let archive = stopped.location.read_only().archive();
     assert_eq!(archive.newest(&everything).await.unwrap(), Newest::Backup);
     let bucket = CreateOptions { selection: only("carts"), ..named("bucket") };
-    stopped.place.repository().create(&stopped.cluster, &bucket).await.unwrap();
+    stopped.location.repository().create(&stopped.cluster, &bucket).await.unwrap();
     assert!(matches!(archive.newest(&everything).await.unwrap(), Newest::Archive(_)));
     let planned = archive.plan_recovery(&stopped.cluster, &RecoverOptions::default()).await;
     assert_refused(planned, Refusal::Incomplete, "the backup before has a newer state of the DynamoDB table orders");
@@ -233,7 +233,7 @@ async fn the_latest_state_is_in_the_archive_unless_a_backup_of_its_tables_began_
 async fn a_restore_waits_for_a_past_time_that_the_archiver_is_about_to_store_and_for_no_other() {
     let mut archiving = Archiving::since(10).await;
     archiving.round(0..1, None).await;
-    let archive = archiving.place.read_only().archive();
+    let archive = archiving.location.read_only().archive();
     let target = Memory::new("new", 2);
     let at = |time| RecoverOptions { time: Some(time), tables: vec!["orders".into()], ..RecoverOptions::default() };
     let options = at(archiving.now + SignedDuration::from_secs(1));
@@ -248,6 +248,6 @@ async fn a_restore_waits_for_a_past_time_that_the_archiver_is_about_to_store_and
     assert_refused(archive.plan_recovery(&target, &future).await, Refusal::NoSuchBackup, "can be restored from");
     let mut stopped = Archiving::since(3600).await;
     stopped.round(0..1, None).await;
-    let stopped = stopped.place.read_only().archive();
+    let stopped = stopped.location.read_only().archive();
     assert_refused(stopped.plan_recovery(&target, &options).await, Refusal::NoSuchBackup, "can be restored from");
 }

@@ -13,7 +13,7 @@ use std::{
 
 use dynamo_dynamodb_server::{
     Operation,
-    streams::{Bookmark, Parents, Place, Start, Watermark},
+    streams::{Bookmark, Parents, ShardCursor, Start, Watermark},
 };
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use jiff::Timestamp;
@@ -325,11 +325,11 @@ impl<'a> StreamReader<'a> {
             return Vec::new();
         }
         let mut shards = Vec::new();
-        for (id, place) in position.bookmark.ready(parents) {
-            assert_ne!(*place, Place::Done);
+        for (id, cursor) in position.bookmark.ready(parents) {
+            assert_ne!(*cursor, ShardCursor::Done);
             if running.insert(id.clone()) {
                 times.insert(id.clone(), position.complete_ms);
-                shards.push(Shard::new(self, position, id, place));
+                shards.push(Shard::new(self, position, id, cursor));
             }
         }
         shards

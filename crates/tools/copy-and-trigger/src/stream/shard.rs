@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use dynamo_dynamodb_server::{
     Operation,
-    streams::{Place, ShardReader, Start},
+    streams::{ShardCursor, ShardReader, Start},
 };
 use serde_json::Value;
 
@@ -54,11 +54,11 @@ enum Pace {
 const NEW_SEARCH: Pace = Pace::Searching { empty_pages: 0, since_ms: None };
 
 impl<'a> Shard<'a> {
-    pub(super) fn new(owner: &'a StreamReader<'a>, position: &Position, id: &str, place: &Place) -> Self {
+    pub(super) fn new(owner: &'a StreamReader<'a>, position: &Position, id: &str, place: &ShardCursor) -> Self {
         let iterator = position.iterators.get(id).cloned();
         let cursor = Cursor {
             is_inherited: iterator.is_some(),
-            reader: ShardReader { place: place.clone(), iterator },
+            reader: ShardReader { cursor: place.clone(), iterator },
             pace: NEW_SEARCH,
             next_call_ms: 0,
             read_ms: position.complete_ms,
@@ -69,7 +69,7 @@ impl<'a> Shard<'a> {
 
     /// The next page, which may be empty. `None`: the shard has ended.
     pub async fn next(&self) -> Result<Option<Vec<Value>>> {
-        if self.cursor.borrow().reader.place == Place::Done {
+        if self.cursor.borrow().reader.cursor == ShardCursor::Done {
             return Ok(None);
         }
         let host = &self.owner.client.host;
@@ -96,8 +96,8 @@ impl<'a> Shard<'a> {
                 self.owner.state.borrow_mut().gap = Some(TRIMMED);
                 // A shard that is gone refuses its oldest record, too.
                 let is_gone = call["ShardIteratorType"] == "TRIM_HORIZON";
-                let place = if is_gone { Place::Done } else { Place::At(Start::Oldest) };
-                self.cursor.borrow_mut().reader = ShardReader { place, iterator: None };
+                let cursor = if is_gone { ShardCursor::Done } else { ShardCursor::At(Start::Oldest) };
+                self.cursor.borrow_mut().reader = ShardReader { cursor, iterator: None };
             }
             // The place stays, and the next listing says what is left.
             Err(error) if error.is_not_found() => {
@@ -144,18 +144,18 @@ impl<'a> Shard<'a> {
     /// Moves the position behind all records that [`Shard::next`] has returned.
     pub fn pass_all(&self) {
         let Cursor { reader, read_ms, .. } = &*self.cursor.borrow();
-        self.advance(reader.place.clone(), *read_ms, reader.iterator.clone().filter(|_| !reader.is_ours()));
+        self.advance(reader.cursor.clone(), *read_ms, reader.iterator.clone().filter(|_| !reader.is_ours()));
     }
 
     /// Moves the position in front of the record with this sequence number and time.
     pub fn pass_until(&self, sequence: &str, time_ms: u64) {
-        self.advance(Place::Before(sequence.to_owned()), time_ms, None);
+        self.advance(ShardCursor::Before(sequence.to_owned()), time_ms, None);
     }
 
-    fn advance(&self, place: Place, time_ms: u64, iterator: Option<String>) {
+    fn advance(&self, cursor: ShardCursor, time_ms: u64, iterator: Option<String>) {
         let ReaderState { position, times, .. } = &mut *self.owner.state.borrow_mut();
         assert_eq!(position.bookmark.stream, self.stream, "the reader switches streams only between two runs");
-        position.bookmark.advance(&self.id, place);
+        position.bookmark.advance(&self.id, cursor);
         match iterator {
             Some(iterator) => position.iterators.insert(self.id.clone(), iterator),
             None => position.iterators.remove(&self.id),

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use super::{
     Import, Winner,
-    source::{Batches, Place, Source},
+    source::{Batches, RecordPosition, Source},
     target::Target,
 };
 use crate::{
@@ -71,23 +71,23 @@ impl<'a> Decoder<'a> {
     }
 
     /// Fails if the following lines must not be imported either.
-    pub fn decode(&mut self, place: &Place, text: Text) -> Result<Decoded, String> {
+    pub fn decode(&mut self, position: &RecordPosition, text: Text) -> Result<Decoded, String> {
         self.digest = xxh3_64_with_seed(text.as_deref().unwrap_or_default(), self.digest);
-        match place.table.as_ref().map(|table| Name::Table(table.to_string())) {
+        match position.table.as_ref().map(|table| Name::Table(table.to_string())) {
             None if self.import.is_one_of_several => return Ok(text.and(Err("it does not name its table".to_owned()))),
             Some(own) if own != self.target.name && self.import.is_one_of_several => return Ok(Ok(None)),
-            Some(own) if own != self.target.name && place.has_other_tables => {
+            Some(own) if own != self.target.name && position.has_other_tables => {
                 return Err(format!(
-                    "{place}: the request writes to several tables: give it as a file, without --table"
+                    "{position}: the request writes to several tables: give it as a file, without --table"
                 ));
             }
-            own => own.iter().try_for_each(|own| self.check_name(own)).map_err(|why| format!("{place}: {why}"))?,
+            own => own.iter().try_for_each(|own| self.check_name(own)).map_err(|why| format!("{position}: {why}"))?,
         }
         let record = match text.and_then(|text| self.read(&text)) {
             Ok(Line::Header(header)) => {
                 let own = header::read(&header).and_then(|dataset| self.check_name(&Name::of(&dataset)));
                 self.headers += 1;
-                return own.map(|()| Ok(None)).map_err(|why| format!("{place}: {why}"));
+                return own.map(|()| Ok(None)).map_err(|why| format!("{position}: {why}"));
             }
             Ok(Line::End { keys }) => {
                 (self.ends, self.announced) = (self.ends + 1, self.announced.saturating_add(keys));
@@ -108,22 +108,22 @@ impl<'a> Decoder<'a> {
         *if record.is_ok() { &mut self.good } else { &mut self.bad } += 1;
         match record {
             Ok(Some(record)) => {
-                self.note_misfit(place, &record);
-                Ok(Ok(Some(Entry { is_repeat: self.note_key(place, &record)?, record })))
+                self.note_misfit(position, &record);
+                Ok(Ok(Some(Entry { is_repeat: self.note_key(position, &record)?, record })))
             }
             other => Ok(other.map(|_| None)),
         }
     }
 
     /// Returns whether an earlier line has this key. Fails if that proves the table's key wrong.
-    fn note_key(&mut self, place: &Place, record: &Record) -> Result<bool, String> {
+    fn note_key(&mut self, position: &RecordPosition, record: &Record) -> Result<bool, String> {
         let hash = xxh3_128(&[&record.key.len().to_le_bytes()[..], &record.key, &record.sort_key].concat());
         if self.keys.insert(*hash.to_le_bytes().first_chunk().expect("the hash has 16 bytes")) {
             return Ok(false);
         }
         let first = self
             .first_repeat
-            .get_or_insert_with(|| format!("{place} repeats the key {}", self.target.show_key(record)));
+            .get_or_insert_with(|| format!("{position} repeats the key {}", self.target.show_key(record)));
         if self.is_full_export {
             let advice = self.target.key_advice().unwrap_or("Import it with --table and --sort-key".to_owned());
             return Err(format!(
@@ -133,9 +133,9 @@ impl<'a> Decoder<'a> {
         Ok(true)
     }
 
-    fn note_misfit(&mut self, place: &Place, record: &Record) {
+    fn note_misfit(&mut self, position: &RecordPosition, record: &Record) {
         if let Some(fault) = self.target.format.as_ref().and_then(|format| format.misfit(record.values.first()?)) {
-            self.misfits.get_or_insert_with(|| (0, format!("{place}: {}", fault.message()))).0 += 1;
+            self.misfits.get_or_insert_with(|| (0, format!("{position}: {}", fault.message()))).0 += 1;
         }
     }
 

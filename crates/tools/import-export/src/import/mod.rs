@@ -150,9 +150,9 @@ impl Import {
         let mut decoder = Decoder::new(&import, &source, &target);
         let mut counts = Counts::default();
         while let Some(batch) = batches.next(progress).await.map_err(Failure::usage)? {
-            for (place, text) in batch {
-                let decoded = decoder.decode(&place, text).map_err(Failure::usage)?;
-                let entry = decoded.map_err(|why| Failure::usage(format!("{}: {place}: {why}", source.name)))?;
+            for (position, text) in batch {
+                let decoded = decoder.decode(&position, text).map_err(Failure::usage)?;
+                let entry = decoded.map_err(|why| Failure::usage(format!("{}: {position}: {why}", source.name)))?;
                 entry.iter().for_each(|entry| counts.add(entry));
             }
         }
@@ -190,7 +190,7 @@ impl Import {
         }
         let mut batches = Source::open(&self.paths, &silent)?.read(None, None);
         while let Some(batch) = batches.next(&silent).await.map_err(refusal)? {
-            tables.extend(batch.iter().filter_map(|(place, _)| place.table.as_deref().map(str::to_owned)));
+            tables.extend(batch.iter().filter_map(|(position, _)| position.table.as_deref().map(str::to_owned)));
             if tables.is_empty() {
                 break;
             }
@@ -254,13 +254,13 @@ impl Import {
             && let Some(batch) = batches.next(progress).await?
         {
             let before = counts;
-            for (place, text) in batch {
-                match decoder.decode(&place, text)? {
+            for (position, text) in batch {
+                match decoder.decode(&position, text)? {
                     Ok(None) => {}
                     Ok(Some(entry)) => counts.add(&entry),
                     Err(problem) => {
                         counts.failures += 1;
-                        listed.extend((listed.len() < LISTED_MAX).then(|| format!("{place}: {problem}")));
+                        listed.extend((listed.len() < LISTED_MAX).then(|| format!("{position}: {problem}")));
                     }
                 }
             }
@@ -298,9 +298,9 @@ impl Import {
             && let Some(batch) = batches.next(progress).await.transpose()
         {
             read = batch.and_then(|lines| {
-                lines.into_iter().try_for_each(|(place, text)| {
-                    let decoded = decoder.decode(&place, text)?;
-                    writer.add(place, decoded)
+                lines.into_iter().try_for_each(|(position, text)| {
+                    let decoded = decoder.decode(&position, text)?;
+                    writer.add(position, decoded)
                 })
             });
             writer.send().await?;

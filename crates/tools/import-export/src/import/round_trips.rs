@@ -93,8 +93,8 @@ impl Table {
             let mut batches = Source::open(&paths, &silent).unwrap().read(Some(self.declared.clone()), None);
             let mut found = Vec::new();
             while let Some(batch) = batches.next(&silent).await.unwrap_or_else(|why| panic!("{why}:\n{file}")) {
-                for (place, line) in batch {
-                    found.push(self.stored(&line.unwrap_or_else(|why| panic!("{place}: {why}:\n{file}"))));
+                for (position, line) in batch {
+                    found.push(self.stored(&line.unwrap_or_else(|why| panic!("{position}: {why}:\n{file}"))));
                 }
             }
             assert_eq!(found, stored, "{file}");

@@ -40,7 +40,7 @@ const STRING_BYTES_MAX: usize = 256 << 20;
 
 /// Where a record begins.
 #[derive(Clone)]
-pub struct Place {
+pub struct RecordPosition {
     /// Only if the input has several files.
     file: Option<Arc<Path>>,
     line: u64,
@@ -52,7 +52,7 @@ pub struct Place {
     pub has_other_tables: bool,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for RecordPosition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.file.iter().try_for_each(|file| write!(formatter, "{}, ", file.display()))?;
         write!(formatter, "line {}", self.line)?;
@@ -60,7 +60,7 @@ impl fmt::Display for Place {
     }
 }
 
-pub type Batch = Vec<(Place, Text)>;
+pub type Batch = Vec<(RecordPosition, Text)>;
 
 pub struct Source {
     /// For messages.
@@ -151,7 +151,7 @@ pub struct Batches {
 
 impl Batches {
     /// Shows the first line without taking it.
-    pub async fn first(&mut self) -> Result<Option<&(Place, Text)>, String> {
+    pub async fn first(&mut self) -> Result<Option<&(RecordPosition, Text)>, String> {
         let message = self.receive().await?;
         Ok(match self.peeked.insert(message) {
             Message::Lines { batch, .. } => batch.first(),
@@ -232,7 +232,8 @@ impl Reader {
             bytes = 0;
             send(mem::take(&mut batch))
         };
-        let place = |line| Place { file: file.clone(), line, item: None, table: None, has_other_tables: false };
+        let place =
+            |line| RecordPosition { file: file.clone(), line, item: None, table: None, has_other_tables: false };
         let mut pages = self.pages;
         let ended = decompressed(input.into_bytes()).and_then(|bytes| {
             let mut text = BufReader::with_capacity(BEGIN_BYTES, dynamo_text::text(bytes));
@@ -261,8 +262,12 @@ impl Reader {
                 };
                 let has_other_tables = lists.len() > 1;
                 lists.into_iter().try_for_each(|(table, items)| {
-                    let place =
-                        |item| Place { item: Some(item), table: table.clone(), has_other_tables, ..place(line) };
+                    let place = |item| RecordPosition {
+                        item: Some(item),
+                        table: table.clone(),
+                        has_other_tables,
+                        ..place(line)
+                    };
                     (1..).zip(items).try_for_each(|(item, text)| add(place(item), text))
                 })
             })

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Import, refusal,
     sheet::Declared,
-    source::{Place, Source},
+    source::{RecordPosition, Source},
 };
 use crate::{Name, check_prefix, header, input::Text, item_format, line::Line, store::Store};
 
@@ -31,7 +31,7 @@ impl Target {
     pub fn choose(
         import: &Import,
         source: &Source,
-        first: Option<&(Place, Text)>,
+        first: Option<&(RecordPosition, Text)>,
         cluster: &DescribeDatasetsResponse,
         progress: &Progress,
     ) -> Result<Self, Failure> {
@@ -104,7 +104,7 @@ impl Target {
 pub fn name_and_settings(
     import: &Import,
     source: &Source,
-    first: Option<&(Place, Text)>,
+    first: Option<&(RecordPosition, Text)>,
 ) -> Result<(Name, Option<Dataset>), Failure> {
     let (own_name, settings) = origin(source, first).map_err(refusal)?;
     let unnamed = || refusal(format!("{} has items, but not their table's name: add --table NAME", source.name));
@@ -122,18 +122,19 @@ pub fn declared(import: &Import, cluster: &DescribeDatasetsResponse) -> Option<D
 }
 
 /// Whether the first line of an input says where its records belong.
-pub fn is_named((place, text): &(Place, Text)) -> bool {
-    place.table.is_some() || matches!(text.as_deref().map(Line::read), Ok(Ok(Line::Header(_))))
+pub fn is_named((position, text): &(RecordPosition, Text)) -> bool {
+    position.table.is_some() || matches!(text.as_deref().map(Line::read), Ok(Ok(Line::Header(_))))
 }
 
 /// The name and the settings that the input brings.
-fn origin(source: &Source, first: Option<&(Place, Text)>) -> Result<(Option<Name>, Option<Dataset>), String> {
+fn origin(source: &Source, first: Option<&(RecordPosition, Text)>) -> Result<(Option<Name>, Option<Dataset>), String> {
     if let Some(manifest) = &source.manifest {
         let name = manifest.settings.as_ref().map_or(Name::Table(manifest.table.clone()), Name::of);
         return Ok((Some(name), manifest.settings.clone()));
     }
-    let (place, first) = first.ok_or_else(|| format!("{} is empty: check the command that wrote it", source.name))?;
-    if let Some(table) = &place.table {
+    let (position, first) =
+        first.ok_or_else(|| format!("{} is empty: check the command that wrote it", source.name))?;
+    if let Some(table) = &position.table {
         return Ok((Some(Name::Table(table.to_string())), None));
     }
     match first.clone().and_then(|text| Line::read(&text)) {

@@ -17,7 +17,7 @@ use super::{
     Counts, Import, Winner,
     decode::{Decoded, Entry},
     resume::Resume,
-    source::Place,
+    source::RecordPosition,
     target::Target,
 };
 use crate::store::{Store, StoreResults};
@@ -30,7 +30,7 @@ const REFUSED_MAX: u64 = 50;
 #[derive(Default)]
 struct Batch {
     /// The first round has the first record of each key, the second round the second, and so on.
-    rounds: Vec<Vec<(Place, Entry)>>,
+    rounds: Vec<Vec<(RecordPosition, Entry)>>,
     /// The number of records of each key.
     keys: HashMap<(Bytes, Bytes), usize>,
     bad_lines: u64,
@@ -65,20 +65,20 @@ impl<'a> Writer<'a> {
     }
 
     /// Takes the next line. Fails at a bad one, unless the user wants those skipped.
-    pub fn add(&mut self, place: Place, line: Decoded) -> Result<(), String> {
+    pub fn add(&mut self, position: RecordPosition, line: Decoded) -> Result<(), String> {
         let batch = &mut self.next;
         match line {
-            Err(problem) if !self.import.skip_bad_lines => return Err(format!("{place}: {problem}")),
+            Err(problem) if !self.import.skip_bad_lines => return Err(format!("{position}: {problem}")),
             _ if self.resume.as_ref().is_some_and(|resume| batch.lines < resume.state.lines) => {}
             Ok(None) => {}
             Ok(Some(entry)) => {
                 let round = batch.keys.entry((entry.record.key.clone(), entry.record.sort_key.clone())).or_default();
                 batch.rounds.resize_with(batch.rounds.len().max(*round + 1), Vec::new);
-                batch.rounds[*round].push((place, entry));
+                batch.rounds[*round].push((position, entry));
                 *round += 1;
             }
             Err(problem) => {
-                self.progress.note(format_args!("{place}: {problem}"));
+                self.progress.note(format_args!("{position}: {problem}"));
                 batch.bad_lines += 1;
             }
         }
@@ -125,8 +125,8 @@ impl<'a> Writer<'a> {
         let results = task.await.expect("storing does not panic").map_err(|error| self.interrupted(error))?;
         let before = self.counts;
         self.counts.failures += batch.bad_lines;
-        for ((place, entry), result) in batch.rounds.iter().flatten().zip(results) {
-            self.count(place, entry, result).map_err(|error| self.interrupted(error))?;
+        for ((position, entry), result) in batch.rounds.iter().flatten().zip(results) {
+            self.count(position, entry, result).map_err(|error| self.interrupted(error))?;
         }
         self.progress.add(batch.keys.len() as u64, self.counts.bytes - before.bytes);
         if let Some(resume) = &mut self.resume {
@@ -135,7 +135,12 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    fn count(&mut self, place: &Place, entry: &Entry, result: Result<Stored, Failure>) -> Result<(), Failure> {
+    fn count(
+        &mut self,
+        position: &RecordPosition,
+        entry: &Entry,
+        result: Result<Stored, Failure>,
+    ) -> Result<(), Failure> {
         self.refused_in_a_row = if result.is_err() { self.refused_in_a_row + 1 } else { 0 };
         match result {
             Ok(Stored::Written) => self.counts.add(entry),
@@ -144,13 +149,13 @@ impl<'a> Writer<'a> {
                 self.counts.repeated += u64::from(entry.is_repeat);
                 if self.import.winner.is_none() && self.counts.kept <= CONFLICTS_LISTED {
                     let key = self.target.show_key(&entry.record);
-                    self.progress.note(format_args!("{place}: the key {key} already has another value"));
+                    self.progress.note(format_args!("{position}: the key {key} already has another value"));
                 }
             }
             Err(error) if self.refused_in_a_row == REFUSED_MAX => return Err(error),
             Err(error) => {
                 self.counts.failures += 1;
-                self.progress.note(format_args!("{place}: {}", error.message()));
+                self.progress.note(format_args!("{position}: {}", error.message()));
             }
         }
         Ok(())

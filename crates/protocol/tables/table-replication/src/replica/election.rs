@@ -111,35 +111,39 @@ impl Replica {
         })
     }
 
-    pub(super) fn on_poll(&mut self, from: NodeId, place: u64, epoch: u64, node: &mut Node) {
+    pub(super) fn on_poll(&mut self, from: NodeId, reply_id: u64, epoch: u64, node: &mut Node) {
         self.trusted = self.trusted.filter(|(leader, _)| *leader != from);
-        if self.elects_in(epoch, node) { self.answer_status(place, node) } else { node.answer(place, Answer::Refused) }
+        if self.elects_in(epoch, node) {
+            self.answer_status(reply_id, node)
+        } else {
+            node.answer(reply_id, Answer::Refused)
+        }
     }
 
-    pub(super) fn on_prepare(&mut self, from: NodeId, place: u64, ballot: Ballot, successor: bool, node: &mut Node) {
+    pub(super) fn on_prepare(&mut self, from: NodeId, reply_id: u64, ballot: Ballot, successor: bool, node: &mut Node) {
         if !self.elects_in(ballot.epoch, node) {
-            return node.answer(place, Answer::Refused);
+            return node.answer(reply_id, Answer::Refused);
         }
         let taken = !successor && self.active_leader(node).is_some_and(|leader| leader != from);
         if ballot < self.promised || (taken && ballot > self.promised) {
             if let Role::Leader(leader) = &mut self.role {
                 leader.probe_soon(from);
             }
-            return self.answer_status(place, node);
+            return self.answer_status(reply_id, node);
         }
         self.promise(ballot, node);
         self.trusted = Some((from, node.now + CANDIDATE_US));
-        node.submit(self.partition, TableOp::Promise(ballot), Waiter::Status { place });
+        node.submit(self.partition, TableOp::Promise(ballot), Waiter::Status { reply_id });
     }
 
-    pub(super) fn on_take_over(&mut self, from: NodeId, place: u64, above: Ballot, node: &mut Node) {
+    pub(super) fn on_take_over(&mut self, from: NodeId, reply_id: u64, above: Ballot, node: &mut Node) {
         let active = self.active_leader(node);
         let free = active.is_none_or(|leader| leader == from) && !self.campaign.is_candidate();
         if self.elects_in(self.group.epoch, node) && above >= self.promised && free {
             self.campaign.saw(above, self.group.epoch);
             self.promise_own_ballot(active.is_some(), node);
         }
-        self.answer_status(place, node);
+        self.answer_status(reply_id, node);
     }
 
     pub(super) fn campaign_if_due(&mut self, node: &mut Node) {

@@ -58,23 +58,30 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_follow(&mut self, leader: NodeId, place: u64, from: Stamp, vouched: Option<u64>, node: &mut Node) {
+    pub(super) fn on_follow(
+        &mut self,
+        leader: NodeId,
+        reply_id: u64,
+        from: Stamp,
+        vouched: Option<u64>,
+        node: &mut Node,
+    ) {
         if from.ballot < self.promised {
-            return self.answer_status(place, node);
+            return self.answer_status(reply_id, node);
         }
         if !self.is_voter(node) && vouched != Some(node.settings.nonce) {
             self.stop_following();
-            return self.answer_status(place, node);
+            return self.answer_status(reply_id, node);
         }
         self.promise(from.ballot, node);
         self.campaign.start_over();
         (self.session, self.readable) = (node.fresh(), None);
         let catch_up = Some(CatchUp::default());
         self.role = Role::Follower(Box::new(Follower { leader, received: from, chosen: None, catch_up }));
-        node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, place });
+        node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, reply_id });
     }
 
-    pub(super) fn on_append(&mut self, place: u64, stamp: Stamp, changes: Vec<Change>, node: &mut Node) {
+    pub(super) fn on_append(&mut self, reply_id: u64, stamp: Stamp, changes: Vec<Change>, node: &mut Node) {
         let session = self.session;
         match self.following(session) {
             Some(follower) if stamp == follower.received.next() => {
@@ -82,13 +89,13 @@ impl Replica {
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
                 let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
                 let op = TableOp::Append { stamp, changes, set_aside, undo: self.needs_undo() };
-                node.submit(self.partition, op, Waiter::Append { session, place });
+                node.submit(self.partition, op, Waiter::Append { session, reply_id });
                 return self.use_early_answer(node);
             }
             Some(follower) if stamp > follower.received => self.stop_following(),
             _ => {}
         }
-        self.answer_status(place, node);
+        self.answer_status(reply_id, node);
     }
 
     /// The store has finished the stream's beginning, or one of its writes.

@@ -169,13 +169,13 @@ impl Replica {
     }
 
     /// A replica that has sealed for another leader refuses: that leader may have had more writes.
-    pub(super) fn on_seal(&mut self, place: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
+    pub(super) fn on_seal(&mut self, reply_id: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
         if epoch != self.group.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
-            return node.answer(place, Answer::Refused);
+            return node.answer(reply_id, Answer::Refused);
         }
         self.promise(Ballot::seal(epoch), node);
         (self.sealed_for, self.trusted) = (Some(ballot), None);
-        node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Status { place });
+        node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Status { reply_id });
     }
 
     pub fn report(&self, report: &mut TableReport, node: &Node) {

@@ -192,8 +192,8 @@ impl Replica {
         }
     }
 
-    fn answer_status(&self, place: u64, node: &mut Node) {
-        node.answer(place, Answer::Status(self.status(node)));
+    fn answer_status(&self, reply_id: u64, node: &mut Node) {
+        node.answer(reply_id, Answer::Status(self.status(node)));
     }
 
     /// Refuses lower ballots from now on. The caller gives the promise to the store.
@@ -220,52 +220,52 @@ impl Replica {
         }
     }
 
-    pub fn on_ask(&mut self, from: NodeId, place: u64, ask: Ask, node: &mut Node) {
+    pub fn on_ask(&mut self, from: NodeId, reply_id: u64, ask: Ask, node: &mut Node) {
         // A node that was declared lost may still run, and believe that it leads.
         if !self.takes_part(node.me()) || !self.takes_part(from) {
-            return node.answer(place, Answer::Refused);
+            return node.answer(reply_id, Answer::Refused);
         }
         match ask {
-            Ask::Poll { epoch } => self.on_poll(from, place, epoch, node),
-            Ask::Prepare { ballot, successor } => self.on_prepare(from, place, ballot, successor, node),
-            Ask::TakeOver(above) => self.on_take_over(from, place, above, node),
+            Ask::Poll { epoch } => self.on_poll(from, reply_id, epoch, node),
+            Ask::Prepare { ballot, successor } => self.on_prepare(from, reply_id, ballot, successor, node),
+            Ask::TakeOver(above) => self.on_take_over(from, reply_id, above, node),
             Ask::Probe { ballot, chosen, urgent } => {
                 self.hear_leader(from, ballot, chosen, node);
                 self.set_urgent(ballot, urgent, node);
-                self.answer_status(place, node);
+                self.answer_status(reply_id, node);
             }
             Ask::Follow { from: stamp, vouched, urgent } => {
                 self.hear_leader(from, stamp.ballot, None, node);
-                self.on_follow(from, place, stamp, vouched, node);
+                self.on_follow(from, reply_id, stamp, vouched, node);
                 self.set_urgent(stamp.ballot, urgent, node);
             }
             Ask::Append { stamp, chosen, changes } => {
                 self.hear_leader(from, stamp.ballot, chosen, node);
-                self.on_append(place, stamp, changes, node);
+                self.on_append(reply_id, stamp, changes, node);
             }
             Ask::AppendOnce { receipt, chosen, changes } => {
                 node.receipts.keep(&receipt, node.now);
                 self.hear_leader(from, receipt.stamp.ballot, chosen, node);
-                self.on_append(place, receipt.stamp, changes, node);
+                self.on_append(reply_id, receipt.stamp, changes, node);
             }
-            Ask::Recall { id } => self.on_recall(place, id, node),
+            Ask::Recall { id } => self.on_recall(reply_id, id, node),
             Ask::Outline { ballot, root } => {
                 let sought = Sought::Outline { unless_root: root };
-                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, place, sought });
+                node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, reply_id, sought });
             }
             Ask::History { ballot, leaves, cursor } => {
-                self.read_for_follower(ballot, place, TableRead::History { leaves, cursor }, node);
+                self.read_for_follower(ballot, reply_id, TableRead::History { leaves, cursor }, node);
             }
-            Ask::Fetch { ballot, slots } => self.read_for_follower(ballot, place, TableRead::Fetch(slots), node),
-            Ask::Compare { ballot, chunk } => self.read_for_follower(ballot, place, TableRead::Compare(chunk), node),
+            Ask::Fetch { ballot, slots } => self.read_for_follower(ballot, reply_id, TableRead::Fetch(slots), node),
+            Ask::Compare { ballot, chunk } => self.read_for_follower(ballot, reply_id, TableRead::Compare(chunk), node),
             Ask::CaughtUp => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.probe_soon(from);
                 }
-                self.answer_status(place, node);
+                self.answer_status(reply_id, node);
                 self.lead(node);
             }
-            Ask::Seal { ballot, epoch } => self.on_seal(place, ballot, epoch, node),
+            Ask::Seal { ballot, epoch } => self.on_seal(reply_id, ballot, epoch, node),
         }
     }
 
@@ -314,18 +314,18 @@ impl Replica {
             Waiter::Election { election } => {
                 self.on_election_stored(election, result.ok().map(|outcome| outcome.detail), node)
             }
-            Waiter::Status { place } if is_done(&result) => self.answer_status(place, node),
-            Waiter::Status { place } => node.answer(place, Answer::Refused),
+            Waiter::Status { reply_id } if is_done(&result) => self.answer_status(reply_id, node),
+            Waiter::Status { reply_id } => node.answer(reply_id, Answer::Refused),
             Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
             Waiter::LeaderRead { ballot, origin, round } => self.on_leader_read(ballot, origin, round, result, node),
             Waiter::FollowerRead { session, origin } => self.on_follower_read(session, origin, result, node),
-            Waiter::Source { ballot, place, sought } => {
+            Waiter::Source { ballot, reply_id, sought } => {
                 let answer = self.answer_for_follower(ballot, sought, result, node);
-                node.answer(place, answer);
+                node.answer(reply_id, answer);
             }
-            Waiter::Follow { session, place } | Waiter::Append { session, place } => {
+            Waiter::Follow { session, reply_id } | Waiter::Append { session, reply_id } => {
                 self.on_stream_stored(session, matches!(waiter, Waiter::Follow { .. }), is_done(&result), node);
-                self.answer_status(place, node);
+                self.answer_status(reply_id, node);
             }
             Waiter::CatchUp { session } => self.on_catch_up_stored(session, result, node),
             Waiter::Seal { ballot } => self.on_own_seal(ballot, is_done(&result), node),

@@ -90,9 +90,9 @@ impl Leader {
 }
 
 impl Replica {
-    pub(super) fn on_recall(&self, place: u64, id: u128, node: &mut Node) {
+    pub(super) fn on_recall(&self, reply_id: u64, id: u128, node: &mut Node) {
         let receipt = node.receipts.get(id).map(|kept| kept.receipt.clone());
-        node.answer(place, Answer::Recalled { receipt, lineage: self.lineage.clone() });
+        node.answer(reply_id, Answer::Recalled { receipt, lineage: self.lineage.clone() });
     }
 
     pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<Answer>) {

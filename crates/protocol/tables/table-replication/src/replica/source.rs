@@ -16,9 +16,9 @@ use crate::{
 
 impl Replica {
     /// Reads records or history. Unless clients wait for the follower, the read waits for the background rate.
-    pub(super) fn read_for_follower(&mut self, ballot: Ballot, place: u64, read: TableRead, node: &mut Node) {
+    pub(super) fn read_for_follower(&mut self, ballot: Ballot, reply_id: u64, read: TableRead, node: &mut Node) {
         let is_paced = self.leading(ballot).is_some_and(|leader| leader.has_majority(|other| other.in_sync));
-        let waiter = Waiter::Source { ballot, place, sought: Sought::Changes { is_paced } };
+        let waiter = Waiter::Source { ballot, reply_id, sought: Sought::Changes { is_paced } };
         if is_paced {
             node.copies.delay(DelayedRead { partition: self.partition, read, waiter, since: node.now });
         } else {

@@ -383,7 +383,7 @@ impl Cluster {
             Effect::Ask { to, call, question } => {
                 self.network.push_back(Message { between: (at, to.0 as usize - 1), answer: None, question, call });
             }
-            Effect::Answer { place, answer } => {
+            Effect::Answer { reply_id: place, answer } => {
                 self.network.push_back(Message { answer: Some(answer), ..self.places.remove(&place).unwrap() });
             }
             Effect::Submit { io_id, partition, op } => node.operations.push((io_id, Op::Table(partition, op))),

@@ -30,13 +30,13 @@ pub(super) struct Frame {
 }
 
 /// Where a frame is in its segment.
-pub(super) struct FramePlace {
+pub(super) struct FrameLocation {
     pub partition: u16,
     pub since: Stamp,
     pub offset: u64,
 }
 
-struct_codec!(FramePlace { partition, since, offset });
+struct_codec!(FrameLocation { partition, since, offset });
 
 pub(super) fn put_block(content: &[u8], out: &mut Vec<u8>) {
     out.reserve(HEAD_BYTES + content.len());
@@ -63,7 +63,7 @@ pub(super) fn encode_segment(frames: &BTreeMap<u16, Vec<Frame>>) -> Vec<u8> {
     let mut places = Vec::new();
     let mut offset = 0;
     for (partition, frame) in all() {
-        places.push(FramePlace { partition, since: frame.since, offset: offset as u64 });
+        places.push(FrameLocation { partition, since: frame.since, offset: offset as u64 });
         offset += HEAD_BYTES + frame.transitions.len();
     }
     let mut segment = Vec::new();
@@ -74,9 +74,9 @@ pub(super) fn encode_segment(frames: &BTreeMap<u16, Vec<Frame>>) -> Vec<u8> {
 }
 
 /// The frames of a segment, each with its offset in the file. A damaged segment has none.
-pub(super) fn read_places(files: &dyn HistoryFiles, segment: u64) -> Vec<FramePlace> {
+pub(super) fn read_places(files: &dyn HistoryFiles, segment: u64) -> Vec<FrameLocation> {
     let block = read_block(files, segment, 0).unwrap_or_default();
     let start = (HEAD_BYTES + block.len()) as u64;
-    let places = Vec::<FramePlace>::decode(block).unwrap_or_default();
-    places.into_iter().map(|place| FramePlace { offset: start + place.offset, ..place }).collect()
+    let places = Vec::<FrameLocation>::decode(block).unwrap_or_default();
+    places.into_iter().map(|place| FrameLocation { offset: start + place.offset, ..place }).collect()
 }

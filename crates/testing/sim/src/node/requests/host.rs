@@ -16,7 +16,7 @@ use super::observe::Notes;
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
-    message::{self, About, PeerRequest, Place},
+    message::{self, About, PeerRequest, ReplyStream},
     node::{Done, Node},
     world::{Kernel, NodeEvent, View, index_of, say},
 };
@@ -27,7 +27,7 @@ const CACHED_PERMILLE: u32 = 500;
 /// Where an answer goes.
 pub enum Caller {
     Client { client: u8, attempt: u32 },
-    Peer { place: Place, id: u64 },
+    Peer { place: ReplyStream, id: u64 },
 }
 
 /// A node during one call into the request path.
@@ -137,7 +137,7 @@ impl Surroundings for SimHost<'_> {
 
 impl Host for SimHost<'_> {
     type Caller = Caller;
-    type Place = Place;
+    type ReplyPermit = ReplyStream;
 
     fn start(&mut self, request: Request<Caller>) {
         self.node.requests.last_id += 1;
@@ -188,23 +188,23 @@ impl Host for SimHost<'_> {
         self.node.send(to, class, PeerRequest { about, request }, self.kernel)
     }
 
-    fn reply(&mut self, place: Place, reply: ReplicaReply) {
+    fn reply(&mut self, place: ReplyStream, reply: ReplicaReply) {
         self.kernel.send_reply(place, reply);
     }
 
-    fn forwarded_by(place: Place, id: u64) -> Caller {
+    fn forwarded_by(place: ReplyStream, id: u64) -> Caller {
         Caller::Peer { place, id }
     }
 
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: Place) {
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: ReplyStream) {
         self.node.maintenance_asked(index_of(from), (place, id), &question, self.kernel);
     }
 
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: Place) {
+    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: ReplyStream) {
         self.node.tables_asked(from, question, place, self.kernel);
     }
 
-    fn submit(&mut self, op: Op, waiter: Waiter<Place>) {
+    fn submit(&mut self, op: Op, waiter: Waiter<ReplyStream>) {
         if let Op::Merge { key, hint_for, .. } = &op {
             self.note_merge(key, *hint_for);
             let repair = matches!(waiter, Waiter::Repair | Waiter::Peer(_, 0, _));
@@ -219,7 +219,7 @@ impl Host for SimHost<'_> {
         self.node.submit(op, Done::Request { waiter, mints }, self.kernel);
     }
 
-    fn read(&mut self, read: Read, waiter: Waiter<Place>) {
+    fn read(&mut self, read: Read, waiter: Waiter<ReplyStream>) {
         self.node.read(&read, Done::Request { waiter, mints: None }, self.kernel);
     }
 

@@ -21,7 +21,7 @@ use crate::{
     coverage::cover,
     history::WriteId,
     known_bad::KnownBad,
-    message::{ClientRequest, PeerRequest, Place},
+    message::{ClientRequest, PeerRequest, ReplyStream},
     plan::DurabilityPlan,
     world::{Kernel, NodeEvent, id_of, index_of},
 };
@@ -94,7 +94,7 @@ impl Node {
     }
 
     /// Takes a peer's request.
-    pub fn serve(&mut self, place: Place, PeerRequest { about, request }: PeerRequest, kernel: &mut Kernel) {
+    pub fn serve(&mut self, place: ReplyStream, PeerRequest { about, request }: PeerRequest, kernel: &mut Kernel) {
         let (from, ..) = kernel.network.ends(place.stream);
         let host = &mut SimHost::new(self, kernel);
         host.notes.about = about;
@@ -110,7 +110,13 @@ impl Node {
     }
 
     /// The store has created the version of a write.
-    pub(super) fn minted(&mut self, waiter: &Waiter<Place>, write: WriteId, applied: &Applied, kernel: &mut Kernel) {
+    pub(super) fn minted(
+        &mut self,
+        waiter: &Waiter<ReplyStream>,
+        write: WriteId,
+        applied: &Applied,
+        kernel: &mut Kernel,
+    ) {
         let host = &mut SimHost::new(self, kernel);
         host.note_minted(write, applied);
         waiter.applied(applied, host);

@@ -24,7 +24,7 @@ use crate::{
     api_plan::BANK,
     check::atomic,
     coverage::cover,
-    message::{About, PeerRequest, Place},
+    message::{About, PeerRequest, ReplyStream},
     table_client::DEADLINE_US,
     world::{BACKUP_CALLER, BackupEvent, Kernel, NodeEvent, id_of, index_of, say},
 };
@@ -42,7 +42,7 @@ const CLOCK_JUMP_US: u64 = 20_000_000;
 pub struct TableTask {
     pub(super) machine: Tables,
     /// For each open question of a peer: its stream, and the peer's number for it.
-    places: BTreeMap<u64, (Place, u64)>,
+    places: BTreeMap<u64, (ReplyStream, u64)>,
     next_place: u64,
     tick_at: Option<u64>,
     /// Since when the node stops, and whether it has handed over.
@@ -121,7 +121,13 @@ impl Node {
         }
     }
 
-    pub(super) fn tables_asked(&mut self, from: NodeId, message: TableMessage, place: Place, kernel: &mut Kernel) {
+    pub(super) fn tables_asked(
+        &mut self,
+        from: NodeId,
+        message: TableMessage,
+        place: ReplyStream,
+        kernel: &mut Kernel,
+    ) {
         let question = Question::decode(message.body).expect("a node has encoded it");
         self.tables.next_place += 1;
         let number = self.tables.next_place;
@@ -202,8 +208,8 @@ impl Node {
     fn carry_out_for_tables(&mut self, effect: Effect, kernel: &mut Kernel) {
         match effect {
             Effect::Ask { to, call, question } => self.ask_for_tables(index_of(to), call, &question, kernel),
-            Effect::Answer { place, answer } => {
-                let (place, call) = self.tables.places.remove(&place).expect("each question gets one answer");
+            Effect::Answer { reply_id, answer } => {
+                let (place, call) = self.tables.places.remove(&reply_id).expect("each question gets one answer");
                 kernel.send_reply(place, answer.to_wire(call));
             }
             Effect::Submit { io_id, partition, op } => {

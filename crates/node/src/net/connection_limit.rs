@@ -24,11 +24,11 @@ const KEPT: usize = 64;
 /// Refused and shed connections are logged at most this often.
 const TOLD: Duration = Duration::from_secs(10);
 
-/// The places of one port.
-pub struct Places {
+/// The permits of one port.
+pub struct ConnectionLimit {
     port: &'static str,
     free: Arc<Semaphore>,
-    /// The port sheds connections only while fewer places than this are free.
+    /// The port sheds connections only while fewer permits than this are free.
     crowded_below: usize,
     open: Gauge,
     refused: Counter,
@@ -36,7 +36,7 @@ pub struct Places {
     told: Mutex<Option<Instant>>,
 }
 
-impl Places {
+impl ConnectionLimit {
     pub fn new(port: &'static str, limit: usize) -> Arc<Self> {
         describe_gauge!("dynamo_connections", "Open connections, by port");
         describe_counter!(
@@ -56,27 +56,27 @@ impl Places {
     }
 
     /// `None` if the port has its limit.
-    pub fn take(self: &Arc<Self>) -> Option<Place> {
+    pub fn take(self: &Arc<Self>) -> Option<ConnectionPermit> {
         let permit = self.free.clone().try_acquire_owned().inspect_err(|_| self.refused.increment(1)).ok()?;
         self.open.increment(1);
-        Some(Place { places: self.clone(), is_shed: false, _permit: permit })
+        Some(ConnectionPermit { limit: self.clone(), is_shed: false, _permit: permit })
     }
 }
 
 /// Counts a connection towards its port's limit.
-pub struct Place {
-    places: Arc<Places>,
+pub struct ConnectionPermit {
+    limit: Arc<ConnectionLimit>,
     is_shed: bool,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Place {
+impl ConnectionPermit {
     /// Call it before each read.
     ///
     /// # Errors
     /// The connection has to end.
     pub fn may_read(&mut self) -> io::Result<()> {
-        let Places { port, free, crowded_below, shed, told, .. } = &*self.places;
+        let ConnectionLimit { port, free, crowded_below, shed, told, .. } = &*self.limit;
         if !self.is_shed && free.available_permits() < *crowded_below && memory_pressure::is_critical() {
             self.is_shed = true;
             shed.increment(1);
@@ -93,9 +93,9 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.places.open.decrement(1);
+        self.limit.open.decrement(1);
     }
 }
 

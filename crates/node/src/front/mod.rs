@@ -128,7 +128,7 @@ impl Front {
 
     /// The number of calls that wait for their turn.
     pub fn waiting(&self) -> usize {
-        self.queue.turns.lock().waiting()
+        self.queue.queue.lock().waiting()
     }
 }
 

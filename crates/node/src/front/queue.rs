@@ -1,4 +1,5 @@
-//! Runs [`Turns`]: holds the calls that wait, gives them their decisions, and measures the delay in the node's queues.
+//! Runs [`FairQueue`]: holds the calls that wait, gives them their decisions, and measures the delay in the node's
+//! queues.
 //!
 //! A call ends within a step of a request, which must not begin another request. So a waiting call is only woken there.
 //! The requests of sessions have no task to wake, and the queue's own task begins them.
@@ -11,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_admission::{Claim, Cost, Intent, Seat, TICK_US, Turns};
+use dynamo_admission::{Claim, Cost, FairQueue, Intent, Seat, TICK_US};
 use futures_util::future::OptionFuture;
 use parking_lot::{Mutex, MutexGuard};
 use smallvec::SmallVec;
@@ -39,7 +40,7 @@ pub(super) enum Next {
 }
 
 pub(super) struct Queue {
-    pub turns: Mutex<Turns<Waiter>>,
+    pub queue: Mutex<FairQueue<Waiter>>,
     /// The memory in which the calls of gRPC, HTTP and the DynamoDB API wait. A session just stops reading.
     room_bytes: [usize; 3],
     /// It has no limit of its own. Each entry was a waiting call, and those are limited.
@@ -54,7 +55,7 @@ pub(super) struct Queue {
 /// The right of a call to wait. It holds up all other calls, so use it at once.
 pub(super) struct QueuePermit<'a> {
     queue: &'a Queue,
-    turns: MutexGuard<'a, Turns<Waiter>>,
+    fair_queue: MutexGuard<'a, FairQueue<Waiter>>,
     claim: Claim,
 }
 
@@ -65,7 +66,7 @@ impl Queue {
         let ((decided, inbox), (wake, asked_until_us, memory_wait_us)) =
             (mpsc::unbounded_channel(), Default::default());
         Self {
-            turns: Mutex::new(Turns::new(patience_us, config.limits.inflight.div_ceil(2))),
+            queue: Mutex::new(FairQueue::new(patience_us, config.limits.inflight.div_ceil(2))),
             room_bytes: [memory.for_calls_bytes(), http, dynamodb],
             decided,
             inbox: Mutex::new(Some(inbox)),
@@ -88,23 +89,23 @@ impl Queue {
             ListenerKind::Frames | ListenerKind::Tls | ListenerKind::Inside => usize::MAX,
         };
         let mut claim = Claim::new(&visitor.caller, intent, room_bytes);
-        let mut turns = self.turns.lock();
-        let (was_pressed, seat) = (turns.is_pressed(now_us), turns.try_begin(now_us, &mut claim));
-        if !was_pressed && (seat.is_none() || turns.is_pressed(now_us)) {
+        let mut queue = self.queue.lock();
+        let (was_pressed, seat) = (queue.is_pressed(now_us), queue.try_begin(now_us, &mut claim));
+        if !was_pressed && (seat.is_none() || queue.is_pressed(now_us)) {
             self.wake.notify_one();
             permit.node().front.has_news.notify_one();
         }
-        let Some(seat) = seat else { return Some(QueuePermit { queue: self, turns, claim }) };
-        drop(turns);
+        let Some(seat) = seat else { return Some(QueuePermit { queue: self, fair_queue: queue, claim }) };
+        drop(queue);
         permit.take_seat(seat, now_us);
         None
     }
 
     /// A call has ended.
     pub fn finish(&self, now_us: u64, seat: Seat, cost: Cost) {
-        let mut turns = self.turns.lock();
-        turns.finish(now_us, seat, cost);
-        self.begin_next(turns, now_us);
+        let mut queue = self.queue.lock();
+        queue.finish(now_us, seat, cost);
+        self.begin_next(queue, now_us);
     }
 
     /// An admitted call has waited for memory. That is a queue behind the listener, too.
@@ -119,9 +120,9 @@ impl Queue {
         }
     }
 
-    fn begin_next(&self, mut turns: MutexGuard<'_, Turns<Waiter>>, now_us: u64) {
-        let begun: SmallVec<[_; 4]> = std::iter::from_fn(|| turns.next_turn()).collect();
-        drop(turns);
+    fn begin_next(&self, mut queue: MutexGuard<'_, FairQueue<Waiter>>, now_us: u64) {
+        let begun: SmallVec<[_; 4]> = std::iter::from_fn(|| queue.next_turn()).collect();
+        drop(queue);
         for ((permit, next), seat) in begun {
             permit.take_seat(seat, now_us);
             self.decide(next, Ok(permit));
@@ -148,8 +149,8 @@ impl Queue {
 
 impl QueuePermit<'_> {
     pub fn wait(mut self, permit: Permit, next: Next) {
-        let refused = self.turns.wait(permit.admitted_us(), self.claim, (permit, next)).err();
-        drop(self.turns);
+        let refused = self.fair_queue.wait(permit.admitted_us(), self.claim, (permit, next)).err();
+        drop(self.fair_queue);
         refused.into_iter().for_each(|waiter| self.queue.refuse(waiter, Refusal::Overloaded));
     }
 }
@@ -168,7 +169,7 @@ pub async fn run_queue(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
         () = tick(&node) => {}
         _ = stop.wait_for(|stop| *stop) => {}
     }
-    let waiting = queue.turns.lock().close();
+    let waiting = queue.queue.lock().close();
     waiting.into_iter().for_each(|waiter| queue.refuse(waiter, Refusal::Stopping));
     inbox.close();
     while let Some((begin, decision)) = inbox.recv().await {
@@ -181,10 +182,10 @@ async fn tick(node: &Arc<LocalNode>) {
     let (queue, mut probe, mut sent_us) = (&node.front.queue, None, 0);
     loop {
         let now_us = node.clock.now_us();
-        let is_needed = queue.turns.lock().is_pressed(now_us) || now_us < queue.asked_until_us.load(Ordering::Relaxed);
+        let is_needed = queue.queue.lock().is_pressed(now_us) || now_us < queue.asked_until_us.load(Ordering::Relaxed);
         if !is_needed {
             node.front.usage.sample(0, 0);
-            queue.turns.lock().rest();
+            queue.queue.lock().rest();
             probe = None;
             queue.wake.notified().await;
         }
@@ -205,10 +206,10 @@ async fn tick(node: &Arc<LocalNode>) {
         }
         let now_us = node.clock.now_us();
         let delay_us = if is_full { ASKED_US } else { delay_us.unwrap_or(now_us - sent_us) };
-        let mut turns = queue.turns.lock();
-        let late = turns.tick(now_us, delay_us.max(queue.memory_wait_us.swap(0, Ordering::Relaxed)));
-        node.front.usage.sample(turns.waiting(), turns.delay_us());
-        queue.begin_next(turns, now_us);
+        let mut fair_queue = queue.queue.lock();
+        let late = fair_queue.tick(now_us, delay_us.max(queue.memory_wait_us.swap(0, Ordering::Relaxed)));
+        node.front.usage.sample(fair_queue.waiting(), fair_queue.delay_us());
+        queue.begin_next(fair_queue, now_us);
         late.into_iter().for_each(|waiter| queue.refuse(waiter, Refusal::Overloaded));
     }
 }

@@ -68,7 +68,7 @@ async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
         let up = view.peers().iter().filter(|peer| peer.id != node.cluster.me && peer.standing() != Standing::Down);
         let up = Vec::from_iter(up.map(|peer| peer.id));
         // Peers that are down count too. In a large cluster, few quorums have both a silent and a slow node.
-        front.queue.turns.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
+        front.queue.queue.lock().on_asked((view.peers().len() - 1).min(PEERS_IN_A_ROUND));
         first = (first + PEERS_IN_A_ROUND) % up.len().max(1);
         for peer in up.iter().cycle().skip(first).take(up.len().min(PEERS_IN_A_ROUND)).filter(|id| busy.insert(**id)) {
             calls.spawn(exchange(node.clone(), peers.clone(), *peer, report.clone()));
@@ -93,9 +93,9 @@ async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, rep
 }
 
 fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
-    let (now_us, turns) = (node.clock.now_us(), node.front.queue.turns.lock());
-    let (is_pressed, Pressure { delay_us, flows }) = (turns.is_pressed(now_us), turns.report());
-    drop(turns);
+    let (now_us, queue) = (node.clock.now_us(), node.front.queue.queue.lock());
+    let (is_pressed, Pressure { delay_us, flows }) = (queue.is_pressed(now_us), queue.report());
+    drop(queue);
     let spending = |Spending { limit, since_us, is_new, spent, balance }| DoorSpending {
         limit: limit.id.0,
         units_per_s: limit.units,
@@ -116,7 +116,7 @@ fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, flows
     }
     let flows =
         flows.into_iter().map(|DoorFlow { caller, dataset, work }| (FlowId { caller, dataset }, work)).collect();
-    front.queue.turns.lock().on_report(now_us, from.0, Pressure { delay_us, flows });
+    front.queue.queue.lock().on_report(now_us, from.0, Pressure { delay_us, flows });
     let spending = |DoorSpending { limit, units_per_s: units, since_us, is_new, spent, balance }| Spending {
         limit: Limit { id: LimitId(limit), units },
         since_us,

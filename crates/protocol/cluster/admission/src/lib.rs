@@ -6,7 +6,7 @@
 //! | `rights` | what a caller may do |
 //! | `caller` | who calls, and why a caller is turned away |
 //! | `intent` | what a call wants, and what that costs |
-//! | `turns` | which call begins next, and which one is refused |
+//! | `fair_queue` | which call begins next, and which one is refused |
 //! | `window` | how much work may run at once |
 //! | `units` | the capacity units that a call has used |
 //! | `limits` | how many units a key or a table may use in a second, in the whole cluster |
@@ -18,21 +18,21 @@
 #![deny(missing_docs)]
 
 mod caller;
+mod fair_queue;
 mod folders;
 mod intent;
 mod limits;
 mod repeats;
 mod rights;
-mod turns;
 mod units;
 mod window;
 
 pub use caller::{Caller, Denial};
+pub use fair_queue::{Claim, FairQueue, FlowId, Seat};
 pub use folders::{is_in_folders, is_s3_folder};
 pub use intent::{Cost, Intent, Kind};
 pub use limits::{Demand, Limit, LimitId, Limits, Spending, Tab};
 pub use repeats::Repeats;
 pub use rights::{Access, Right, Rights};
-pub use turns::{Claim, FlowId, Seat, Turns};
 pub use units::{Direction, Usage};
 pub use window::{Pressure, TICK_US};

@@ -21,7 +21,7 @@ use super::{
     EngineError, Space,
     database::{compressed_options, engine_error, flush},
     presence,
-    read_turns::ReadTurns,
+    read_permits::ReadPermits,
     stored_settings,
 };
 
@@ -41,7 +41,7 @@ pub(super) struct LargeValues {
     batches: AtomicU64,
     /// Whether the last read of a record has found it here.
     was_wanted: AtomicBool,
-    turns: ReadTurns,
+    turns: ReadPermits,
 }
 
 impl LargeValues {

@@ -28,7 +28,7 @@ mod new_journal;
 mod pipeline;
 mod preallocate;
 mod presence;
-mod read_turns;
+mod read_permits;
 mod record_cache;
 mod room;
 mod runs;

@@ -26,7 +26,7 @@ use quick_cache::{
     sync::{Cache, GuardResult},
 };
 
-use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space, read_turns::HUGE_BYTES};
+use super::{Batch, Engine, EngineError, EngineStats, Page, Reading, Scan, Space, read_permits::HUGE_BYTES};
 use crate::record::Record;
 
 /// Memory for a record beyond its key and value: two handles with their counts, an entry, and its slot in a table.

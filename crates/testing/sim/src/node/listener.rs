@@ -1,11 +1,11 @@
-//! Runs [`Turns`] for the calls of clients, as `node/src/front/queue.rs` does in a real node.
+//! Runs [`FairQueue`] for the calls of clients, as `node/src/front/queue.rs` does in a real node.
 //!
 //! Only a flood's calls take processor time. Everything else waits behind them, in the order of its arrival.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_admission::{Caller, Claim, Cost, Intent, Kind, Pressure, Rights, Seat, TICK_US, Turns};
+use dynamo_admission::{Caller, Claim, Cost, FairQueue, Intent, Kind, Pressure, Rights, Seat, TICK_US};
 use dynamo_bucket_requests::Refused;
 use dynamo_dynamodb_server::{ApiError, Operation};
 use dynamo_wire::v1::ErrorCode;
@@ -58,7 +58,7 @@ pub enum ListenerEvent {
 
 pub struct Listener {
     /// Each call that waits, and whether it shares the flood's flow.
-    turns: Turns<(Visit, bool)>,
+    queue: FairQueue<(Visit, bool)>,
     seats: BTreeMap<Guest, Seat>,
     /// Counts the ticks while there are any.
     ticks: Option<u64>,
@@ -79,7 +79,7 @@ struct HeardDelay {
 impl Listener {
     pub fn new() -> Self {
         Self {
-            turns: Turns::new(PATIENCE_US, WAITING_MAX),
+            queue: FairQueue::new(PATIENCE_US, WAITING_MAX),
             seats: BTreeMap::new(),
             ticks: None,
             tick_due: 0,
@@ -96,7 +96,7 @@ impl Listener {
         delays_us.sort_unstable();
         let has_silent = delays_us.len() < peers;
         let Some(slowest_us) = delays_us.pop().filter(|_| has_silent) else { return false };
-        let others_us = delays_us.pop().unwrap_or(0).max(self.turns.report().delay_us);
+        let others_us = delays_us.pop().unwrap_or(0).max(self.queue.report().delay_us);
         slowest_us > SLOW_US.max(2 * others_us)
     }
 }
@@ -129,14 +129,14 @@ impl Node {
         let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
         let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
         let (now_us, mut claim) = (kernel.clock_us(), Claim::new(&caller, &intent, usize::MAX));
-        match self.listener.turns.try_begin(now_us, &mut claim) {
+        match self.listener.queue.try_begin(now_us, &mut claim) {
             Some(seat) => self.enter(visit, Some(seat), kernel),
             None => {
                 cover!("door.waited");
                 if let Visit::Api { number, .. } = visit {
                     kernel.api_goes_on(number);
                 }
-                if let Err(waiter) = self.listener.turns.wait(now_us, claim, (visit, floods)) {
+                if let Err(waiter) = self.listener.queue.wait(now_us, claim, (visit, floods)) {
                     self.turn_away(waiter, kernel);
                 }
             }
@@ -180,8 +180,8 @@ impl Node {
     pub(super) fn leave(&mut self, guest: Guest, kernel: &mut Kernel) {
         let Some(seat) = self.listener.seats.remove(&guest) else { return };
         let cost = if matches!(guest, Guest::Flood(_)) { 16 } else { 1 };
-        self.listener.turns.finish(kernel.clock_us(), seat, Cost(cost));
-        if self.listener.turns.waiting() > 0 {
+        self.listener.queue.finish(kernel.clock_us(), seat, Cost(cost));
+        if self.listener.queue.waiting() > 0 {
             self.at_listener(0, ListenerEvent::Next, kernel);
         }
     }
@@ -194,7 +194,7 @@ impl Node {
             ListenerEvent::FloodCallEnds(number) => self.leave(Guest::Flood(number), kernel),
             ListenerEvent::Report { from, report, asks } => {
                 self.listener.heard.insert(from, HeardDelay { at_us: now_us, delay_us: report.delay_us });
-                self.listener.turns.on_report(now_us, id_of(from).0, report);
+                self.listener.queue.on_report(now_us, id_of(from).0, report);
                 if asks {
                     self.listener.asked_until_us = now_us + ASKED_US;
                     self.report_to(from, false, kernel);
@@ -202,13 +202,13 @@ impl Node {
                 }
             }
         }
-        while let Some(((visit, _), seat)) = self.listener.turns.next_turn() {
+        while let Some(((visit, _), seat)) = self.listener.queue.next_turn() {
             self.enter(visit, Some(seat), kernel);
         }
     }
 
     fn needs_ticks(&self, now_us: u64) -> bool {
-        self.listener.turns.is_pressed(now_us) || now_us < self.listener.asked_until_us
+        self.listener.queue.is_pressed(now_us) || now_us < self.listener.asked_until_us
     }
 
     fn keep_ticking(&mut self, kernel: &mut Kernel) {
@@ -225,24 +225,24 @@ impl Node {
             self.listener.pause_counts_until_us = now_us + PATIENCE_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
-        for (visit, floods) in self.listener.turns.tick(now_us, kernel.backlog_us(self.me)) {
+        for (visit, floods) in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {
             if was_paused && !floods {
                 cover!("door.refused_after_pause");
             }
             self.turn_away((visit, floods || was_paused), kernel);
         }
-        if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.turns.is_pressed(now_us) {
+        if ticks.is_multiple_of(TICKS_IN_A_ROUND) && self.listener.queue.is_pressed(now_us) {
             let peers = usize::from(self.shape.nodes()) - 1;
             if self.listener.has_slow_beside_silent(peers, now_us) {
                 cover!("door.slow_beside_silent");
             }
-            self.listener.turns.on_asked(peers);
+            self.listener.queue.on_asked(peers);
             for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
                 self.report_to(peer, true, kernel);
             }
         }
         if !self.needs_ticks(now_us) {
-            return self.listener.turns.rest();
+            return self.listener.queue.rest();
         }
         self.listener.ticks = Some(ticks + 1);
         self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
@@ -251,7 +251,7 @@ impl Node {
     /// It takes no random number, so that a run without a flood does not depend on reports.
     fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
-            let report = ListenerEvent::Report { from: self.me, report: self.listener.turns.report(), asks };
+            let report = ListenerEvent::Report { from: self.me, report: self.listener.queue.report(), asks };
             let (after_us, life) = (self.shape.plan.network.latency_us.into(), kernel.lives[usize::from(peer)]);
             kernel.node_after(after_us, peer, life, NodeEvent::Listener(Box::new(report)));
         }
@@ -263,6 +263,6 @@ impl Node {
 
     /// The number of calls that wait for their turn.
     pub fn calls_waiting(&self) -> usize {
-        self.listener.turns.waiting()
+        self.listener.queue.waiting()
     }
 }

@@ -1,8 +1,8 @@
 //! The decisions of the front end, against models of a cluster.
 
+mod fair_queue;
 mod limits;
 mod rights;
-mod turns;
 
 use std::sync::Arc;
 

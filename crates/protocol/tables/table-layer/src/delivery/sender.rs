@@ -47,7 +47,7 @@ const RETRY_MS: u64 = 500;
 const AGAIN_MS: u64 = 200;
 
 /// A feed's part in a round.
-struct Turn<S> {
+struct FeedRound<S> {
     id: FeedId,
     ballot: Ballot,
     sending: Sending<S>,
@@ -113,15 +113,15 @@ impl<S: TableSchema> Work<'_, S> {
         let (room, wanted, began_ms) = (Room::new(due.len()), due.len(), self.backend.now_ms());
         let reads = stream::iter(due).take_while(|_| ready(room.is_left()));
         let reads = reads.map(|id| self.read(id, &down, &room)).buffer_unordered(CONCURRENCY).boxed();
-        let (turns, all_read) = while_answered(self.backend, patience_ms, reads).await;
-        let mut has_more = turns.len() < wanted;
-        let (mut turns, mut cargo): (Vec<_>, _) = (turns.into_iter().flatten().collect(), Cargo::new());
-        for (target, shipment) in turns.iter_mut().flat_map(|turn| turn.shipments.drain(..)) {
+        let (feed_rounds, all_read) = while_answered(self.backend, patience_ms, reads).await;
+        let mut has_more = feed_rounds.len() < wanted;
+        let (mut turns, mut cargo): (Vec<_>, _) = (feed_rounds.into_iter().flatten().collect(), Cargo::new());
+        for (target, shipment) in turns.iter_mut().flat_map(|feed_round| feed_round.shipments.drain(..)) {
             cargo.entry(target).or_default().push(shipment);
         }
 
         // The copy for a new index waits while the logs are behind.
-        let is_filling = turns.iter().any(|turn| turn.sending.table.definition.filling().next().is_some());
+        let is_filling = turns.iter().any(|feed_round| feed_round.sending.table.definition.filling().next().is_some());
         let factor = if cargo.len() >= MANY_WRITES && !is_filling { PAUSE_FACTOR } else { 0 };
         let mut failures: BTreeMap<_, DatabaseError> =
             cargo.keys().map(|target| (*target, Error::TimedOut.into())).collect();
@@ -136,7 +136,7 @@ impl<S: TableSchema> Work<'_, S> {
         }
 
         let mut entries = 0;
-        for Turn { id, ballot, mut sending, end, mut targets, entries: read, has_more: is_cut, .. } in turns {
+        for FeedRound { id, ballot, mut sending, end, mut targets, entries: read, has_more: is_cut, .. } in turns {
             targets.retain(|target| down.contains(target) || failures.contains_key(target));
             sending.advance(end, &down, &targets);
             self.with_feed(id, ballot, |feed| feed.end_turn(sending));
@@ -174,7 +174,7 @@ impl<S: TableSchema> Work<'_, S> {
         self.delivery.state.lock().feeds.get_mut(&id).filter(|feed| feed.ballot == ballot).map(change)
     }
 
-    async fn read(&self, id: FeedId, down: &BTreeSet<Target>, room: &Room) -> Option<Turn<S>> {
+    async fn read(&self, id: FeedId, down: &BTreeSet<Target>, room: &Room) -> Option<FeedRound<S>> {
         let now_ms = self.backend.now_ms();
         let (ballot, sending, is_unsure) = {
             let mut state = self.delivery.state.lock();
@@ -184,11 +184,11 @@ impl<S: TableSchema> Work<'_, S> {
             let sending = feed.sending.clone().filter(|_| !feed.is_outdated);
             (feed.ballot, sending, std::mem::take(&mut feed.is_unsure))
         };
-        let turn = async {
+        let feed_round = async {
             let Some((sending, last)) = self.prepare(id, ballot, sending, is_unsure).await? else { return Ok(None) };
             self.pack(id, ballot, sending, last, down, room).await.map(Some)
         };
-        turn.await.unwrap_or_else(|problem| {
+        feed_round.await.unwrap_or_else(|problem| {
             self.with_feed(id, ballot, |feed| feed.problem = Some(problem));
             None
         })
@@ -237,7 +237,7 @@ impl<S: TableSchema> Work<'_, S> {
         last: u64,
         down: &BTreeSet<Target>,
         room: &Room,
-    ) -> Result<Turn<S>> {
+    ) -> Result<FeedRound<S>> {
         let access = LogAccess { way: Way::Leading(self.backend, ballot), partition, table: sending.table.id };
         // Only the archiver reads a log without other consumers.
         let after = if sending.consumers.is_empty() { last } else { sending.start(down) };
@@ -260,7 +260,7 @@ impl<S: TableSchema> Work<'_, S> {
         let shipped: usize = shipments.iter().map(|(_, shipment)| shipment.bytes() + ENTRY_BYTES).sum();
         room.taken.fetch_add(page.bytes + shipped, Ordering::Relaxed);
         let (end, entries) = (page.end, page.list.len());
-        Ok(Turn { id, ballot, sending, end, entries, has_more: end < last, shipments, targets })
+        Ok(FeedRound { id, ballot, sending, end, entries, has_more: end < last, shipments, targets })
     }
 
     /// Asks the targets that are down whether they take writes again.

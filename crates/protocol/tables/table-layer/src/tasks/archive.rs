@@ -9,7 +9,7 @@ use dynamo_item::{
 };
 use futures_util::future::BoxFuture;
 
-use super::task::{Next, Step, Task, Turn};
+use super::task::{Next, Step, StepContext, Task};
 use crate::{
     TableSchema,
     archive::mailbox::{self, ArchiverState},
@@ -34,13 +34,13 @@ pub(super) struct ArchiveAge {
 }
 
 impl<S: TableSchema> Task<S> for ArchiveAge {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let state = mailbox::get::<ArchiverState>(turn.backend, "").await?.map(|(state, _)| state);
-            let is_asked_for = || !turn.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
+            let state = mailbox::get::<ArchiverState>(context.backend, "").await?.map(|(state, _)| state);
+            let is_asked_for = || !context.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
             let until_ms =
                 state.and_then(|its| its.until_us.map(|us| us / 1000).or(is_asked_for().then_some(its.seen_ms)));
-            let now_ms = about_now_ms(turn.backend);
+            let now_ms = about_now_ms(context.backend);
             let until_ms = until_ms.unwrap_or(now_ms);
             (self.behind_ms, self.ahead_ms) = (now_ms.saturating_sub(until_ms), until_ms.saturating_sub(now_ms));
             Ok(Step { next: Next::Rest(LOOK_MS), ..Step::default() })
@@ -71,13 +71,13 @@ impl LogLimit {
 }
 
 impl<S: TableSchema> Task<S> for LogLimit {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             let rest = Step { next: Next::Rest(if self.is_too_large { LOOK_MS } else { REST_MS }), ..Step::default() };
-            let way = Way::Leading(turn.backend, turn.leadership.chosen.ballot);
-            let log = LogAccess { way, partition: turn.leadership.partition, table: turn.table };
+            let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
+            let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
             let state = log.state().await?;
-            let Some(now_ms) = turn.backend.cluster_ms() else { return Ok(rest) };
+            let Some(now_ms) = context.backend.cluster_ms() else { return Ok(rest) };
             let (before, wait_ms) =
                 (std::mem::take(&mut self.seen), if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS });
             for &Cursor { consumer, position, .. } in state.cursors.list.iter().filter(|cursor| !cursor.is_fed()) {

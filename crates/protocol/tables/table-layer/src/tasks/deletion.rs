@@ -9,7 +9,7 @@ use dynamo_item::{Action, PageSize, Response, TableId, codec::Codec};
 use futures_util::future::BoxFuture;
 
 use super::archive::WAIT_MAX_MS;
-use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use super::task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task};
 use crate::{
     DatabaseError, TableSchema,
     backend::ResponseExt,
@@ -30,8 +30,10 @@ const ARCHIVER_MS: u64 = 5000;
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
 
 impl<S: TableSchema> Task<S> for Deletion<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(async { turn.catalog.finish_deletion(turn.backend, self.0.clone()).await.map(|()| Step::default()) })
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            context.catalog.finish_deletion(context.backend, self.0.clone()).await.map(|()| Step::default())
+        })
     }
 }
 
@@ -50,38 +52,38 @@ impl Purge {
 }
 
 /// How long ago a table was marked in the task's partition.
-async fn marker_age_ms<S: TableSchema>(turn: &Turn<'_, S>, table: TableId) -> Result<Option<u64>> {
-    let Some(item) = turn.request(table.drop_marker(), Action::Get(marker_key())).await.item()? else {
+async fn marker_age_ms<S: TableSchema>(context: &StepContext<'_, S>, table: TableId) -> Result<Option<u64>> {
+    let Some(item) = context.request(table.drop_marker(), Action::Get(marker_key())).await.item()? else {
         return Ok(None);
     };
     let marked_ms = u64::decode(item.value).ok_or(dynamo_item::Error::NewerFormat)?;
-    Ok(Some(turn.backend.cluster_ms().map_or(0, |now_ms| now_ms.saturating_sub(marked_ms))))
+    Ok(Some(context.backend.cluster_ms().map_or(0, |now_ms| now_ms.saturating_sub(marked_ms))))
 }
 
 impl<S: TableSchema> Task<S> for Purge {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             if let Some(table) = self.log_of {
-                let way = Way::Leading(turn.backend, turn.leadership.chosen.ballot);
-                let state = LogAccess { way, partition: turn.leadership.partition, table }.state().await?;
+                let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
+                let state = LogAccess { way, partition: context.leadership.partition, table }.state().await?;
                 if state.spans().next().is_some()
-                    && marker_age_ms(turn, table).await?.is_some_and(|ms| ms < WAIT_MAX_MS)
+                    && marker_age_ms(context, table).await?.is_some_and(|ms| ms < WAIT_MAX_MS)
                 {
                     return Ok(Step { next: Next::Rest(ARCHIVER_MS), ..Step::default() });
                 }
                 self.log_of = None;
             }
-            if self.left.is_none() && turn.items > STEP_ITEMS {
+            if self.left.is_none() && context.items > STEP_ITEMS {
                 // An earlier leader may have deleted millions. A read passes their markers without holding up the
                 // writes, and notes them as a gap. Only then it finds that the table is deleted.
                 let first = Action::Scan { after: None, size: PageSize { items: 1, bytes: 1 } };
-                match turn.request(turn.table, first).await {
+                match context.request(context.table, first).await {
                     Ok(_) | Err(dynamo_item::Error::Dropped | dynamo_item::Error::Damaged) => {}
                     Err(error) => return Err(error.into()),
                 }
             }
-            let items = self.left.unwrap_or(turn.items).max(1);
-            let Response::Purged { left } = turn.request(turn.table, Action::Purge).await? else {
+            let items = self.left.unwrap_or(context.items).max(1);
+            let Response::Purged { left } = context.request(context.table, Action::Purge).await? else {
                 return Err(DatabaseError::StrangeResponse);
             };
             let deleted = if left { STEP_ITEMS } else { items.min(STEP_ITEMS) };
@@ -96,15 +98,15 @@ impl<S: TableSchema> Task<S> for Purge {
 pub(super) struct Marker;
 
 impl<S: TableSchema> Task<S> for Marker {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let (marker, step) = (turn.table.drop_marker(), Step { bytes: DELETION_BYTES, ..Step::default() });
-            let Some(age_ms) = marker_age_ms(turn, turn.table).await? else { return Ok(step) };
+            let (marker, step) = (context.table.drop_marker(), Step { bytes: DELETION_BYTES, ..Step::default() });
+            let Some(age_ms) = marker_age_ms(context, context.table).await? else { return Ok(step) };
             let young_ms = MARKER_MS.saturating_sub(age_ms);
             if young_ms > 0 {
                 return Ok(Step { next: Next::Rest(young_ms), ..step });
             }
-            turn.request(marker, Action::Purge).await?;
+            context.request(marker, Action::Purge).await?;
             Ok(step)
         })
     }

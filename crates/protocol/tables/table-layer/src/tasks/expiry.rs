@@ -6,7 +6,7 @@
 use dynamo_item::{Action, Key, Mutation, PageSize, Response, Stamp};
 use futures_util::future::BoxFuture;
 
-use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use super::task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task};
 use crate::{DatabaseError, TableSchema, backend::ResponseExt, error::Result, streams::blocks_deletions};
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 512 << 10 };
@@ -14,7 +14,7 @@ const PAGE: PageSize = PageSize { items: 256, bytes: 512 << 10 };
 const READ_BYTES: usize = 256;
 /// DynamoDB ignores older times, which are probably no times at all.
 pub(crate) const EXPIRY_AGE_MAX_SECONDS: u64 = 5 * 365 * 24 * 60 * 60;
-/// After a pass, the task rests this long for each of [`Turn::units_on_node`].
+/// After a pass, the task rests this long for each of [`StepContext::units_on_node`].
 const REST_PER_UNIT_MS: u64 = 5;
 const REST_MIN_MS: u64 = 2000;
 const REST_MAX_MS: u64 = 60 * 60 * 1000;
@@ -49,26 +49,27 @@ impl Expiry {
         Expiry { attribute, pass: None, has_leapt: false, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
     }
 
-    async fn read_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+    async fn read_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let rest = Step { next: Next::Rest(REST_MIN_MS), ..Step::default() };
-        let Some(now_ms) = turn.backend.cluster_ms() else { return Ok(rest) };
-        let (now, chosen) = (now_ms / 1000, turn.leadership.chosen);
+        let Some(now_ms) = context.backend.cluster_ms() else { return Ok(rest) };
+        let (now, chosen) = (now_ms / 1000, context.leadership.chosen);
         // A client may have switched expiry off while the catalog can't be read.
         let finds_nothing =
             |last: &Pass| last.after.is_none() && last.began_at == Some(chosen) && now <= last.next_seconds;
-        if !turn.knows_catalog || self.pass.as_ref().is_some_and(finds_nothing) {
+        if !context.knows_catalog || self.pass.as_ref().is_some_and(finds_nothing) {
             return Ok(rest);
         }
-        let tables = turn.catalog.pick(|table| table.id == turn.table);
-        if tables.iter().filter_map(|table| table.definition.stream()).any(|its| blocks_deletions(turn.backend, its)) {
+        let tables = context.catalog.pick(|table| table.id == context.table);
+        if tables.iter().filter_map(|table| table.definition.stream()).any(|its| blocks_deletions(context.backend, its))
+        {
             return Ok(rest);
         }
-        let after = self.pass.as_ref().map_or_else(|| turn.first_place(), |pass| pass.after.clone());
-        let scan = Action::Scan { after: after.clone(), size: turn.page_size(PAGE) };
-        let (items, end) = turn.request(turn.table, scan).await.page()?;
-        let leap = if end || self.has_leapt { None } else { turn.leap(turn.table, &items).await? };
+        let after = self.pass.as_ref().map_or_else(|| context.first_place(), |pass| pass.after.clone());
+        let scan = Action::Scan { after: after.clone(), size: context.page_size(PAGE) };
+        let (items, end) = context.request(context.table, scan).await.page()?;
+        let leap = if end || self.has_leapt { None } else { context.leap(context.table, &items).await? };
         let writes = self.counted.replace(chosen.sequence).map_or(0, |counted| chosen.sequence - counted);
-        self.prepaid = (self.prepaid + writes).min(turn.items);
+        self.prepaid = (self.prepaid + writes).min(context.items);
 
         let (mut step, mut deletions, mut next_seconds, mut kept) = (Step::default(), Vec::new(), u64::MAX, 0);
         for (key, item) in &items {
@@ -92,7 +93,8 @@ impl Expiry {
         self.undeleted = deletions.len() as u64;
         // Other writes wait meanwhile, so a large page takes several.
         for some in deletions.chunks(PAGE.items as usize) {
-            let Response::WrittenMany(applied) = turn.request(turn.table, Action::WriteMany(some.to_vec())).await?
+            let Response::WrittenMany(applied) =
+                context.request(context.table, Action::WriteMany(some.to_vec())).await?
             else {
                 return Err(DatabaseError::StrangeResponse);
             };
@@ -101,7 +103,8 @@ impl Expiry {
         }
 
         let began_at = after.is_none().then_some(chosen);
-        let new = Pass { began_at, after: None, next_seconds, read: 0, expired: 0, total: turn.items, units_kept: 0 };
+        let new =
+            Pass { began_at, after: None, next_seconds, read: 0, expired: 0, total: context.items, units_kept: 0 };
         let going_on = self.pass.take().filter(|_| after.is_some());
         let pass = self.pass.insert(going_on.unwrap_or(new));
         pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
@@ -118,7 +121,7 @@ impl Expiry {
             return Ok(Step { next: Next::Work(pass.progress()), ..step });
         }
         // Only items that have stayed count. Otherwise a backlog would lengthen the rest, and so grow.
-        let of_others = turn.units_on_node.saturating_sub(std::mem::replace(&mut self.units_kept, pass.units_kept));
+        let of_others = context.units_on_node.saturating_sub(std::mem::replace(&mut self.units_kept, pass.units_kept));
         let rest_ms = (of_others + self.units_kept).saturating_mul(REST_PER_UNIT_MS);
         Ok(Step { next: Next::Rest(rest_ms.clamp(REST_MIN_MS, REST_MAX_MS)), ..step })
     }
@@ -133,8 +136,8 @@ impl Pass {
 }
 
 impl<S: TableSchema> Task<S> for Expiry {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(self.read_page(turn))
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.read_page(context))
     }
 
     fn units_kept(&self) -> u64 {

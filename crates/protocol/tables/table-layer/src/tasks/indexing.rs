@@ -11,7 +11,7 @@ use dynamo_item::{
 };
 use futures_util::{StreamExt, future::BoxFuture, stream};
 
-use super::task::{Next, Progress, Step, Task, Turn};
+use super::task::{Next, Progress, Step, StepContext, Task};
 use crate::{
     DatabaseError, TableSchema,
     backend::{CONCURRENCY, ResponseExt},
@@ -45,8 +45,8 @@ impl<S: TableSchema> Fill<S> {
 
     /// A log that a loss has torn may have entries outside its bounds. No trimming finds these orphans, and they would
     /// count towards the log's limits for ever.
-    async fn sweep(&mut self, turn: &Turn<'_, S>, log: LogAccess<'_>, after: Option<Key>) -> Result<Step> {
-        let (records, end) = turn.request(turn.table.log(), Action::Scan { after, size: PAGE }).await.page()?;
+    async fn sweep(&mut self, context: &StepContext<'_, S>, log: LogAccess<'_>, after: Option<Key>) -> Result<Step> {
+        let (records, end) = context.request(context.table.log(), Action::Scan { after, size: PAGE }).await.page()?;
         let state = log.state().await?;
         let bounds = state.cursors.trimmed + 1..=state.head.last;
         let orphans =
@@ -54,19 +54,20 @@ impl<S: TableSchema> Fill<S> {
         let delete = |(key, entry): &(Key, Item)| (key.clone(), Mutation::Delete(Condition::Version(entry.version)));
         let deletions: Vec<_> = orphans.map(delete).collect();
         if !deletions.is_empty() {
-            turn.request(turn.table.log(), Action::WriteMany(deletions)).await?;
+            context.request(context.table.log(), Action::WriteMany(deletions)).await?;
         }
         self.unswept = (!end).then(|| records.last().map(|(key, _)| key.clone()));
         let bytes = records.iter().map(|(_, record)| record.value.len()).sum();
-        Ok(Step { bytes, next: Next::Work(Progress { left: turn.items, backlog: 0 }), ..Step::default() })
+        Ok(Step { bytes, next: Next::Work(Progress { left: context.items, backlog: 0 }), ..Step::default() })
     }
 
-    async fn copy_page(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
-        let (way, definition) = (Way::Leading(turn.backend, turn.leadership.chosen.ballot), &self.table.definition);
-        let log = LogAccess { way, partition: turn.leadership.partition, table: turn.table };
+    async fn copy_page(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
+        let (way, definition) =
+            (Way::Leading(context.backend, context.leadership.chosen.ballot), &self.table.definition);
+        let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
         let state = log.subscribe(definition).await?;
-        if let Some(after) = self.unswept.clone().filter(|_| turn.backend.losses() > 0) {
-            return self.sweep(turn, log, after).await;
+        if let Some(after) = self.unswept.clone().filter(|_| context.backend.losses() > 0) {
+            return self.sweep(context, log, after).await;
         }
         let unfinished = |consumer| match &state.cursor(consumer)?.copying {
             Copying::After(after) => Some((consumer, after.clone())),
@@ -77,15 +78,16 @@ impl<S: TableSchema> Fill<S> {
             return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
         };
         if let Some(after) = after.as_ref().filter(|_| self.copied == 0) {
-            self.copied = items_before(after, turn.items);
+            self.copied = items_before(after, context.items);
         }
-        let left = |copied| Progress { left: turn.items.saturating_sub(copied) + others * turn.items, backlog: 0 };
-        if turn.delivery.lag_ms(turn.table, turn.backend.now_ms()) > LAG_MAX_MS {
+        let left =
+            |copied| Progress { left: context.items.saturating_sub(copied) + others * context.items, backlog: 0 };
+        if context.delivery.lag_ms(context.table, context.backend.now_ms()) > LAG_MAX_MS {
             return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
         }
         // A page takes a write to each partition of the index, so an item of a large one costs much less.
-        let size = turn.page_size(PAGE);
-        let (items, end) = turn.request(turn.table, Action::Scan { after: after.clone(), size }).await.page()?;
+        let size = context.page_size(PAGE);
+        let (items, end) = context.request(context.table, Action::Scan { after: after.clone(), size }).await.page()?;
         let bytes = items.iter().map(|(key, item)| (key.bytes() + item.value.len()).max(ITEM_BYTES_MIN)).sum();
         let keys: Vec<_> = items.into_iter().map(|(key, _)| key).collect();
         let copied = self.copied + keys.len() as u64;
@@ -96,8 +98,8 @@ impl<S: TableSchema> Fill<S> {
 }
 
 impl<S: TableSchema> Task<S> for Fill<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(self.copy_page(turn))
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.copy_page(context))
     }
 }
 
@@ -118,20 +120,20 @@ impl<S: TableSchema> Upkeep<S> {
         !definition.deleting && (is_unsettled || !definition.retired.is_empty())
     }
 
-    async fn advance(&mut self, turn: &Turn<'_, S>) -> Result<Next> {
-        let (table, backend, losses) = (self.table.clone(), turn.backend, turn.backend.losses());
+    async fn advance(&mut self, context: &StepContext<'_, S>) -> Result<Next> {
+        let (table, backend, losses) = (self.table.clone(), context.backend, context.backend.losses());
         let change = async |edit: &(dyn Fn(&mut Definition) + Sync)| {
             let edit = |definition: &mut Definition| {
                 edit(definition);
                 Ok::<_, DatabaseError>(())
             };
-            turn.catalog.change(backend, &table.name, &edit).await.map(|_| Next::End)
+            context.catalog.change(backend, &table.name, &edit).await.map(|_| Next::End)
         };
         if table.definition.global_indexes.iter().any(|index| index.losses < losses) {
             return change(&|definition| rebuild(definition, losses, || backend.random())).await;
         }
         if !table.definition.retired.is_empty() {
-            return turn.catalog.finish_retirement(backend, &table).await.map(|()| Next::End);
+            return context.catalog.finish_retirement(backend, &table).await.map(|()| Next::End);
         }
         let (filling, partitions): (Vec<_>, _) = (table.definition.filling().collect(), backend.partitions().get());
         let read = |its| LogAccess { way: Way::Asking(backend), partition: its as u16, table: table.id }.state();
@@ -147,8 +149,8 @@ impl<S: TableSchema> Upkeep<S> {
 }
 
 impl<S: TableSchema> Task<S> for Upkeep<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(async { Ok(Step { next: self.advance(turn).await?, ..Step::default() }) })
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async { Ok(Step { next: self.advance(context).await?, ..Step::default() }) })
     }
 }
 

@@ -30,7 +30,7 @@ pub(crate) use self::expiry::EXPIRY_AGE_MAX_SECONDS;
 pub use self::task::{Progress, TaskBackend, TaskKind};
 use self::{
     survey::{Census, TaskId, Wanted},
-    task::{Next, Step, Task, Turn},
+    task::{Next, Step, StepContext, Task},
 };
 use crate::{
     DatabaseError, TableSchema, catalog::Catalog, definition::Table, delivery::Delivery, error::Result, streams::Stream,
@@ -57,7 +57,7 @@ struct Schedule<S> {
     tables: BTreeMap<TableId, Arc<Table<S>>>,
     knows_catalog: bool,
     census: Census,
-    /// See [`Turn::units_on_node`].
+    /// See [`StepContext::units_on_node`].
     units: BTreeMap<TableId, u64>,
     slots: BTreeMap<TaskId, Slot<S>>,
     /// When which task has its next turn. The number keeps those of one millisecond in their order.
@@ -82,7 +82,7 @@ struct Slot<S> {
 }
 
 /// A task that is about to make a step.
-type Begun<'a, S> = (TaskId, Box<dyn Task<S>>, Turn<'a, S>);
+type Begun<'a, S> = (TaskId, Box<dyn Task<S>>, StepContext<'a, S>);
 
 /// What [`Tasks::step`] has done.
 #[derive(Debug, Default)]
@@ -167,8 +167,8 @@ impl<S: TableSchema> Tasks<S> {
                 self.survey(catalog, delivery, backend).await;
             } else {
                 let next = self.0.lock().next_turn(catalog, delivery, backend);
-                if let Some((id, mut task, turn)) = next {
-                    let result = task.step(&turn).await;
+                if let Some((id, mut task, context)) = next {
+                    let result = task.step(&context).await;
                     worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
                 }
             }
@@ -286,8 +286,9 @@ impl<S: TableSchema> Schedule<S> {
             let slot = self.slots.get_mut(&id)?;
             let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
-            let turn = Turn { catalog, delivery, backend, leadership, table, items, units_on_node, knows_catalog };
-            return Some((id, slot.task.take()?, turn));
+            let context =
+                StepContext { catalog, delivery, backend, leadership, table, items, units_on_node, knows_catalog };
+            return Some((id, slot.task.take()?, context));
         }
     }
 

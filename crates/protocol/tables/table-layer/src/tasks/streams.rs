@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 
 use super::{
     stream_debt::Debt,
-    task::{DELETION_BYTES, Next, Progress, Step, Task, Turn},
+    task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task},
 };
 use crate::{
     Backend, TableSchema,
@@ -31,8 +31,10 @@ const SLACK: u64 = 100;
 pub(super) struct Switch<S>(pub Arc<Table<S>>);
 
 impl<S: TableSchema> Task<S> for Switch<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(async { streams::settle(turn.catalog, turn.backend, self.0.clone()).await.map(|_| Step::default()) })
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(async {
+            streams::settle(context.catalog, context.backend, self.0.clone()).await.map(|_| Step::default())
+        })
     }
 }
 
@@ -49,12 +51,12 @@ impl<S: TableSchema> Shards<S> {
         Shards { table, quiet_until_ms: BTreeMap::new(), debt: Debt::default() }
     }
 
-    async fn look(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
+    async fn look(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let (table, rest) = (self.table.clone(), Step { next: Next::Rest(LOOK_MS), ..Step::default() });
         // Without the catalog a closed shard would get no child. By one wrong clock, records would go too early.
-        let now_ms = turn.backend.cluster_ms().filter(|_| turn.knows_catalog);
+        let now_ms = context.backend.cluster_ms().filter(|_| context.knows_catalog);
         let (Some(stream), Some(now_ms)) = (table.definition.stream(), now_ms) else { return Ok(rest) };
-        let clock = turn.backend.wall_clock();
+        let clock = context.backend.wall_clock();
         let is_ahead = |end: &ShardEnd| clock.is_far_behind(end.at_ms.saturating_mul(1000));
         if stream.shards.iter().filter_map(|shard| shard.end.as_ref()).any(is_ahead) {
             // Wrong clocks have closed it. Its records would stay until that time.
@@ -62,41 +64,42 @@ impl<S: TableSchema> Shards<S> {
                 let ends = streams.iter_mut().flat_map(|its| &mut its.shards).filter_map(|its| its.end.as_mut());
                 ends.filter(|end| is_ahead(end)).for_each(|end| end.at_ms = clock.late_us / 1000);
             };
-            turn.catalog.change_streams(turn.backend, &table, &set_back).await?;
+            context.catalog.change_streams(context.backend, &table, &set_back).await?;
             return Ok(Step::default());
         }
-        let must_pay = turn.backend.stream_limits().may_drop_early() && turn.backend.is_full(turn.leadership.partition);
+        let must_pay =
+            context.backend.stream_limits().may_drop_early() && context.backend.is_full(context.leadership.partition);
         // The open shards first, so that they do not wait for the deletion of old records.
         for shard in stream.shards.iter().rev() {
             let is_quiet = self.quiet_until_ms.get(&shard.id).is_some_and(|until_ms| now_ms < *until_ms);
-            if shard.partition != turn.leadership.partition || is_quiet && shard.end.is_some() && !must_pay {
+            if shard.partition != context.leadership.partition || is_quiet && shard.end.is_some() && !must_pay {
                 continue;
             }
-            let state = shards::state(turn.backend, stream, shard).await?.unwrap_or_default();
-            if let Some(parents) = due_to_close(turn, stream, shard, &state, now_ms).await? {
-                shards::roll_over(turn.catalog, turn.backend, &table, stream, &parents).await?;
+            let state = shards::state(context.backend, stream, shard).await?.unwrap_or_default();
+            if let Some(parents) = due_to_close(context, stream, shard, &state, now_ms).await? {
+                shards::roll_over(context.catalog, context.backend, &table, stream, &parents).await?;
                 return Ok(Step::default());
             }
-            if !is_quiet && let Some(step) = self.trim(turn, stream, shard, &state, now_ms).await? {
+            if !is_quiet && let Some(step) = self.trim(context, stream, shard, &state, now_ms).await? {
                 return Ok(step);
             }
-            if must_pay && let Some(step) = self.debt.count(turn.backend, (stream, shard, &state), now_ms).await? {
+            if must_pay && let Some(step) = self.debt.count(context.backend, (stream, shard, &state), now_ms).await? {
                 return Ok(step);
             }
         }
-        Ok(self.debt.pay(turn.backend, stream, now_ms).await?.unwrap_or(rest))
+        Ok(self.debt.pay(context.backend, stream, now_ms).await?.unwrap_or(rest))
     }
 
     /// Deletes a page of old records, or the shard itself. `None` if nothing is old enough.
     async fn trim(
         &mut self,
-        turn: &Turn<'_, S>,
+        context: &StepContext<'_, S>,
         stream: &Stream,
         shard: &Shard,
         state: &ShardState,
         now_ms: u64,
     ) -> Result<Option<Step>> {
-        let (backend, retention_ms) = (turn.backend, turn.backend.stream_limits().retention_ms);
+        let (backend, retention_ms) = (context.backend, context.backend.stream_limits().retention_ms);
         let is_old = |ms: u64| ms.saturating_add(retention_ms) <= now_ms;
         let mut oldest_ms = shard.end.map_or(now_ms, |end| end.at_ms);
         if state.trimmed < state.last {
@@ -115,7 +118,7 @@ impl<S: TableSchema> Shards<S> {
             let forget = |streams: &mut Vec<Stream>| {
                 streams.iter_mut().for_each(|stream| stream.shards.retain(|its| its.id != shard.id));
             };
-            turn.catalog.change_streams(backend, &self.table, &forget).await?;
+            context.catalog.change_streams(backend, &self.table, &forget).await?;
             return Ok(Some(Step::default()));
         }
         self.quiet_until_ms.insert(shard.id, oldest_ms.saturating_add(retention_ms + retention_ms / SLACK));
@@ -139,16 +142,16 @@ pub(super) async fn delete_chunks(
 
 /// The shards to close now because of this one: itself, or all of a stream that has no records left.
 async fn due_to_close<'a, S: TableSchema>(
-    turn: &Turn<'_, S>,
+    context: &StepContext<'_, S>,
     stream: &'a Stream,
     shard: &'a Shard,
     state: &ShardState,
     now_ms: u64,
 ) -> Result<Option<Vec<&'a Shard>>> {
-    let limits = turn.backend.stream_limits();
+    let limits = context.backend.stream_limits();
     let is_old = state.last > 0 && now_ms >= shard.name.created_ms.saturating_add(limits.shard_ms);
     // The times in a shard never fall, so only a child can have right ones again.
-    let is_ahead = turn.backend.wall_clock().is_far_behind(state.time_us);
+    let is_ahead = context.backend.wall_clock().is_far_behind(state.time_us);
     if shard.end.is_none() && (state.is_closed || is_old || is_ahead || state.bytes >= limits.shard_bytes) {
         return Ok(Some(vec![shard]));
     }
@@ -157,7 +160,7 @@ async fn due_to_close<'a, S: TableSchema>(
         return Ok(None);
     }
     for other in &open {
-        if shards::state(turn.backend, stream, other).await?.is_none_or(|its| its.last > 0 || its.is_closed) {
+        if shards::state(context.backend, stream, other).await?.is_none_or(|its| its.last > 0 || its.is_closed) {
             return Ok(None);
         }
     }
@@ -165,8 +168,8 @@ async fn due_to_close<'a, S: TableSchema>(
 }
 
 impl<S: TableSchema> Task<S> for Shards<S> {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(self.look(turn))
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.look(context))
     }
 }
 
@@ -179,9 +182,9 @@ pub(super) struct EndedStreams {
 }
 
 impl<S: TableSchema> Task<S> for EndedStreams {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let (backend, limits) = (turn.backend, turn.backend.stream_limits());
+            let (backend, limits) = (context.backend, context.backend.stream_limits());
             let rest = Step { next: Next::Rest(LOOK_MS), ..Step::default() };
             let is_quiet = self.after.is_empty() && backend.now_ms() < self.quiet_until_ms;
             if is_quiet && !backend.partitions().iter().any(|partition| backend.is_full(partition.0)) {

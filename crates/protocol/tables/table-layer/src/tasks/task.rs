@@ -93,7 +93,7 @@ impl TaskKind {
 /// next leader's task starts a new pass. Two tasks may do the same work without harm.
 pub(super) trait Task<S>: Send {
     /// Does one bounded piece of the work. After an error, the step is repeated later.
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>>;
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>>;
 
     /// The items that its last pass has read and left in place. An item counts once for each KiB.
     fn units_kept(&self) -> u64 {
@@ -117,7 +117,7 @@ pub(super) trait Task<S>: Send {
 }
 
 /// What a task knows during a step.
-pub(super) struct Turn<'a, S> {
+pub(super) struct StepContext<'a, S> {
     pub catalog: &'a Catalog<S>,
     pub delivery: &'a Delivery<S>,
     pub backend: &'a dyn TaskBackend,
@@ -131,7 +131,7 @@ pub(super) struct Turn<'a, S> {
     pub knows_catalog: bool,
 }
 
-impl<S> Turn<'_, S> {
+impl<S> StepContext<'_, S> {
     /// A multiple of a page that the background rate allows in half a second. Tasks make one step at a time, so only
     /// large steps reach a high rate. The rate falls if they slow clients down.
     pub fn page_size(&self, usual: PageSize) -> PageSize {

@@ -8,7 +8,7 @@ use dynamo_item::{
 };
 use futures_util::future::BoxFuture;
 
-use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use super::task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task};
 use crate::{
     DatabaseError, TableSchema,
     backend::ResponseExt,
@@ -20,7 +20,7 @@ use crate::{
 const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
 /// What reading a tombstone counts for in the rate of background work.
 const READ_BYTES: usize = 256;
-/// After a pass, the task rests this long for each of [`Turn::units_on_node`].
+/// After a pass, the task rests this long for each of [`StepContext::units_on_node`].
 const REST_PER_UNIT_MS: u64 = 50;
 const REST_MAX_MS: u64 = 60 * 60 * 1000;
 
@@ -56,46 +56,47 @@ impl Tombstones {
         }
     }
 
-    async fn floor_us<S>(&self, turn: &Turn<'_, S>) -> Result<u64> {
-        let record = turn.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
+    async fn floor_us<S>(&self, context: &StepContext<'_, S>) -> Result<u64> {
+        let record = context.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
         let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
         if !self.global.is_alone() {
             let peers =
-                Vec::from_iter(mailbox::list::<Peer>(turn.backend, "").await?.into_iter().map(|(peer, _)| peer));
+                Vec::from_iter(mailbox::list::<Peer>(context.backend, "").await?.into_iter().map(|(peer, _)| peer));
             return Ok(fence.floor_us.min(StoredFloors::tombstone_limit_us(&peers, &self.global)));
         }
         let generation = self.global.membership.generation();
-        if fence.generation >= generation && (turn.items == 0 || self.is_split) {
+        if fence.generation >= generation && (context.items == 0 || self.is_split) {
             return Ok(fence.floor_us);
         }
-        let floor_us = if self.is_split { 0 } else { turn.backend.promise_us() };
+        let floor_us = if self.is_split { 0 } else { context.backend.promise_us() };
         let round = RegionStep::Round(Round { generation, floor_us, ..Round::default() });
-        turn.request(self.table, Action::Region(Box::new(round))).await?;
+        context.request(self.table, Action::Region(Box::new(round))).await?;
         Ok(floor_us)
     }
 
-    async fn drop_some<S>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
-        let least_ms = turn.backend.tombstone_ms().min(60_000);
+    async fn drop_some<S>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
+        let least_ms = context.backend.tombstone_ms().min(60_000);
         if self.after.is_none() {
-            let (floor_us, rest) = (self.floor_us(turn).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
+            let (floor_us, rest) =
+                (self.floor_us(context).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
             if floor_us <= self.floor_us && !self.is_partial {
                 return Ok(rest);
             }
             if !std::mem::replace(&mut self.has_begun, true) {
-                self.after = turn.first_place();
+                self.after = context.first_place();
             }
             self.is_partial = self.after.is_some();
             (self.floor_us, self.kept) = (floor_us, 0);
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
-        let (records, end) = turn.request(self.table.tombstones(), scan).await.page()?;
-        let leap = if end || self.has_leapt { None } else { turn.leap(self.table.tombstones(), &records).await? };
+        let (records, end) = context.request(self.table.tombstones(), scan).await.page()?;
+        let leap = if end || self.has_leapt { None } else { context.leap(self.table.tombstones(), &records).await? };
         let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
         for (key, record) in records {
             old.extend((log::decode::<Origin>(record)?.kept_us <= self.floor_us).then_some(key));
         }
         let (dropped, forget) = (old.len(), Action::Region(Box::new(RegionStep::Forget(old))));
-        if dropped > 0 && turn.request(self.table, forget).await? != Response::Forgotten {
+        if dropped > 0 && context.request(self.table, forget).await? != Response::Forgotten {
             return Err(DatabaseError::StrangeResponse);
         }
         (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
@@ -105,18 +106,18 @@ impl Tombstones {
             self.after = leap;
         }
         let next = if self.after.is_some() || self.is_partial {
-            Next::Work(Progress { left: turn.items.saturating_sub(self.kept), backlog: 0 })
+            Next::Work(Progress { left: context.items.saturating_sub(self.kept), backlog: 0 })
         } else {
             self.units_kept = self.kept;
-            Next::Rest((turn.units_on_node.max(self.kept) * REST_PER_UNIT_MS).clamp(least_ms, REST_MAX_MS))
+            Next::Rest((context.units_on_node.max(self.kept) * REST_PER_UNIT_MS).clamp(least_ms, REST_MAX_MS))
         };
         Ok(Step { bytes: read * READ_BYTES + dropped * DELETION_BYTES, next, ..Step::default() })
     }
 }
 
 impl<S: TableSchema> Task<S> for Tombstones {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(self.drop_some(turn))
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.drop_some(context))
     }
 
     fn units_kept(&self) -> u64 {

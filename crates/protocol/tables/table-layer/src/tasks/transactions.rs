@@ -9,7 +9,7 @@ use dynamo_item::{
 };
 use futures_util::future::BoxFuture;
 
-use super::task::{DELETION_BYTES, Next, Progress, Step, Task, Turn};
+use super::task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task};
 use crate::{
     Backend, DatabaseError, TableSchema,
     backend::ResponseExt,
@@ -29,9 +29,9 @@ pub(super) struct Resolve {
 }
 
 impl<S: TableSchema> Task<S> for Resolve {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let Turn { backend, leadership, table, .. } = *turn;
+            let StepContext { backend, leadership, table, .. } = *context;
             let mut old = locks_of(backend, leadership.partition, table).await?;
             old.retain(|lock| lock.number <= self.looked_at);
             resolve(backend, leadership.partition, &old).await?;
@@ -87,14 +87,14 @@ async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<St
 
 impl Forget {
     /// With tokens of 10 minutes: a decision stays for 16, and the horizon then passes 11.
-    async fn forget_page<S: TableSchema>(&mut self, turn: &Turn<'_, S>) -> Result<Step> {
-        let (backend, tenth_ms) = (turn.backend, turn.backend.token_ms() / 10);
+    async fn forget_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
+        let (backend, tenth_ms) = (context.backend, context.backend.token_ms() / 10);
         let rest = Step { next: Next::Rest(4 * tenth_ms), ..Step::default() };
         let Some(now_ms) = backend.cluster_ms() else { return Ok(rest) };
-        let new = Pass { began_at: turn.leadership.chosen, ..Pass::default() };
+        let new = Pass { began_at: context.leadership.chosen, ..Pass::default() };
         let pass = self.0.get_or_insert(new);
         let (records, end) =
-            turn.request(turn.table, Action::Scan { after: pass.after.clone(), size: PAGE }).await.page()?;
+            context.request(context.table, Action::Scan { after: pass.after.clone(), size: PAGE }).await.page()?;
         let (mut decisions, mut horizon_ms) = (Vec::new(), 0);
         for (key, record @ Item { version, .. }) in &records {
             let decided: Decided = log::decode(record.clone())?;
@@ -110,10 +110,10 @@ impl Forget {
         let bytes = decisions.len() * DELETION_BYTES + records.iter().map(|(_, its)| its.value.len()).sum::<usize>();
         if !decisions.is_empty() {
             let step = transaction::Step::Forget { decisions, horizon_ms };
-            turn.request(turn.table, Action::Transact(Box::new(step))).await?;
+            context.request(context.table, Action::Transact(Box::new(step))).await?;
         }
         (pass.after, pass.read) = (records.last().map(|(key, _)| key.clone()), pass.read + records.len() as u64);
-        let progress = Progress { left: turn.items.saturating_sub(pass.read), backlog: 0 };
+        let progress = Progress { left: context.items.saturating_sub(pass.read), backlog: 0 };
         if end {
             self.0 = None;
         }
@@ -122,7 +122,7 @@ impl Forget {
 }
 
 impl<S: TableSchema> Task<S> for Forget {
-    fn step<'a>(&'a mut self, turn: &'a Turn<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(self.forget_page(turn))
+    fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
+        Box::pin(self.forget_page(context))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_admission::{Claim, Cost, Intent, Kind, Pressure, Seat, TICK_US, Turns};
+use dynamo_admission::{Claim, Cost, FairQueue, Intent, Kind, Pressure, Seat, TICK_US};
 use proptest::prelude::*;
 
 use crate::caller;
@@ -68,7 +68,8 @@ fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
 }
 
 fn run(apps: &[App], world: &World) -> Vec<Got> {
-    let (mut turns, mut got) = (Turns::new(PATIENCE_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
+    let (mut queue, mut got) =
+        (FairQueue::new(PATIENCE_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
     let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
     let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| app));
     events.extend((1..).zip(first).map(|(at_us, app)| ((apps[app].begins_us + at_us, 0), Event::Arrives(app))));
@@ -78,21 +79,21 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
             Event::Arrives(app) => {
                 let kind = if apps[app].cost > 1 { Kind::Range } else { Kind::Read };
                 let mut claim = claim_of(apps[app].caller, apps[app].table, kind, 0);
-                match turns.try_begin(now_us, &mut claim) {
+                match queue.try_begin(now_us, &mut claim) {
                     Some(seat) => begun.push(((app, now_us), seat)),
-                    None => turns.wait(now_us, claim, (app, now_us)).unwrap(),
+                    None => queue.wait(now_us, claim, (app, now_us)).unwrap(),
                 }
             }
             Event::Ends((app, arrived_us), seat) => {
-                turns.finish(now_us, seat, Cost(apps[app].cost));
+                queue.finish(now_us, seat, Cost(apps[app].cost));
                 got[app].work_us += u64::from(counts) * u64::from(apps[app].cost) * UNIT_US;
                 got[app].latencies_us.extend(counts.then_some(now_us - arrived_us));
                 later.push((now_us + apps[app].pause_us, Event::Arrives(app)));
             }
             Event::Tick => {
-                turns.on_asked(world.peers.len() + world.silent_peers);
-                (0..).zip(&world.peers).for_each(|(peer, report)| turns.on_report(now_us, peer, report.clone()));
-                for (app, arrived_us) in turns.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
+                queue.on_asked(world.peers.len() + world.silent_peers);
+                (0..).zip(&world.peers).for_each(|(peer, report)| queue.on_report(now_us, peer, report.clone()));
+                for (app, arrived_us) in queue.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
                     assert!((PATIENCE_US / 4..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
                     got[app].refused += u64::from(arrived_us >= 1_000_000);
                     later.push((now_us, Event::Arrives(app)));
@@ -100,7 +101,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 later.push((now_us + TICK_US, Event::Tick));
             }
         }
-        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| turns.next_turn())) {
+        for (call, seat) in begun.into_iter().chain(std::iter::from_fn(|| queue.next_turn())) {
             busy_until_us = busy_until_us.max(now_us) + u64::from(apps[call.0].cost) * UNIT_US;
             let stall_us = if world.has_stalls && busy_until_us.is_multiple_of(11) { 2_000_000 } else { 0 };
             later.push((busy_until_us + world.trip_us + stall_us, Event::Ends(call, seat)));
@@ -180,9 +181,9 @@ fn calls_that_wait_for_a_silent_node_or_travel_far_hold_up_no_others() {
 #[test]
 fn one_slow_peer_shrinks_the_window_for_a_light_flow_elsewhere_only_if_another_is_slow_or_silent() {
     let light_of = |app: App| {
-        let mut turns = Turns::<()>::new(PATIENCE_US, 1);
-        turns.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
-        turns.report().flows
+        let mut queue = FairQueue::<()>::new(PATIENCE_US, 1);
+        queue.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
+        queue.report().flows
     };
     let busy = App { clients: 400, cost: 1, ..BUSY };
     let percent = |slow_peers, silent_peers, light: App| {
@@ -196,10 +197,10 @@ fn one_slow_peer_shrinks_the_window_for_a_light_flow_elsewhere_only_if_another_i
 #[test]
 fn a_flow_that_fills_the_room_for_waiting_leaves_some_to_the_others() {
     for bytes in [0, 300] {
-        let mut turns = Turns::new(PATIENCE_US, if bytes == 0 { 10 } else { 1000 });
+        let mut queue = FairQueue::new(PATIENCE_US, if bytes == 0 { 10 } else { 1000 });
         let mut arrive = |table| {
             let mut claim = claim_of("a", table, Kind::Range, bytes);
-            turns.try_begin(0, &mut claim).is_some() || turns.wait(0, claim, ()).is_ok()
+            queue.try_begin(0, &mut claim).is_some() || queue.wait(0, claim, ()).is_ok()
         };
         assert!(arrive("light"));
         assert_eq!((0..100).filter(|_| arrive("heavy")).count(), 10);
@@ -212,29 +213,29 @@ proptest! {
     fn each_call_begins_or_is_refused_exactly_once(
         steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..300_u32, 0..8_u32), 0..400),
     ) {
-        let (mut turns, mut now_us) = (Turns::new(PATIENCE_US, 20), 0);
+        let (mut queue, mut now_us) = (FairQueue::new(PATIENCE_US, 20), 0);
         let (mut seats, mut ended, mut arrived) = (Vec::<Seat>::new(), Vec::new(), 0);
         for (step, who, table, cost, pause) in steps {
             now_us += 8_u64.pow(pause);
             let mut claim = claim_of(["a", "b", "c"][who], ["x", "y", "z"][table], Kind::Read, cost as usize);
             match step {
-                0 if !seats.is_empty() => turns.finish(now_us, seats.swap_remove(who % seats.len()), Cost(cost)),
-                1 => ended.extend(turns.tick(now_us, u64::from(cost) * 1000)),
+                0 if !seats.is_empty() => queue.finish(now_us, seats.swap_remove(who % seats.len()), Cost(cost)),
+                1 => ended.extend(queue.tick(now_us, u64::from(cost) * 1000)),
                 _ => {
                     arrived += 1;
-                    match turns.try_begin(now_us, &mut claim) {
+                    match queue.try_begin(now_us, &mut claim) {
                         Some(seat) => (seats.push(seat), ended.push(arrived)).1,
-                        None => ended.extend(turns.wait(now_us, claim, arrived).err()),
+                        None => ended.extend(queue.wait(now_us, claim, arrived).err()),
                     }
                 }
             }
-            while let Some((call, seat)) = turns.next_turn() {
+            while let Some((call, seat)) = queue.next_turn() {
                 seats.push(seat);
                 ended.push(call);
             }
-            prop_assert!(turns.waiting() == 0 || turns.is_pressed(now_us));
+            prop_assert!(queue.waiting() == 0 || queue.is_pressed(now_us));
         }
-        ended.extend(turns.close());
+        ended.extend(queue.close());
         ended.sort_unstable();
         prop_assert_eq!(ended, Vec::from_iter(1..=arrived));
     }

@@ -64,7 +64,7 @@ impl Claim {
     }
 }
 
-/// A call's part of the window. Give it back with [`Turns::finish`].
+/// A call's part of the window. Give it back with [`FairQueue::finish`].
 #[derive(Debug)]
 pub struct Seat {
     flow: FlowId,
@@ -75,7 +75,7 @@ pub struct Seat {
 }
 
 /// The calls at the listeners of one node. `W` is what the node keeps of a call that waits.
-pub struct Turns<W> {
+pub struct FairQueue<W> {
     patience_us: u64,
     waiting_max: usize,
     window: Window,
@@ -194,7 +194,7 @@ impl<W> Flow<W> {
     }
 }
 
-impl<W> Turns<W> {
+impl<W> FairQueue<W> {
     /// A call waits for `patience_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
     pub fn new(patience_us: u64, waiting_max: usize) -> Self {
         let (callers, flows, rota, running, waiting) = Default::default();
@@ -216,7 +216,7 @@ impl<W> Turns<W> {
         }
     }
 
-    /// A call arrives. Without a seat, pass it to [`Turns::wait`] at once.
+    /// A call arrives. Without a seat, pass it to [`FairQueue::wait`] at once.
     pub fn try_begin(&mut self, now_us: u64, claim: &mut Claim) -> Option<Seat> {
         self.advance(now_us);
         if self.flows.len() >= FLOWS_MAX && !self.flows.contains_key(&claim.flow) {
@@ -269,7 +269,7 @@ impl<W> Turns<W> {
         Ok(())
     }
 
-    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`Turns::next_turn`]
+    /// A call has ended. `cost` is what it has really cost, if the node knows that. Call [`FairQueue::next_turn`]
     /// afterwards.
     pub fn finish(&mut self, now_us: u64, seat: Seat, cost: Cost) {
         self.advance(now_us);
@@ -321,7 +321,7 @@ impl<W> Turns<W> {
     }
 
     /// Adapts the window to the delay that the node has just measured in its queues. Returns the calls that have waited
-    /// for too long. Call [`Turns::next_turn`] afterwards.
+    /// for too long. Call [`FairQueue::next_turn`] afterwards.
     pub fn tick(&mut self, now_us: u64, delay_us: u64) -> Vec<W> {
         self.advance(now_us);
         let used = std::mem::replace(&mut self.used, self.running[0].all);
@@ -336,7 +336,7 @@ impl<W> Turns<W> {
         self.refuse(u64::MAX)
     }
 
-    /// Whether the node has to call [`Turns::tick`], and to exchange [`Pressure`] with its peers.
+    /// Whether the node has to call [`FairQueue::tick`], and to exchange [`Pressure`] with its peers.
     pub fn is_pressed(&self, now_us: u64) -> bool {
         self.waiting.calls > 0 || now_us < self.pressed_until_us
     }

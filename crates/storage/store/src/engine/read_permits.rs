@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 pub(super) const HUGE_BYTES: usize = 2 << 20;
 
 #[derive(Default)]
-pub(super) struct ReadTurns {
+pub(super) struct ReadPermits {
     reading: AtomicUsize,
     turn: Mutex<()>,
 }
 
-impl ReadTurns {
+impl ReadPermits {
     /// Runs `read`. Asking for the size costs a search, so a read that meets no other one does not ask.
     pub fn run<T>(&self, size: impl FnOnce() -> usize, read: impl FnOnce() -> T) -> T {
         let has_company = self.reading.fetch_add(1, Ordering::Relaxed) > 0;
@@ -31,7 +31,7 @@ mod tests {
 
     #[test]
     fn only_a_huge_read_beside_another_one_takes_the_turn() {
-        let turns = ReadTurns::default();
+        let turns = ReadPermits::default();
         let has_turn = |bytes| turns.run(|| bytes, || turns.turn.is_locked());
         assert!(!has_turn(HUGE_BYTES + 1));
         assert_eq!(turns.run(|| 0, || [HUGE_BYTES, HUGE_BYTES + 1].map(has_turn)), [false, true]);

@@ -122,8 +122,8 @@ pub enum Ask {
     Fetch {
         /// The leader's ballot.
         ballot: Ballot,
-        /// Their slots, in ascending order.
-        slots: Vec<Bytes>,
+        /// Their storage keys, in ascending order.
+        storage_keys: Vec<Bytes>,
     },
     /// How the sender's items differ from the leader's: [`Answer::Difference`].
     Compare {
@@ -287,7 +287,7 @@ enum_codec!(Ask {
     10 => Seal { ballot, epoch },
     11 => Outline { ballot, root },
     12 => History { ballot, leaves, cursor },
-    13 => Fetch { ballot, slots },
+    13 => Fetch { ballot, storage_keys },
     14 => AppendOnce { receipt, chosen, changes },
     15 => Recall { id },
 });

@@ -73,10 +73,10 @@ impl Scrubber {
         if let Some(Detail::Scrubbed { damaged, go_on, bytes }) = page {
             self.unreported = Some((*bytes, damaged.len() as u64));
             self.bytes_left = self.bytes_left.saturating_sub(*bytes);
-            if let Some(slot) = go_on.clone() {
-                self.from = match self.leap.take_if(|_| began.shares_key_with(&slot)) {
-                    Some(random) => ScrubFrom::Leap(slot, random),
-                    None => ScrubFrom::After(slot),
+            if let Some(storage_key) = go_on.clone() {
+                self.from = match self.leap.take_if(|_| began.shares_key_with(&storage_key)) {
+                    Some(random) => ScrubFrom::Leap(storage_key, random),
+                    None => ScrubFrom::After(storage_key),
                 };
             }
         }

@@ -39,7 +39,7 @@ pub enum TraceStep {
     OwnPage(HistoryCursor),
     /// A page of the leader's history, for [`Trace::on_leaders_page`].
     LeadersPage(HistoryCursor),
-    /// The leader's records in these slots. [`Trace::on_fetched`] says how far they came.
+    /// The leader's records in these storage keys. [`Trace::on_fetched`] says how far they came.
     Fetch(Vec<Bytes>),
     /// Nothing. The [open leaves](Trace::open_leaves) have to be compared.
     End,
@@ -114,10 +114,10 @@ impl Trace {
 
     /// Takes the next page of the follower's history.
     pub fn on_own_page(&mut self, page: HistoryPage) {
-        for Transition { slot, leaf, before, after } in page.transitions {
+        for Transition { storage_key, leaf, before, after } in page.transitions {
             let Some(walks) = self.open.get_mut(&leaf).filter(|walks| walks.own == after) else { continue };
             walks.own_sums.entry(after).or_insert(walks.own_items.len());
-            walks.own_items.push(slot);
+            walks.own_items.push(storage_key);
             walks.own = before;
             self.close_if_met(leaf);
         }
@@ -128,42 +128,42 @@ impl Trace {
             // All of this came after the last complete state. It may be too much to remember, so it is fetched at once.
             let passed = |walks: &mut Walks| std::mem::replace(walks, Walks::from(walks.own, walks.leaders)).own_items;
             let items = Vec::from_iter(self.open.values_mut().flat_map(passed));
-            items.iter().for_each(|slot| self.want(slot));
+            items.iter().for_each(|storage_key| self.want(storage_key));
         }
     }
 
     /// Takes the next page of the leader's history.
     pub fn on_leaders_page(&mut self, page: HistoryPage) {
-        for Transition { slot, leaf, before, after } in page.transitions {
+        for Transition { storage_key, leaf, before, after } in page.transitions {
             let Some(walks) = self.open.get_mut(&leaf).filter(|walks| walks.leaders == after) else { continue };
             walks.leaders = before;
-            self.want(&slot);
+            self.want(&storage_key);
             self.close_if_met(leaf);
         }
         let may_meet = page.since.is_none_or(|since| since >= self.own_since);
         self.leaders_cursor = page.older.filter(|older| may_meet && Some(*older) < self.leaders_cursor);
     }
 
-    /// The follower has the leader's record in this slot.
-    pub fn on_fetched(&mut self, slot: &[u8]) {
+    /// The follower has the leader's record in this storage key.
+    pub fn on_fetched(&mut self, storage_key: &[u8]) {
         if self.fetched_bytes > FETCHED_BYTES_MAX {
             self.fetched.clear();
             self.fetched_bytes = 0;
         }
-        self.fetched.extend(self.wanted.take(slot));
-        self.fetched_bytes += slot.len() + OVERHEAD_BYTES;
+        self.fetched.extend(self.wanted.take(storage_key));
+        self.fetched_bytes += storage_key.len() + OVERHEAD_BYTES;
     }
 
     fn close_if_met(&mut self, leaf: u32) {
         let Some(on_the_way) = self.open[&leaf].meeting() else { return };
         let walks = self.open.remove(&leaf).expect("it is open");
-        walks.own_items[..on_the_way].iter().for_each(|slot| self.want(slot));
+        walks.own_items[..on_the_way].iter().for_each(|storage_key| self.want(storage_key));
     }
 
     /// An item needs one fetch, because the stream brings its later changes.
-    fn want(&mut self, slot: &[u8]) {
-        if !self.fetched.contains(slot) && !self.wanted.contains(slot) {
-            self.wanted.insert(Bytes::copy_from_slice(slot));
+    fn want(&mut self, storage_key: &[u8]) {
+        if !self.fetched.contains(storage_key) && !self.wanted.contains(storage_key) {
+            self.wanted.insert(Bytes::copy_from_slice(storage_key));
         }
     }
 }

@@ -69,8 +69,8 @@ pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreE
     if !hints.is_empty() {
         return None;
     }
-    let slot = key.as_bytes();
-    let found = decode_checked(slot, live.engine.at_hand(Space::Data, slot)?, key);
+    let storage_key = key.as_bytes();
+    let found = decode_checked(storage_key, live.engine.at_hand(Space::Data, storage_key)?, key);
     let found = found.map(|Record { set, digest, .. }| Some((set, digest)));
     Some(counted(live, found.and_then(|found| told(live, key, found, *epoch, *digest_only))))
 }
@@ -105,9 +105,9 @@ fn get(engine: &dyn Reading, space: Space, key: &[u8]) -> Result<Option<Bytes>, 
 }
 
 fn own(engine: &dyn Reading, key: &RecordKey) -> Result<Option<(Bytes, u64)>, StoreError> {
-    let slot = key.as_bytes();
-    get(engine, Space::Data, slot)?
-        .map(|bytes| decode(slot, bytes, key).map(|Record { set, digest, .. }| (set, digest)))
+    let storage_key = key.as_bytes();
+    get(engine, Space::Data, storage_key)?
+        .map(|bytes| decode(storage_key, bytes, key).map(|Record { set, digest, .. }| (set, digest)))
         .transpose()
 }
 
@@ -119,9 +119,9 @@ fn state(
 ) -> Result<Option<(Bytes, u64)>, StoreError> {
     let mut found = own(engine, key)?;
     for target in hints {
-        let slot = hint_key(*target, key);
-        let Some(body) = get(engine, Space::Hints, &slot)?.filter(|body| !body.is_empty()) else { continue };
-        let held = decode(&slot, body, key)?;
+        let storage_key = hint_key(*target, key);
+        let Some(body) = get(engine, Space::Hints, &storage_key)?.filter(|body| !body.is_empty()) else { continue };
+        let held = decode(&storage_key, body, key)?;
         found = Some(match found {
             None => (held.set, held.digest),
             Some((set, digest)) if digest == held.digest => (set, digest),
@@ -140,11 +140,11 @@ fn join(one: &Bytes, other: &Bytes, mode: Mode) -> Option<(Bytes, u64)> {
 }
 
 fn hint(engine: &dyn Reading, target: NodeId, key: &RecordKey) -> Result<Option<(Bytes, u64)>, StoreError> {
-    let slot = hint_key(target, key);
-    match get(engine, Space::Hints, &slot)? {
+    let storage_key = hint_key(target, key);
+    match get(engine, Space::Hints, &storage_key)? {
         None => Ok(None),
         Some(body) if body.is_empty() => own(engine, key),
-        Some(body) => decode(&slot, body, key).map(|record| Some((record.set, record.digest))),
+        Some(body) => decode(&storage_key, body, key).map(|record| Some((record.set, record.digest))),
     }
 }
 
@@ -160,12 +160,12 @@ fn hint_page(
     let scan = Scan { space: Space::Hints, prefix: &prefix, after, until: None, limit, bytes_max };
     let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
     let mut entries = Vec::with_capacity(page.entries.len());
-    for (slot, body) in page.entries {
-        let Ok((_, key)) = split_hint_key(&slot) else {
-            return Err(damaged_key(&slot));
+    for (storage_key, body) in page.entries {
+        let Ok((_, key)) = split_hint_key(&storage_key) else {
+            return Err(damaged_key(&storage_key));
         };
-        let bytes = (slot.len() + body.len()) as u32;
-        let digest = Record::decode(&slot, body).map_or(0, |record| record.digest);
+        let bytes = (storage_key.len() + body.len()) as u32;
+        let digest = Record::decode(&storage_key, body).map_or(0, |record| record.digest);
         entries.push(HintEntry { key, digest, bytes });
     }
     Ok(Outcome::Hints { entries, end: page.end })
@@ -198,7 +198,10 @@ fn hinted(engine: &dyn Reading, live: &Live) -> Result<Hinted, StoreError> {
             let first =
                 Scan { space: Space::Hints, prefix: &prefix, after: after_bytes, until: None, limit: 1, bytes_max: 1 };
             let page = engine.scan(first).map_err(failed)?;
-            let Some(partition) = page.entries.first().and_then(|(slot, _)| partition_of_hint(slot)) else { break };
+            let Some(partition) = page.entries.first().and_then(|(storage_key, _)| partition_of_hint(storage_key))
+            else {
+                break;
+            };
             held.insert(partition);
             let Some(next) = partition.0.checked_add(1) else { break };
             after = Some(target_partition_prefix(target, Partition(next)));
@@ -207,6 +210,6 @@ fn hinted(engine: &dyn Reading, live: &Live) -> Result<Hinted, StoreError> {
     Ok(Hinted { kept, held })
 }
 
-fn damaged_key(slot: &[u8]) -> StoreError {
-    StoreError::Corrupt { key: slot.escape_ascii().to_string(), record: None }
+fn damaged_key(storage_key: &[u8]) -> StoreError {
+    StoreError::Corrupt { key: storage_key.escape_ascii().to_string(), record: None }
 }

@@ -56,10 +56,11 @@ pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead)
         if let Some((last, _)) = page.entries.last().filter(|_| !page.end) {
             cut = Some(last.slice(head.len()..));
         }
-        for (slot, body) in page.entries.into_iter().filter(|(_, body)| space == Space::Data || !body.is_empty()) {
-            let key = RecordKey::decode(&slot[head.len()..]).map_err(|_| damaged_key(&slot))?;
-            let damaged = |_| if space == Space::Data { corrupt(&key) } else { damaged_key(&slot) };
-            let state = Record::decode(&slot, body).map(|record| (record.set, record.digest)).map_err(damaged);
+        for (storage_key, body) in page.entries.into_iter().filter(|(_, body)| space == Space::Data || !body.is_empty())
+        {
+            let key = RecordKey::decode(&storage_key[head.len()..]).map_err(|_| damaged_key(&storage_key))?;
+            let damaged = |_| if space == Space::Data { corrupt(&key) } else { damaged_key(&storage_key) };
+            let state = Record::decode(&storage_key, body).map(|record| (record.set, record.digest)).map_err(damaged);
             count_corrupt(counters, &state);
             entries.push(ScanEntry { key, state });
         }

@@ -34,9 +34,9 @@ pub(super) fn page(
     let scan = Scan { space: Space::Data, prefix: &prefix, after, until: None, limit, bytes_max };
     let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
     let mut entries = Vec::with_capacity(page.entries.len());
-    for (slot, value) in page.entries {
-        let Ok(key) = RecordKey::decode(&slot) else { return Err(damaged_key(&slot)) };
-        let state = decode(&slot, value, &key).map(|record| (record.set, record.digest));
+    for (storage_key, value) in page.entries {
+        let Ok(key) = RecordKey::decode(&storage_key) else { return Err(damaged_key(&storage_key)) };
+        let state = decode(&storage_key, value, &key).map(|record| (record.set, record.digest));
         count_corrupt(counters, &state);
         entries.push(ScanEntry { key, state });
     }
@@ -67,14 +67,18 @@ pub(super) fn leaf(
         let scan = Scan { space: Space::Data, prefix: &prefix, after, until, limit, bytes_max: bytes_read };
         let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
         let read = page.entries.len();
-        for (at, (slot, record)) in page.entries.into_iter().enumerate() {
-            let digest = match Head::decode(&slot, &record) {
+        for (at, (storage_key, record)) in page.entries.into_iter().enumerate() {
+            let digest = match Head::decode(&storage_key, &record) {
                 Ok(head) => head.digest,
-                Err(_) => return Err(RecordKey::decode(&slot).map_or_else(|_| damaged_key(&slot), |key| corrupt(&key))),
+                Err(_) => {
+                    return Err(
+                        RecordKey::decode(&storage_key).map_or_else(|_| damaged_key(&storage_key), |key| corrupt(&key))
+                    );
+                }
             };
-            bytes += slot.len();
-            last = slot.clone();
-            entries.push((slot, digest));
+            bytes += storage_key.len();
+            last = storage_key.clone();
+            entries.push((storage_key, digest));
             if bytes >= bytes_max && at + 1 < read {
                 return Ok(Outcome::Leaf { entries, end: false });
             }

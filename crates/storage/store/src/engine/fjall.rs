@@ -288,40 +288,40 @@ impl FjallEngine {
             }
             std::thread::sleep(QUIET_POLL);
         }
-        let mut slot = self.0.open.write();
-        let open = slot.as_ref().ok_or(EngineError::Broken)?;
+        let mut storage_key = self.0.open.write();
+        let open = storage_key.as_ref().ok_or(EngineError::Broken)?;
         if must_stay(open) {
             return Ok(false);
         }
         let mark = open.mark_end()?;
-        self.open_again(&mut slot)?;
+        self.open_again(&mut storage_key)?;
         // The callers keep their state, so nothing may be missing.
-        let found = slot.as_ref().map(|open| open.has_mark(mark));
+        let found = storage_key.as_ref().map(|open| open.has_mark(mark));
         if let Some(Ok(true)) = found {
             return Ok(true);
         }
-        self.drop_database(&mut slot);
+        self.drop_database(&mut storage_key);
         Err(EngineError::Damaged("the journal has lost its last batches".into()))
     }
 
-    fn open_again(&self, slot: &mut Option<Arc<Open>>) -> Result<(), EngineError> {
-        if slot.as_ref().is_some_and(|open| open.journal.failed()) {
+    fn open_again(&self, storage_key: &mut Option<Arc<Open>>) -> Result<(), EngineError> {
+        if storage_key.as_ref().is_some_and(|open| open.journal.failed()) {
             self.0.to_rewrite.store(true, Ordering::Release);
         }
-        self.drop_database(slot);
+        self.drop_database(storage_key);
         let settings = self.0.settings.lock().clone();
         // If the rewrite fails, the next attempt has to do it.
         if self.0.to_rewrite.load(Ordering::Acquire) {
             journal::rewrite_active(&settings.path)?;
             self.0.to_rewrite.store(false, Ordering::Release);
         }
-        *slot = Some(Arc::new(Open::new(&settings)?));
+        *storage_key = Some(Arc::new(Open::new(&settings)?));
         Ok(())
     }
 
-    fn drop_database(&self, slot: &mut Option<Arc<Open>>) {
+    fn drop_database(&self, storage_key: &mut Option<Arc<Open>>) {
         self.0.generation.fetch_add(1, Ordering::AcqRel);
-        if let Some(open) = slot.take() {
+        if let Some(open) = storage_key.take() {
             open.merging.is_closing.store(true, Ordering::Release);
             drop(self.0.compacting.write());
         }

@@ -71,13 +71,13 @@ fn bytes_of(map: &Map) -> u64 {
 
 fn apply(map: &mut Map, batch: &Batch, bytes: &mut u64) {
     for change in batch.changes() {
-        let slot = (change.space, change.key.clone());
+        let storage_key = (change.space, change.key.clone());
         let old = match &change.value {
             Some(value) => {
                 *bytes += (change.key.len() + value.len()) as u64;
-                map.insert(slot, value.clone())
+                map.insert(storage_key, value.clone())
             }
-            None => map.remove(&slot),
+            None => map.remove(&storage_key),
         };
         if let Some(old) = old {
             *bytes -= (change.key.len() + old.len()) as u64;

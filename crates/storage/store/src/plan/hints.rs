@@ -15,42 +15,42 @@ use crate::{
 
 impl Planner<'_> {
     pub(super) fn keep_hint(&mut self, target: NodeId, key: &RecordKey) -> Result<Outcome, StoreError> {
-        let slot = hint_key(target, key);
-        match self.raw(Space::Hints, &slot)? {
+        let storage_key = hint_key(target, key);
+        match self.raw(Space::Hints, &storage_key)? {
             Some(body) if body.is_empty() => {}
             Some(body) => {
                 // There is already a copy for this target. The node's own record is merged into it, so one delivery
                 // brings both.
                 if let Some((own, _)) = self.own(key)? {
-                    let before = slot.len() + body.len();
-                    let held = decode(&slot, body, key)?;
+                    let before = storage_key.len() + body.len();
+                    let held = decode(&storage_key, body, key)?;
                     let joined = apply::join(&held, &own).map_err(|error| apply_error(error, key))?;
-                    let value = joined.encode(&slot);
-                    let after = slot.len() + value.len();
+                    let value = joined.encode(&storage_key);
+                    let after = storage_key.len() + value.len();
                     self.check_hint_bound(before, after)?;
                     self.totals.hint_changed(target, Some(before), Some(after));
-                    self.overlay.insert((Space::Hints, slot), Some(value));
+                    self.overlay.insert((Space::Hints, storage_key), Some(value));
                 }
             }
             None => {
-                self.check_hint_bound(0, slot.len())?;
-                self.totals.hint_changed(target, None, Some(slot.len()));
-                self.overlay.insert((Space::Hints, slot), Some(Bytes::new()));
+                self.check_hint_bound(0, storage_key.len())?;
+                self.totals.hint_changed(target, None, Some(storage_key.len()));
+                self.overlay.insert((Space::Hints, storage_key), Some(Bytes::new()));
             }
         }
         Ok(Outcome::HintKept)
     }
 
     pub(super) fn drop_hint(&mut self, target: NodeId, key: &RecordKey, digest: u64) -> Result<Outcome, StoreError> {
-        let slot = hint_key(target, key);
-        let Some(body) = self.raw(Space::Hints, &slot)? else {
+        let storage_key = hint_key(target, key);
+        let Some(body) = self.raw(Space::Hints, &storage_key)? else {
             return Ok(Outcome::HintDropped(true));
         };
         let delivers = if body.is_empty() {
             self.own(key)?.map_or(0, |(record, _)| record.digest)
         } else {
             // A damaged hint can never be delivered. Digest 0 lets the node delete it.
-            match Record::decode(&slot, body.clone()) {
+            match Record::decode(&storage_key, body.clone()) {
                 Ok(record) => record.digest,
                 Err(_) => 0,
             }
@@ -58,8 +58,8 @@ impl Planner<'_> {
         if delivers != digest {
             return Ok(Outcome::HintDropped(false));
         }
-        self.totals.hint_changed(target, Some(slot.len() + body.len()), None);
-        self.overlay.insert((Space::Hints, slot), None);
+        self.totals.hint_changed(target, Some(storage_key.len() + body.len()), None);
+        self.overlay.insert((Space::Hints, storage_key), None);
         Ok(Outcome::HintDropped(true))
     }
 

@@ -208,14 +208,14 @@ impl<'a> Planner<'a> {
     }
 
     fn own(&self, key: &RecordKey) -> Result<Option<(Record, usize)>, StoreError> {
-        let slot = key.as_bytes();
+        let storage_key = key.as_bytes();
         let planned =
-            if self.overlay.is_empty() { None } else { self.overlay.get(&(Space::Data, slot.clone())).cloned() };
-        let record = match planned.or_else(|| self.live.engine.at_hand(Space::Data, slot).map(Some)) {
-            Some(known) => known.map(|bytes| (bytes.len(), decode_checked(slot, bytes, key))),
-            None => self.stored(Space::Data, slot)?.map(|bytes| (bytes.len(), decode(slot, bytes, key))),
+            if self.overlay.is_empty() { None } else { self.overlay.get(&(Space::Data, storage_key.clone())).cloned() };
+        let record = match planned.or_else(|| self.live.engine.at_hand(Space::Data, storage_key).map(Some)) {
+            Some(known) => known.map(|bytes| (bytes.len(), decode_checked(storage_key, bytes, key))),
+            None => self.stored(Space::Data, storage_key)?.map(|bytes| (bytes.len(), decode(storage_key, bytes, key))),
         };
-        record.map(|(length, record)| Ok((record?, slot.len() + length))).transpose()
+        record.map(|(length, record)| Ok((record?, storage_key.len() + length))).transpose()
     }
 
     fn fence(&self, partition: Partition) -> u64 {
@@ -318,9 +318,9 @@ impl<'a> Planner<'a> {
             let bytes = own.as_ref().map(|(_, bytes)| *bytes);
             return Ok(Place { hint: None, bytes, note: false, current: own.map(|(record, _)| record) });
         };
-        let slot = hint_key(target, key);
-        let stored = self.raw(Space::Hints, &slot)?;
-        let bytes = stored.as_ref().map(|body| slot.len() + body.len());
+        let storage_key = hint_key(target, key);
+        let stored = self.raw(Space::Hints, &storage_key)?;
+        let bytes = stored.as_ref().map(|body| storage_key.len() + body.len());
         let note = stored.as_ref().is_some_and(|body| body.is_empty());
         let current = match stored {
             None => None,
@@ -328,9 +328,9 @@ impl<'a> Planner<'a> {
             // contain that record. Only the own record keeps its key epoch: two records with one key epoch could mint
             // the same dot twice.
             Some(_) if note => self.own(key)?.map(|(record, _)| Record { own_epoch: None, ..record }),
-            Some(body) => Some(decode(&slot, body, key)?),
+            Some(body) => Some(decode(&storage_key, body, key)?),
         };
-        Ok(Place { hint: Some((target, slot)), bytes, note, current })
+        Ok(Place { hint: Some((target, storage_key)), bytes, note, current })
     }
 
     /// Puts the new state of a record into the overlay, and counts it.
@@ -345,9 +345,9 @@ impl<'a> Planner<'a> {
             return Err(StoreError::NoMemory);
         }
         if next.changed || place.note {
-            let (slot, value) =
-                next.record.encode_with_key(place.hint.as_ref().map_or(key.as_bytes(), |(_, slot)| slot));
-            let bytes = slot.len() + value.len();
+            let (storage_key, value) =
+                next.record.encode_with_key(place.hint.as_ref().map_or(key.as_bytes(), |(_, storage_key)| storage_key));
+            let bytes = storage_key.len() + value.len();
             if bytes > SHARED_BYTES_MIN {
                 next.record.set = value.slice(HEAD_BYTES..);
             }
@@ -356,7 +356,7 @@ impl<'a> Planner<'a> {
                     self.bounds.check_hint(&next)?;
                     self.check_hint_bound(place.bytes.unwrap_or(0), bytes)?;
                     self.totals.hint_changed(target, place.bytes, Some(bytes));
-                    self.overlay.insert((Space::Hints, slot), Some(value));
+                    self.overlay.insert((Space::Hints, storage_key), Some(value));
                 }
                 None => {
                     let before = place.current.as_ref().map(|record| record.digest);
@@ -365,7 +365,7 @@ impl<'a> Planner<'a> {
                     self.totals.record_changed(old, Some((next.deleted, bytes)));
                     // Inserting into a map keeps the old key. That key shares its memory with the old record, which
                     // would stay alive.
-                    let place = (Space::Data, slot);
+                    let place = (Space::Data, storage_key);
                     self.overlay.remove(&place);
                     self.overlay.insert(place, Some(value));
                 }
@@ -391,19 +391,19 @@ pub(crate) fn node_meta_key(key: &[u8]) -> Bytes {
     [b"node/", key].concat().into()
 }
 
-pub(crate) fn decode(slot: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
-    Record::decode(slot, bytes).map_err(|error| damaged(slot, key, error))
+pub(crate) fn decode(storage_key: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
+    Record::decode(storage_key, bytes).map_err(|error| damaged(storage_key, key, error))
 }
 
 /// For a record from memory, which was checked before.
-pub(crate) fn decode_checked(slot: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
-    Record::decode_checked(slot, bytes).map_err(|error| damaged(slot, key, error))
+pub(crate) fn decode_checked(storage_key: &[u8], bytes: Bytes, key: &RecordKey) -> Result<Record, StoreError> {
+    Record::decode_checked(storage_key, bytes).map_err(|error| damaged(storage_key, key, error))
 }
 
-fn damaged(slot: &[u8], key: &RecordKey, error: RecordError) -> StoreError {
+fn damaged(storage_key: &[u8], key: &RecordKey, error: RecordError) -> StoreError {
     tracing::error!(?key, %error, "damaged record");
     // A damaged hint says nothing about the node's own record, so there is nothing to mend.
-    let record = (slot == key.as_bytes()).then(|| key.clone());
+    let record = (storage_key == key.as_bytes()).then(|| key.clone());
     StoreError::Corrupt { key: format!("{key:?}"), record }
 }
 

@@ -46,9 +46,9 @@ impl Sweeps {
     }
 
     /// A record is stored. A deletion that has passed its key begins again.
-    pub(super) fn on_stored(&mut self, slot: &[u8]) {
-        let before = self.by_prefix.range::<[u8], _>((Bound::Unbounded, Bound::Included(slot))).next_back();
-        if let Some((prefix, _)) = before.filter(|(_, sweep)| *slot <= *sweep.reached) {
+    pub(super) fn on_stored(&mut self, storage_key: &[u8]) {
+        let before = self.by_prefix.range::<[u8], _>((Bound::Unbounded, Bound::Included(storage_key))).next_back();
+        if let Some((prefix, _)) = before.filter(|(_, sweep)| *storage_key <= *sweep.reached) {
             self.by_prefix.remove(&prefix.clone());
         }
     }

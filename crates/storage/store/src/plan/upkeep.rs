@@ -42,7 +42,7 @@ struct Removal {
 /// A note that is turned into a copy.
 struct Copied {
     target: NodeId,
-    slot: Bytes,
+    storage_key: Bytes,
     body: Bytes,
 }
 
@@ -56,19 +56,21 @@ impl Planner<'_> {
         let (found, go_on) = self.some_records(Space::Data, prefix, limit.max(1))?;
         let end = go_on.is_none();
         let (mut removals, mut copies, mut strays) = (Vec::with_capacity(found.len()), Vec::new(), Vec::new());
-        for (slot, value) in found {
-            let Ok(key) = RecordKey::decode(&slot) else {
+        for (storage_key, value) in found {
+            let Ok(key) = RecordKey::decode(&storage_key) else {
                 // This is not a key of ours. It is in no count and no tree.
-                strays.push(slot);
+                strays.push(storage_key);
                 continue;
             };
             let removal = Removal::of(key, &value);
-            if let Ok(record) = Record::decode(&slot, value) {
+            if let Ok(record) = Record::decode(&storage_key, value) {
                 self.copy_into_notes(&removal.key, record, &mut copies)?;
             }
             removals.push(removal);
         }
-        let gone = |slot: &[u8]| removals.binary_search_by(|removal| removal.key.as_bytes()[..].cmp(slot)).is_ok();
+        let gone = |storage_key: &[u8]| {
+            removals.binary_search_by(|removal| removal.key.as_bytes()[..].cmp(storage_key)).is_ok()
+        };
         let unknown = removals.iter().filter(|removal| removal.digest.is_none());
         let leaves: BTreeSet<u32> = unknown.map(|removal| self.leaf_of(&removal.key)).collect();
         let sums = if end {
@@ -78,13 +80,13 @@ impl Planner<'_> {
             let sum = |leaf| Ok((leaf, self.leaf_sum(partition, leaf, gone)?));
             leaves.into_iter().map(sum).collect::<Result<Vec<_>, StoreError>>()?
         };
-        for Copied { target, slot, body } in copies {
+        for Copied { target, storage_key, body } in copies {
             // The limit on hints does not apply, because each copy replaces a record that is removed.
-            self.totals.hint_changed(target, Some(slot.len()), Some(slot.len() + body.len()));
-            self.overlay.insert((Space::Hints, slot), Some(body));
+            self.totals.hint_changed(target, Some(storage_key.len()), Some(storage_key.len() + body.len()));
+            self.overlay.insert((Space::Hints, storage_key), Some(body));
         }
         removals.into_iter().for_each(|removal| self.remove(removal));
-        self.overlay.extend(strays.into_iter().map(|slot| ((Space::Data, slot), None)));
+        self.overlay.extend(strays.into_iter().map(|storage_key| ((Space::Data, storage_key), None)));
         sums.into_iter().for_each(|(leaf, sum)| self.leaves.set(&self.live.trees, partition, leaf, sum));
         self.sweeps.advance(prefix, go_on);
         Ok(Outcome::Forgot { left: !end })
@@ -117,25 +119,25 @@ impl Planner<'_> {
         let own_epoch = own_epoch.filter(known);
         let encoded = set.encode();
         let pruned = Record { own_epoch, digest: SiblingSet::digest(&encoded), set: encoded };
-        let slot = key.as_bytes().clone();
-        let value = pruned.encode(&slot);
+        let storage_key = key.as_bytes().clone();
+        let value = pruned.encode(&storage_key);
         let deleted = set.is_deleted();
-        self.totals.record_changed(Some((deleted, bytes)), Some((deleted, slot.len() + value.len())));
+        self.totals.record_changed(Some((deleted, bytes)), Some((deleted, storage_key.len() + value.len())));
         self.leaves.record_changed(&self.live.trees, key, Some(digest), Some(pruned.digest));
-        self.overlay.insert((Space::Data, slot), Some(value));
+        self.overlay.insert((Space::Data, storage_key), Some(value));
         Ok(Outcome::Pruned(true))
     }
 
     pub(super) fn mend(&mut self, key: &RecordKey) -> Result<Outcome, StoreError> {
-        let slot = key.as_bytes();
-        let Some(value) = self.raw(Space::Data, slot)?.filter(|value| is_damaged(slot, value)) else {
+        let storage_key = key.as_bytes();
+        let Some(value) = self.raw(Space::Data, storage_key)?.filter(|value| is_damaged(storage_key, value)) else {
             return Ok(Outcome::Mended(false));
         };
         let removal = Removal::of(key.clone(), &value);
         let (partition, leaf) = (key.partition(), self.leaf_of(key));
         let sum = match removal.digest {
             Some(_) => None,
-            None => Some(self.leaf_sum(partition, leaf, |other| other == &slot[..])?),
+            None => Some(self.leaf_sum(partition, leaf, |other| other == &storage_key[..])?),
         };
         self.remove(removal);
         if let Some(sum) = sum {
@@ -147,8 +149,8 @@ impl Planner<'_> {
     pub(super) fn rebuild(&mut self, partition: Partition) -> Result<Outcome, StoreError> {
         let trees = &self.live.trees;
         let mut built = Tree::new(trees.shape());
-        self.for_each_head_now(&partition_prefix(partition), None, None, |slot, digest| {
-            built.apply(tree_hash(slot), None, Some(digest));
+        self.for_each_head_now(&partition_prefix(partition), None, None, |storage_key, digest| {
+            built.apply(tree_hash(storage_key), None, Some(digest));
         })?;
         let kept = Tree::from_leaves(trees.shape(), self.leaves.sums(trees, partition)).expect("leaves of one shape");
         let mut changed_leaves = 0;
@@ -185,10 +187,10 @@ impl Planner<'_> {
     fn copy_into_notes(&self, key: &RecordKey, record: Record, copies: &mut Vec<Copied>) -> Result<(), StoreError> {
         let record = Record { own_epoch: None, ..record };
         for &target in self.totals.hints.keys() {
-            let slot = hint_key(target, key);
-            if self.raw(Space::Hints, &slot)?.is_some_and(|body| body.is_empty()) {
-                let body = record.encode(&slot);
-                copies.push(Copied { target, slot, body });
+            let storage_key = hint_key(target, key);
+            if self.raw(Space::Hints, &storage_key)?.is_some_and(|body| body.is_empty()) {
+                let body = record.encode(&storage_key);
+                copies.push(Copied { target, storage_key, body });
             }
         }
         Ok(())
@@ -212,9 +214,9 @@ impl Planner<'_> {
         let (from, until) = leaf_range(partition, leaf, shape.leaf_bits());
         let mut sums = Tree::new(shape);
         let until = until.as_ref().map(|until| &until[..]);
-        self.for_each_head_now(&partition_prefix(partition), Some(&from), until, |slot, digest| {
-            if !except(slot) {
-                sums.apply(tree_hash(slot), None, Some(digest));
+        self.for_each_head_now(&partition_prefix(partition), Some(&from), until, |storage_key, digest| {
+            if !except(storage_key) {
+                sums.apply(tree_hash(storage_key), None, Some(digest));
             }
         })?;
         Ok(sums.leaf(leaf))
@@ -231,10 +233,12 @@ impl Planner<'_> {
         let bytes_max = FORGET_BYTES_MAX;
         let scan = Scan { space, prefix, after: self.sweeps.reached(prefix), until: None, limit, bytes_max };
         let page = self.live.engine.scan(scan).map_err(|error| StoreError::running(&error))?;
-        let go_on = page.entries.last().filter(|_| !page.end).map(|(slot, _)| Bytes::copy_from_slice(slot));
-        let stored = page.entries.into_iter().filter(|(slot, _)| !self.is_touched(space, slot));
-        let touched =
-            self.touched(space, prefix, None, None).filter_map(|(slot, value)| Some((slot.clone(), value?.clone())));
+        let go_on =
+            page.entries.last().filter(|_| !page.end).map(|(storage_key, _)| Bytes::copy_from_slice(storage_key));
+        let stored = page.entries.into_iter().filter(|(storage_key, _)| !self.is_touched(space, storage_key));
+        let touched = self
+            .touched(space, prefix, None, None)
+            .filter_map(|(storage_key, value)| Some((storage_key.clone(), value?.clone())));
         let mut records: Records = stored.chain(touched).collect();
         records.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         Ok((records, go_on))
@@ -249,27 +253,27 @@ impl Planner<'_> {
         until: Option<&[u8]>,
         mut each: impl FnMut(&[u8], u64),
     ) -> Result<(), StoreError> {
-        let mut counted = |slot: &[u8], head: Result<Head, RecordError>| {
+        let mut counted = |storage_key: &[u8], head: Result<Head, RecordError>| {
             if let Ok(head) = head {
-                each(slot, head.digest);
+                each(storage_key, head.digest);
             }
         };
-        let stored = for_each_head(&*self.live.engine, prefix, after, until, |slot, head| {
-            if !self.is_touched(Space::Data, &slot) {
-                counted(&slot, head);
+        let stored = for_each_head(&*self.live.engine, prefix, after, until, |storage_key, head| {
+            if !self.is_touched(Space::Data, &storage_key) {
+                counted(&storage_key, head);
             }
         });
         stored.map_err(|error: EngineError| StoreError::running(&error))?;
-        for (slot, value) in self.touched(Space::Data, prefix, after, until) {
+        for (storage_key, value) in self.touched(Space::Data, prefix, after, until) {
             if let Some(value) = value {
-                counted(slot, Head::decode(slot, value));
+                counted(storage_key, Head::decode(storage_key, value));
             }
         }
         Ok(())
     }
 
-    pub(super) fn is_touched(&self, space: Space, slot: &Bytes) -> bool {
-        self.overlay.contains_key(&(space, slot.clone()))
+    pub(super) fn is_touched(&self, space: Space, storage_key: &Bytes) -> bool {
+        self.overlay.contains_key(&(space, storage_key.clone()))
     }
 
     /// The records in a range that this batch changes.
@@ -281,27 +285,28 @@ impl Planner<'_> {
         until: Option<&'b [u8]>,
     ) -> impl Iterator<Item = (&'b Bytes, Option<&'b Bytes>)> {
         let from = (wanted, Bytes::copy_from_slice(after.unwrap_or(prefix)));
-        let all = self.overlay.range(from..).map(|((space, slot), value)| (*space, slot, value.as_ref()));
-        let within = move |space: Space, slot: &[u8]| {
-            space == wanted && slot.starts_with(prefix) && until.is_none_or(|until| slot < until)
+        let all = self.overlay.range(from..).map(|((space, storage_key), value)| (*space, storage_key, value.as_ref()));
+        let within = move |space: Space, storage_key: &[u8]| {
+            space == wanted && storage_key.starts_with(prefix) && until.is_none_or(|until| storage_key < until)
         };
-        all.take_while(move |(space, slot, _)| within(*space, slot)).map(|(_, slot, value)| (slot, value))
+        all.take_while(move |(space, storage_key, _)| within(*space, storage_key))
+            .map(|(_, storage_key, value)| (storage_key, value))
     }
 }
 
 impl Removal {
     fn of(key: RecordKey, value: &Bytes) -> Removal {
-        let slot = key.as_bytes();
-        let digest = Head::decode(slot, value).ok().map(|head| head.digest);
+        let storage_key = key.as_bytes();
+        let digest = Head::decode(storage_key, value).ok().map(|head| head.digest);
         let body = value.get(crate::record::HEAD_BYTES..).map(|body| value.slice_ref(body));
         let deleted = body.is_some_and(|body| SiblingSet::decode(body).is_ok_and(|set| set.is_deleted()));
-        Removal { bytes: slot.len() + value.len(), key, digest, deleted }
+        Removal { bytes: storage_key.len() + value.len(), key, digest, deleted }
     }
 }
 
 /// A record from a newer version is not damaged: this version just can't read it.
-fn is_damaged(slot: &[u8], value: &Bytes) -> bool {
-    match Record::decode(slot, value.clone()) {
+fn is_damaged(storage_key: &[u8], value: &Bytes) -> bool {
+    match Record::decode(storage_key, value.clone()) {
         Ok(record) => !matches!(SiblingSet::decode(record.set), Ok(_) | Err(DecodeError::NewerFormat { .. })),
         Err(RecordError::NewerFormat(_)) => false,
         Err(RecordError::Short | RecordError::Head | RecordError::Body) => true,

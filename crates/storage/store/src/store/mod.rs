@@ -166,12 +166,14 @@ impl<C: Completion> Store<C> {
         let (bytes, engine) = (op.bytes(), &self.shared.live.engine);
         // The applying thread would wait for the disk once for each record, or search for it while processors idle.
         if engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
-            let mut slots = Vec::new();
-            // A slot may come from a peer, and is checked only when the operation is applied.
-            op.reads(|slot| slots.extend((slot.len() <= ENCODED_BYTES_MAX).then_some(slot)));
-            slots.retain(|slot| engine.at_hand(Space::Data, slot).is_none());
+            let mut storage_keys = Vec::new();
+            // A storage key may come from a peer, and is checked only when the operation is applied.
+            op.reads(|storage_key| {
+                storage_keys.extend((storage_key.len() <= ENCODED_BYTES_MAX).then_some(storage_key))
+            });
+            storage_keys.retain(|storage_key| engine.at_hand(Space::Data, storage_key).is_none());
             // A disk is faster with many reads at once.
-            for slots in slots.chunks(if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER }) {
+            for slots in storage_keys.chunks(if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER }) {
                 if self.reads.len() < PREFETCHES_MAX {
                     let _ = self.reads.try_send(Question::Prefetch(slots.to_vec()));
                 }

@@ -196,10 +196,10 @@ impl Op {
                 found(key.as_bytes().clone());
             }
             Op::Table(partition, TableOp::Write { table, action, .. }) => {
-                action.reads(*table, |table, key| found(layout::slot(*partition, table, key)));
+                action.reads(*table, |table, key| found(layout::storage_key(*partition, table, key)));
             }
             Op::Table(_, TableOp::Append { changes, .. }) if changes.len() <= APPEND_READS_MAX => {
-                changes.iter().for_each(|change| found(change.slot.clone()));
+                changes.iter().for_each(|change| found(change.storage_key.clone()));
             }
             _ => {}
         }

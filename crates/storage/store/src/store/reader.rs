@@ -82,7 +82,9 @@ impl<C: Completion> Reader<C> {
                     }
                 }
             },
-            Question::Prefetch(slots) => slots.iter().for_each(|slot| shared.live.engine.read_ahead(slot)),
+            Question::Prefetch(storage_keys) => {
+                storage_keys.iter().for_each(|storage_key| shared.live.engine.read_ahead(storage_key))
+            }
             Question::Probe(probe) => drop(probe),
             Question::Close => return false,
         }

@@ -25,13 +25,13 @@ pub struct SetAside {
     pub found: Option<(TableId, Key, Item)>,
 }
 
-/// The key in the engine under which the item of this slot is set aside.
-pub(crate) fn place_of(slot: &[u8]) -> Bytes {
-    node_meta_key(&[PREFIX, slot].concat())
+/// The key in the engine under which the item of this storage key is set aside.
+pub(crate) fn place_of(storage_key: &[u8]) -> Bytes {
+    node_meta_key(&[PREFIX, storage_key].concat())
 }
 
-pub(crate) fn item_in(slot: &[u8], stored: Bytes) -> Option<Item> {
-    Item::from_record(Record::decode(slot, stored).ok()?.set).ok()
+pub(crate) fn item_in(storage_key: &[u8], stored: Bytes) -> Option<Item> {
+    Item::from_record(Record::decode(storage_key, stored).ok()?.set).ok()
 }
 
 pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<SetAside>, StoreError> {
@@ -40,8 +40,9 @@ pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<Set
     let scan = Scan { space, prefix: &prefix, after, until: None, limit: 256, bytes_max: 1 << 20 };
     let entries = engine.scan(scan).map_err(|error| StoreError::running(&error))?.entries;
     let read = |(place, stored): (Bytes, Bytes)| {
-        let slot = place.slice(prefix.len()..);
-        let found = || Some((layout::table_of(&slot)?, layout::key_of(&slot)?, item_in(&slot, stored)?));
+        let storage_key = place.slice(prefix.len()..);
+        let found =
+            || Some((layout::table_of(&storage_key)?, layout::key_of(&storage_key)?, item_in(&storage_key, stored)?));
         SetAside { meta_key: place.slice(prefix.len() - PREFIX.len()..), found: found() }
     };
     Ok(entries.into_iter().map(read).collect())

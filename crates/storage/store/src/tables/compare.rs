@@ -36,9 +36,9 @@ pub(super) struct Reader<'a> {
 }
 
 /// Counts a damaged record, and returns its leaf.
-pub(super) fn found_damage(live: &Live, slot: &[u8]) -> u32 {
+pub(super) fn found_damage(live: &Live, storage_key: &[u8]) -> u32 {
     live.counters.corrupt.fetch_add(1, Ordering::Relaxed);
-    live.trees.shape().leaf_of(tree_hash(slot))
+    live.trees.shape().leaf_of(tree_hash(storage_key))
 }
 
 impl Reader<'_> {
@@ -52,10 +52,11 @@ impl Reader<'_> {
 
     pub fn list(&self, leaves: &[u32], after: Option<Bytes>) -> Result<Detail, Failure> {
         let (mut items, mut bytes) = (Vec::new(), 0);
-        let end = self.walk(leaves, after, None, |slot, stored| {
-            bytes += slot.len() + stored.len();
-            let sum = Record::decode(slot, stored).map_or(0, |record| entry_sum(tree_hash(slot), record.digest));
-            items.push((Bytes::copy_from_slice(slot), sum));
+        let end = self.walk(leaves, after, None, |storage_key, stored| {
+            bytes += storage_key.len() + stored.len();
+            let sum = Record::decode(storage_key, stored)
+                .map_or(0, |record| entry_sum(tree_hash(storage_key), record.digest));
+            items.push((Bytes::copy_from_slice(storage_key), sum));
             Ok(items.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
         })?;
         Ok(Detail::Listed { items, end })
@@ -65,37 +66,42 @@ impl Reader<'_> {
         let mut read = Count::default();
         let mut unmatched: BTreeSet<u64> = chunk.sums.iter().copied().collect();
         let (mut changes, mut bytes) = (Vec::new(), 0);
-        let end = self.walk(&chunk.leaves, chunk.after.clone(), chunk.last.as_ref(), |slot, stored| {
+        let end = self.walk(&chunk.leaves, chunk.after.clone(), chunk.last.as_ref(), |storage_key, stored| {
             read.items += 1;
-            read.bytes += (slot.len() + stored.len()) as u64;
+            read.bytes += (storage_key.len() + stored.len()) as u64;
             // Only the head counts here. So a follower that has the record is not held up by damage to its body.
-            let head = Head::decode(slot, &stored).map_err(|_| Failure::Damaged(slot.clone()))?;
-            if !unmatched.remove(&entry_sum(tree_hash(slot), head.digest)) {
-                bytes += slot.len() + stored.len();
-                let Record { set, digest, .. } = checked(slot, stored)?;
-                changes.push(Change { slot: slot.clone(), record: Some((set, digest)) });
+            let head = Head::decode(storage_key, &stored).map_err(|_| Failure::Damaged(storage_key.clone()))?;
+            if !unmatched.remove(&entry_sum(tree_hash(storage_key), head.digest)) {
+                bytes += storage_key.len() + stored.len();
+                let Record { set, digest, .. } = checked(storage_key, stored)?;
+                changes.push(Change { storage_key: storage_key.clone(), record: Some((set, digest)) });
             }
             Ok(changes.len() < CHUNK_ITEMS && bytes < CHUNK_BYTES)
         })?;
-        let reached = if end { chunk.last.clone() } else { changes.last().map(|change| change.slot.clone()) };
+        let reached = if end { chunk.last.clone() } else { changes.last().map(|change| change.storage_key.clone()) };
         let difference = Difference { changes, unmatched: unmatched.into_iter().collect(), reached };
         Ok(Detail::Difference { difference, read })
     }
 
-    pub fn fetch(&self, slots: &[Bytes]) -> Result<Detail, Failure> {
+    pub fn fetch(&self, storage_keys: &[Bytes]) -> Result<Detail, Failure> {
         let prefix = layout::partition_prefix(self.partition);
-        if !slots.iter().all(|slot| slot.starts_with(&prefix) && slot.len() <= ENCODED_BYTES_MAX) {
+        if !storage_keys
+            .iter()
+            .all(|storage_key| storage_key.starts_with(&prefix) && storage_key.len() <= ENCODED_BYTES_MAX)
+        {
             return Err(Error::Invalid.into());
         }
         let mut difference = Difference { changes: Vec::new(), unmatched: Vec::new(), reached: None };
         let mut read = Count::default();
-        for slot in slots {
+        for storage_key in storage_keys {
             if difference.changes.len() >= CHUNK_ITEMS || read.bytes >= CHUNK_BYTES as u64 {
-                difference.reached = difference.changes.last().map(|change| change.slot.clone());
+                difference.reached = difference.changes.last().map(|change| change.storage_key.clone());
                 break;
             }
-            let record = self.engine.get(Space::Data, slot)?.map(|stored| checked(slot, stored)).transpose()?;
-            let change = Change { slot: slot.clone(), record: record.map(|record| (record.set, record.digest)) };
+            let record =
+                self.engine.get(Space::Data, storage_key)?.map(|stored| checked(storage_key, stored)).transpose()?;
+            let change =
+                Change { storage_key: storage_key.clone(), record: record.map(|record| (record.set, record.digest)) };
             read.items += 1;
             read.bytes += change.bytes() as u64;
             difference.changes.push(change);
@@ -110,7 +116,7 @@ impl Reader<'_> {
     }
 
     /// A table has a chance by its size, and each hash in it the same.
-    fn random_slot(&self, random: u64) -> Option<Bytes> {
+    fn random_storage_key(&self, random: u64) -> Option<Bytes> {
         let mut skipped = (random >> 16).checked_rem(self.size().bytes)?;
         for (table, count) in &self.live.tables.lock(self.partition).counts {
             match skipped.checked_sub(count.bytes) {
@@ -121,9 +127,9 @@ impl Reader<'_> {
         None
     }
 
-    fn leap(&self, slot: &Bytes, random: u64) -> Result<Bytes, Failure> {
-        let prefix = layout::collection_of(slot);
-        let mut leap = Leap::new(slot.clone(), random);
+    fn leap(&self, storage_key: &Bytes, random: u64) -> Result<Bytes, Failure> {
+        let prefix = layout::collection_of(storage_key);
+        let mut leap = Leap::new(storage_key.clone(), random);
         while let Some(Probe { from, until, backward }) = leap.probe() {
             let scan =
                 Scan { space: Space::Data, prefix, after: None, until: until.as_deref(), limit: 1, bytes_max: 1 };
@@ -136,18 +142,18 @@ impl Reader<'_> {
     pub fn scrub(&self, from: &ScrubFrom, bytes_max: usize) -> Result<Detail, Failure> {
         let after = match from {
             ScrubFrom::Start => None,
-            ScrubFrom::After(slot) => Some(slot.clone()),
-            ScrubFrom::Anywhere(random) => self.random_slot(*random),
-            ScrubFrom::Leap(slot, random) => Some(self.leap(slot, *random)?),
+            ScrubFrom::After(storage_key) => Some(storage_key.clone()),
+            ScrubFrom::Anywhere(random) => self.random_storage_key(*random),
+            ScrubFrom::Leap(storage_key, random) => Some(self.leap(storage_key, *random)?),
         };
         let prefix = &layout::partition_prefix(self.partition);
         let limit = bytes_max / ITEM_BYTES_MIN;
         let scan = Scan { space: Space::Data, prefix, after: after.as_deref(), until: None, limit, bytes_max };
         let Page { entries, end } = self.engine.scan(scan)?;
-        let go_on = entries.last().filter(|_| !end).map(|(slot, _)| Bytes::copy_from_slice(slot));
-        let bytes = entries.iter().map(|(slot, stored)| (slot.len() + stored.len()) as u64).sum();
-        let damaged = entries.into_iter().filter(|(slot, stored)| checked(slot, stored.clone()).is_err());
-        let damaged = damaged.map(|(slot, _)| found_damage(self.live, &slot)).collect();
+        let go_on = entries.last().filter(|_| !end).map(|(storage_key, _)| Bytes::copy_from_slice(storage_key));
+        let bytes = entries.iter().map(|(storage_key, stored)| (storage_key.len() + stored.len()) as u64).sum();
+        let damaged = entries.into_iter().filter(|(storage_key, stored)| checked(storage_key, stored.clone()).is_err());
+        let damaged = damaged.map(|(storage_key, _)| found_damage(self.live, &storage_key)).collect();
         Ok(Detail::Scrubbed { damaged, go_on, bytes })
     }
 
@@ -164,7 +170,7 @@ impl Reader<'_> {
             0 => layout::hash_start(self.partition, log, (leaf << (16 - bits)) as u16),
             _ => layout::hash_start(self.partition, TableId(log.0 + 1), 0),
         };
-        let first = after.and_then(|slot| layout::table_of(slot)).unwrap_or(TableId::CATALOG);
+        let first = after.and_then(|storage_key| layout::table_of(storage_key)).unwrap_or(TableId::CATALOG);
         let logs: Vec<TableId> = {
             let tables = self.live.tables.lock(self.partition);
             let behind = tables.counts.range(first.max(TableId::CATALOG.log())..).map(|(table, _)| *table);
@@ -186,7 +192,7 @@ impl Reader<'_> {
         mut visit: impl FnMut(&Bytes, Bytes) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let shape = self.live.trees.shape();
-        let find = |slot: &[u8]| leaves.binary_search(&shape.leaf_of(tree_hash(slot)));
+        let find = |storage_key: &[u8]| leaves.binary_search(&shape.leaf_of(tree_hash(storage_key)));
         let mut limit = FIRST_PAGE;
         loop {
             let gap = self.next_gap(leaves, after.as_ref());
@@ -194,20 +200,20 @@ impl Reader<'_> {
                 Some(gap) if Some(&gap.start) <= after.as_ref() => Page { entries: Vec::new(), end: true },
                 _ => self.page(after.as_deref(), gap.as_ref().map(|gap| &gap.start[..]), limit)?,
             };
-            for (slot, stored) in &page.entries {
-                if last.is_some_and(|last| slot > last) {
+            for (storage_key, stored) in &page.entries {
+                if last.is_some_and(|last| storage_key > last) {
                     return Ok(true);
                 }
-                if find(slot).is_ok() && !visit(slot, stored.clone())? {
+                if find(storage_key).is_ok() && !visit(storage_key, stored.clone())? {
                     return Ok(false);
                 }
             }
-            let Some((slot, _)) = page.entries.last().filter(|_| !page.end) else {
+            let Some((storage_key, _)) = page.entries.last().filter(|_| !page.end) else {
                 let Some(gap) = gap else { return Ok(true) };
                 (after, limit) = (Some(gap.end), FIRST_PAGE);
                 continue;
             };
-            (after, limit) = match (find(slot), layout::table_of(slot)) {
+            (after, limit) = match (find(storage_key), layout::table_of(storage_key)) {
                 (Err(next), Some(table)) => {
                     let start = match leaves.get(next) {
                         Some(leaf) => {
@@ -215,9 +221,9 @@ impl Reader<'_> {
                         }
                         None => layout::hash_start(self.partition, TableId(table.0.saturating_add(1)), 0),
                     };
-                    (Some(start.max(slot.clone())), FIRST_PAGE)
+                    (Some(start.max(storage_key.clone())), FIRST_PAGE)
                 }
-                _ => (Some(slot.clone()), (2 * limit).min(CHUNK_ITEMS)),
+                _ => (Some(storage_key.clone()), (2 * limit).min(CHUNK_ITEMS)),
             };
         }
     }

@@ -29,8 +29,8 @@ pub(crate) fn stored_as(partition: u16) -> Partition {
     Partition(partition | TABLE_PARTITIONS_MAX as u16)
 }
 
-pub(crate) fn is_item(slot: &[u8]) -> bool {
-    matches!(slot, [0x80..=0xFF, _, 0, 0, 0, ..])
+pub(crate) fn is_item(storage_key: &[u8]) -> bool {
+    matches!(storage_key, [0x80..=0xFF, _, 0, 0, 0, ..])
 }
 
 pub(crate) fn partition_prefix(partition: u16) -> [u8; TABLE_AT] {
@@ -52,45 +52,45 @@ pub(crate) fn hash_start(partition: u16, table: TableId, hash: u16) -> Bytes {
 
 /// The prefix of a partition key's items, followed by `rest`.
 pub(crate) fn in_collection(partition: u16, table: TableId, partition_key: &[u8], rest: &[u8]) -> Bytes {
-    let mut slot = Vec::with_capacity(KEY_AT + partition_key.len() + 2 + rest.len());
-    slot.extend_from_slice(&table_prefix(partition, table));
-    put_collection(partition_key, &mut slot);
-    slot.extend_from_slice(rest);
-    slot.into()
+    let mut storage_key = Vec::with_capacity(KEY_AT + partition_key.len() + 2 + rest.len());
+    storage_key.extend_from_slice(&table_prefix(partition, table));
+    put_collection(partition_key, &mut storage_key);
+    storage_key.extend_from_slice(rest);
+    storage_key.into()
 }
 
-pub(crate) fn slot(partition: u16, table: TableId, key: &Key) -> Bytes {
+pub(crate) fn storage_key(partition: u16, table: TableId, key: &Key) -> Bytes {
     in_collection(partition, table, &key.partition_key, &key.sort_key)
 }
 
-pub(crate) fn table_of(slot: &[u8]) -> Option<TableId> {
-    Some(TableId(u64::from_be_bytes(*slot.get(TABLE_AT..)?.first_chunk()?)))
+pub(crate) fn table_of(storage_key: &[u8]) -> Option<TableId> {
+    Some(TableId(u64::from_be_bytes(*storage_key.get(TABLE_AT..)?.first_chunk()?)))
 }
 
 /// Where the sort key begins. `None` if the bytes are no item's key.
-pub(crate) fn sort_key_at(slot: &[u8]) -> Option<usize> {
-    slot.get(KEY_AT..)?.windows(2).position(|pair| pair == [0, 1]).map(|length| KEY_AT + length + 2)
+pub(crate) fn sort_key_at(storage_key: &[u8]) -> Option<usize> {
+    storage_key.get(KEY_AT..)?.windows(2).position(|pair| pair == [0, 1]).map(|length| KEY_AT + length + 2)
 }
 
-/// What a slot has in common with the others of its partition key.
-pub(crate) fn collection_of(slot: &[u8]) -> &[u8] {
-    &slot[..sort_key_at(slot).unwrap_or(slot.len())]
+/// What a storage key has in common with the others of its partition key.
+pub(crate) fn collection_of(storage_key: &[u8]) -> &[u8] {
+    &storage_key[..sort_key_at(storage_key).unwrap_or(storage_key.len())]
 }
 
-pub(crate) fn key_of(slot: &Bytes) -> Option<Key> {
-    let sort_key_at = sort_key_at(slot)?;
-    let mut partition_key = slot.slice(KEY_AT..sort_key_at - 2);
+pub(crate) fn key_of(storage_key: &Bytes) -> Option<Key> {
+    let sort_key_at = sort_key_at(storage_key)?;
+    let mut partition_key = storage_key.slice(KEY_AT..sort_key_at - 2);
     if partition_key.contains(&0) {
         let mut before = 1;
         partition_key =
             partition_key.iter().copied().filter(|byte| std::mem::replace(&mut before, *byte) != 0).collect();
     }
-    Some(Key { partition_key, sort_key: slot.slice(sort_key_at..) })
+    Some(Key { partition_key, sort_key: storage_key.slice(sort_key_at..) })
 }
 
 /// The key and the value of an item's entry in an index.
-pub(crate) fn index_entry(slot: &[u8], key: &IndexKey) -> Option<(Bytes, Bytes)> {
-    let (collection, sort_key) = slot.split_at(sort_key_at(slot)?);
+pub(crate) fn index_entry(storage_key: &[u8], key: &IndexKey) -> Option<(Bytes, Bytes)> {
+    let (collection, sort_key) = storage_key.split_at(sort_key_at(storage_key)?);
     Some(([collection, &[key.index], &key.order].concat().into(), Bytes::copy_from_slice(sort_key)))
 }
 

@@ -120,7 +120,7 @@ pub enum TableOp {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The item's key in the engine.
-    pub slot: Bytes,
+    pub storage_key: Bytes,
     /// Its record with the record's digest. `None` deletes it.
     pub record: Option<(Bytes, u64)>,
 }
@@ -143,7 +143,7 @@ pub enum TableRead {
     List {
         /// The leaves, in ascending order.
         leaves: Vec<u32>,
-        /// Begins behind this slot.
+        /// Begins behind this storage key.
         after: Option<Bytes>,
     },
     /// How a follower's items differ from those here: [`Detail::Difference`].
@@ -155,7 +155,7 @@ pub enum TableRead {
         /// The page has what is older than this.
         cursor: HistoryCursor,
     },
-    /// The records in the first of these slots, which are in ascending order: [`Detail::Difference`].
+    /// The records in the first of these storage keys, which are in ascending order: [`Detail::Difference`].
     Fetch(Vec<Bytes>),
     /// Checks items for damage: [`Detail::Scrubbed`].
     Scrub {
@@ -166,14 +166,14 @@ pub enum TableRead {
     },
 }
 
-/// All items that a follower has in some leaves, within a range of slots.
+/// All items that a follower has in some leaves, within a range of storage keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
     /// The leaves, in ascending order.
     pub leaves: Vec<u32>,
-    /// The range begins behind this slot.
+    /// The range begins behind this storage key.
     pub after: Option<Bytes>,
-    /// The range's last slot. `None` is the partition's end.
+    /// The range's last storage key. `None` is the partition's end.
     pub last: Option<Bytes>,
     /// For each item, a hash of its key and record.
     pub sums: Vec<u64>,
@@ -186,7 +186,7 @@ pub struct Difference {
     pub changes: Vec<Change>,
     /// The follower's sums that the leader did not find.
     pub unmatched: Vec<u64>,
-    /// The last slot that was compared. `None` is the partition's end.
+    /// The last storage key that was compared. `None` is the partition's end.
     pub reached: Option<Bytes>,
 }
 
@@ -205,23 +205,23 @@ pub enum ScrubFrom {
     /// At the partition's start.
     #[default]
     Start,
-    /// Behind this slot.
+    /// Behind this storage key.
     After(Bytes),
     /// At a place that this random number chooses.
     Anywhere(u64),
-    /// The same, in the rest of this slot's partition key.
+    /// The same, in the rest of this storage key's partition key.
     Leap(Bytes, u64),
 }
 
 impl ScrubFrom {
-    /// Whether a page from here to that slot has only one partition key.
-    pub fn shares_key_with(&self, slot: &[u8]) -> bool {
-        matches!(self, ScrubFrom::After(first) if slot.starts_with(layout::collection_of(first)))
+    /// Whether a page from here to that storage key has only one partition key.
+    pub fn shares_key_with(&self, storage_key: &[u8]) -> bool {
+        matches!(self, ScrubFrom::After(first) if storage_key.starts_with(layout::collection_of(first)))
     }
 }
 
 struct_codec!(Extent { size, history_since });
-struct_codec!(Change { slot, record });
+struct_codec!(Change { storage_key, record });
 struct_codec!(Chunk { leaves, after, last, sums });
 struct_codec!(Difference { changes, unmatched, reached });
 
@@ -266,7 +266,7 @@ pub enum Detail {
     History(HistoryPage),
     /// Items of some leaves.
     Listed {
-        /// Their slots and sums, in order. A damaged record has the sum 0.
+        /// Their storage keys and sums, in order. A damaged record has the sum 0.
         items: Vec<(Bytes, u64)>,
         /// Whether the leaves have no more items.
         end: bool,
@@ -282,7 +282,7 @@ pub enum Detail {
     Scrubbed {
         /// The leaves of the damaged ones.
         damaged: Vec<u32>,
-        /// The last slot, if there are more.
+        /// The last storage key, if there are more.
         go_on: Option<Bytes>,
         /// The bytes that were read.
         bytes: u64,
@@ -304,18 +304,18 @@ pub enum Detail {
 impl Change {
     /// The bytes of its key and record.
     pub fn bytes(&self) -> usize {
-        self.slot.len() + self.record.as_ref().map_or(0, |(record, _)| record.len())
+        self.storage_key.len() + self.record.as_ref().map_or(0, |(record, _)| record.len())
     }
 
     /// If it sets the head of a log: the log, and its last position.
     pub fn log_head(&self) -> Option<(TableId, u64)> {
-        let table = layout::table_of(&self.slot).filter(|table| table.is_log())?;
-        let (record, _) = self.record.clone().filter(|_| layout::key_of(&self.slot) == Some(log::HEAD))?;
+        let table = layout::table_of(&self.storage_key).filter(|table| table.is_log())?;
+        let (record, _) = self.record.clone().filter(|_| layout::key_of(&self.storage_key) == Some(log::HEAD))?;
         Some((table, Item::from_record(record).and_then(log::decode::<log::Head>).ok()?.last))
     }
 
     fn is_of_lock(&self) -> bool {
-        layout::table_of(&self.slot).is_some_and(TableId::is_locks)
+        layout::table_of(&self.storage_key).is_some_and(TableId::is_locks)
     }
 
     fn locks_a_value(&self) -> bool {
@@ -326,7 +326,7 @@ impl Change {
 
     /// Whether it stores a record, in a table that is not exempt.
     fn adds_data(&self, is_exempt: fn(TableId) -> bool) -> bool {
-        self.record.is_some() && !layout::table_of(&self.slot).is_some_and(is_exempt)
+        self.record.is_some() && !layout::table_of(&self.storage_key).is_some_and(is_exempt)
     }
 }
 
@@ -395,8 +395,8 @@ impl From<Error> for Failure {
     }
 }
 
-pub(crate) fn checked(slot: &Bytes, stored: Bytes) -> Result<Record, Failure> {
-    Record::decode(slot, stored).map_err(|_| Failure::Damaged(slot.clone()))
+pub(crate) fn checked(storage_key: &Bytes, stored: Bytes) -> Result<Record, Failure> {
+    Record::decode(storage_key, stored).map_err(|_| Failure::Damaged(storage_key.clone()))
 }
 
 /// Adds the partition's present state to a result.
@@ -409,7 +409,7 @@ pub(crate) fn outcome(
         Ok(detail) => detail,
         Err(Failure::Store(error)) => return Err(error),
         Err(Failure::OutOfOrder) => Detail::OutOfOrder,
-        Err(Failure::Damaged(slot)) => Detail::Damaged(compare::found_damage(live, &slot)),
+        Err(Failure::Damaged(storage_key)) => Detail::Damaged(compare::found_damage(live, &storage_key)),
         Err(Failure::Refused(error)) => Detail::Served { result: Err(error), changes: Vec::new() },
     };
     Ok(TableOutcome { state: live.tables.state(partition), detail })
@@ -431,7 +431,7 @@ pub(crate) fn answer(
         TableRead::History { leaves, cursor } => {
             Ok(Detail::History(history::page(&live.history, partition, leaves, *cursor)))
         }
-        TableRead::Fetch(slots) => reader.fetch(slots),
+        TableRead::Fetch(storage_keys) => reader.fetch(storage_keys),
         TableRead::Scrub { from, bytes } => reader.scrub(from, *bytes),
     };
     outcome(live, partition, result)
@@ -445,8 +445,8 @@ pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<R
     let response = match &request.action {
         _ if live.tables.may_block(request) => return None,
         Action::Get(key) => {
-            let slot = layout::slot(partition, request.table, key);
-            let record = Record::decode_checked(&slot, live.engine.at_hand(Space::Data, &slot)?).ok()?;
+            let storage_key = layout::storage_key(partition, request.table, key);
+            let record = Record::decode_checked(&storage_key, live.engine.at_hand(Space::Data, &storage_key)?).ok()?;
             Ok(Response::Item(Some(Item::from_record(record.set).ok()?)))
         }
         Action::Count | Action::CountAll => query::serve(&*live.engine, live, request),

@@ -15,7 +15,7 @@ const INDEX_PAGE: usize = 128;
 pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Result<Response, Failure> {
     let Request { partition, table, .. } = *request;
     match request.action.without_wrapper() {
-        Action::Get(key) => get(engine, &layout::slot(partition, table, key)).map(Response::Item),
+        Action::Get(key) => get(engine, &layout::storage_key(partition, table, key)).map(Response::Item),
         Action::Query(query) => {
             let collection = layout::in_collection(partition, table, &query.partition_key, &[]);
             match query.index {
@@ -29,7 +29,7 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
         }
         Action::Scan { after, size } => {
             let prefix = &layout::table_prefix(partition, table);
-            let after = after.as_ref().map(|key| layout::slot(partition, table, key));
+            let after = after.as_ref().map(|key| layout::storage_key(partition, table, key));
             let (after, (limit, bytes_max)) = (after.as_deref(), bounds(*size));
             items_of(engine.scan(Scan { space: Space::Data, prefix, after, until: None, limit, bytes_max })?)
         }
@@ -65,19 +65,19 @@ fn bounds(size: PageSize) -> (usize, usize) {
     (size.items.max(1) as usize, size.bytes.clamp(1, PAGE_BYTES_MAX) as usize)
 }
 
-fn get(engine: &dyn Reading, slot: &Bytes) -> Result<Option<Item>, Failure> {
-    engine.get(Space::Data, slot)?.map(|stored| item_of(slot, stored)).transpose()
+fn get(engine: &dyn Reading, storage_key: &Bytes) -> Result<Option<Item>, Failure> {
+    engine.get(Space::Data, storage_key)?.map(|stored| item_of(storage_key, stored)).transpose()
 }
 
-fn item_of(slot: &Bytes, stored: Bytes) -> Result<Item, Failure> {
-    Ok(Item::from_record(checked(slot, stored)?.set)?)
+fn item_of(storage_key: &Bytes, stored: Bytes) -> Result<Item, Failure> {
+    Ok(Item::from_record(checked(storage_key, stored)?.set)?)
 }
 
 fn items_of(page: Page) -> Result<Response, Failure> {
     let mut items = Vec::with_capacity(page.entries.len());
-    for (slot, stored) in page.entries {
-        let item = item_of(&slot, stored)?;
-        items.push((layout::key_of(&slot).ok_or(Failure::Damaged(slot))?, item));
+    for (storage_key, stored) in page.entries {
+        let item = item_of(&storage_key, stored)?;
+        items.push((layout::key_of(&storage_key).ok_or(Failure::Damaged(storage_key))?, item));
     }
     Ok(Response::Page { items, end: page.end })
 }
@@ -92,11 +92,11 @@ fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> 
             if items.len() >= limit || bytes >= bytes_max {
                 return Ok(Response::Page { items, end: false });
             }
-            let (slot, order) = (Bytes::from([collection, &sort_key].concat()), &entry[collection.len() + 1..]);
+            let (storage_key, order) = (Bytes::from([collection, &sort_key].concat()), &entry[collection.len() + 1..]);
             // The entries of a damaged record stay behind when it is replaced.
             let listed = |item: &Item| item.index_keys.iter().any(|key| key.index == index && key.order == order);
-            if let Some(item) = get(view, &slot)?.filter(listed) {
-                bytes += slot.len() + item.value.len();
+            if let Some(item) = get(view, &storage_key)?.filter(listed) {
+                bytes += storage_key.len() + item.value.len();
                 items.push((Key { partition_key: query.partition_key.clone(), sort_key }, item));
             }
         }

@@ -32,9 +32,9 @@ pub(crate) fn back_to(partition: u16, complete: Stamp) -> Vec<u8> {
 }
 
 /// The change that restores an undo record. A damaged one gives a damaged item, which is never taken for a missing one.
-pub(crate) fn change_back(slot: Bytes, saved: Bytes) -> Change {
-    let decode = || Record::decode(&slot, saved.clone()).map_or((Bytes::new(), 0), |its| (its.set, its.digest));
-    Change { record: (!saved.is_empty()).then(decode), slot }
+pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
+    let decode = || Record::decode(&storage_key, saved.clone()).map_or((Bytes::new(), 0), |its| (its.set, its.digest));
+    Change { record: (!saved.is_empty()).then(decode), storage_key }
 }
 
 /// The partitions that have undo records.

@@ -128,7 +128,7 @@ fn a_merge_of_fjall_that_has_no_room_stops_early_and_is_not_begun_again() {
         for first in 0..12 {
             let mut batch = Batch::new();
             for (number, value) in values(1).skip(first).step_by(37) {
-                batch.put(Space::Data, slot(number), value.unwrap());
+                batch.put(Space::Data, storage_key(number), value.unwrap());
             }
             let flushes = engine.files().flushes;
             let _ = engine.commit(batch);

@@ -173,7 +173,7 @@ fn every_read_has_the_last_write_while_compactions_run() {
             let turn = Cell::new(0);
             while turn.replace(turn.get() + 1) < 20_000 || compactions.load(Ordering::SeqCst) < 3 {
                 let number = random.random_range(0..1_500);
-                let found = engine.get(Space::Data, &slot(number)).unwrap();
+                let found = engine.get(Space::Data, &storage_key(number)).unwrap();
                 assert!(found == model.remove(&number), "seed {seed}");
                 let length = [None, Some(0), Some(2_000), Some(4_096), Some(9_000)].choose(&mut random).unwrap();
                 let value = length.map(|length| noise(turn.get(), length));
@@ -202,7 +202,7 @@ fn a_reader_beside_the_writer_always_finds_a_whole_value() {
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| (1..1_000).for_each(write));
         while !writer.is_finished() {
-            assert!(!engine.get(Space::Data, &slot(19)).unwrap().unwrap().is_empty());
+            assert!(!engine.get(Space::Data, &storage_key(19)).unwrap().unwrap().is_empty());
             let entries = engine.scan(first(99)).unwrap().entries;
             assert!(entries.iter().all(|(_, value)| !value.is_empty() && *value == entries[0].1));
         }

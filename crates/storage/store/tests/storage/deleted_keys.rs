@@ -142,13 +142,14 @@ fn any_read_agrees_with_a_map_whatever_was_deleted_and_stored_again() {
         for _ in 0..5 {
             let (from, until) = (random.random_range(0..KEYS) / 500 * 500, random.random_range(1..KEYS + 999));
             let (limit, backward) = (*[1, 7, 500].choose(&mut random).unwrap(), random.random());
-            let within = model.range(from..until.max(from)).map(|(number, value)| (slot(*number), value.clone()));
+            let within =
+                model.range(from..until.max(from)).map(|(number, value)| (storage_key(*number), value.clone()));
             let mut entries: Vec<_> = if backward { within.rev().collect() } else { within.collect() };
             let end = entries.len() <= limit;
             entries.truncate(limit);
-            let until = slot(until);
+            let until = storage_key(until);
             let scan = Scan { until: Some(&until), ..first(limit) };
-            let (page, _) = patiently(|| read(&engine, scan.clone(), &slot(from), backward));
+            let (page, _) = patiently(|| read(&engine, scan.clone(), &storage_key(from), backward));
             assert!(page == Page { entries, end }, "seed {seed}, turn {turn}");
         }
     }

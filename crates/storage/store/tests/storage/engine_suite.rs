@@ -296,10 +296,10 @@ proptest! {
                 engine.commit(batch).unwrap();
             }
             for (space, key, value) in changes {
-                let slot = (Space::ALL[*space], [&b"k"[..], key].concat());
+                let storage_key = (Space::ALL[*space], [&b"k"[..], key].concat());
                 match value {
-                    Some(value) => model.insert(slot, *value),
-                    None => model.remove(&slot),
+                    Some(value) => model.insert(storage_key, *value),
+                    None => model.remove(&storage_key),
                 };
             }
         }

@@ -237,20 +237,24 @@ impl World {
         let records = everything(&self.engine, Space::Data);
         let mut trees: BTreeMap<Partition, Tree> = BTreeMap::new();
         let (mut bytes, mut tombstones) = (0, 0);
-        for (slot, value) in &records {
-            let key = RecordKey::decode(slot).unwrap();
-            let head = Head::decode(slot, value).unwrap();
-            trees.entry(key.partition()).or_insert(Tree::new(SHAPE)).apply(tree_hash(slot), None, Some(head.digest));
-            bytes += (slot.len() + value.len()) as u64;
-            let set = SiblingSet::decode(Record::decode(slot, value.clone()).unwrap().set).unwrap();
+        for (storage_key, value) in &records {
+            let key = RecordKey::decode(storage_key).unwrap();
+            let head = Head::decode(storage_key, value).unwrap();
+            trees.entry(key.partition()).or_insert(Tree::new(SHAPE)).apply(
+                tree_hash(storage_key),
+                None,
+                Some(head.digest),
+            );
+            bytes += (storage_key.len() + value.len()) as u64;
+            let set = SiblingSet::decode(Record::decode(storage_key, value.clone()).unwrap().set).unwrap();
             tombstones += u64::from(set.is_deleted());
         }
         let mut hints: BTreeMap<NodeId, HintCount> = BTreeMap::new();
-        for (slot, body) in everything(&self.engine, Space::Hints) {
-            let (target, _) = dynamo_store::key::split_hint_key(&slot).unwrap();
+        for (storage_key, body) in everything(&self.engine, Space::Hints) {
+            let (target, _) = dynamo_store::key::split_hint_key(&storage_key).unwrap();
             let count = hints.entry(target).or_default();
             count.count += 1;
-            count.bytes += (slot.len() + body.len()) as u64;
+            count.bytes += (storage_key.len() + body.len()) as u64;
         }
         let counters = self.core.counters();
         assert_eq!(
@@ -260,7 +264,7 @@ impl World {
         assert_eq!(*counters.hints_by_target(), hints);
         let held: BTreeSet<_> = everything(&self.engine, Space::Hints)
             .iter()
-            .map(|(slot, _)| dynamo_store::key::split_hint_key(slot).unwrap().1.partition())
+            .map(|(storage_key, _)| dynamo_store::key::split_hint_key(storage_key).unwrap().1.partition())
             .collect();
         for partition in (0..PARTITIONS).map(Partition) {
             let expected = trees.get(&partition).cloned().unwrap_or(Tree::new(SHAPE));
@@ -302,22 +306,22 @@ proptest! {
         prop_assert!(results.iter().all(Result::is_ok), "{:?}", results);
         let counters = world.core.counters();
         let (found, records) = (counters.tombstones(), everything(&world.engine, Space::Data));
-        let deleted = |(slot, value): &&(Bytes, Bytes)| {
-            let record = Record::decode(slot, value.clone()).unwrap();
+        let deleted = |(storage_key, value): &&(Bytes, Bytes)| {
+            let record = Record::decode(storage_key, value.clone()).unwrap();
             SiblingSet::decode(record.set).unwrap().is_deleted()
         };
         // Damage can spoil one figure only: it may be impossible to read whether a record was a tombstone.
         let real = records.iter().filter(deleted).count() as u64;
         prop_assert_eq!(counters.keys(), records.len() as u64);
-        let bytes: usize = records.iter().map(|(slot, value)| slot.len() + value.len()).sum();
+        let bytes: usize = records.iter().map(|(storage_key, value)| storage_key.len() + value.len()).sum();
         prop_assert_eq!(counters.bytes(), bytes as u64);
         if !steps.iter().any(|step| matches!(step, Step::Damage { .. })) {
             prop_assert_eq!(found, real);
         }
         for partition in (0..PARTITIONS).map(Partition) {
-            let of = records.iter().filter(|(slot, _)| RecordKey::decode(slot).unwrap().partition() == partition);
-            let expected = Tree::build(SHAPE, of.map(|(slot, value)| {
-                (tree_hash(slot), Head::decode(slot, value).unwrap().digest)
+            let of = records.iter().filter(|(storage_key, _)| RecordKey::decode(storage_key).unwrap().partition() == partition);
+            let expected = Tree::build(SHAPE, of.map(|(storage_key, value)| {
+                (tree_hash(storage_key), Head::decode(storage_key, value).unwrap().digest)
             }));
             prop_assert!(world.core.with_tree(partition, |tree| *tree == expected));
         }

@@ -93,10 +93,10 @@ proptest! {
     fn records_are_found_again(
         own in 0u64..9,
         set in prop::collection::vec(any::<u8>(), 0..99),
-        slot in prop::collection::vec(any::<u8>(), 0..9)
+        storage_key in prop::collection::vec(any::<u8>(), 0..9)
     ) {
         let record = record(own, set);
-        prop_assert_eq!(Record::decode(&slot, record.encode(&slot)).unwrap(), record);
+        prop_assert_eq!(Record::decode(&storage_key, record.encode(&storage_key)).unwrap(), record);
     }
 
     /// Any flipped bit, any cut and any other key is noticed.

@@ -61,10 +61,10 @@ fn child_writes_until_killed(order: &str) {
     let (store, opened) =
         Store::<Print>::open_with_probe(DataDir::take(&path).unwrap(), settings(mode), ME, probe).unwrap();
     assert!(!opened.lost_tail);
-    let (free, slots) = sync_channel(32);
+    let (free, storage_keys) = sync_channel(32);
     (0..32).for_each(|_| free.send(()).unwrap());
     for n in from.. {
-        slots.recv().unwrap();
+        storage_keys.recv().unwrap();
         let Op::Write { key, context, context_ts, payload, mode, wall_ms, hint_for, epoch, .. } =
             put(key(&n.to_string()), &value(n))
         else {

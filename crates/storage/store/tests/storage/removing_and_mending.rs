@@ -290,8 +290,8 @@ fn actors_that_are_gone_are_pruned_from_what_is_unchanged() {
         assert_ne!(pruned.1, mine.digest);
         assert_eq!(set_of(&pruned).causality().entries().len(), 1);
         assert_eq!((values(&pruned), tree(store)), (vec!["of 7".into()], scanned(store)));
-        let slot = key().as_bytes().len() + HEAD_BYTES;
-        assert_eq!(store.counters().bytes(), (slot + pruned.0.len()) as u64);
+        let storage_key = key().as_bytes().len() + HEAD_BYTES;
+        assert_eq!(store.counters().bytes(), (storage_key + pruned.0.len()) as u64);
         let next = applied(store, put(key(), "again")).dot.unwrap();
         assert_eq!(next.actor, mine.dot.unwrap().actor, "memory is unbroken");
     });

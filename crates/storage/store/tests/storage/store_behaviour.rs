@@ -411,13 +411,13 @@ fn a_damaged_record_is_an_error_and_never_missing() {
     let (store, _) = in_memory(&engine, small());
     applied(&store, put(key("a"), "precious"));
     applied(&store, hinted(put(key("h"), "held"), OTHER));
-    for (space, slot) in
+    for (space, storage_key) in
         [(Space::Data, key("a").as_bytes().clone()), (Space::Hints, dynamo_store::key::hint_key(OTHER, &key("h")))]
     {
-        let mut bytes = engine.get(space, &slot).unwrap().unwrap().to_vec();
+        let mut bytes = engine.get(space, &storage_key).unwrap().unwrap().to_vec();
         *bytes.last_mut().unwrap() ^= 1;
         let mut batch = Batch::new();
-        batch.put(space, slot, bytes.into());
+        batch.put(space, storage_key, bytes.into());
         engine.commit(batch).unwrap();
     }
     assert!(matches!(store.read_now(&question(key("a"), &[])), Err(StoreError::Corrupt { .. })));

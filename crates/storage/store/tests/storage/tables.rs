@@ -100,14 +100,15 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
     loop {
         let list = TableRead::List { leaves: leaves.to_vec(), after: after.clone() };
         let Detail::Listed { items, end } = read(follower, list) else { panic!() };
-        let last = items.last().filter(|_| !end).map(|(slot, _)| slot.clone());
+        let last = items.last().filter(|_| !end).map(|(storage_key, _)| storage_key.clone());
         let chunk = Chunk { leaves: leaves.to_vec(), after, last, sums: items.iter().map(|(_, sum)| *sum).collect() };
         let Detail::Difference { difference, .. } = read(leader, TableRead::Compare(chunk)) else { panic!() };
         travelled += difference.changes.len();
         after = difference.reached;
-        let compared = items.into_iter().filter(|(slot, _)| after.as_ref().is_none_or(|reached| slot <= reached));
+        let compared =
+            items.into_iter().filter(|(storage_key, _)| after.as_ref().is_none_or(|reached| storage_key <= reached));
         let surplus = compared.filter(|(_, sum)| difference.unmatched.contains(sum));
-        let deletions = surplus.map(|(slot, _)| Change { slot, record: None }).collect();
+        let deletions = surplus.map(|(storage_key, _)| Change { storage_key, record: None }).collect();
         let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside: false, undo: true };
         apply_all(follower, [deletions, difference.changes].map(copy));
         if after.is_none() {
@@ -252,10 +253,10 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
             lead(store);
             apply(store, write(TABLE, key(b"k", b""), Some(b"value")));
         }
-        let (slot, record) = stored(&disk, Space::Data).remove(0);
+        let (storage_key, record) = stored(&disk, Space::Data).remove(0);
         let (mut record, mut batch) = (record.to_vec(), Batch::new());
         record[damaged_byte] ^= 1;
-        batch.put(Space::Data, slot, record.into());
+        batch.put(Space::Data, storage_key, record.into());
         disk.commit(batch).unwrap();
 
         let get = |store| serve(store, TABLE, Action::Get(key(b"k", b"")));

@@ -362,8 +362,8 @@ impl Store {
     }
 
     /// Only for the coverage and a known-bad variant: a record as the disk has it.
-    pub fn record(&self, slot: &[u8]) -> Option<Bytes> {
-        Some(Record::decode(slot, self.disk.get(Space::Data, slot).ok()??).ok()?.set)
+    pub fn record(&self, storage_key: &[u8]) -> Option<Bytes> {
+        Some(Record::decode(storage_key, self.disk.get(Space::Data, storage_key).ok()??).ok()?.set)
     }
 
     /// The numbers of records and tombstones, and the bytes of all records.
@@ -401,8 +401,10 @@ impl Store {
     /// Only for a known-bad variant: a tree that lacks every third key.
     pub fn tree_without_some(&self, partition: Partition) -> Tree {
         let mut tree = self.with_tree(partition, Tree::clone);
-        for (slot, bytes) in self.disk.entries(Space::Data) {
-            let (Ok(key), Ok(record)) = (RecordKey::decode(&slot), Record::decode(&slot, bytes)) else { continue };
+        for (storage_key, bytes) in self.disk.entries(Space::Data) {
+            let (Ok(key), Ok(record)) = (RecordKey::decode(&storage_key), Record::decode(&storage_key, bytes)) else {
+                continue;
+            };
             if key.partition() == partition && key.tree_hash() % 3 == 0 {
                 tree.apply(key.tree_hash(), Some(record.digest), None);
             }
@@ -427,12 +429,12 @@ impl Store {
 
     fn collect_by_age(&mut self, now: u64) {
         let horizon = (EPOCH_MS + now / 1000).saturating_sub(TOMBSTONE_AGE_MS);
-        for (slot, bytes) in self.disk.entries(Space::Data) {
-            let Ok(record) = Record::decode(&slot, bytes) else { continue };
+        for (storage_key, bytes) in self.disk.entries(Space::Data) {
+            let Ok(record) = Record::decode(&storage_key, bytes) else { continue };
             let Ok(set) = SiblingSet::decode(record.set) else { continue };
             if set.is_deleted()
                 && set.max_timestamp().wall_ms() < horizon
-                && let Ok(key) = RecordKey::decode(&slot)
+                && let Ok(key) = RecordKey::decode(&storage_key)
             {
                 self.forget(&key);
             }

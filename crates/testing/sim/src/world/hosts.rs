@@ -425,8 +425,8 @@ impl World {
 /// The writes that the histories of a disk's records cover.
 fn writes_on(disk: &SimDisk, kernel: &Kernel) -> BTreeSet<WriteId> {
     let covered = (0..).zip(&kernel.history.writes).filter_map(|(id, write)| {
-        let slot = kernel.shape.key(write.key).record.as_bytes();
-        let record = Record::decode(slot, disk.get(Space::Data, slot).ok()??).ok()?;
+        let storage_key = kernel.shape.key(write.key).record.as_bytes();
+        let record = Record::decode(storage_key, disk.get(Space::Data, storage_key).ok()??).ok()?;
         SiblingSet::decode(record.set).ok()?.causality().covers(&write.minted?.dot).then_some(id)
     });
     covered.collect()

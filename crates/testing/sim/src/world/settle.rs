@@ -160,12 +160,12 @@ impl World {
     /// What each replica of a key has.
     pub fn replicas(&self, key: u16) -> SmallVec<[Replica; 3]> {
         let shape = &self.kernel.shape;
-        let slot = shape.key(key).record.as_bytes();
+        let storage_key = shape.key(key).record.as_bytes();
         let state = |node: u8| {
-            let Ok(Some(bytes)) = self.hosts[usize::from(node)].disk.get(Space::Data, slot) else {
+            let Ok(Some(bytes)) = self.hosts[usize::from(node)].disk.get(Space::Data, storage_key) else {
                 return Replica { node, digest: 0, set: None, damaged: false };
             };
-            let record = Record::decode(slot, bytes).ok();
+            let record = Record::decode(storage_key, bytes).ok();
             let digest = record.as_ref().map_or(0, |record| record.digest);
             let set = record.and_then(|record| SiblingSet::decode(record.set).ok());
             Replica { node, digest, damaged: set.is_none(), set }

@@ -43,7 +43,7 @@ pub(super) struct CatchUp {
     leaders_leaves: usize,
     /// An estimate of the leader's bytes that are still to be compared.
     pub bytes_left: u64,
-    /// The items up to this slot are done.
+    /// The items up to this storage key are done.
     after: Option<Bytes>,
     /// An answer that waits for the leader's writes up to its stamp.
     early: Option<(Stamp, Answer, HeldChunk)>,
@@ -99,7 +99,7 @@ impl CatchUp {
         let copied: usize = difference.changes.iter().map(Change::bytes).sum();
         self.charge(copied + listed * COMPARED_BYTES, node);
         if let Some(trace) = &mut self.trace {
-            return difference.changes.iter().for_each(|change| trace.on_fetched(&change.slot));
+            return difference.changes.iter().for_each(|change| trace.on_fetched(&change.storage_key));
         }
         let equal =
             listed.saturating_sub(difference.unmatched.len()) as u64 * (self.size.bytes / self.size.items.max(1));
@@ -112,7 +112,7 @@ impl CatchUp {
 
     pub fn on_write(&mut self, changes: &[Change]) {
         if let Step::Difference { written, .. } = &mut self.step {
-            written.extend(changes.iter().map(|change| Bytes::copy_from_slice(&change.slot)));
+            written.extend(changes.iter().map(|change| Bytes::copy_from_slice(&change.storage_key)));
         }
     }
 }
@@ -120,13 +120,14 @@ impl CatchUp {
 /// The leader's records, and the deletions of the items that it does not have, in key order.
 fn changes_of(difference: Difference, own: Vec<(Bytes, u64)>, written: &BTreeSet<Bytes>) -> Vec<Change> {
     let Difference { mut changes, unmatched, reached } = difference;
-    let compared = own.into_iter().filter(|(slot, _)| reached.as_ref().is_none_or(|reached| slot <= reached));
+    let compared =
+        own.into_iter().filter(|(storage_key, _)| reached.as_ref().is_none_or(|reached| storage_key <= reached));
     let surplus = compared.filter(|(_, sum)| unmatched.binary_search(sum).is_ok());
-    changes.extend(surplus.map(|(slot, _)| Change { slot, record: None }));
+    changes.extend(surplus.map(|(storage_key, _)| Change { storage_key, record: None }));
     // The sort is stable, so the leader's record stays where there is one.
-    changes.sort_by(|one, other| one.slot.cmp(&other.slot));
-    changes.dedup_by(|later, first| later.slot == first.slot);
-    changes.retain(|change| !written.contains(&change.slot));
+    changes.sort_by(|one, other| one.storage_key.cmp(&other.storage_key));
+    changes.dedup_by(|later, first| later.storage_key == first.storage_key);
+    changes.retain(|change| !written.contains(&change.storage_key));
     changes
 }
 
@@ -176,9 +177,9 @@ impl Replica {
                 catch_up.step = Step::LeadersHistory;
                 Ask::History { ballot, leaves: trace.open_leaves(), cursor }
             }
-            TraceStep::Fetch(slots) => {
+            TraceStep::Fetch(storage_keys) => {
                 catch_up.step = Step::Difference { own: Vec::new(), written: BTreeSet::new() };
-                Ask::Fetch { ballot, slots }
+                Ask::Fetch { ballot, storage_keys }
             }
             TraceStep::End => unreachable!("a trace that has ended is not queued"),
         };
@@ -205,7 +206,7 @@ impl Replica {
             }
             (Step::OwnItems, Ok(Detail::Listed { items, end })) => {
                 node.observe(partition, Event::Read(items.len() as u64));
-                let last = items.last().filter(|_| !end).map(|(slot, _)| slot.clone());
+                let last = items.last().filter(|_| !end).map(|(storage_key, _)| storage_key.clone());
                 let sums = items.iter().map(|(_, sum)| *sum).collect();
                 let chunk = Chunk { leaves: catch_up.leaves.clone(), after: catch_up.after.clone(), last, sums };
                 catch_up.step = Step::Difference { own: items, written: BTreeSet::new() };

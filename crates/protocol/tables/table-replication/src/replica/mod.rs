@@ -256,7 +256,9 @@ impl Replica {
             Ask::History { ballot, leaves, cursor } => {
                 self.read_for_follower(ballot, reply_id, TableRead::History { leaves, cursor }, node);
             }
-            Ask::Fetch { ballot, slots } => self.read_for_follower(ballot, reply_id, TableRead::Fetch(slots), node),
+            Ask::Fetch { ballot, storage_keys } => {
+                self.read_for_follower(ballot, reply_id, TableRead::Fetch(storage_keys), node)
+            }
             Ask::Compare { ballot, chunk } => self.read_for_follower(ballot, reply_id, TableRead::Compare(chunk), node),
             Ask::CaughtUp => {
                 if let Role::Leader(leader) = &mut self.role {

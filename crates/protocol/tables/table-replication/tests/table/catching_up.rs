@@ -92,8 +92,8 @@ fn a_leader_whose_engine_was_reopened_steps_down_so_that_followers_can_catch_up(
 fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     let mut cluster = Cluster::new(3);
     cluster.request(0, put("x", "v".repeat(4 << 20).leak())).unwrap();
-    let ((slot, record), mut damage) = (cluster.nodes[2].items().remove(0), Batch::new());
-    damage.put(Space::Data, slot, vec![0; record.len()].into());
+    let ((storage_key, record), mut damage) = (cluster.nodes[2].items().remove(0), Batch::new());
+    damage.put(Space::Data, storage_key, vec![0; record.len()].into());
     cluster.nodes[2].engine.commit(damage).unwrap();
     // The first pass has left the partition behind, and the second one begins a minute later.
     (0..3).for_each(|_| cluster.run(25_000));
@@ -109,9 +109,9 @@ fn a_node_that_always_restarts_early_in_a_pass_still_scrubs_the_end_of_a_large_p
     let mut cluster = Cluster::new(3);
     let value = &*"v".repeat(64 << 10).leak();
     (0..100).for_each(|number| drop(cluster.request(0, put(&format!("{number:03}"), value)).unwrap()));
-    let (slot, record) = cluster.nodes[2].items().remove(99);
+    let (storage_key, record) = cluster.nodes[2].items().remove(99);
     let mut damage = Batch::new();
-    damage.put(Space::Data, slot, [&record[..record.len() - 1], b"!"].concat().into());
+    damage.put(Space::Data, storage_key, [&record[..record.len() - 1], b"!"].concat().into());
     cluster.nodes[2].engine.commit(damage).unwrap();
     let finds_it = |_| {
         cluster.restart(2);

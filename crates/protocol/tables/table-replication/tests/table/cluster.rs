@@ -168,7 +168,7 @@ impl Node {
         }
     }
 
-    /// The slots and records of all items.
+    /// The storage keys and records of all items.
     pub fn items(&self) -> Vec<(Bytes, Bytes)> {
         let (limit, bytes_max) = (usize::MAX, usize::MAX);
         let all = Scan { space: Space::Data, prefix: &[], after: None, until: None, limit, bytes_max };

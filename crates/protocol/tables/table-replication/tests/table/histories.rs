@@ -78,7 +78,7 @@ fn an_interrupted_catch_up_goes_on_by_the_histories() {
     // The follower's own changes then fill several pages.
     cluster.nodes[2].core.limit_history(200_000);
     miss(&mut cluster, puts(0..600));
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Fetch { slots, .. }) if slots.len() < 512);
+    cluster.hold = |message| matches!(message.ask(), Some(Ask::Fetch { storage_keys, .. }) if storage_keys.len() < 512);
     cluster.run_until(Cluster::is_holding);
     cluster.request(0, put("streamed", "value")).unwrap();
     miss(&mut cluster, [put("missed", "value")]);

@@ -58,14 +58,14 @@ fn questions_keep_their_bytes() {
     check(Ask::TakeOver(BALLOT), "3 ballot");
     check(Ask::Probe { ballot: BALLOT, chosen: Some(6), urgent: false }, "4 ballot 1 6:8 0");
     check(Ask::Follow { from: STAMP, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
-    let changes = vec![Change { slot: "a".into(), record: Some(("b".into(), 6)) }];
+    let changes = vec![Change { storage_key: "a".into(), record: Some(("b".into(), 6)) }];
     check(Ask::Append { stamp: STAMP, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
     let chunk = Chunk { leaves: vec![6], after: None, last: Some("a".into()), sums: vec![7] };
     check(Ask::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
     check(Ask::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
     check(Ask::Outline { ballot: BALLOT, root: 6 }, "b ballot 6:8");
     check(Ask::History { ballot: BALLOT, leaves: vec![6], cursor: CURSOR }, "c ballot 1:4 6:4 8:8 9:4");
-    check(Ask::Fetch { ballot: BALLOT, slots: vec!["a".into()] }, "d ballot 1:4 1:4 61");
+    check(Ask::Fetch { ballot: BALLOT, storage_keys: vec!["a".into()] }, "d ballot 1:4 1:4 61");
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn answers_keep_their_bytes() {
     let status =
         Status { promised: BALLOT, complete: STAMP, blank: Some(6), following: true, catching_up: false, leader };
     check(Answer::Status(status), "3 ballot stamp 1 6:8 1 0 1 7:16");
-    let changes = vec![Change { slot: "a".into(), record: None }];
+    let changes = vec![Change { storage_key: "a".into(), record: None }];
     let difference = Difference { changes, unmatched: vec![6], reached: None };
     check(Answer::Difference { difference, at: STAMP }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
     check(Answer::Refused, "6");
@@ -87,7 +87,7 @@ fn answers_keep_their_bytes() {
     check(Answer::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
     let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: STAMP };
     check(Answer::Outline { leaves: Some(vec![(6, 7)]), at: STAMP, extent }, "8 1 1:4 6:4 7:8 stamp 6:8 7:8 stamp");
-    let transitions = vec![Transition { slot: "a".into(), leaf: 5, before: 6, after: 7 }];
+    let transitions = vec![Transition { storage_key: "a".into(), leaf: 5, before: 6, after: 7 }];
     let page = HistoryPage { transitions, since: Some(STAMP), older: Some(CURSOR) };
     check(Answer::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
 }

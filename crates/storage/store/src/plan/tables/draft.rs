@@ -38,8 +38,8 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
         StoreDraft { planner, partition, stamp, clock, opened: BTreeMap::new() }
     }
 
-    fn open(&mut self, slot: Bytes) -> Result<&mut Opened, Failure> {
-        Ok(match self.opened.entry(slot) {
+    fn open(&mut self, storage_key: Bytes) -> Result<&mut Opened, Failure> {
+        Ok(match self.opened.entry(storage_key) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let stored = self.planner.raw(Space::Data, new.key())?;
@@ -55,9 +55,11 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
     /// Adds the changes to the batch, and returns them in key order.
     pub fn commit(self) -> Vec<Change> {
         let mut changes = Vec::with_capacity(self.opened.len());
-        for (slot, Opened { stored, changed_to }) in self.opened.into_iter().filter(|(_, its)| its.is_changed()) {
+        for (storage_key, Opened { stored, changed_to }) in self.opened.into_iter().filter(|(_, its)| its.is_changed())
+        {
             let record = changed_to.flatten().map(|item| item.to_record());
-            let change = Change { slot, record: record.map(|record| (record.clone(), SiblingSet::digest(&record))) };
+            let change =
+                Change { storage_key, record: record.map(|record| (record.clone(), SiblingSet::digest(&record))) };
             self.planner.replace(self.partition, stored, &change);
             changes.push(change);
         }
@@ -81,19 +83,19 @@ impl Draft for StoreDraft<'_, '_> {
     }
 
     fn get(&mut self, table: TableId, key: &Key, if_damaged: IfDamaged) -> Result<Option<Item>, Failure> {
-        let slot = layout::slot(self.partition, table, key);
-        let opened = self.open(slot.clone())?;
+        let storage_key = layout::storage_key(self.partition, table, key);
+        let opened = self.open(storage_key.clone())?;
         if let Some(changed) = &opened.changed_to {
             return Ok(changed.clone());
         }
-        match opened.stored.clone().map(|stored| tables::checked(&slot, stored)) {
+        match opened.stored.clone().map(|stored| tables::checked(&storage_key, stored)) {
             Some(Err(_)) if if_damaged == IfDamaged::Ignore => Ok(None),
             record => Ok(record.transpose()?.map(|record| Item::from_record(record.set)).transpose()?),
         }
     }
 
     fn set(&mut self, table: TableId, key: &Key, item: Option<Item>) -> Result<(), Failure> {
-        self.open(layout::slot(self.partition, table, key))?.changed_to = Some(item);
+        self.open(layout::storage_key(self.partition, table, key))?.changed_to = Some(item);
         Ok(())
     }
 }

@@ -43,7 +43,7 @@ fn advance(state: &mut ReplicaState) {
 
 /// Whether a change brings the record that is stored. A follower fetches each item that may differ.
 fn is_same(change: &Change, stored: &Bytes) -> bool {
-    let stored = Record::decode(&change.slot, stored.clone()).ok();
+    let stored = Record::decode(&change.storage_key, stored.clone()).ok();
     stored.is_some_and(|stored| change.record == Some((stored.set, stored.digest)))
 }
 
@@ -135,13 +135,13 @@ impl Planner<'_> {
         aside_below: Option<Ballot>,
         undo_for: Option<&mut ReplicaState>,
     ) -> Result<(), Failure> {
-        let is_valid = |Change { slot, record }: &Change| {
-            slot.starts_with(&layout::partition_prefix(partition))
-                && slot.len() <= ENCODED_BYTES_MAX
-                && layout::sort_key_at(slot).is_some()
+        let is_valid = |Change { storage_key, record }: &Change| {
+            storage_key.starts_with(&layout::partition_prefix(partition))
+                && storage_key.len() <= ENCODED_BYTES_MAX
+                && layout::sort_key_at(storage_key).is_some()
                 && record.as_ref().is_none_or(|(record, digest)| SiblingSet::digest(record) == *digest)
         };
-        if !changes.iter().all(is_valid) || !changes.is_sorted_by(|one, next| one.slot < next.slot) {
+        if !changes.iter().all(is_valid) || !changes.is_sorted_by(|one, next| one.storage_key < next.storage_key) {
             return Err(StoreError::BadState("an item has a wrong key or digest".into()).into());
         }
         let stored = self.stored_for(changes)?;
@@ -155,10 +155,11 @@ impl Planner<'_> {
 
     fn stored_for(&self, changes: &[Change]) -> Result<Vec<Option<Bytes>>, StoreError> {
         let scanned = self.scan_for_purge(changes).unwrap_or_default();
-        let stored = |Change { slot, .. }: &Change| match scanned.binary_search_by(|(found, _)| found.cmp(slot)) {
-            Ok(at) if !self.is_touched(Space::Data, slot) => Ok(Some(scanned[at].1.clone())),
-            _ => self.raw(Space::Data, slot),
-        };
+        let stored =
+            |Change { storage_key, .. }: &Change| match scanned.binary_search_by(|(found, _)| found.cmp(storage_key)) {
+                Ok(at) if !self.is_touched(Space::Data, storage_key) => Ok(Some(scanned[at].1.clone())),
+                _ => self.raw(Space::Data, storage_key),
+            };
         changes.iter().map(stored).collect()
     }
 
@@ -167,8 +168,8 @@ impl Planner<'_> {
         if changes.len() != DELETIONS_MAX || changes.iter().any(|change| change.record.is_some()) {
             return None;
         }
-        let [after, until] = [changes.first(), changes.last()].map(|end| end.map(|change| &change.slot[..]));
-        let prefix = &changes[0].slot[..layout::partition_prefix(0).len()];
+        let [after, until] = [changes.first(), changes.last()].map(|end| end.map(|change| &change.storage_key[..]));
+        let prefix = &changes[0].storage_key[..layout::partition_prefix(0).len()];
         let scan = Scan { space: Space::Data, prefix, after, until, limit: DELETIONS_MAX, bytes_max: 1 << 20 };
         Effort::Short.attempt(|| self.live.engine.scan(scan))?.ok().map(|page| page.entries)
     }
@@ -182,11 +183,11 @@ impl Planner<'_> {
         aside_below: Option<Ballot>,
     ) {
         for (stored, change) in stored.into_iter().zip(changes) {
-            let version = |record: Bytes| aside::item_in(&change.slot, record).map(|item| item.version);
+            let version = |record: Bytes| aside::item_in(&change.storage_key, record).map(|item| item.version);
             if let (Some(stored), Some(ballot)) = (&stored, aside_below)
                 && let Some(replaced) = version(stored.clone()).filter(|replaced| replaced.ballot < ballot)
                 && !is_same(change, stored)
-                && let place = aside::place_of(&change.slot)
+                && let place = aside::place_of(&change.storage_key)
                 // The newest one stays: a leader's outdated item may be replaced later, too.
                 && self.raw(Space::Meta, &place).ok().flatten().and_then(version) < Some(replaced)
             {
@@ -201,8 +202,8 @@ impl Planner<'_> {
         let (found, go_on) = self.some_records(Space::Data, prefix, DELETIONS_MAX)?;
         let left = go_on.is_some();
         self.sweeps.advance(prefix, go_on);
-        let delete = |(slot, stored)| {
-            let change = Change { slot, record: None };
+        let delete = |(storage_key, stored)| {
+            let change = Change { storage_key, record: None };
             self.replace(partition, Some(stored), &change);
             change
         };
@@ -210,34 +211,38 @@ impl Planner<'_> {
     }
 
     /// Replaces what is stored for an item, even if that is damaged.
-    fn replace(&mut self, partition: u16, stored: Option<Bytes>, Change { slot, record }: &Change) {
-        let bytes_before = stored.as_ref().map(|stored| slot.len() + stored.len());
-        let old = stored.and_then(|stored| Record::decode_checked(slot, stored).ok());
+    fn replace(&mut self, partition: u16, stored: Option<Bytes>, Change { storage_key, record }: &Change) {
+        let bytes_before = stored.as_ref().map(|stored| storage_key.len() + stored.len());
+        let old = stored.and_then(|stored| Record::decode_checked(storage_key, stored).ok());
         let new = record.clone().map(|(set, digest)| Record { own_epoch: None, digest, set });
-        self.reindex(slot, old.as_ref(), new.as_ref());
+        self.reindex(storage_key, old.as_ref(), new.as_ref());
 
-        // Both copy the slot, which may be a part of a large network buffer.
-        let (own_slot, value) = match new.as_ref().map(|record| record.encode_with_key(slot)) {
+        // Both copy the storage key, which may be a part of a large network buffer.
+        let (own_storage_key, value) = match new.as_ref().map(|record| record.encode_with_key(storage_key)) {
             Some((slot, value)) => (slot, Some(value)),
-            None => (Bytes::copy_from_slice(slot), None),
+            None => (Bytes::copy_from_slice(storage_key), None),
         };
-        let bytes = value.as_ref().map(|value| slot.len() + value.len());
-        let place = (Space::Data, own_slot);
+        let bytes = value.as_ref().map(|value| storage_key.len() + value.len());
+        let place = (Space::Data, own_storage_key);
         self.overlay.remove(&place);
         self.overlay.insert(place, value);
 
-        if let Some(table) = layout::table_of(slot).filter(|_| bytes != bytes_before) {
+        if let Some(table) = layout::table_of(storage_key).filter(|_| bytes != bytes_before) {
             self.recount(partition, table, bytes_before, bytes);
         }
         let (tree, digest) =
             (layout::stored_as(partition), |record: Option<Record>| record.map(|record| record.digest));
         let head_was_damaged = bytes_before.is_some() && old.is_none();
         let PlannedLeaf { leaf, before, after, .. } =
-            self.leaves.entry_changed(&self.live.trees, tree, tree_hash(slot), digest(old), digest(new));
+            self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), digest(old), digest(new));
         // A disk that is being filled or emptied passes through no state of another replica.
         let complete = self.live.tables.state(partition).complete;
         if before != after && complete != Stamp::default() {
-            self.live.history.lock().push(partition, complete, &Transition { slot: slot.clone(), leaf, before, after });
+            self.live.history.lock().push(
+                partition,
+                complete,
+                &Transition { storage_key: storage_key.clone(), leaf, before, after },
+            );
         }
         // A leaf with a wrong sum only causes needless comparisons, so the write does not fail because of it.
         if head_was_damaged && let Err(error) = self.rebuild(tree) {
@@ -245,7 +250,7 @@ impl Planner<'_> {
         }
     }
 
-    fn reindex(&mut self, slot: &[u8], old: Option<&Record>, new: Option<&Record>) {
+    fn reindex(&mut self, storage_key: &[u8], old: Option<&Record>, new: Option<&Record>) {
         let keys = |record: &Record| IndexKey::in_record(record.set.clone()).collect::<Vec<_>>();
         let (mut old_keys, new_keys) = (old.map(keys).unwrap_or_default(), new.map(keys).unwrap_or_default());
         // The keys in a damaged record might be those of other items.
@@ -254,7 +259,7 @@ impl Planner<'_> {
         }
         for (these, others, present) in [(&old_keys, &new_keys, false), (&new_keys, &old_keys, true)] {
             let changed = these.iter().filter(|key| !others.contains(key));
-            for (entry, sort_key) in changed.filter_map(|key| layout::index_entry(slot, key)) {
+            for (entry, sort_key) in changed.filter_map(|key| layout::index_entry(storage_key, key)) {
                 self.overlay.insert((Space::Indexes, entry), present.then_some(sort_key));
             }
         }

@@ -28,7 +28,7 @@ impl Planner<'_> {
     ) -> Result<(), StoreError> {
         let (prefix, mut saved) = (undo::back_to(partition, complete), Vec::new());
         for (change, stored) in changes.iter().zip(stored) {
-            let key = Bytes::from([&prefix[..], &change.slot].concat());
+            let key = Bytes::from([&prefix[..], &change.storage_key].concat());
             if self.raw(Space::Meta, &key)?.is_none() {
                 saved.push(((Space::Meta, key), Some(stored.clone().unwrap_or_default())));
             }

@@ -38,7 +38,7 @@ const DELETIONS_MAX: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
     /// The item's key in the engine.
-    pub slot: Bytes,
+    pub storage_key: Bytes,
     /// Its leaf.
     pub leaf: u32,
     /// The leaf's sum before the change.
@@ -72,7 +72,7 @@ pub struct HistoryPage {
     pub older: Option<HistoryCursor>,
 }
 
-struct_codec!(Transition { slot, leaf, before, after });
+struct_codec!(Transition { storage_key, leaf, before, after });
 struct_codec!(HistoryCursor { segment, frames });
 struct_codec!(HistoryPage { transitions, since, older });
 

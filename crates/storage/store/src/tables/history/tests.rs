@@ -7,7 +7,7 @@ use super::*;
 const BALLOT: Ballot = Ballot { epoch: 1, number: 1 };
 
 fn transition(number: u64) -> Transition {
-    Transition { slot: number.to_string().into(), leaf: number as u32 % 2, before: number, after: number + 1 }
+    Transition { storage_key: number.to_string().into(), leaf: number as u32 % 2, before: number, after: number + 1 }
 }
 
 fn open(files: Arc<dyn HistoryFiles>, limit_bytes: u64) -> Mutex<History> {

@@ -229,7 +229,7 @@ pub fn busy_engine(path: &Path) -> FjallEngine {
 }
 
 /// The key of a number. Their order is the same.
-pub fn slot(number: u32) -> Bytes {
+pub fn storage_key(number: u32) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
@@ -252,8 +252,8 @@ pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Optio
         let mut batch = Batch::new();
         for (number, value) in changes {
             match value {
-                Some(value) => batch.put(Space::Data, slot(*number), value.clone()),
-                None => batch.delete(Space::Data, slot(*number)),
+                Some(value) => batch.put(Space::Data, storage_key(*number), value.clone()),
+                None => batch.delete(Space::Data, storage_key(*number)),
             }
         }
         engine.commit(batch).unwrap();
@@ -261,7 +261,7 @@ pub fn change(engine: &dyn Engine, changes: impl IntoIterator<Item = (u32, Optio
 }
 
 pub fn assert_holds(engine: &dyn Reading, model: &BTreeMap<u32, Bytes>) {
-    let expected: Vec<_> = model.iter().map(|(number, value)| (slot(*number), value.clone())).collect();
+    let expected: Vec<_> = model.iter().map(|(number, value)| (storage_key(*number), value.clone())).collect();
     assert!(engine.scan(first(usize::MAX)).unwrap().entries == expected, "the engine has other entries");
 }
 

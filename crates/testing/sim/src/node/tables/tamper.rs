@@ -102,7 +102,10 @@ impl Tamper {
             (Some(BadTable::TreesMissItems), _, Answer::Outline { leaves, .. }) => *leaves = None,
             (Some(BadTable::HistoryUnchecked), _, Answer::History(page)) => {
                 // The sums are right, and the key is not.
-                page.transitions.iter_mut().take(1).for_each(|its| its.slot = [&its.slot[..], b"?"].concat().into());
+                page.transitions
+                    .iter_mut()
+                    .take(1)
+                    .for_each(|its| its.storage_key = [&its.storage_key[..], b"?"].concat().into());
             }
             (Some(BadTable::CopiesFromTheFuture), _, Answer::Outline { at, .. } | Answer::Difference { at, .. }) => {
                 *at = Stamp::default();
@@ -127,7 +130,10 @@ impl Tamper {
 
 fn is_older(change: &Change, store: &Store) -> bool {
     let version = |record| Item::from_record(record).ok().map(|item| item.version);
-    change.record.clone().is_some_and(|(record, _)| version(record) < store.record(&change.slot).and_then(version))
+    change
+        .record
+        .clone()
+        .is_some_and(|(record, _)| version(record) < store.record(&change.storage_key).and_then(version))
 }
 
 fn falsify_question(variant: BadTable, question: &mut Question) {

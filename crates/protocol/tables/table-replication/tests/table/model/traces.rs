@@ -35,8 +35,12 @@ fn replicas(changes: usize) -> Vec<Replica> {
         for (item, step) in [(0, 1), (0, 2), (1, 1), (1, 2)] {
             let mut last = replica.last;
             last[item] = (last[item] + step) % 3;
-            let change =
-                Transition { slot: vec![item as u8].into(), leaf: 0, before: sum(replica.last), after: sum(last) };
+            let change = Transition {
+                storage_key: vec![item as u8].into(),
+                leaf: 0,
+                before: sum(replica.last),
+                after: sum(last),
+            };
             let history = [vec![change], replica.history.clone()].concat();
             for shown in [replica.shown, last] {
                 all.push(Replica { shown, last, history: history.clone(), ..replica });
@@ -66,9 +70,9 @@ fn fetched(follower: &Replica, leader: &Replica, page_length: usize) -> Option<B
         match trace.next_step() {
             TraceStep::OwnPage(cursor) => trace.on_own_page(page(follower, cursor, page_length)),
             TraceStep::LeadersPage(cursor) => trace.on_leaders_page(page(leader, cursor, page_length)),
-            TraceStep::Fetch(slots) => {
-                assert!(fetched.insert(slots[0][0]), "an item is fetched twice");
-                trace.on_fetched(&slots[0]);
+            TraceStep::Fetch(storage_keys) => {
+                assert!(fetched.insert(storage_keys[0][0]), "an item is fetched twice");
+                trace.on_fetched(&storage_keys[0]);
             }
             TraceStep::End => return trace.open_leaves().is_empty().then_some(fetched),
         }

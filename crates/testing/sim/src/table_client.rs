@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use dynamo_history::tables::{Command, Operation, Outcome, Value};
 use dynamo_item::{
-    Action, Condition, Error, Invocation, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId,
+    Action, Condition, Error, Invocation, Key, LogPosition, Mutation, PageSize, Query, Request, Response, TableId,
 };
 
 use crate::{
@@ -46,7 +46,7 @@ pub struct TableClients {
     /// The unanswered requests, by their place in the history.
     open: BTreeMap<usize, TableRequest>,
     /// The version and value that each item had in its last answer.
-    seen: BTreeMap<u16, (Stamp, i64)>,
+    seen: BTreeMap<u16, (LogPosition, i64)>,
     /// The writes that may be repeated, by the caller of their last attempt.
     repeatable: BTreeMap<u64, Request>,
     /// The first attempts that are held back, by their caller.
@@ -140,7 +140,7 @@ impl TableClients {
             (response, command) => panic!("{response:?} answers {command:?}"),
         };
         // Only a known-bad variant gives the default version.
-        match version.filter(|version| *version != Stamp::default()).zip(value) {
+        match version.filter(|version| *version != LogPosition::default()).zip(value) {
             Some(seen) => self.seen.insert(operation.item, seen),
             None => self.seen.remove(&operation.item),
         };

@@ -1,7 +1,7 @@
 //! `CreateBackup`, `DescribeBackup`, `ListBackups` and `DeleteBackup`.
 
 use dynamo_admission::Access;
-use dynamo_item::{Condition, Stamp};
+use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     archive::mailbox::{self, BackupStage, OrderedBackup, RestoreSource},
     streams::about_now_ms,
@@ -50,7 +50,7 @@ async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
 }
 
 /// The backup in `BackupArn`, and the version of its record.
-pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, Stamp)> {
+pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, LogPosition)> {
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
     let ((table, id), backend) = (parse_arn(arn)?, context.backend);
     context.check(access, table)?;

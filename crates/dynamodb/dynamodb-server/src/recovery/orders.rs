@@ -1,6 +1,6 @@
 //! The archiver's report, and the orders with which a node answers it. Both travel as JSON.
 
-use dynamo_item::{Condition, Stamp};
+use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
@@ -186,7 +186,11 @@ async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) 
     Ok(is_asked_for || mailbox::get::<Knock>(backend, "").await?.is_some())
 }
 
-pub(super) async fn store(backend: &dyn Backend, record: &impl MailboxRecord, version: Option<Stamp>) -> Result<()> {
+pub(super) async fn store(
+    backend: &dyn Backend,
+    record: &impl MailboxRecord,
+    version: Option<LogPosition>,
+) -> Result<()> {
     let is_stored = mailbox::put(backend, record, version.map_or(Condition::Absent, Condition::Version)).await?;
     if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
 }

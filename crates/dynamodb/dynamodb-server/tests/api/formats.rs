@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_dynamodb_server::evaluate;
 use dynamo_item::{
-    Action, Decision, Item, Key, Mutation, Stamp, TableId,
+    Action, Decision, Item, Key, LogPosition, Mutation, TableId,
     codec::Codec,
     log::{self, Change, Copying, Cursor, Cursors, Entry, Head},
     stream::{Chunk, Event, Record, ShardState},
@@ -116,7 +116,7 @@ fn the_later_settings_are_stored_under_billing() {
 #[test]
 fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
     let node = Node::with_table("N");
-    let newer = Item::new(Stamp::default(), bytes("02"));
+    let newer = Item::new(LogPosition::default(), bytes("02"));
     node.put(key("a", 1));
     let plain = last_program(&node).1;
     assert_eq!(evaluate(&plain, Some(&newer)), evaluate(&plain, None));
@@ -195,7 +195,7 @@ fn locks_and_decisions_have_these_bytes() {
     }
     let reasons = vec![Reason::None, Reason::Conflict, Reason::Refused("a".into())];
     for (verdict, hex) in [
-        (Verdict::Commit(vec![(9, Stamp::default())]), format!("01 00000001 0009 {}", "00".repeat(24))),
+        (Verdict::Commit(vec![(9, LogPosition::default())]), format!("01 00000001 0009 {}", "00".repeat(24))),
         (Verdict::Abort(reasons), "02 00000003 01 02 03 00000001 61".to_owned()),
     ] {
         let decided = Decided { attempt: attempt(), verdict, time_us: 9 };

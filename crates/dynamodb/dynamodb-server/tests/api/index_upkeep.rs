@@ -1,7 +1,7 @@
 //! The background work for global indexes: delivery, filling, deletion, throttling, repair and rebuilding.
 
 use dynamo_item::{
-    Action, Error, Item, Key, Request, Stamp, TableId,
+    Action, Error, Item, Key, LogPosition, Request, TableId,
     cursor::cursor_of,
     log::{self, LogAction},
     partition_of,
@@ -193,7 +193,7 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     node.state().ballot.number += 1;
     node.state().losses = 1;
     let (_, id) = node.state().items.keys().copied().find(|(_, id)| id.is_log()).unwrap();
-    let orphan = Item::new(Stamp::default(), vec![0; 1 << 20].into());
+    let orphan = Item::new(LogPosition::default(), vec![0; 1 << 20].into());
     let orphans = (500..510).map(|position| (log::entry_key(position), orphan.clone()));
     node.state().items.iter_mut().find(|((_, its), _)| *its == id).unwrap().1.extend(orphans);
     (10..30).for_each(|number| node.put(item(number, "later")));

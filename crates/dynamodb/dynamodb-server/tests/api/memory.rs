@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, future::poll_fn, task::Poll};
 use bytes::Bytes;
 use dynamo_dynamodb_server::{Backend, BoxFuture, evaluate, is_deletion};
 use dynamo_item::{
-    Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, PageSize, Query, Request, Response, Stamp,
-    TableId, WallClock,
+    Action, Ballot, Count, Draft, Error, IfDamaged, Item, Key, Leadership, LogPosition, PageSize, Query, Request,
+    Response, TableId, WallClock,
     log::{self, Logged},
     transaction::Locked,
 };
@@ -75,7 +75,7 @@ struct MemoryDraft<'a> {
 impl Draft for MemoryDraft<'_> {
     type Failure = Error;
 
-    fn stamp(&self) -> Stamp {
+    fn position(&self) -> LogPosition {
         Ballot::default().at(self.state.counter)
     }
 

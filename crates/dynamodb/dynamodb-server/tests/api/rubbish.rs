@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::evaluate;
-use dynamo_item::{Decision, Item, Stamp};
+use dynamo_item::{Decision, Item, LogPosition};
 use dynamo_test_long::long;
 use proptest::{
     collection::vec,
@@ -102,7 +102,7 @@ proptest! {
 fn the_leader_survives_any_wrong_byte_in_a_program_or_an_item() {
     let node = node_with_sample();
     let Decision::Put { value, index_keys } = evaluate(&last_program(&node).1, None).decision else { panic!() };
-    let item = Item { version: Stamp::default(), value, index_keys, origin_us: 0 };
+    let item = Item { version: LogPosition::default(), value, index_keys, origin_us: 0 };
     node.ok("UpdateItem", update());
     let program = last_program(&node).1;
     let changed = |bytes: &Bytes, at: usize, byte: u8| Bytes::from([&bytes[..at], &[byte], &bytes[at + 1..]].concat());

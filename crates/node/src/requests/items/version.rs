@@ -1,11 +1,11 @@
 //! The contexts of a table. A context names the state in which a client has seen an item: a version, or its absence.
 //!
-//! Format: `tag u8 | stamp, if the item exists | checksum u64`. The checksum also covers table and key, because items
+//! Format: `tag u8 | position, if the item exists | checksum u64`. The checksum also covers table and key, because items
 //! of different partitions may have the same stamp. It needs no secret: a made-up version is only a condition.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Refused;
-use dynamo_item::{Condition, Stamp, TableId, codec::Codec};
+use dynamo_item::{Condition, LogPosition, TableId, codec::Codec};
 use dynamo_wire::{CONTEXT_OF_ITEM, CONTEXT_OF_NO_ITEM, v1::ErrorCode};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -18,8 +18,8 @@ impl Contexts {
         Self(xxh3_64_with_seed(key, table.0))
     }
 
-    pub fn encode(self, version: Option<Stamp>) -> Bytes {
-        let mut out = Vec::with_capacity(1 + size_of::<Stamp>() + size_of::<u64>());
+    pub fn encode(self, version: Option<LogPosition>) -> Bytes {
+        let mut out = Vec::with_capacity(1 + size_of::<LogPosition>() + size_of::<u64>());
         out.push(if version.is_some() { CONTEXT_OF_ITEM } else { CONTEXT_OF_NO_ITEM });
         version.iter().for_each(|version| version.put(&mut out));
         xxh3_64_with_seed(&out, self.0).put(&mut out);
@@ -28,7 +28,7 @@ impl Contexts {
 
     /// The condition that the item is as the context says.
     pub fn condition(self, context: &Bytes) -> Result<Condition, Refused> {
-        let version = <(u8, Stamp)>::take(&mut context.clone()).map(|(_, version)| version);
+        let version = <(u8, LogPosition)>::take(&mut context.clone()).map(|(_, version)| version);
         if self.encode(version) == *context {
             return Ok(version.map_or(Condition::Absent, Condition::Version));
         }
@@ -46,8 +46,8 @@ mod tests {
 
     #[test]
     fn a_context_counts_only_unchanged_and_for_its_own_key_and_table() {
-        let (contexts, stamp) = (Contexts::of(TableId(1), b"k"), Ballot { epoch: 1, number: 2 }.at(3));
-        for (version, condition) in [(None, Condition::Absent), (Some(stamp), Condition::Version(stamp))] {
+        let (contexts, position) = (Contexts::of(TableId(1), b"k"), Ballot { epoch: 1, number: 2 }.at(3));
+        for (version, condition) in [(None, Condition::Absent), (Some(position), Condition::Version(position))] {
             let context = contexts.encode(version);
             assert_eq!(contexts.condition(&context), Ok(condition));
             assert!(Contexts::of(TableId(2), b"k").condition(&context).is_err());

@@ -1,6 +1,6 @@
 //! Where pages end, what they leave out, and what happens to bad input.
 
-use dynamo_item::{Error, Item, Key, Response, Stamp, TableId, cursor::cursor_of};
+use dynamo_item::{Error, Item, Key, LogPosition, Response, TableId, cursor::cursor_of};
 use dynamo_scan::TableScan;
 use dynamo_store::tables::key_at;
 use dynamo_wire::{
@@ -94,7 +94,7 @@ fn a_table_is_read_up_to_the_cursor_and_eventually_only_with_best_effort() {
     let mut scan = begin(Coverage::BestEffort);
     assert!(scan.request().consistent && scan.on_result(Err(Error::NoMajority)).is_none());
     assert!(!scan.request().consistent);
-    let items = keys.map(|key| (key, Item::new(Stamp::default(), "v".into())));
+    let items = keys.map(|key| (key, Item::new(LogPosition::default(), "v".into())));
     let page = scan.on_result(Ok(Response::Page { items: items.into(), end: false })).unwrap().unwrap();
     assert_eq!((page.records.len(), page.partial, page.next.len()), (2, true, 0));
 }

@@ -1,7 +1,8 @@
 //! The items of tables, and the requests about them. An item has exactly one value, and a write can depend on it.
 //!
-//! These types are the contract between the APIs that clients use, the replication protocol (`dynamo_table_replication`), and the
-//! store. This crate knows none of the three. Keys and values are plain bytes here.
+//! These types are the contract between the APIs that clients use, the replication protocol
+//! (`dynamo_table_replication`), and the store. This crate knows none of the three. Keys and values are plain bytes
+//! here.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -12,11 +13,11 @@ mod error;
 mod invocation;
 pub mod leap;
 pub mod log;
+mod log_position;
 mod mutation;
 mod record;
 pub mod region;
 mod request;
-mod stamp;
 pub mod stream;
 mod table_id;
 pub mod transaction;
@@ -25,11 +26,11 @@ mod write;
 pub use clock::WallClock;
 pub use error::Error;
 pub use invocation::Invocation;
+pub use log_position::{Ballot, Leadership, LogPosition};
 pub use mutation::{Condition, Decision, Evaluate, Evaluated, IsDeletion, Mutation};
 pub use record::{IndexKey, Item};
 pub use request::{
     Action, Count, Key, PAGE_BYTES_MAX, PageSize, PartitionRun, Query, Read, Request, Response, partition_of,
 };
-pub use stamp::{Ballot, Leadership, Stamp};
 pub use table_id::{Reader, TableId};
 pub use write::{Draft, IfDamaged, write};

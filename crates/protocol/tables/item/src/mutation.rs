@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{Error, IndexKey, Item, Key, Stamp, enum_codec};
+use crate::{Error, IndexKey, Item, Key, LogPosition, enum_codec};
 
 /// A change that may depend on the item's present state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Mutation {
     /// A change that the node's [`Evaluate`] function understands.
     Program(Bytes),
     /// Deletes the item because its time has passed, if it still has this version. It never leaves the leader's node.
-    Expire(Stamp),
+    Expire(LogPosition),
 }
 
 /// What must hold for a write to happen.
@@ -33,7 +33,7 @@ pub enum Condition {
     /// The item does not exist.
     Absent,
     /// The item has this version.
-    Version(Stamp),
+    Version(LogPosition),
 }
 
 enum_codec!(Mutation {
@@ -43,7 +43,7 @@ enum_codec!(Mutation {
     4 => Program(bytes),
     5 => Expire(version),
 });
-enum_codec!(Condition { 1 => Always, 2 => Absent, 3 => Version(stamp) });
+enum_codec!(Condition { 1 => Always, 2 => Absent, 3 => Version(position) });
 
 /// Runs a [`Mutation::Program`] on an item. It runs on the thread that applies all of a node's writes. So it must be
 /// pure and quick, and must not panic, whatever the bytes are.

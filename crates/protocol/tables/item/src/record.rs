@@ -1,7 +1,7 @@
 //! The format of an item's record, on disk and between nodes.
 //!
 //! ```text
-//! record   stamp (3 x u64) | part | part | ...
+//! record   log position (3 x u64) | part | part | ...
 //! part     tag u8 | length u32 | bytes
 //! ```
 //!
@@ -17,7 +17,7 @@
 
 use bytes::Bytes;
 
-use crate::{Error, Stamp, codec::Codec, struct_codec};
+use crate::{Error, LogPosition, codec::Codec, struct_codec};
 
 const VALUE: u8 = 1;
 const INDEX_KEY: u8 = 2;
@@ -28,8 +28,8 @@ const ORIGIN_INDEX: u8 = u8::MAX;
 /// An item that exists. A deleted item has no record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
-    /// The stamp of the write that made it.
-    pub version: Stamp,
+    /// The log position of the write that made it.
+    pub version: LogPosition,
     /// Its value.
     pub value: Bytes,
     /// Where it stands in its table's local indexes.
@@ -68,7 +68,7 @@ impl Codec for Item {
 
 impl Item {
     /// An item without index keys, and without an origin.
-    pub fn new(version: Stamp, value: Bytes) -> Item {
+    pub fn new(version: LogPosition, value: Bytes) -> Item {
         Item { version, value, index_keys: Vec::new(), origin_us: 0 }
     }
 
@@ -94,7 +94,7 @@ impl Item {
     /// # Errors
     /// [`Error::NewerFormat`].
     pub fn from_record(mut record: Bytes) -> Result<Item, Error> {
-        let version = Stamp::take(&mut record).ok_or(Error::NewerFormat)?;
+        let version = LogPosition::take(&mut record).ok_or(Error::NewerFormat)?;
         let (mut value, mut index_keys, mut origin_us) = (None, Vec::new(), 0);
         while !record.is_empty() {
             match Codec::take(&mut record) {
@@ -111,8 +111,8 @@ impl Item {
 impl IndexKey {
     /// The index keys in a record, whatever other parts it has.
     pub fn in_record(mut record: Bytes) -> impl Iterator<Item = IndexKey> {
-        let stamp = Stamp::take(&mut record);
-        let parts = std::iter::from_fn(move || stamp.and_then(|_| <(u8, Bytes)>::take(&mut record)));
+        let position = LogPosition::take(&mut record);
+        let parts = std::iter::from_fn(move || position.and_then(|_| <(u8, Bytes)>::take(&mut record)));
         parts.filter(|(tag, _)| *tag == INDEX_KEY).filter_map(|(_, part)| IndexKey::from_part(part))
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_ring::{PartitionCount, Position};
 
 use crate::{
-    Condition, Invocation, IsDeletion, Item, Mutation, Reader, Stamp, TableId,
+    Condition, Invocation, IsDeletion, Item, LogPosition, Mutation, Reader, TableId,
     codec::Codec,
     enum_codec,
     log::{
@@ -225,7 +225,7 @@ pub enum Response {
         /// False after [`Decision::Keep`](crate::Decision::Keep), for example because a condition failed.
         applied: bool,
         /// The item's version afterwards, if it exists.
-        version: Option<Stamp>,
+        version: Option<LogPosition>,
         /// See [`Evaluated::answer`](crate::Evaluated::answer).
         answer: Bytes,
     },
@@ -259,7 +259,7 @@ pub enum Response {
     /// The response to [`Step::Lock`].
     Locked {
         /// The locks' number, if all findings are fine.
-        number: Option<Stamp>,
+        number: Option<LogPosition>,
         /// One for each item.
         findings: Vec<Finding>,
         /// The locks' [time](crate::transaction::Lock::time_us).

@@ -2,8 +2,8 @@
 //! that counts as complete has all of these changes or none (docs/internals/TABLES.md, rule 12).
 
 use crate::{
-    Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, Mutation, PAGE_BYTES_MAX, Reader,
-    Response, Stamp, TableId, WallClock,
+    Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, LogPosition, Mutation, PAGE_BYTES_MAX,
+    Reader, Response, TableId, WallClock,
     log::{self, Change, write::Appender},
     region::{self, Origin},
     stream,
@@ -16,8 +16,8 @@ pub trait Draft {
     /// Why a record can't be read.
     type Failure: From<Error>;
 
-    /// The stamp that the write takes if it changes anything.
-    fn stamp(&self) -> Stamp;
+    /// The log position that the write takes if it changes anything.
+    fn position(&self) -> LogPosition;
 
     /// The leader's time.
     fn clock(&self) -> WallClock;
@@ -110,7 +110,9 @@ fn mutate<D: Draft>(
             return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
         }
         Decision::Delete => None,
-        Decision::Put { value, index_keys } => Some(Item { version: draft.stamp(), value, index_keys, origin_us: 0 }),
+        Decision::Put { value, index_keys } => {
+            Some(Item { version: draft.position(), value, index_keys, origin_us: 0 })
+        }
     };
     let version = new.as_ref().map(|item| item.version);
     let cause = if matches!(mutation, Mutation::Expire(_)) { Cause::Expiry } else { Cause::Write };

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_item::{Error, Item, Key, Stamp, TableId};
+use dynamo_item::{Error, Item, Key, LogPosition, TableId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -234,7 +234,7 @@ pub struct Table<S> {
     /// The number under which its items are stored.
     pub id: TableId,
     /// The version of the entry.
-    pub version: Stamp,
+    pub version: LogPosition,
     /// What the entry says.
     pub definition: Definition,
     /// What the API makes of that.

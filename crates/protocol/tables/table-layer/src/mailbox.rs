@@ -3,7 +3,7 @@
 //! The records are JSON, in items of the catalog's partition. All reads are consistent.
 
 use bytes::Bytes;
-use dynamo_item::{Action, Condition, Error, Key, Mutation, PageSize, Query, Request, Response, Stamp, TableId};
+use dynamo_item::{Action, Condition, Error, Key, LogPosition, Mutation, PageSize, Query, Request, Response, TableId};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{Backend, DatabaseError, backend::ResponseExt, catalog, error::Result};
@@ -29,7 +29,7 @@ async fn request<T: MailboxRecord>(backend: &dyn Backend, action: Action) -> Res
 }
 
 /// The records of a kind whose names begin with a prefix, in order, each with its version.
-pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, Stamp)>> {
+pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, LogPosition)>> {
     let (mut all, mut from) = (Vec::new(), Bytes::from(prefix.to_owned()));
     let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
     loop {
@@ -47,7 +47,7 @@ pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Resu
 }
 
 /// The record with this name, and its version.
-pub async fn get<T: MailboxRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, Stamp)>> {
+pub async fn get<T: MailboxRecord>(backend: &dyn Backend, name: &str) -> Result<Option<(T, LogPosition)>> {
     Ok(list::<T>(backend, name).await?.into_iter().find(|(record, _)| record.name() == name))
 }
 

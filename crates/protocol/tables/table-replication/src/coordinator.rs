@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp};
+use dynamo_item::{Action, Ballot, Error, LogPosition, Request, Response};
 use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
@@ -35,7 +35,7 @@ struct Pending {
     as_leader: Option<Ballot>,
     began: u64,
     /// [`Route::seen`] when it began.
-    seen: Stamp,
+    seen: LogPosition,
     attempts: u32,
     asked: Option<Attempts>,
     window_us: u64,
@@ -49,7 +49,7 @@ struct Pending {
 struct Route {
     leader: Option<NodeId>,
     /// With this, a client that keeps to one node reads its own writes, even by eventually consistent reads.
-    seen: Stamp,
+    seen: LogPosition,
 }
 
 #[derive(Default)]
@@ -113,14 +113,14 @@ impl Coordinator {
             let leads = |replica: &&mut Replica| replica.leadership().is_some_and(|its| its.chosen.ballot == ballot);
             let replica = replicas.get_mut(&partition).filter(leads).ok_or(Error::NotReady)?;
             (pending.attempts, pending.unknown_after) = (pending.attempts + 1, request.is_write().then_some(node.now));
-            // With this stamp, a read shows all chosen writes even while the leader begins no requests.
+            // With this log position, a read shows all chosen writes even while the leader begins no requests.
             let chosen = replica.leadership().map(|its| its.chosen).unwrap_or_default();
             replica.serve(request, chosen, None, Origin::Here(id), node);
             return Ok(());
         }
 
         let route = self.routes.get(&partition).copied().unwrap_or_default();
-        let at_least = if age < FRESH_US { route.seen } else { Stamp::default() };
+        let at_least = if age < FRESH_US { route.seen } else { LogPosition::default() };
         let replica = replicas.get_mut(&partition);
         let here = replica.as_ref().filter(|replica| pending.attempts == 0 && replica.is_up_to_date());
         let here = here.filter(|_| request.is_eventual()).map(|_| node.me());
@@ -171,7 +171,8 @@ impl Coordinator {
         let route = self.routes.entry(pending.request.partition).or_default();
         match served {
             Served::Done { result, chosen } => {
-                // After a loss of disks the stamps may go back. Each request would then wait for a leader that is gone.
+                // After a loss of disks the log positions may go back. Each request would then wait for a leader that
+                // is gone.
                 let went_back = result.is_ok() && !pending.request.is_eventual() && chosen < pending.seen;
                 route.seen = if went_back { chosen } else { route.seen.max(chosen) };
                 if !pending.request.is_eventual() {
@@ -196,7 +197,7 @@ impl Coordinator {
     }
 
     /// Whether a client may see the state after this write, because it has seen no later one here. Notes that it has.
-    pub fn may_show(&mut self, partition: u16, chosen: Stamp) -> bool {
+    pub fn may_show(&mut self, partition: u16, chosen: LogPosition) -> bool {
         let seen = &mut self.routes.entry(partition).or_default().seen;
         *seen = chosen.max(*seen);
         *seen == chosen

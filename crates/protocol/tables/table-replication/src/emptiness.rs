@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{PartitionRun, Request, Response, Stamp};
+use dynamo_item::{LogPosition, PartitionRun, Request, Response};
 use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_store::tables::TableRead;
 
@@ -104,7 +104,7 @@ impl Search {
         self.views.retain(|view| self.run.iter().contains(&view.partition));
         self.views.sort_by_key(|view| view.partition);
         let is_empty = |views: &&[ReplicaView]| {
-            empty_at(views, self.majority).is_some_and(|stamp| coordinator.may_show(views[0].partition, stamp))
+            empty_at(views, self.majority).is_some_and(|position| coordinator.may_show(views[0].partition, position))
         };
         let partitions = self.views.chunk_by(|one, next| one.partition == next.partition).filter(is_empty);
         let result = Ok(Response::Empty(partitions.map(|views| views[0].partition).collect()));
@@ -113,9 +113,9 @@ impl Search {
 }
 
 /// The chosen write after which the table is empty, by the views of one partition's replicas.
-fn empty_at(views: &[ReplicaView], majority: Option<usize>) -> Option<Stamp> {
+fn empty_at(views: &[ReplicaView], majority: Option<usize>) -> Option<LogPosition> {
     let Some(majority) = majority else { return views.iter().filter_map(|view| view.empty_at).max() };
-    let stamp = views.iter().filter(|view| view.leads).filter_map(|view| view.empty_at).max()?;
-    let confirming = views.iter().filter(|view| view.promised.is_some_and(|promised| promised <= stamp.ballot));
-    (confirming.count() >= majority).then_some(stamp)
+    let position = views.iter().filter(|view| view.leads).filter_map(|view| view.empty_at).max()?;
+    let confirming = views.iter().filter(|view| view.promised.is_some_and(|promised| promised <= position.ballot));
+    (confirming.count() >= majority).then_some(position)
 }

@@ -1,7 +1,7 @@
 //! Replicates tables: items with one value each, linearizable, with conditional writes.
 //!
-//! One replica leads each partition. It gives each write the next stamp, and the other replicas apply the writes in
-//! that order. There is no log: a replica that has missed writes compares hash trees with the leader.
+//! One replica leads each partition. It gives each write the next log position, and the other replicas apply the writes
+//! in that order. There is no log: a replica that has missed writes compares hash trees with the leader.
 //! docs/internals/TABLES.md has the rules and their reasons.
 //!
 //! Each node has one [`Tables`], a state machine without I/O. The node and the simulator drive the same one.

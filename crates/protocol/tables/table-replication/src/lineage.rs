@@ -2,7 +2,7 @@
 //!
 //! A lineage has only facts that stay true. So replicas can pool theirs, and a replica may forget any of them.
 
-use dynamo_item::{Ballot, Stamp, struct_codec};
+use dynamo_item::{Ballot, LogPosition, struct_codec};
 
 /// Each list keeps this many of the highest ballots.
 const BALLOTS_MAX: usize = 16;
@@ -10,8 +10,8 @@ const BALLOTS_MAX: usize = 16;
 /// What a replica knows about the last leaders of a partition. Both lists are sorted by ballot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lineage {
-    /// The leader of each ballot began with the items of this stamp.
-    pub parents: Vec<(Ballot, Stamp)>,
+    /// The leader of each ballot began with the items of this log position.
+    pub parents: Vec<(Ballot, LogPosition)>,
     /// The writes of each ballot are chosen up to this number.
     pub chosen: Vec<(Ballot, u64)>,
 }
@@ -19,11 +19,11 @@ pub struct Lineage {
 struct_codec!(Lineage { parents, chosen });
 
 impl Lineage {
-    pub(crate) fn note_parent(&mut self, ballot: Ballot, parent: Stamp) {
+    pub(crate) fn note_parent(&mut self, ballot: Ballot, parent: LogPosition) {
         raise(&mut self.parents, ballot, parent);
     }
 
-    pub(crate) fn note_chosen(&mut self, chosen: Stamp) {
+    pub(crate) fn note_chosen(&mut self, chosen: LogPosition) {
         raise(&mut self.chosen, chosen.ballot, chosen.sequence);
     }
 
@@ -33,8 +33,8 @@ impl Lineage {
     }
 
     /// Whether the write is known to be chosen by the time that `last` is.
-    pub(crate) fn includes(&self, write: Stamp, last: Stamp) -> bool {
-        let parent = |child: &Stamp| {
+    pub(crate) fn includes(&self, write: LogPosition, last: LogPosition) -> bool {
+        let parent = |child: &LogPosition| {
             let (_, parent) = self.parents.iter().find(|(ballot, _)| *ballot == child.ballot)?;
             (parent.ballot < child.ballot).then_some(*parent)
         };

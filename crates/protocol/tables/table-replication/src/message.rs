@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_bucket_requests::Class;
 use dynamo_item::{
-    Ballot, Error, PartitionRun, Request, Response, Stamp, TableId, codec::Codec, enum_codec, struct_codec,
+    Ballot, Error, LogPosition, PartitionRun, Request, Response, TableId, codec::Codec, enum_codec, struct_codec,
 };
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
@@ -21,7 +21,7 @@ pub enum Question {
         /// The request.
         request: Request,
         /// An eventually consistent read must see the writes up to here.
-        at_least: Stamp,
+        at_least: LogPosition,
         /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
         /// a replica that is up to date should answer.
         before: Option<Moment>,
@@ -73,7 +73,7 @@ pub enum Ask {
     /// Take the leader's writes from now on, and catch up with the earlier ones.
     Follow {
         /// The leader's last write.
-        from: Stamp,
+        from: LogPosition,
         /// A quorum has confirmed the leader since the receiver's start with this nonce.
         vouched: Option<u64>,
         /// As in `Probe`.
@@ -81,8 +81,8 @@ pub enum Ask {
     },
     /// Apply the leader's next write.
     Append {
-        /// Its stamp.
-        stamp: Stamp,
+        /// Its log position.
+        position: LogPosition,
         /// As in `Probe`.
         chosen: Option<u64>,
         /// What it changed.
@@ -90,7 +90,7 @@ pub enum Ask {
     },
     /// The same, for a write whose client may retry it.
     AppendOnce {
-        /// It has the write's stamp.
+        /// It has the write's log position.
         receipt: Receipt,
         /// As in `Probe`.
         chosen: Option<u64>,
@@ -164,7 +164,7 @@ pub enum Answer {
         /// Its leaves. `None` if the roots are equal.
         leaves: Option<Vec<(u32, u64)>>,
         /// The leader's last write by then.
-        at: Stamp,
+        at: LogPosition,
         /// Its size and its history.
         extent: Extent,
     },
@@ -175,7 +175,7 @@ pub enum Answer {
         /// What the follower has to change.
         difference: Difference,
         /// The leader's last write by then.
-        at: Stamp,
+        at: LogPosition,
     },
     /// What the replica knows about a client's write.
     Recalled {
@@ -203,7 +203,7 @@ pub struct ReplicaView {
     /// Its promise, if it is a voter.
     pub promised: Option<Ballot>,
     /// The table is empty after this write, which is chosen. The replica has begun no later one.
-    pub empty_at: Option<Stamp>,
+    pub empty_at: Option<LogPosition>,
     /// Whether it leads.
     pub leads: bool,
 }
@@ -236,7 +236,7 @@ pub struct Status {
     /// The highest ballot that it has promised.
     pub promised: Ballot,
     /// The writes that it has durably, without a gap.
-    pub complete: Stamp,
+    pub complete: LogPosition,
     /// Set if its disk has no vote, because it may have forgotten something: the nonce of the node's start.
     pub blank: Option<u64>,
     /// Whether it takes the writes of the promised ballot.
@@ -255,7 +255,7 @@ pub enum Served {
         /// Its result.
         result: Result<Response, Error>,
         /// All writes up to here are chosen.
-        chosen: Stamp,
+        chosen: LogPosition,
     },
     /// Nothing was written, and the request may be tried again.
     Retry {
@@ -281,7 +281,7 @@ enum_codec!(Ask {
     3 => TakeOver(ballot),
     4 => Probe { ballot, chosen, urgent },
     5 => Follow { from, vouched, urgent },
-    6 => Append { stamp, chosen, changes },
+    6 => Append { position, chosen, changes },
     8 => Compare { ballot, chunk },
     9 => CaughtUp,
     10 => Seal { ballot, epoch },
@@ -339,7 +339,7 @@ impl Question {
 
 impl Served {
     pub(crate) fn failed(error: Error) -> Served {
-        Served::Done { result: Err(error), chosen: Stamp::default() }
+        Served::Done { result: Err(error), chosen: LogPosition::default() }
     }
 
     pub(crate) fn retry(leader: Option<NodeId>) -> Served {

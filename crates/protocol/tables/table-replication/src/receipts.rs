@@ -1,12 +1,12 @@
-//! A *receipt* says that a client's write got a stamp, and has the response to it. Each replica keeps the receipts of
-//! the last minute in memory.
+//! A *receipt* says that a client's write got a log position, and has the response to it. Each replica keeps the
+//! receipts of the last minute in memory.
 //!
 //! A receipt does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use dynamo_item::{Error, Invocation, Response, Stamp, struct_codec};
+use dynamo_item::{Error, Invocation, LogPosition, Response, struct_codec};
 
 /// How long a receipt stays, if there is room.
 pub(crate) const KEEP_US: u64 = 60_000_000;
@@ -22,8 +22,8 @@ const CHAIN_MAX: usize = 64;
 pub struct Receipt {
     /// See [`Invocation::id`].
     pub id: u128,
-    /// The write's stamp.
-    pub stamp: Stamp,
+    /// The write's log position.
+    pub position: LogPosition,
     /// Whether the attempt that wrote was a retry. Only a leader of release 0.5 reads this and `signed_s`.
     pub is_of_retry: bool,
     /// When that attempt was signed.
@@ -34,16 +34,16 @@ pub struct Receipt {
     pub answer: Option<Bytes>,
 }
 
-struct_codec!(Receipt { id, stamp, is_of_retry, signed_s, has_item, answer });
+struct_codec!(Receipt { id, position, is_of_retry, signed_s, has_item, answer });
 
 impl Receipt {
     /// `None` unless the write was applied.
-    pub(crate) fn new(invocation: Invocation, stamp: Stamp, response: &Response) -> Option<Receipt> {
+    pub(crate) fn new(invocation: Invocation, position: LogPosition, response: &Response) -> Option<Receipt> {
         let Response::Written { applied: true, version, answer } = response else { return None };
-        assert!(version.is_none_or(|version| version == stamp), "an item's version is the stamp of its write");
+        assert!(version.is_none_or(|version| version == position), "an item's version is the stamp of its write");
         Some(Receipt {
             id: invocation.id,
-            stamp,
+            position,
             is_of_retry: invocation.is_retry,
             signed_s: invocation.signed_s,
             has_item: version.is_some(),
@@ -54,7 +54,7 @@ impl Receipt {
     /// What a retry gets.
     pub(crate) fn result(&self) -> Result<Response, Error> {
         let answer = self.answer.clone().ok_or(Error::MayBeWritten)?;
-        Ok(Response::Written { applied: true, version: self.has_item.then_some(self.stamp), answer })
+        Ok(Response::Written { applied: true, version: self.has_item.then_some(self.position), answer })
     }
 
     fn bytes(&self) -> usize {
@@ -129,9 +129,9 @@ impl Receipts {
         self.unapplied_ids.range((id, 0)..=(id, u64::MAX)).next().is_some()
     }
 
-    /// Of two receipts with one id, the one with the higher stamp stays.
+    /// Of two receipts with one id, the one with the higher log position stays.
     pub fn keep(&mut self, receipt: &Receipt, now: u64) {
-        if self.get(receipt.id).is_some_and(|old| old.receipt.stamp >= receipt.stamp) {
+        if self.get(receipt.id).is_some_and(|old| old.receipt.position >= receipt.position) {
             return;
         }
         let chain = self.chain_of(receipt.id);

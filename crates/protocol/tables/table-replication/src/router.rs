@@ -369,7 +369,7 @@ impl Tables {
         let mut empty = if let Some(Detail::Empty(empty)) = detail { &empty[..] } else { &[] }.iter().peekable();
         let views = Vec::from_iter(self.replicas.range(run.iter()).map(|(partition, replica)| {
             while empty.next_if(|(its, _)| its < partition).is_some() {}
-            replica.view(empty.next_if(|(its, _)| its == partition).map(|(_, stamp)| *stamp), &self.node)
+            replica.view(empty.next_if(|(its, _)| its == partition).map(|(_, position)| *position), &self.node)
         }));
         let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
         match origin {

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_item::Stamp;
+use dynamo_item::LogPosition;
 use dynamo_store::tables::{HistoryCursor, HistoryPage, Transition};
 
 /// The leader reads these one by one, and has to answer within seconds from a cold disk.
@@ -52,10 +52,10 @@ pub struct Trace {
     own_cursor: Option<HistoryCursor>,
     leaders_cursor: Option<HistoryCursor>,
     /// The follower's last complete state.
-    complete: Stamp,
+    complete: LogPosition,
     /// The pages of the follower that have reached behind it, and how far.
     settled_pages: u8,
-    own_since: Stamp,
+    own_since: LogPosition,
     wanted: BTreeSet<Bytes>,
     fetched: BTreeSet<Bytes>,
     fetched_bytes: usize,
@@ -83,7 +83,7 @@ impl Walks {
 
 impl Trace {
     /// Both sums of each leaf must be from after the beginning of the leader's stream.
-    pub fn new(leaves: impl IntoIterator<Item = LeafSums>, complete: Stamp) -> Trace {
+    pub fn new(leaves: impl IntoIterator<Item = LeafSums>, complete: LogPosition) -> Trace {
         Trace {
             open: leaves.into_iter().map(|sums| (sums.leaf, Walks::from(sums.own, sums.leaders))).collect(),
             own_cursor: Some(HistoryCursor::NEWEST),

@@ -1,9 +1,9 @@
 //! The items of tables on this node's disk: the operations and questions of the replication protocol
 //! (`dynamo_table_replication`).
 //!
-//! The store applies a partition's writes strictly in the order of their stamps, and refuses an operation that does not
-//! fit its [`ReplicaState`]. The protocol can't check that alone, because an earlier operation in the queue may fail.
-//! Every operation is done only when it is durable, whatever the store's durability is.
+//! The store applies a partition's writes strictly in the order of their log positions, and refuses an operation that
+//! does not fit its [`ReplicaState`]. The protocol can't check that alone, because an earlier operation in the queue
+//! may fail. Every operation is done only when it is durable, whatever the store's durability is.
 //!
 //! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
 //! `aside` keeps items that a replica had to give up, `undo` the records from before a catch-up, and `history` the keys
@@ -20,8 +20,8 @@ pub(crate) mod undo;
 pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Count, Error, Evaluate, Item, PartitionRun, Request, Response, Stamp, TableId, WallClock, log,
-    struct_codec,
+    Action, Ballot, Count, Error, Evaluate, Item, LogPosition, PartitionRun, Request, Response, TableId, WallClock,
+    log, struct_codec,
     transaction::{Lock, Pending},
 };
 pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Transition};
@@ -57,7 +57,7 @@ pub enum TableOp {
         /// The disk's incarnation.
         incarnation: u64,
     },
-    /// As the leader, makes a [write](dynamo_item::write()). All of its changes get the next stamp.
+    /// As the leader, makes a [write](dynamo_item::write()). All of its changes get the next log position.
     Write {
         /// The ballot under which this node leads.
         ballot: Ballot,
@@ -72,19 +72,19 @@ pub enum TableOp {
         /// The time for the entries of logs.
         clock: WallClock,
     },
-    /// As the leader, deletes some items of a table under the next stamp.
+    /// As the leader, deletes some items of a table under the next log position.
     Purge {
         /// The ballot under which this node leads.
         ballot: Ballot,
         /// The table.
         table: TableId,
     },
-    /// Promises the stamp's ballot, and takes the leader's writes behind the stamp from now on.
-    Follow(Stamp),
+    /// Promises the log position's ballot, and takes the leader's writes behind the log position from now on.
+    Follow(LogPosition),
     /// Applies the leader's next write.
     Append {
-        /// Its stamp.
-        stamp: Stamp,
+        /// Its log position.
+        position: LogPosition,
         /// What it changed.
         changes: Vec<Change>,
         /// As in [`TableOp::Copy`].
@@ -108,7 +108,7 @@ pub enum TableOp {
     /// Notes that this node has all of the leader's items. This makes the disk a voter.
     Complete {
         /// The last write that was given to the store. The operation fails if that write did.
-        received: Stamp,
+        received: LogPosition,
         /// The disk's incarnation.
         incarnation: u64,
     },
@@ -195,8 +195,8 @@ pub struct Difference {
 pub struct Extent {
     /// The size of all tables.
     pub size: Count,
-    /// Its history has the changes behind this stamp.
-    pub history_since: Stamp,
+    /// Its history has the changes behind this log position.
+    pub history_since: LogPosition,
 }
 
 /// Where the scrubber reads.
@@ -247,12 +247,12 @@ pub enum Detail {
     Served {
         /// Its result.
         result: Result<Response, Error>,
-        /// What a write has changed. If there is nothing, it took no stamp.
+        /// What a write has changed. If there is nothing, it took no log position.
         changes: Vec<Change>,
     },
     /// The partitions that are complete, and have no item, lock or drop marker of the table, in ascending order. Each
-    /// has the stamp of its last write. A later write may have begun to change the counts.
-    Empty(Vec<(u16, Stamp)>),
+    /// has the log position of its last write. A later write may have begun to change the counts.
+    Empty(Vec<(u16, LogPosition)>),
     /// The hash tree.
     Leaves {
         /// Its root.

@@ -1,7 +1,8 @@
 //! The book-keeping of each partition's tables: how far this replica is, and the size of each table.
 //!
 //! The planner changes it in memory *before* its batch is committed. So a reader that looks at it after reading items
-//! learns a stamp that covers them all. If the commit fails, the engine is reopened, and the state is loaded again.
+//! learns a log position that covers them all. If the commit fails, the engine is reopened, and the state is loaded
+//! again.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Count, Error, PartitionRun, Request, Stamp, TableId, codec::Codec};
+use dynamo_item::{Ballot, Count, Error, LogPosition, PartitionRun, Request, TableId, codec::Codec};
 use dynamo_ring::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use xxhash_rust::xxh3::xxh3_64;
@@ -30,14 +31,14 @@ pub struct ReplicaState {
     pub promised: Ballot,
     /// Each item is at least as new here as it was at the leader after this write. While the replica can be elected,
     /// its undo records lead back to exactly those items.
-    pub complete: Stamp,
+    pub complete: LogPosition,
     /// The last write that was applied. It is ahead of `complete` while the replica catches up.
-    pub applied: Stamp,
+    pub applied: LogPosition,
     /// The incarnation of the disk when it last became complete. A disk with another incarnation may have forgotten
     /// promises and writes.
     pub incarnation: Option<u64>,
     /// Whether this node leads under `promised`. It is not stored: a reopened engine may have lost writes that
-    /// followers have, and their stamps must not be used again.
+    /// followers have, and their log positions must not be used again.
     pub leading: bool,
     /// Whether the partition has undo records, stale or not. It is not stored, but found at the start.
     pub has_undo: bool,
@@ -47,7 +48,7 @@ impl ReplicaState {
     /// Whether the replica has left a complete state behind, to which it may have to return. A disk that never was
     /// complete has none.
     pub fn keeps_undo(&self) -> bool {
-        self.complete != self.applied && self.complete != Stamp::default()
+        self.complete != self.applied && self.complete != LogPosition::default()
     }
 
     /// Whether it has undo records, and all of them are of no more use.
@@ -111,7 +112,7 @@ impl TableStates {
     }
 
     /// See [`Detail::Empty`](super::Detail::Empty).
-    pub fn empty(&self, table: TableId, run: PartitionRun) -> Vec<(u16, Stamp)> {
+    pub fn empty(&self, table: TableId, run: PartitionRun) -> Vec<(u16, LogPosition)> {
         let locks = table.is_dynamodb().then(|| table.locks());
         let kinds = [Some(table), locks, table.marks().is_none().then(|| table.drop_marker())];
         let empty = |partition| {

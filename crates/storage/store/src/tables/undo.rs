@@ -5,11 +5,11 @@
 //! value   the item's record as it was stored, or nothing if there was none
 //! ```
 //!
-//! They are local, and outside the hash trees. The stamp in the key makes all of them stale at once when `complete`
-//! moves on, however many there are.
+//! They are local, and outside the hash trees. The log position in the key makes all of them stale at once when
+//! `complete` moves on, however many there are.
 
 use bytes::Bytes;
-use dynamo_item::{Stamp, codec::Codec};
+use dynamo_item::{LogPosition, codec::Codec};
 
 use super::Change;
 use crate::{
@@ -24,8 +24,8 @@ pub(crate) fn all_of(partition: u16) -> Vec<u8> {
     [PREFIX, &partition.to_be_bytes()].concat()
 }
 
-/// The prefix of those that lead back to this stamp. The item's key follows it.
-pub(crate) fn back_to(partition: u16, complete: Stamp) -> Vec<u8> {
+/// The prefix of those that lead back to this log position. The item's key follows it.
+pub(crate) fn back_to(partition: u16, complete: LogPosition) -> Vec<u8> {
     let mut prefix = all_of(partition);
     complete.put(&mut prefix);
     prefix
@@ -41,7 +41,7 @@ pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
 pub(super) fn partitions(engine: &dyn Reading) -> Result<Vec<u16>, EngineError> {
     let mut found = Vec::new();
     loop {
-        // No stamp begins with these bytes.
+        // No log position begins with these bytes.
         let behind = found.last().map(|last| [&all_of(*last)[..], &[0xff; 25]].concat());
         let (space, after) = (Space::Meta, behind.as_deref());
         let page = engine.scan(Scan { space, prefix: PREFIX, after, until: None, limit: 1, bytes_max: usize::MAX })?;

@@ -138,7 +138,12 @@ fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
     let append = |n: usize| {
         apply(
             &follower,
-            TableOp::Append { stamp: FIRST.at(n as u64), changes: made[n - 1].clone(), set_aside: false, undo: true },
+            TableOp::Append {
+                position: FIRST.at(n as u64),
+                changes: made[n - 1].clone(),
+                set_aside: false,
+                undo: true,
+            },
         )
     };
     let complete = |n| TableOp::Complete { received: FIRST.at(n), incarnation: 1 };
@@ -303,7 +308,10 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
     changes[0].record = Some((locked.clone().into(), SiblingSet::digest(&locked)));
     apply_all(
         &follower,
-        [TableOp::Follow(FIRST.at(0)), TableOp::Append { stamp: FIRST.at(1), changes, set_aside: false, undo: true }],
+        [
+            TableOp::Follow(FIRST.at(0)),
+            TableOp::Append { position: FIRST.at(1), changes, set_aside: false, undo: true },
+        ],
     );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));
 }

@@ -3,7 +3,7 @@
 //! Clients move amounts between the accounts of a partition, each time in one write. So they always add up to 0.
 
 use bytes::Bytes;
-use dynamo_item::{Action, Key, Mutation, PageSize, Request, Response, Stamp, TableId};
+use dynamo_item::{Action, Key, LogPosition, Mutation, PageSize, Request, Response, TableId};
 use dynamo_store::tables::{Detail, TableOutcome};
 
 use crate::{chance::Chance, table_client::number_in};
@@ -31,5 +31,5 @@ pub fn audit(partition: u16) -> Request {
 pub fn imbalance(TableOutcome { state, detail }: &TableOutcome) -> Option<i64> {
     let Detail::Served { result: Ok(Response::Page { items, .. }), .. } = detail else { return None };
     let sum = items.iter().map(|(_, item)| number_in(&item.value)).sum();
-    (sum != 0 && state.complete == state.applied && state.complete != Stamp::default()).then_some(sum)
+    (sum != 0 && state.complete == state.applied && state.complete != LogPosition::default()).then_some(sum)
 }

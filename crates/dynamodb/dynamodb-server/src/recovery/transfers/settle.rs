@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use dynamo_item::{Condition, Stamp};
+use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
@@ -42,7 +42,7 @@ fn lost_items(backend: &dyn Backend, transfer: &Transfer) -> Option<Outcome> {
 pub async fn all(
     database: &Database,
     backend: &dyn Backend,
-    transfers: Vec<(Transfer, Stamp)>,
+    transfers: Vec<(Transfer, LogPosition)>,
     tables: &[Arc<Table>],
 ) -> Result<Vec<Transfer>> {
     for table in tables {

@@ -23,7 +23,7 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
                 draft.set(index, key, None)?;
             }
             if let Some((key, value)) = put {
-                let entry = Item::new(draft.stamp(), value.clone());
+                let entry = Item::new(draft.position(), value.clone());
                 draft.set(index, key, Some(entry))?;
             }
         }

@@ -101,7 +101,7 @@ impl Appender {
 }
 
 pub(crate) fn store<D: Draft>(draft: &mut D, table: TableId, key: &Key, value: &impl Codec) -> Result<(), D::Failure> {
-    draft.set(table, key, Some(Item::new(draft.stamp(), value.encode())))
+    draft.set(table, key, Some(Item::new(draft.position(), value.encode())))
 }
 
 pub(crate) fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, D::Failure> {

@@ -175,12 +175,12 @@ fn receive<D: Draft>(
         let (new, cause) = match judge(version, present.as_ref(), floor_us, draft.clock().us) {
             Verdict::Ignore => continue,
             Verdict::Take => {
-                let item = |value| Item { index_keys: index_keys.clone(), ..Item::new(draft.stamp(), value) };
+                let item = |value| Item { index_keys: index_keys.clone(), ..Item::new(draft.position(), value) };
                 (value.clone().map(item), Cause::Received(*origin))
             }
             Verdict::Revive => {
                 let item = old.clone().expect("only an item is revived");
-                (Some(Item { version: draft.stamp(), ..item }), Cause::Revival(*origin))
+                (Some(Item { version: draft.position(), ..item }), Cause::Revival(*origin))
             }
         };
         bytes += version.bytes() + apply_change(draft, table, log.as_mut(), key, [old, new], cause)?;

@@ -7,7 +7,7 @@ pub(crate) mod write;
 
 use bytes::Bytes;
 
-use crate::{Error, IndexKey, Item, Key, Mutation, Stamp, TableId, enum_codec, log::decode, struct_codec};
+use crate::{Error, IndexKey, Item, Key, LogPosition, Mutation, TableId, enum_codec, log::decode, struct_codec};
 
 /// The most bytes of keys and mutations in one transaction, and of new values and answers in one of its partitions.
 pub const BYTES_MAX: usize = 5 << 20;
@@ -62,7 +62,7 @@ pub struct Locked {
     /// The item.
     pub key: Key,
     /// The lock's number.
-    pub number: Stamp,
+    pub number: LogPosition,
     /// Its holder.
     pub attempt: Attempt,
 }
@@ -93,7 +93,7 @@ pub enum Finding {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// Exactly these locks take effect: for each partition, their number.
-    Commit(Vec<(u16, Stamp)>),
+    Commit(Vec<(u16, LogPosition)>),
     /// No lock does. With a reason for each item, or with none if another request has ended the transaction.
     Abort(Vec<Reason>),
 }
@@ -137,7 +137,7 @@ pub enum Step {
         /// The id of their holder.
         attempt: u64,
         /// Their number. An item that has another lock, or none, stays as it is.
-        number: Stamp,
+        number: LogPosition,
         /// Whether they take effect.
         commit: bool,
         /// See [`Decided::time_us`].
@@ -148,7 +148,7 @@ pub enum Step {
     /// Deletes decisions, each only if it still has this version.
     Forget {
         /// Their keys and versions.
-        decisions: Vec<(Key, Stamp)>,
+        decisions: Vec<(Key, LogPosition)>,
         /// The partition creates no decision any more for an attempt that began up to this time.
         horizon_ms: u64,
     },
@@ -207,7 +207,7 @@ impl Intent {
 
 impl Decided {
     /// The time at which a lock in this partition takes effect, if it does.
-    pub fn commit_us(&self, partition: u16, attempt: &Attempt, number: Stamp) -> Option<u64> {
+    pub fn commit_us(&self, partition: u16, attempt: &Attempt, number: LogPosition) -> Option<u64> {
         let is_named = matches!(&self.verdict, Verdict::Commit(locks) if locks.contains(&(partition, number)));
         (self.attempt.id == attempt.id && is_named).then_some(self.time_us)
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Attempt, BYTES_MAX, Decided, Finding, Intent, Lock, Locked, Pending, Step, Verdict};
 use crate::{
-    Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, Response, Stamp, TableId,
+    Decision, Draft, Error, Evaluate, Evaluated, IfDamaged, Item, Key, LogPosition, Response, TableId,
     log::{
         decode,
         write::{Appender, store},
@@ -94,7 +94,7 @@ fn lock<D: Draft>(
     for (Intent { table, key, .. }, pending) in intents.iter().zip(pendings) {
         store(draft, table.locks(), key, &Lock { table: *table, attempt: attempt.clone(), pending, time_us })?;
     }
-    Ok(Response::Locked { number: Some(draft.stamp()), findings, time_us })
+    Ok(Response::Locked { number: Some(draft.position()), findings, time_us })
 }
 
 fn horizon<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
@@ -117,7 +117,7 @@ fn decide<D: Draft>(draft: &mut D, wish: &Decided) -> Result<Option<Decided>, D:
 /// `commit_us` is set if the locks take effect.
 fn unlock<D: Draft>(
     draft: &mut D,
-    (attempt, number): (u64, Stamp),
+    (attempt, number): (u64, LogPosition),
     commit_us: Option<u64>,
     items: &[(TableId, Key)],
 ) -> Result<Response, D::Failure> {
@@ -138,7 +138,7 @@ fn unlock<D: Draft>(
             (Pending::Keep, _) | (_, None) => continue,
             (Pending::Delete, Some(us)) => (None, us),
             (Pending::Put { value, index_keys }, Some(us)) => {
-                (Some(Item { version: draft.stamp(), value, index_keys, origin_us: 0 }), us)
+                (Some(Item { version: draft.position(), value, index_keys, origin_us: 0 }), us)
             }
         };
         let (is_dropped, mut log) = (is_dropped(draft, *table), Appender::open(draft, *table)?);
@@ -170,13 +170,13 @@ fn at_once<D: Draft>(
     decide(draft, &wish(time_us))?;
     let items = Vec::from_iter(intents.iter().map(|intent| (intent.table, intent.key.clone())));
     // With an older number this request is late, and the attempt has gone on in three rounds.
-    match unlock(draft, (attempt.id, draft.stamp()), Some(time_us), &items)? {
-        Response::Unlocked { ended, .. } if ended as usize == items.len() && number == draft.stamp() => Ok(locked),
+    match unlock(draft, (attempt.id, draft.position()), Some(time_us), &items)? {
+        Response::Unlocked { ended, .. } if ended as usize == items.len() && number == draft.position() => Ok(locked),
         _ => Err(Error::Invalid.into()),
     }
 }
 
-fn forget<D: Draft>(draft: &mut D, decisions: &[(Key, Stamp)], horizon_ms: u64) -> Result<(), D::Failure> {
+fn forget<D: Draft>(draft: &mut D, decisions: &[(Key, LogPosition)], horizon_ms: u64) -> Result<(), D::Failure> {
     for (key, version) in decisions {
         if draft.get(TableId::DECISIONS, key, IfDamaged::Fail)?.is_some_and(|record| record.version == *version) {
             draft.set(TableId::DECISIONS, key, None)?;

@@ -3,7 +3,7 @@
 //! Each write to the partition pays for the deletion of one item, outside the background rate. So expiry keeps up with
 //! any load that the nodes can bear together with its deletions.
 
-use dynamo_item::{Action, Key, Mutation, PageSize, Response, Stamp};
+use dynamo_item::{Action, Key, LogPosition, Mutation, PageSize, Response};
 use futures_util::future::BoxFuture;
 
 use super::task::{DELETION_BYTES, Next, Progress, Step, StepContext, Task};
@@ -33,7 +33,7 @@ pub(super) struct Expiry {
 
 struct Pass {
     /// The last chosen write when it began. `None` if it has left items out.
-    began_at: Option<Stamp>,
+    began_at: Option<LogPosition>,
     /// `None` before the first page and after the last.
     after: Option<Key>,
     /// The earliest time of an item that has not expired yet.

@@ -166,7 +166,8 @@ impl<S> StepContext<'_, S> {
         Ok(Some(Key { partition_key: partition_key.clone(), sort_key: leap.place() }))
     }
 
-    /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's stamp.
+    /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's log
+    /// position.
     pub fn request(&self, table: TableId, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
         let Leadership { partition, chosen } = self.leadership;
         self.backend.request_as_leader(chosen.ballot, Request { partition, table, consistent: false, action })

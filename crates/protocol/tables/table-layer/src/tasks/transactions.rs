@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_item::{
-    Action, Item, Key, PageSize, Request, Response, Stamp, TableId, log,
+    Action, Item, Key, LogPosition, PageSize, Request, Response, TableId, log,
     transaction::{self, Decided, Verdict},
 };
 use futures_util::future::BoxFuture;
@@ -25,7 +25,7 @@ const LOOK_MS: u64 = 6000;
 #[derive(Default)]
 pub(super) struct Resolve {
     /// The last chosen write at the last look.
-    looked_at: Stamp,
+    looked_at: LogPosition,
 }
 
 impl<S: TableSchema> Task<S> for Resolve {
@@ -48,11 +48,11 @@ pub(super) struct Forget(Option<Pass>);
 #[derive(Default)]
 struct Pass {
     /// The last chosen write when it began. The locks of an older decision existed before `numbers` was read.
-    began_at: Stamp,
+    began_at: LogPosition,
     after: Option<Key>,
     read: u64,
     /// The numbers of all locks in the partitions that the pass has asked.
-    numbers: BTreeMap<u16, BTreeSet<Stamp>>,
+    numbers: BTreeMap<u16, BTreeSet<LogPosition>>,
     /// A partition has not answered. The pass asks no others, because each may hold up all tasks for seconds.
     has_failed: bool,
 }
@@ -75,7 +75,7 @@ impl Pass {
     }
 }
 
-async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<Stamp>> {
+async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<LogPosition>> {
     let count = Request { partition, table: TableId::CATALOG, consistent: true, action: Action::CountAll };
     let Response::Counts(counts) = backend.request(count).await? else { return Err(DatabaseError::StrangeResponse) };
     let mut numbers = BTreeSet::new();

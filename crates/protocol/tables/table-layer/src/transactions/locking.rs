@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_item::{
-    Error, Response, Stamp, partition_of,
+    Error, LogPosition, Response, partition_of,
     transaction::{Attempt, Decided, Finding, Intent, Locked, Step},
 };
 use futures_util::future::join_all;
@@ -35,7 +35,7 @@ struct Group {
     places: Vec<usize>,
     intents: Vec<Intent>,
     /// Set while the attempt holds the locks.
-    number: Option<Stamp>,
+    number: Option<LogPosition>,
     /// The time of these locks.
     time_us: u64,
     /// What the leader has last said.
@@ -95,7 +95,7 @@ impl<'a> Locks<'a> {
 
     /// Returns the number of each partition's locks. `None` if a mutation refuses, or if an item stays taken. Also
     /// after an error the attempt may hold some locks.
-    pub async fn take(&mut self) -> Result<Option<Vec<(u16, Stamp)>>> {
+    pub async fn take(&mut self) -> Result<Option<Vec<(u16, LogPosition)>>> {
         let Locks { backend, attempt, groups } = self;
         let (mut waiter, until_ms) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS);
         let mut asked = 0..groups.iter().take_while(|group| group.findings.is_empty()).count();

@@ -1,7 +1,7 @@
 //! Sends the steps of transactions. Each may be repeated, so an unknown outcome is no end.
 
 use dynamo_item::{
-    Action, Error, Key, Request, Response, Stamp, TableId, partition_of,
+    Action, Error, Key, LogPosition, Request, Response, TableId, partition_of,
     transaction::{Decided, Step},
 };
 
@@ -40,7 +40,7 @@ pub(super) async fn decide(backend: &dyn Backend, wish: Decided) -> Result<Optio
 pub(super) async fn unlock(
     backend: &dyn Backend,
     partition: u16,
-    (attempt, number): (u64, Stamp),
+    (attempt, number): (u64, LogPosition),
     commit_us: Option<u64>,
     mut items: &[(TableId, Key)],
 ) -> Result<bool> {

@@ -2,7 +2,7 @@
 //! the lock: it asks for an abort, and unlocks as the decision says.
 
 use dynamo_item::{
-    Action, Error, PageSize, Read, Request, Response, Stamp, TableId, log,
+    Action, Error, LogPosition, PageSize, Read, Request, Response, TableId, log,
     transaction::{Decided, Lock, Locked, Pending, Verdict},
 };
 use futures_util::future::try_join_all;
@@ -21,7 +21,7 @@ const LOCKS_PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 #[derive(Default)]
 pub(super) struct Waiter {
     /// The lock that it has last met, and since when.
-    met: Option<(Stamp, u64)>,
+    met: Option<(LogPosition, u64)>,
     pause_ms: u64,
 }
 

@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Count, Stamp};
+use dynamo_item::{Ballot, Count, LogPosition};
 use dynamo_store::{
     StoreError,
     tables::{Change, Chunk, Detail, Difference, Extent, TableOp, TableOutcome, TableRead},
@@ -45,8 +45,8 @@ pub(super) struct CatchUp {
     pub bytes_left: u64,
     /// The items up to this storage key are done.
     after: Option<Bytes>,
-    /// An answer that waits for the leader's writes up to its stamp.
-    early: Option<(Stamp, Answer, HeldChunk)>,
+    /// An answer that waits for the leader's writes up to its log position.
+    early: Option<(LogPosition, Answer, HeldChunk)>,
 }
 
 /// What the follower waits for.
@@ -73,7 +73,7 @@ enum Step {
 
 impl CatchUp {
     /// The write for which an answer waits.
-    pub fn awaited(&self) -> Option<Stamp> {
+    pub fn awaited(&self) -> Option<LogPosition> {
         self.early.as_ref().map(|(at, ..)| *at)
     }
 
@@ -271,7 +271,7 @@ impl Replica {
         self.caught_up &= differing.is_empty() && damaged.is_empty();
 
         let complete = self.durable.0.complete;
-        let is_in_history = complete != Stamp::default() && extent.history_since <= complete;
+        let is_in_history = complete != LogPosition::default() && extent.history_since <= complete;
         // A trace may fetch records that are here already, for which a full disk has no room.
         let has_room = node.fitness.writable || !self.lacked_room;
         let catch_up = self.catching_up().expect("it has asked for the tree");
@@ -292,7 +292,8 @@ impl Replica {
         let Some(catch_up) = &follower.catch_up else { return false };
         let complete = self.durable.0.complete;
         // Until the stream's beginning is durable, earlier operations in the store's queue may still raise `complete`.
-        matches!(catch_up.step, Step::OwnTree) || (complete != Stamp::default() && follower.chosen <= Some(complete))
+        matches!(catch_up.step, Step::OwnTree)
+            || (complete != LogPosition::default() && follower.chosen <= Some(complete))
     }
 
     /// A write has arrived, for which an answer may have waited.

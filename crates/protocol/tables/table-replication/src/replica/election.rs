@@ -6,7 +6,7 @@
 //!
 //! A winner that was catching up first returns to its last complete state, so that it leads with no half write.
 
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Detail, TableOp};
 
@@ -300,7 +300,7 @@ impl Replica {
 
 impl Election {
     /// `Some` if the replica counts for a candidate with these writes: whether it is a voter.
-    fn vote(&self, replica: NodeId, complete: Stamp) -> Option<bool> {
+    fn vote(&self, replica: NodeId, complete: LogPosition) -> Option<bool> {
         let (_, status) = self.votes.iter().find(|(voter, _)| *voter == replica)?;
         (status.complete <= complete).then_some(status.blank.is_none())
     }

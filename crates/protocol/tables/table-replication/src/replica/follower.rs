@@ -1,6 +1,6 @@
 //! A follower: applies the leader's writes in their order. After a gap it stops, and the leader opens a new stream.
 
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, TableOp};
 
@@ -10,9 +10,9 @@ use crate::node::{Node, Waiter};
 pub(super) struct Follower {
     pub leader: NodeId,
     /// The last write that was given to the store.
-    pub received: Stamp,
+    pub received: LogPosition,
     /// The last write that is known to be chosen.
-    pub chosen: Option<Stamp>,
+    pub chosen: Option<LogPosition>,
     /// `None` once the follower has caught up.
     pub catch_up: Option<CatchUp>,
 }
@@ -41,7 +41,7 @@ impl Replica {
         }
     }
 
-    pub fn learn_chosen(&mut self, chosen: Stamp) {
+    pub fn learn_chosen(&mut self, chosen: LogPosition) {
         if let Role::Follower(follower) = &mut self.role
             && chosen.ballot == follower.received.ballot
         {
@@ -62,7 +62,7 @@ impl Replica {
         &mut self,
         leader: NodeId,
         reply_id: u64,
-        from: Stamp,
+        from: LogPosition,
         vouched: Option<u64>,
         node: &mut Node,
     ) {
@@ -81,18 +81,18 @@ impl Replica {
         node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, reply_id });
     }
 
-    pub(super) fn on_append(&mut self, reply_id: u64, stamp: Stamp, changes: Vec<Change>, node: &mut Node) {
+    pub(super) fn on_append(&mut self, reply_id: u64, position: LogPosition, changes: Vec<Change>, node: &mut Node) {
         let session = self.session;
         match self.following(session) {
-            Some(follower) if stamp == follower.received.next() => {
-                follower.received = stamp;
+            Some(follower) if position == follower.received.next() => {
+                follower.received = position;
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
                 let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
-                let op = TableOp::Append { stamp, changes, set_aside, undo: self.needs_undo() };
+                let op = TableOp::Append { position, changes, set_aside, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, reply_id });
                 return self.use_early_answer(node);
             }
-            Some(follower) if stamp > follower.received => self.stop_following(),
+            Some(follower) if position > follower.received => self.stop_following(),
             _ => {}
         }
         self.answer_status(reply_id, node);

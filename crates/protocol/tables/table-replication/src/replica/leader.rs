@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, LogPosition};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::Change;
 use smallvec::SmallVec;
@@ -118,7 +118,7 @@ impl Leader {
         numbers.iter().rev().nth(self.group.majority() - 1).copied()
     }
 
-    pub fn chosen_stamp(&self) -> Option<Stamp> {
+    pub fn chosen_position(&self) -> Option<LogPosition> {
         self.chosen.map(|chosen| self.ballot.at(chosen))
     }
 
@@ -129,7 +129,7 @@ impl Leader {
     /// Sends the next write, which this node's operating system has.
     pub fn replicate(&mut self, changes: &[Change], receipt: Option<&Receipt>, node: &mut Node) {
         self.last += 1;
-        let (ballot, stamp, chosen) = (self.ballot, self.ballot.at(self.last), self.chosen);
+        let (ballot, position, chosen) = (self.ballot, self.ballot.at(self.last), self.chosen);
         for other in &mut self.others {
             let Stream::Open { id: stream } = other.stream else { continue };
             if node.peers.backlog(other.node) > BACKLOG_MAX {
@@ -138,7 +138,7 @@ impl Leader {
                 let changes = changes.to_vec();
                 let append = match receipt {
                     Some(receipt) => Ask::AppendOnce { receipt: receipt.clone(), chosen, changes },
-                    None => Ask::Append { stamp, chosen, changes },
+                    None => Ask::Append { position, chosen, changes },
                 };
                 node.ask(other.node, self.partition, append, Asked::Stream { ballot, stream });
             }
@@ -222,7 +222,7 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.chosen = leader.chosen.max(leader.reached(leader.durable, |other| other.acked));
         leader.contact_replicas(node);
-        if let Some(chosen) = leader.chosen_stamp() {
+        if let Some(chosen) = leader.chosen_position() {
             self.lineage.note_chosen(chosen);
             let confirmed = leader.reached(leader.round, |other| other.confirmed.1.then_some(other.confirmed.0));
             leader.requests.answer(leader.partition, chosen, confirmed.unwrap_or(0), node);

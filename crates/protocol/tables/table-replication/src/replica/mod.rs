@@ -20,7 +20,7 @@ mod source;
 
 use std::collections::BTreeSet;
 
-use dynamo_item::{Ballot, Leadership, Stamp};
+use dynamo_item::{Ballot, Leadership, LogPosition};
 use dynamo_ring::NodeId;
 use dynamo_store::{
     StoreError,
@@ -58,7 +58,7 @@ pub(crate) struct Replica {
     /// The other node that leads or is about to, and until when that is believed.
     trusted: Option<(NodeId, u64)>,
     /// All writes up to here are chosen and are here. No item is newer than the store's last applied write.
-    readable: Option<Stamp>,
+    readable: Option<LogPosition>,
     /// Changes whenever items may be replaced by a comparison, or deleted with the partition.
     session: u64,
     /// Whether the replica has caught up since its start, and since it last missed writes.
@@ -167,7 +167,7 @@ impl Replica {
     /// Set from when this node serves as the leader.
     pub fn leadership(&self) -> Option<Leadership> {
         let Role::Leader(leader) = &self.role else { return None };
-        Some(Leadership { partition: self.partition, chosen: leader.chosen_stamp()? })
+        Some(Leadership { partition: self.partition, chosen: leader.chosen_position()? })
     }
 
     /// Whether the replica gets all writes as they are made.
@@ -234,19 +234,19 @@ impl Replica {
                 self.set_urgent(ballot, urgent, node);
                 self.answer_status(reply_id, node);
             }
-            Ask::Follow { from: stamp, vouched, urgent } => {
-                self.hear_leader(from, stamp.ballot, None, node);
-                self.on_follow(from, reply_id, stamp, vouched, node);
-                self.set_urgent(stamp.ballot, urgent, node);
+            Ask::Follow { from: position, vouched, urgent } => {
+                self.hear_leader(from, position.ballot, None, node);
+                self.on_follow(from, reply_id, position, vouched, node);
+                self.set_urgent(position.ballot, urgent, node);
             }
-            Ask::Append { stamp, chosen, changes } => {
-                self.hear_leader(from, stamp.ballot, chosen, node);
-                self.on_append(reply_id, stamp, changes, node);
+            Ask::Append { position, chosen, changes } => {
+                self.hear_leader(from, position.ballot, chosen, node);
+                self.on_append(reply_id, position, changes, node);
             }
             Ask::AppendOnce { receipt, chosen, changes } => {
                 node.receipts.keep(&receipt, node.now);
-                self.hear_leader(from, receipt.stamp.ballot, chosen, node);
-                self.on_append(reply_id, receipt.stamp, changes, node);
+                self.hear_leader(from, receipt.position.ballot, chosen, node);
+                self.on_append(reply_id, receipt.position, changes, node);
             }
             Ask::Recall { id } => self.on_recall(reply_id, id, node),
             Ask::Outline { ballot, root } => {
@@ -356,7 +356,7 @@ impl Replica {
 
     /// Whether the disk has items that this node need not keep. The next replicas had them before the epoch switched.
     fn is_surrendered(&self, node: &Node) -> bool {
-        node.verified && !self.group.keeps(node.me()) && self.durable.0.applied != Stamp::default()
+        node.verified && !self.group.keeps(node.me()) && self.durable.0.applied != LogPosition::default()
     }
 
     /// Whether the disk has something to delete.
@@ -377,7 +377,7 @@ impl Replica {
             let first = TableRead::Scrub { from: ScrubFrom::Start, bytes: 1024 };
             return node.read(self.partition, first, Waiter::BeforeTidy);
         }
-        let state = ReplicaState { complete: Stamp::default(), incarnation: None, ..self.durable.0 };
+        let state = ReplicaState { complete: LogPosition::default(), incarnation: None, ..self.durable.0 };
         self.durable = (state, node.fresh());
         self.damaged.clear();
         node.submit(self.partition, TableOp::Forget, Waiter::Tidy);

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use dynamo_item::{Action, Ballot, Error, Request, Response, Stamp, TableId, log::Logged};
+use dynamo_item::{Action, Ballot, Error, LogPosition, Request, Response, TableId, log::Logged};
 use dynamo_ring::NodeId;
 use dynamo_store::{
     StoreError,
@@ -53,7 +53,7 @@ struct Held {
     origin: Origin,
     result: Result<Response, Error>,
     /// The last write that the result may show.
-    shows: Stamp,
+    shows: LogPosition,
     /// 0 if it needs none.
     round: u64,
     wrote: bool,
@@ -74,7 +74,7 @@ impl Requests {
         !self.unapplied.is_empty() || self.held.iter().any(|held| held.wrote)
     }
 
-    pub fn answer(&mut self, partition: u16, chosen: Stamp, confirmed: u64, node: &mut Node) {
+    pub fn answer(&mut self, partition: u16, chosen: LogPosition, confirmed: u64, node: &mut Node) {
         for Held { origin, result, logged, .. } in
             self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
         {
@@ -93,7 +93,7 @@ impl Requests {
 }
 
 /// The last write that a result may show.
-fn shown_by(result: &Result<Response, Error>, state: &ReplicaState) -> Stamp {
+fn shown_by(result: &Result<Response, Error>, state: &ReplicaState) -> LogPosition {
     match result {
         Ok(Response::Item(Some(item))) => item.version,
         _ => state.applied,
@@ -214,7 +214,7 @@ impl Replica {
     }
 
     /// `empty_at` is what the store has said in [`Detail::Empty`]. It counts only if no write is under way.
-    pub fn view(&self, empty_at: Option<Stamp>, node: &Node) -> ReplicaView {
+    pub fn view(&self, empty_at: Option<LogPosition>, node: &Node) -> ReplicaView {
         let (last_begun, leads) = match &self.role {
             Role::Leader(leader) if leader.ending.is_none() && leader.requests.unapplied.is_empty() => {
                 (Some(leader.ballot.at(leader.last)), true)
@@ -228,7 +228,14 @@ impl Replica {
     }
 
     /// Begins a request at once, or refuses it.
-    pub fn serve(&mut self, request: Request, at_least: Stamp, witness: Witness, origin: Origin, node: &mut Node) {
+    pub fn serve(
+        &mut self,
+        request: Request,
+        at_least: LogPosition,
+        witness: Witness,
+        origin: Origin,
+        node: &mut Node,
+    ) {
         let refused = match &mut self.role {
             Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
                 Ok(()) => {

@@ -45,7 +45,7 @@ impl Leader {
         let own = node.receipts.get(id).map(|kept| &kept.receipt);
         let recall = self.recalls.get(&id);
         let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
-        if let Some(receipt) = known.find(|receipt| lineage.includes(receipt.stamp, self.ballot.at(self.last))) {
+        if let Some(receipt) = known.find(|receipt| lineage.includes(receipt.position, self.ballot.at(self.last))) {
             return OtherAttempt::Wrote(receipt.clone());
         }
         if node.now >= self.elected_at + KEEP_US || !(is_retry || self.was_elected_after(invocation, node)) {

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 use dynamo_item::{
-    Action, Ballot, Count, Error, Invocation, Key, Mutation, PartitionRun, Request, Stamp, TableId, codec::Codec,
+    Action, Ballot, Count, Error, Invocation, Key, LogPosition, Mutation, PartitionRun, Request, TableId, codec::Codec,
 };
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Transition};
@@ -15,7 +15,7 @@ use dynamo_table_replication::{
 };
 
 const BALLOT: Ballot = Ballot { epoch: 1, number: 2 };
-const STAMP: Stamp = Stamp { ballot: BALLOT, sequence: 3 };
+const POSITION: LogPosition = LogPosition { ballot: BALLOT, sequence: 3 };
 const CLOCK: Moment = Moment { nonce: 4, us: 5 };
 const CURSOR: HistoryCursor = HistoryCursor { segment: 8, frames: 9 };
 
@@ -48,7 +48,7 @@ fn questions_keep_their_bytes() {
     check(Question::WallPing, "4");
     let request = Request { partition: 6, table: TableId(7), consistent: true, action: Action::Count };
     check(
-        Question::Forward { request, at_least: STAMP, before: Some(CLOCK), promised: Some(BALLOT) },
+        Question::Forward { request, at_least: POSITION, before: Some(CLOCK), promised: Some(BALLOT) },
         "2 6:2 7:8 1 5 stamp 1 4:8 5:8 1 ballot",
     );
     check(Question::Replica { partition: 6, ask: Ask::CaughtUp }, "3 6:2 9");
@@ -57,9 +57,9 @@ fn questions_keep_their_bytes() {
     check(Ask::Prepare { ballot: BALLOT, successor: true }, "2 ballot 1");
     check(Ask::TakeOver(BALLOT), "3 ballot");
     check(Ask::Probe { ballot: BALLOT, chosen: Some(6), urgent: false }, "4 ballot 1 6:8 0");
-    check(Ask::Follow { from: STAMP, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
+    check(Ask::Follow { from: POSITION, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
     let changes = vec![Change { storage_key: "a".into(), record: Some(("b".into(), 6)) }];
-    check(Ask::Append { stamp: STAMP, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
+    check(Ask::Append { position: POSITION, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
     let chunk = Chunk { leaves: vec![6], after: None, last: Some("a".into()), sums: vec![7] };
     check(Ask::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
     check(Ask::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
@@ -73,22 +73,22 @@ fn answers_keep_their_bytes() {
     check(Answer::WallPong { clock: CLOCK, health: Health::Ready, wall_ms: Some(6) }, "7 4:8 5:8 1 1 6:8");
     check(vec![Health::Unwilling, Health::ReadOnly, Health::Absent], "3:4 2 3 4");
     let leader = Some(NodeId(7));
-    check(Answer::Served(Served::Done { result: Err(Error::MayBeWritten), chosen: STAMP }), "2 1 0 2 stamp");
+    check(Answer::Served(Served::Done { result: Err(Error::MayBeWritten), chosen: POSITION }), "2 1 0 2 stamp");
     check(Answer::Served(Served::Retry { leader, why: Error::DiskFull }), "2 2 1 7:16 4");
     check(Answer::Served(Served::Late(CLOCK)), "2 3 4:8 5:8");
     let status =
-        Status { promised: BALLOT, complete: STAMP, blank: Some(6), following: true, catching_up: false, leader };
+        Status { promised: BALLOT, complete: POSITION, blank: Some(6), following: true, catching_up: false, leader };
     check(Answer::Status(status), "3 ballot stamp 1 6:8 1 0 1 7:16");
     let changes = vec![Change { storage_key: "a".into(), record: None }];
     let difference = Difference { changes, unmatched: vec![6], reached: None };
-    check(Answer::Difference { difference, at: STAMP }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
+    check(Answer::Difference { difference, at: POSITION }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
     check(Answer::Refused, "6");
-    let views = vec![ReplicaView { partition: 6, promised: Some(BALLOT), empty_at: Some(STAMP), leads: true }];
+    let views = vec![ReplicaView { partition: 6, promised: Some(BALLOT), empty_at: Some(POSITION), leads: true }];
     check(Answer::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
-    let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: STAMP };
-    check(Answer::Outline { leaves: Some(vec![(6, 7)]), at: STAMP, extent }, "8 1 1:4 6:4 7:8 stamp 6:8 7:8 stamp");
+    let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: POSITION };
+    check(Answer::Outline { leaves: Some(vec![(6, 7)]), at: POSITION, extent }, "8 1 1:4 6:4 7:8 stamp 6:8 7:8 stamp");
     let transitions = vec![Transition { storage_key: "a".into(), leaf: 5, before: 6, after: 7 }];
-    let page = HistoryPage { transitions, since: Some(STAMP), older: Some(CURSOR) };
+    let page = HistoryPage { transitions, since: Some(POSITION), older: Some(CURSOR) };
     check(Answer::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
 }
 
@@ -97,10 +97,16 @@ fn the_messages_about_retries_keep_their_bytes() {
     let key = Key { partition_key: "a".into(), sort_key: Bytes::new() };
     let invocation = Invocation { id: 6, is_retry: true, signed_s: 8, waited_us: 7 };
     check(Action::WriteOnce { key, mutation: Mutation::Add(5), invocation }, "10 1:4 61 0:4 3 5:8 6:16 1 8:4 7:8");
-    let receipt =
-        Receipt { id: 6, stamp: STAMP, is_of_retry: false, signed_s: 8, has_item: true, answer: Some("a".into()) };
+    let receipt = Receipt {
+        id: 6,
+        position: POSITION,
+        is_of_retry: false,
+        signed_s: 8,
+        has_item: true,
+        answer: Some("a".into()),
+    };
     check(Ask::AppendOnce { receipt, chosen: None, changes: Vec::new() }, "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4");
     check(Ask::Recall { id: 6 }, "f 6:16");
-    let lineage = Lineage { parents: vec![(BALLOT, STAMP)], chosen: vec![(BALLOT, 6)] };
+    let lineage = Lineage { parents: vec![(BALLOT, POSITION)], chosen: vec![(BALLOT, 6)] };
     check(Answer::Recalled { receipt: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
 }

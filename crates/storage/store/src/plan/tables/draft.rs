@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use bytes::Bytes;
-use dynamo_item::{Count, Draft, IfDamaged, Item, Key, Stamp, TableId, WallClock};
+use dynamo_item::{Count, Draft, IfDamaged, Item, Key, LogPosition, TableId, WallClock};
 use dynamo_version::SiblingSet;
 
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
 pub(super) struct StoreDraft<'a, 'b> {
     planner: &'a mut Planner<'b>,
     partition: u16,
-    stamp: Stamp,
+    position: LogPosition,
     clock: WallClock,
     opened: BTreeMap<Bytes, Opened>,
 }
@@ -34,8 +34,8 @@ impl Opened {
 }
 
 impl<'a, 'b> StoreDraft<'a, 'b> {
-    pub fn new(planner: &'a mut Planner<'b>, partition: u16, stamp: Stamp, clock: WallClock) -> Self {
-        StoreDraft { planner, partition, stamp, clock, opened: BTreeMap::new() }
+    pub fn new(planner: &'a mut Planner<'b>, partition: u16, position: LogPosition, clock: WallClock) -> Self {
+        StoreDraft { planner, partition, position, clock, opened: BTreeMap::new() }
     }
 
     fn open(&mut self, storage_key: Bytes) -> Result<&mut Opened, Failure> {
@@ -70,8 +70,8 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
 impl Draft for StoreDraft<'_, '_> {
     type Failure = Failure;
 
-    fn stamp(&self) -> Stamp {
-        self.stamp
+    fn position(&self) -> LogPosition {
+        self.position
     }
 
     fn clock(&self) -> WallClock {

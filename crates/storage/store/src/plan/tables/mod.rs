@@ -1,11 +1,11 @@
-//! Plans the operations on tables. An item, its index entries, its leaf, its table's count and the replica's stamp all
-//! change in one batch.
+//! Plans the operations on tables. An item, its index entries, its leaf, its table's count and the replica's log
+//! position all change in one batch.
 
 mod draft;
 mod undo;
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, IndexKey, Response, Stamp, TableId};
+use dynamo_item::{Ballot, IndexKey, LogPosition, Response, TableId};
 use dynamo_version::SiblingSet;
 
 use self::draft::StoreDraft;
@@ -84,7 +84,7 @@ impl Planner<'_> {
                 let result = Ok(dynamo_item::write(&mut draft, table, &action, evaluate)?);
                 if draft.has_changes() {
                     advance(state);
-                    // Before the counts change: a reader of these must learn a stamp that covers them.
+                    // Before the counts change: a reader of these must learn a log position that covers them.
                     live.tables.lock(partition).state = *state;
                 }
                 return Ok(Detail::Served { result, changes: draft.commit() });
@@ -102,9 +102,14 @@ impl Planner<'_> {
                 require(from >= state.applied)?;
                 state.applied = from;
             }
-            TableOp::Append { stamp, changes, set_aside, undo } => {
-                require(state.promised == stamp.ballot && stamp == state.applied.next())?;
-                self.take_changes(partition, &changes, set_aside.then_some(stamp.ballot), undo.then_some(&mut *state))?;
+            TableOp::Append { position, changes, set_aside, undo } => {
+                require(state.promised == position.ballot && position == state.applied.next())?;
+                self.take_changes(
+                    partition,
+                    &changes,
+                    set_aside.then_some(position.ballot),
+                    undo.then_some(&mut *state),
+                )?;
                 advance(state);
             }
             TableOp::Copy { ballot, changes, set_aside, undo, .. } => {
@@ -118,9 +123,14 @@ impl Planner<'_> {
             TableOp::Forget => {
                 let (_, left) = self.delete_some(partition, &layout::partition_prefix(partition))?;
                 // Until the last item is gone, `applied` shows after a restart that there is something to delete.
-                let applied = if left { state.applied } else { Stamp::default() };
-                *state =
-                    ReplicaState { complete: Stamp::default(), applied, incarnation: None, leading: false, ..*state };
+                let applied = if left { state.applied } else { LogPosition::default() };
+                *state = ReplicaState {
+                    complete: LogPosition::default(),
+                    applied,
+                    incarnation: None,
+                    leading: false,
+                    ..*state
+                };
                 return Ok(Detail::Forgot { left });
             }
         }
@@ -237,7 +247,7 @@ impl Planner<'_> {
             self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), digest(old), digest(new));
         // A disk that is being filled or emptied passes through no state of another replica.
         let complete = self.live.tables.state(partition).complete;
-        if before != after && complete != Stamp::default() {
+        if before != after && complete != LogPosition::default() {
             self.live.history.lock().push(
                 partition,
                 complete,

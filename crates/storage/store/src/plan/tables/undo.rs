@@ -4,7 +4,7 @@
 //! the last one before a crash.
 
 use bytes::Bytes;
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, LogPosition};
 
 use super::DELETIONS_MAX;
 use crate::{
@@ -22,7 +22,7 @@ impl Planner<'_> {
     pub(super) fn save_undo(
         &mut self,
         partition: u16,
-        complete: Stamp,
+        complete: LogPosition,
         changes: &[Change],
         stored: &[Option<Bytes>],
     ) -> Result<(), StoreError> {
@@ -40,7 +40,7 @@ impl Planner<'_> {
     pub(super) fn revert_some(
         &mut self,
         partition: u16,
-        complete: Stamp,
+        complete: LogPosition,
         aside_below: Option<Ballot>,
     ) -> Result<Detail, Failure> {
         let prefix = undo::back_to(partition, complete);

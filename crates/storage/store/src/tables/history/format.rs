@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! block     length (u32) | checksum (u64) | content
-//! tail      a block for each batch, with: partition | stamp | transition, ...
+//! tail      a block for each batch, with: partition | log position | transition, ...
 //! segment   a block with the places of all frames, and a block for each frame, with: transition, ...
 //! ```
 //!
@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_item::{Stamp, codec::Codec, struct_codec};
+use dynamo_item::{LogPosition, codec::Codec, struct_codec};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::HistoryFiles;
@@ -25,14 +25,14 @@ pub(super) const BLOCK_BYTES_MAX: usize = 64 << 20;
 #[derive(Clone)]
 pub(super) struct Frame {
     /// The replica's `complete` at the change before the first of them.
-    pub since: Stamp,
+    pub since: LogPosition,
     pub transitions: Vec<u8>,
 }
 
 /// Where a frame is in its segment.
 pub(super) struct FrameLocation {
     pub partition: u16,
-    pub since: Stamp,
+    pub since: LogPosition,
     pub offset: u64,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Each change is a [`Transition`], which says that two states of a leaf differ in one item only. That stays true
 //! whatever became of the change. So nothing relies on the history being complete or current, and its files are never
-//! synced. Only the checksums matter. The stamps merely tell a reader how far back it has come.
+//! synced. Only the checksums matter. The log positions merely tell a reader how far back it has come.
 //!
 //! The newest transitions are in memory, and also in the *tail* file, so that they outlive a killed process. Every few
 //! megabytes they become a *segment*: a file that is sorted by partition.
@@ -13,7 +13,7 @@ mod format;
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use dynamo_item::{Stamp, codec::Codec, struct_codec};
+use dynamo_item::{LogPosition, codec::Codec, struct_codec};
 use parking_lot::Mutex;
 
 pub(crate) use self::files::HistoryFolder;
@@ -67,7 +67,7 @@ pub struct HistoryPage {
     /// Those of the wanted leaves, newest first.
     pub transitions: Vec<Transition>,
     /// The replica was complete up to here before them. `None` if the page's segments don't say.
-    pub since: Option<Stamp>,
+    pub since: Option<LogPosition>,
     /// Where the next page begins. `None` at the history's beginning.
     pub older: Option<HistoryCursor>,
 }
@@ -93,7 +93,7 @@ pub(crate) struct History {
     frames: BTreeMap<u16, Vec<Frame>>,
     frames_bytes: usize,
     /// Each partition's `complete` at its last change.
-    stamps: BTreeMap<u16, Stamp>,
+    positions: BTreeMap<u16, LogPosition>,
     /// What the tail file does not have yet.
     unwritten: Vec<u8>,
     /// Whether the last write to a file has failed.
@@ -114,7 +114,7 @@ impl History {
             segments,
             frames: BTreeMap::new(),
             frames_bytes: 0,
-            stamps: states.into_iter().map(|(partition, state)| (partition, state.complete)).collect(),
+            positions: states.into_iter().map(|(partition, state)| (partition, state.complete)).collect(),
             unwritten: Vec::new(),
             is_failing: false,
         };
@@ -138,15 +138,15 @@ impl History {
         (self.limit_bytes / 4).min(SEGMENT_BYTES_MAX) as usize
     }
 
-    /// Notes a change of a replica that is complete up to this stamp.
-    pub fn push(&mut self, partition: u16, complete: Stamp, transition: &Transition) {
-        let since = self.stamps.insert(partition, complete).unwrap_or_default();
+    /// Notes a change of a replica that is complete up to this log position.
+    pub fn push(&mut self, partition: u16, complete: LogPosition, transition: &Transition) {
+        let since = self.positions.insert(partition, complete).unwrap_or_default();
         (partition, since).put(&mut self.unwritten);
         transition.put(&mut self.unwritten);
         self.add_to_frame(partition, since, transition);
     }
 
-    fn add_to_frame(&mut self, partition: u16, since: Stamp, transition: &Transition) {
+    fn add_to_frame(&mut self, partition: u16, since: LogPosition, transition: &Transition) {
         let frame_bytes = self.segment_bytes() / PART / PART;
         let frames = self.frames.entry(partition).or_default();
         if frames.last().is_none_or(|frame| frame.transitions.len() > frame_bytes) {
@@ -159,7 +159,7 @@ impl History {
     }
 
     fn add_empty_frames(&mut self) {
-        for (partition, since) in &self.stamps {
+        for (partition, since) in &self.positions {
             self.frames.entry(*partition).or_insert_with(|| vec![Frame { since: *since, transitions: Vec::new() }]);
         }
     }
@@ -215,8 +215,8 @@ impl History {
     }
 }
 
-/// The history has the partition's changes behind this stamp, unless it is damaged.
-pub(super) fn beginning(history: &Mutex<History>, partition: u16) -> Stamp {
+/// The history has the partition's changes behind this log position, unless it is damaged.
+pub(super) fn beginning(history: &Mutex<History>, partition: u16) -> LogPosition {
     let history = history.lock();
     let Some(&oldest) = history.segments.keys().next() else {
         return history.frames.get(&partition).map(|frames| frames[0].since).unwrap_or_default();
@@ -269,11 +269,11 @@ pub(super) fn page(history: &Mutex<History>, partition: u16, leaves: &[u32], cur
 struct FoundFrames {
     cursor: HistoryCursor,
     room: usize,
-    frames: Vec<(Stamp, Bytes)>,
+    frames: Vec<(LogPosition, Bytes)>,
 }
 
 impl FoundFrames {
-    fn offer(&mut self, segment: u64, number: usize, since: Stamp, read: impl FnOnce() -> Bytes) {
+    fn offer(&mut self, segment: u64, number: usize, since: LogPosition, read: impl FnOnce() -> Bytes) {
         let place = HistoryCursor { segment, frames: number as u32 };
         if self.room > 0 && place < self.cursor {
             let transitions = read();

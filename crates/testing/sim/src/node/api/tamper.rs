@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use dynamo_dynamodb_server::evaluate;
 use dynamo_item::{
-    Action, Condition, Decision, Error, Item, Key, Mutation, Read, Reader, Request, Response, Stamp, TableId,
+    Action, Condition, Decision, Error, Item, Key, LogPosition, Mutation, Read, Reader, Request, Response, TableId,
     codec::Codec,
     log::{self, Change, Entry, LogAction},
     region::Origin,
@@ -180,7 +180,7 @@ impl Tamper {
             item.value = value;
         }
         match (variant, self.watched.remove(&number), result) {
-            (BadTable::OneReading, true, Ok(Response::Item(Some(item)))) => item.version = Stamp::default(),
+            (BadTable::OneReading, true, Ok(Response::Item(Some(item)))) => item.version = LogPosition::default(),
             (BadTable::ForgottenWhileLocked, true, result) => *result = Ok(Response::Counts(Vec::new())),
             (BadTable::IndexLogsNoOldValue, true, Ok(Response::Page { items, .. })) => {
                 items.iter_mut().for_each(|(_, record)| drop_old_value(record));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_bucket_requests::Lost;
-use dynamo_item::{Error, Item, Response, Stamp};
+use dynamo_item::{Error, Item, LogPosition, Response};
 use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_store::{
     Outcome, Read,
@@ -97,7 +97,7 @@ impl Tamper {
         match (self.variant, self.asked.remove(&call), answer) {
             (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
             (Some(BadTable::AnyReceiptCounts), _, Answer::Recalled { receipt: Some(receipt), lineage }) => {
-                lineage.chosen.push((receipt.stamp.ballot, receipt.stamp.sequence))
+                lineage.chosen.push((receipt.position.ballot, receipt.position.sequence))
             }
             (Some(BadTable::TreesMissItems), _, Answer::Outline { leaves, .. }) => *leaves = None,
             (Some(BadTable::HistoryUnchecked), _, Answer::History(page)) => {
@@ -108,7 +108,7 @@ impl Tamper {
                     .for_each(|its| its.storage_key = [&its.storage_key[..], b"?"].concat().into());
             }
             (Some(BadTable::CopiesFromTheFuture), _, Answer::Outline { at, .. } | Answer::Difference { at, .. }) => {
-                *at = Stamp::default();
+                *at = LogPosition::default();
             }
             _ => {}
         }
@@ -120,9 +120,9 @@ impl Tamper {
             && let TableRead::Serve(request) = &**read
             && self.variant == Some(if request.consistent { BadTable::UnchosenRead } else { BadTable::DirtyRead })
         {
-            outcome.state.applied = Stamp::default();
+            outcome.state.applied = LogPosition::default();
             if let Detail::Served { result: Ok(Response::Item(Some(item))), .. } = &mut outcome.detail {
-                item.version = Stamp::default();
+                item.version = LogPosition::default();
             }
         }
     }
@@ -149,12 +149,12 @@ fn falsify_question(variant: BadTable, question: &mut Question) {
 
 fn falsify_status(variant: BadTable, ask: &Ask, status: &mut Status) {
     match (variant, ask) {
-        (BadTable::PromiseBroken, Ask::Append { stamp, .. }) if status.promised > stamp.ballot => {
-            status.complete = *stamp
+        (BadTable::PromiseBroken, Ask::Append { position, .. }) if status.promised > position.ballot => {
+            status.complete = *position
         }
-        (BadTable::AnyReplicaLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = Stamp::default(),
+        (BadTable::AnyReplicaLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = LogPosition::default(),
         (BadTable::ServesTooEarly, Ask::Probe { ballot, .. }) => status.complete = status.complete.max(ballot.at(0)),
-        (BadTable::LeaderAlone, Ask::Append { stamp, .. }) => status.complete = stamp.ballot.at(u64::MAX),
+        (BadTable::LeaderAlone, Ask::Append { position, .. }) => status.complete = position.ballot.at(u64::MAX),
         (BadTable::UnconfirmedRead, Ask::Probe { ballot, .. }) => status.promised = status.promised.min(*ballot),
         (BadTable::EmptyDiskVotes, Ask::Poll { .. } | Ask::Prepare { .. }) => status.blank = None,
         (BadTable::CandidatesDuel, Ask::Poll { .. }) => (status.leader, status.complete) = Default::default(),

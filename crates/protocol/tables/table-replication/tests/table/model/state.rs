@@ -10,7 +10,7 @@ pub const SEAL: u8 = 4;
 pub const BALLOTS: usize = 6;
 
 /// A ballot, and the number of a write under it.
-pub type Stamp = (u8, u8);
+pub type LogPosition = (u8, u8);
 
 /// How much may happen.
 #[derive(Debug, Clone, Copy)]
@@ -67,8 +67,8 @@ pub struct State {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Disk {
     pub promised: u8,
-    pub complete: Stamp,
-    pub applied: Stamp,
+    pub complete: LogPosition,
+    pub applied: LogPosition,
     pub voter: bool,
     pub values: u8,
     /// The values at `complete`, while a voter has left that state behind.

@@ -1,6 +1,6 @@
 //! What can happen next in the model. A step returns `None` if the rules do not allow it.
 
-use super::state::{Bounds, Disk, Flaw, Owner, Read, SEAL, Stamp, State, Term, Votes};
+use super::state::{Bounds, Disk, Flaw, LogPosition, Owner, Read, SEAL, State, Term, Votes};
 
 /// Something that a node does under a ballot.
 #[derive(Debug, Clone, Copy)]
@@ -374,8 +374,8 @@ impl Place<'_> {
 
     // Rule 13.
 
-    /// The writes that the lineage shows in a stamp.
-    fn lineage(&self, (ballot, write): Stamp) -> u8 {
+    /// The writes that the lineage shows in a log position.
+    fn lineage(&self, (ballot, write): LogPosition) -> u8 {
         let term = &self.state.terms[usize::from(ballot)];
         term.inherited | term.values[usize::from(write)] & !term.values[0]
     }

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_item::{Ballot, Stamp};
+use dynamo_item::{Ballot, LogPosition};
 use dynamo_store::tables::{HistoryCursor, HistoryPage, Transition};
 use dynamo_table_replication::trace::{LeafSums, Trace, TraceStep};
 use dynamo_test_long::long;
 
-const COMPLETE: Stamp = Stamp { ballot: Ballot { epoch: 1, number: 1 }, sequence: 1 };
+const COMPLETE: LogPosition = LogPosition { ballot: Ballot { epoch: 1, number: 1 }, sequence: 1 };
 
 /// The value of each item.
 type Leaf = [u8; 2];

@@ -1,4 +1,4 @@
-//! Ballots and stamps: the order of all writes of one partition.
+//! Ballots and log positions: the order of all writes of one partition.
 
 use crate::struct_codec;
 
@@ -11,9 +11,9 @@ pub struct Ballot {
     pub number: u64,
 }
 
-/// A place in a partition's history. The stamp of an item's last write is its version.
+/// A place in a partition's history. The log position of an item's last write is its version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Stamp {
+pub struct LogPosition {
     /// The leader's ballot.
     pub ballot: Ballot,
     /// How many writes the leader had made by then.
@@ -26,11 +26,11 @@ pub struct Leadership {
     /// The partition.
     pub partition: u16,
     /// Its last chosen write, under the leader's ballot. While this stays the same, so do all chosen items.
-    pub chosen: Stamp,
+    pub chosen: LogPosition,
 }
 
 struct_codec!(Ballot { epoch, number });
-struct_codec!(Stamp { ballot, sequence });
+struct_codec!(LogPosition { ballot, sequence });
 
 impl Ballot {
     /// The ballot above all ballots of this epoch, and below all leaders of later ones.
@@ -39,15 +39,15 @@ impl Ballot {
     }
 
     /// The place after this many writes of the ballot's leader.
-    pub fn at(self, sequence: u64) -> Stamp {
-        Stamp { ballot: self, sequence }
+    pub fn at(self, sequence: u64) -> LogPosition {
+        LogPosition { ballot: self, sequence }
     }
 }
 
-impl Stamp {
-    /// The stamp of the same leader's next write.
+impl LogPosition {
+    /// The log position of the same leader's next write.
     #[must_use]
-    pub fn next(self) -> Stamp {
+    pub fn next(self) -> LogPosition {
         self.ballot.at(self.sequence + 1)
     }
 }

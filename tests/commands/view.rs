@@ -28,7 +28,7 @@ fn the_ring_its_nodes_and_those_who_left_are_in_one_confirmed_answer() {
     nodes.until("it is heard of", || view(&nodes, "node-1", false).nodes.len() == 5);
     nodes.ok(&["node", "leave", "node-4", "--yes"]);
     nodes.until_may_be_switched_off("node-4");
-    let left = nodes.life("node-4");
+    let left = nodes.incarnation("node-4");
     for by in ["node-1", "node-2", "node-4", "node-5"] {
         nodes.until("the bucket is known", || view(&nodes, by, false).quorum == 3);
         nodes.until("a majority confirms it", || view(&nodes, by, true).confirmed);
@@ -46,7 +46,7 @@ fn the_ring_its_nodes_and_those_who_left_are_in_one_confirmed_answer() {
         assert_eq!(gone, [("node-4", left)]);
         assert_eq!(seen.gone[0].id, NodeId::initial("ours", "node-4").to_string());
         let one = node(&seen, "node-1");
-        assert_eq!((one.incarnation, one.refilling, one.disk.as_str()), (nodes.life("node-1"), 0, "ok"));
+        assert_eq!((one.incarnation, one.refilling, one.disk.as_str()), (nodes.incarnation("node-1"), 0, "ok"));
         assert!(!node(&seen, "node-5").member && node(&seen, "node-5").state == "up");
         assert!(!node(&seen, "node-4").leaver);
     }

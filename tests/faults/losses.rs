@@ -128,7 +128,7 @@ fn two_lost_disks_of_three_are_reported_until_a_person_accepts_that_and_one_is_n
 #[test]
 fn nodes_that_know_when_their_cluster_was_founded_report_the_loss_of_all_disks() {
     let nodes = start();
-    let founded = format!("cluster.founded_ms={}", ALL.map(|name| nodes.life(name)).iter().max().unwrap());
+    let founded = format!("cluster.founded_ms={}", ALL.map(|name| nodes.incarnation(name)).iter().max().unwrap());
     replace_disks(&nodes, &ALL, &["--set", &founded]);
     until_all_serve(&nodes);
     assert_eq!(until_reported(&nodes, &ALL)["partitions"].as_array().unwrap().len(), 64);
@@ -146,7 +146,7 @@ fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joi
     nodes.until("node-4 joins", || nodes.run(&["node", "join", "node-4", "--yes"]).status.success());
     nodes.until("node-4 votes", || http::gauge(&nodes.http_address("node-4"), "dynamo_ring_votes") == 1);
     write(&nodes, 1..61);
-    let life = nodes.life("node-4");
+    let incarnation = nodes.incarnation("node-4");
     let places = Vec::from_iter((0..12).map(|key| nodes.json(&["ring", "--key", &format!("k{key}")]).unwrap()));
     nodes.kill("node-4");
     replace_disks(&nodes, &["node-1", "node-2"], &[]);
@@ -162,8 +162,8 @@ fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joi
         let was_replica = place["preference_list"].as_array().unwrap().iter().any(|replica| replica["id"] == "node-4");
         assert_eq!(lost.as_array().unwrap().contains(&place["partition"]), was_replica, "{place} {lost}");
     }
-    nodes.until("node-4 starts empty", || nodes.life("node-4") > life && nodes.is_ready("node-4"));
-    let kept = nodes.data_dir("node-4").join(format!("store.forgotten-{life}"));
+    nodes.until("node-4 starts empty", || nodes.incarnation("node-4") > incarnation && nodes.is_ready("node-4"));
+    let kept = nodes.data_dir("node-4").join(format!("store.forgotten-{incarnation}"));
     assert!(kept.is_dir() && nodes.log("node-4").contains(kept.to_str().unwrap()));
     nodes.ok(&["accept-loss", "--yes"]);
     nodes.change_to(&four);

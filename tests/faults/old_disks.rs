@@ -16,7 +16,7 @@ fn copy(from: &Path, to: &Path) {
     copy_folder(from, to);
 }
 
-fn life(cluster: &Cluster, node: &str) -> String {
+fn incarnation(cluster: &Cluster, node: &str) -> String {
     let text = fs::read_to_string(node_dir(cluster, node).join("data/identity.yaml")).unwrap();
     text.lines().find(|line| line.starts_with("incarnation:")).unwrap().to_owned()
 }
@@ -56,10 +56,10 @@ fn a_disk_that_is_put_back_to_an_old_copy_says_so_and_goes_on_as_a_new_one() {
     cluster.kill("node-2");
     let (data, kept) = (node_dir(&cluster, "node-2").join("data"), cluster.dir().join("copy"));
     copy(&data, &kept);
-    let before = life(&cluster, "node-2");
+    let before = incarnation(&cluster, "node-2");
     cluster.restart("node-2");
     cluster.until("it is whole again", || is_whole(&cluster, "node-2"));
-    assert_eq!(life(&cluster, "node-2"), before, "an ordinary restart is the same life");
+    assert_eq!(incarnation(&cluster, "node-2"), before, "an ordinary restart is the same life");
     // Only node-1 and node-2 acknowledge these.
     cluster.kill("node-3");
     put_all(&cluster, 20..50, "new");
@@ -68,7 +68,7 @@ fn a_disk_that_is_put_back_to_an_old_copy_says_so_and_goes_on_as_a_new_one() {
     copy(&kept, &data);
     cluster.restart("node-2");
     cluster.restart("node-3");
-    cluster.until("it takes a new life", || life(&cluster, "node-2") != before);
+    cluster.until("it takes a new life", || incarnation(&cluster, "node-2") != before);
     cluster.until("it is filled", || is_whole(&cluster, "node-2"));
     let said = log(&cluster, "node-2");
     assert!(said.contains("this disk is an old copy") && said.contains("goes on as a new disk"), "{said}");
@@ -106,14 +106,14 @@ fn a_disk_that_is_put_back_to_before_what_was_collected_does_not_bring_it_back()
     }
     cluster.until("the tombstones are gone everywhere", || collected() >= 60);
     // The copy has neither the tombstones nor any trace of them.
-    let before = life(&cluster, "node-2");
+    let before = incarnation(&cluster, "node-2");
     cluster.kill("node-2");
     fs::remove_dir_all(&data).unwrap();
     copy(&kept, &data);
     cluster.restart("node-2");
     cluster.until("it says what became of it", || log(&cluster, "node-2").contains("it was emptied, and goes on"));
     cluster.until("it is filled", || is_whole(&cluster, "node-2"));
-    assert_ne!(life(&cluster, "node-2"), before);
+    assert_ne!(incarnation(&cluster, "node-2"), before);
     assert!(!data.join("store.discarded").exists());
     let gone = || {
         for key in 0..20 {
@@ -135,7 +135,7 @@ fn a_copy_that_is_started_beside_the_original_is_refused() {
     cluster.kill("node-2");
     let (ours, theirs) = (node_dir(&cluster, "node-2"), cluster.dir().join("copy"));
     copy(&ours.join("data"), &theirs);
-    let before = life(&cluster, "node-2");
+    let before = incarnation(&cluster, "node-2");
     cluster.restart("node-2");
     let config = ours.join("node.yaml");
     let args = ["node", "--config", config.to_str().unwrap()];
@@ -152,6 +152,6 @@ fn a_copy_that_is_started_beside_the_original_is_refused() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert!(said.contains("node-2 is alive at") && said.contains("of the same name"), "{said}");
-    assert_eq!(life(&cluster, "node-2"), before, "the original goes on as it was");
+    assert_eq!(incarnation(&cluster, "node-2"), before, "the original goes on as it was");
     assert_eq!(cluster.ok(&["get", "k"]).trim_end(), "v");
 }

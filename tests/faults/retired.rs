@@ -10,10 +10,14 @@ fn one_has_left() -> (Nodes, u64) {
     nodes.ok(&["node", "leave", "node-4", "--yes"]);
     nodes.until_may_be_switched_off("node-4");
     let receipt = nodes.json(&["node", "receipt", "node-4"]).unwrap();
-    let life = nodes.life("node-4");
-    assert_eq!((receipt["incarnation"].as_u64(), receipt["left"].as_bool()), (Some(life), Some(true)), "{receipt}");
+    let incarnation = nodes.incarnation("node-4");
+    assert_eq!(
+        (receipt["incarnation"].as_u64(), receipt["left"].as_bool()),
+        (Some(incarnation), Some(true)),
+        "{receipt}"
+    );
     nodes.kill("node-4");
-    (nodes, life)
+    (nodes, incarnation)
 }
 
 fn reads_all(nodes: &Nodes, keys: usize) {
@@ -31,12 +35,12 @@ fn a_disk_that_left_comes_back_as_a_new_node_once_it_is_told_to_be_empty() {
     // The number of an earlier incarnation does not apply to this disk.
     nodes.launch_with("node-4", &["--set", &format!("node.retired={}", left - 1)]);
     assert!(nodes.has_ended("node-4").contains(&told));
-    assert_eq!(nodes.life("node-4"), left);
+    assert_eq!(nodes.incarnation("node-4"), left);
 
     let retired = format!("node.retired={left}");
     nodes.restart_with("node-4", &["--set", &retired]);
-    let life = nodes.life("node-4");
-    assert!(life > left, "{life} is not after {left}");
+    let incarnation = nodes.incarnation("node-4");
+    assert!(incarnation > left, "{incarnation} is not after {left}");
     assert!(nodes.log("node-4").contains("left its cluster in an earlier life"), "{}", nodes.log("node-4"));
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4"]);
     reads_all(&nodes, 40);
@@ -45,16 +49,16 @@ fn a_disk_that_left_comes_back_as_a_new_node_once_it_is_told_to_be_empty() {
     nodes.kill("node-4");
     nodes.restart_with("node-4", &["--set", &retired]);
     nodes.until_settled();
-    assert_eq!(nodes.life("node-4"), life);
+    assert_eq!(nodes.incarnation("node-4"), incarnation);
     assert_eq!(nodes.log("node-4").matches("it was emptied").count(), 1);
     reads_all(&nodes, 40);
 }
 
 #[test]
-fn a_shared_configuration_names_the_lives_of_several_nodes() {
+fn a_shared_configuration_names_the_incarnations_of_several_nodes() {
     let (nodes, left) = one_has_left();
     let shared = format!("cluster.retired=[{{name: node-4, life: {left}}}, {{name: node-9, life: 4}}]");
-    let member = nodes.life("node-1");
+    let member = nodes.incarnation("node-1");
     nodes.kill("node-1");
     nodes.restart_with("node-1", &["--set", &shared]);
     nodes.until("the register's record is enough for a receipt", || {
@@ -62,17 +66,17 @@ fn a_shared_configuration_names_the_lives_of_several_nodes() {
         receipt.status.success() && String::from_utf8_lossy(&receipt.stdout).contains("it does not answer, but")
     });
     nodes.restart_with("node-4", &["--set", &shared]);
-    assert!(nodes.life("node-1") == member && nodes.life("node-4") > left);
+    assert!(nodes.incarnation("node-1") == member && nodes.incarnation("node-4") > left);
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4"]);
     reads_all(&nodes, 20);
 }
 
 #[test]
-fn a_new_disk_is_above_the_life_that_is_retired_whatever_its_clock_says() {
+fn a_new_disk_is_above_the_incarnation_that_is_retired_whatever_its_clock_says() {
     let nodes = Nodes::start(3);
     // An incarnation from a clock in the future.
     let retired = 1 << 50;
     nodes.add_with("node-4", &zone(4), &["--set", &format!("node.retired={retired}")]);
-    assert_eq!(nodes.life("node-4"), retired + 1);
+    assert_eq!(nodes.incarnation("node-4"), retired + 1);
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4"]);
 }

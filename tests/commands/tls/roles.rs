@@ -5,7 +5,7 @@ use dynamo_client::{CallerFiles, Client, Code, Config, Error, Put};
 use dynamo_test_cluster::{
     cluster::PATIENCE,
     nodes::Nodes,
-    pki::{Authority, CLUSTER, Life, Pki},
+    pki::{Authority, CLUSTER, Pki, Validity},
     scans::{bucket, first_page, numbered, record, rest_of},
 };
 use dynamo_tls::{Name, Role};
@@ -67,7 +67,7 @@ async fn each_role_allows_its_calls_and_no_others() {
     for (name, role, calls) in ROLES {
         assert_eq!(allowed(&nodes, pki.bearer(Some(&token(name)))).await, calls, "a token of role {name}");
         let Some(role) = role else { continue };
-        pki.give(name, authority.sign(&Name::new(CLUSTER, role, "job"), Life::Now));
+        pki.give(name, authority.sign(&Name::new(CLUSTER, role, "job"), Validity::Now));
         assert_eq!(allowed(&nodes, pki.caller(name)).await, calls, "a certificate of role {name}");
     }
     let both = CallerFiles { token: pki.bearer(Some(&token("list"))).token, ..pki.caller("client") };

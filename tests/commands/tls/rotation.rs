@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_test_cluster::{
     load::Load,
     nodes::Nodes,
-    pki::{self, Authority, Life, Pki, fingerprint},
+    pki::{self, Authority, Pki, Validity, fingerprint},
 };
 use serde_json::json;
 
@@ -79,7 +79,7 @@ fn certificates_and_their_authority_are_replaced_under_load_and_nothing_fails() 
     nodes.restart("node-2");
     load.go_on(100);
     load.end(&nodes);
-    pki.give("past", old.sign(&pki::admin(), Life::Now));
+    pki.give("past", old.sign(&pki::admin(), Validity::Now));
     fails(&nodes.run_as(Some(&pki.caller("past")), &["status"]));
     nodes.ok(&["status"]);
 }

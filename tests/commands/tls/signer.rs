@@ -108,7 +108,7 @@ fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_aut
     *signer.authority.lock().unwrap() = new.clone();
     pki.trust(&[&new, &old]);
     until_said(&nodes, "the new one has signed", |said| said.signed_by == fingerprint(&new));
-    pki.give("boss", new.sign(&pki::admin(), pki::Life::Now));
+    pki.give("boss", new.sign(&pki::admin(), pki::Validity::Now));
     pki.trust(&[&new]);
     until_said(&nodes, "the new one alone is trusted", |said| said.trusted.len() == 1);
 

@@ -8,7 +8,7 @@ use dynamo_ring::NodeId;
 use dynamo_test_cluster::{
     http,
     nodes::Nodes,
-    pki::{self, Authority, CLUSTER, Life, Pki, node},
+    pki::{self, Authority, CLUSTER, Pki, Validity, node},
 };
 use dynamo_tls::{Connector, Dial, Files, Material, Name, Role, client};
 use dynamo_wire::v1::{GossipEnvelope, gossip_client::GossipClient};
@@ -37,11 +37,11 @@ fn only_health_answers_those_who_show_nothing() {
     refused(&nodes.run_as(None, &["get", "k", "--endpoint", "https://127.0.0.1:1"]), 2, "--tls-ca");
 
     let other = Authority::new("theirs");
-    pki.give("theirs", other.sign(&pki::client(), Life::Now));
+    pki.give("theirs", other.sign(&pki::client(), Validity::Now));
     fails(&nodes.run_as(Some(&pki.caller("theirs")), &["get", "k"]));
-    pki.give("late", authority.sign(&pki::client(), Life::Past));
+    pki.give("late", authority.sign(&pki::client(), Validity::Past));
     fails(&nodes.run_as(Some(&pki.caller("late")), &["get", "k"]));
-    pki.give("elsewhere", authority.sign(&Name::new("elsewhere", Role::Admin, "boss"), Life::Now));
+    pki.give("elsewhere", authority.sign(&Name::new("elsewhere", Role::Admin, "boss"), Validity::Now));
     refused(&nodes.run_as(Some(&pki.caller("elsewhere")), &["get", "k"]), 2, "not known here");
 
     // A client that trusts another authority does not connect to these nodes.
@@ -53,7 +53,7 @@ fn only_health_answers_those_who_show_nothing() {
     let renamed = CallerFiles { server_name: Some("localhost".into()), ..pki.caller("boss") };
     assert!(nodes.run_as(Some(&renamed), &["get", "k"]).status.success());
 
-    pki.give("shop", authority.sign(&pki::client(), Life::Now));
+    pki.give("shop", authority.sign(&pki::client(), Validity::Now));
     assert_eq!(nodes.run_as(Some(&pki.caller("shop")), &["get", "k"]).stdout, b"v\n");
     refused(&nodes.run_as(Some(&pki.caller("shop")), &["bucket", "create", "b"]), 2, "not enough");
     nodes.ok(&["bucket", "create", "b"]);
@@ -89,7 +89,7 @@ async fn tell(nodes: &Nodes, pki: &Pki, certificate: &str, says: &str) -> Result
 fn a_node_speaks_for_itself_and_nobody_else_for_it() {
     let authority = Authority::new("ours");
     let pki = Pki::new(3, &authority);
-    pki.give("shop", authority.sign(&pki::client(), Life::Now));
+    pki.give("shop", authority.sign(&pki::client(), Validity::Now));
     let nodes = Nodes::start_for(3, &pki.settings(&json!({})), Some(pki.caller("boss")));
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         tell(&nodes, &pki, "node-2", "node-2").await.unwrap();
@@ -105,10 +105,10 @@ fn a_node_speaks_for_itself_and_nobody_else_for_it() {
 
     // A node does not start with another node's certificate, and says which one it needs.
     nodes.kill("node-3");
-    pki.give("node-3", authority.sign(&node("node-2"), Life::Now));
+    pki.give("node-3", authority.sign(&node("node-2"), Validity::Now));
     let log = nodes.refuses_to_start("node-3");
     assert!(log.contains("it needs the URI dynamo:/ours/node/node-3"), "{log}");
-    pki.give("node-3", authority.sign(&node("*"), Life::Now));
+    pki.give("node-3", authority.sign(&node("*"), Validity::Now));
     nodes.restart("node-3");
     nodes.until_settled();
 }
@@ -119,7 +119,7 @@ fn a_node_whose_certificate_has_expired_is_out_until_it_has_another_and_needs_no
     let pki = Pki::new(3, &authority);
     let nodes = Nodes::start_for(3, &pki.settings(&json!({})), Some(pki.caller("boss")));
     nodes.kill("node-3");
-    pki.give("node-3", authority.sign(&node("node-3"), Life::Past));
+    pki.give("node-3", authority.sign(&node("node-3"), Validity::Past));
     nodes.restart("node-3");
     let state = |name: &str| {
         let status = nodes.json(&["status", "--endpoint", &nodes.endpoint("node-1")])?;
@@ -132,7 +132,7 @@ fn a_node_whose_certificate_has_expired_is_out_until_it_has_another_and_needs_no
     // A node reports files that it can't use, and keeps the old ones.
     pki.write("node-3/key", "rubbish");
     nodes.until("it is told", || nodes.log("node-3").contains("can't be used"));
-    pki.give("node-3", authority.sign(&node("node-3"), Life::Now));
+    pki.give("node-3", authority.sign(&node("node-3"), Validity::Now));
     nodes.until("node-3 is back", || state("node-3").as_deref() == Some("up"));
     nodes.until_hints_drained();
     nodes.until_settled();
@@ -144,9 +144,9 @@ fn a_good_certificate_is_not_given_up_for_one_that_nobody_takes() {
     let pki = Pki::new(3, &authority);
     let nodes = Nodes::start_for(3, &pki.settings(&json!({})), Some(pki.caller("boss")));
     let before = all_say(&nodes);
-    pki.give("node-2", authority.sign(&node("node-2"), Life::Past));
+    pki.give("node-2", authority.sign(&node("node-2"), Validity::Past));
     nodes.until("it is told", || problem_of(&nodes, "node-2").is_some_and(|problem| problem.contains("has expired")));
-    pki.give("node-3", authority.sign(&node("node-2"), Life::Now));
+    pki.give("node-3", authority.sign(&node("node-2"), Validity::Now));
     let needs = "it needs the URI dynamo:/ours/node/node-3";
     nodes.until("that, too", || problem_of(&nodes, "node-3").is_some_and(|problem| problem.contains(needs)));
     nodes.ok(&["put", "k", "v"]);
@@ -163,12 +163,12 @@ fn a_certificate_that_ends_while_the_node_runs_is_told_and_followed_by_another()
     let pki = Pki::new(3, &authority);
     let nodes = Nodes::start_for(3, &pki.settings(&json!({})), Some(pki.caller("boss")));
     nodes.ok(&["put", "k", "v"]);
-    pki.give("node-3", authority.sign(&node("node-3"), Life::Seconds(20)));
+    pki.give("node-3", authority.sign(&node("node-3"), Validity::Seconds(20)));
     nodes.until("it has ended", || nodes.log("node-3").contains("has expired, and nobody takes it"));
     // The other nodes go on. A client that connects to this node is told why its certificate is refused.
     nodes.ok(&["put", "k", "w", "--endpoint", &nodes.endpoint("node-1")]);
     refused(&nodes.run(&["get", "k", "--endpoint", &nodes.endpoint("node-3")]), 2, "has expired");
-    pki.give("node-3", authority.sign(&node("node-3"), Life::Now));
+    pki.give("node-3", authority.sign(&node("node-3"), Validity::Now));
     nodes.until("it is back", || nodes.run(&["get", "k", "--endpoint", &nodes.endpoint("node-3")]).status.success());
     nodes.until("all is well", || problem_of(&nodes, "node-3").is_some_and(|problem| problem.is_empty()));
     nodes.until_hints_drained();

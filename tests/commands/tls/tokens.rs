@@ -5,7 +5,7 @@ use std::time::Duration;
 use dynamo_client::{Client, Config};
 use dynamo_test_cluster::{
     nodes::Nodes,
-    pki::{Authority, CLUSTER, Life, Pki},
+    pki::{Authority, CLUSTER, Pki, Validity},
 };
 use dynamo_tls::{Name, Role};
 use serde_json::json;
@@ -46,7 +46,7 @@ fn each_token_opens_what_it_is_for() {
     refused(&run(Some("wrong-token-0123456789"), &["get", "k"]), 2, "not known here");
     refused(&run(Some(&CLIENT[..CLIENT.len() - 1]), &["get", "k"]), 2, "not known here");
     refused(&run(Some(METRICS), &["get", "k"]), 2, "not enough");
-    pki.give("prometheus", authority.sign(&Name::new(CLUSTER, Role::Metrics, "prometheus"), Life::Now));
+    pki.give("prometheus", authority.sign(&Name::new(CLUSTER, Role::Metrics, "prometheus"), Validity::Now));
     refused(&nodes.run_as(Some(&pki.caller("prometheus")), &["get", "k"]), 2, "not enough");
     refused(&run(Some(CLIENT), &["bucket", "create", "b"]), 2, "not enough");
     refused(

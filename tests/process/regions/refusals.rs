@@ -5,7 +5,7 @@ use std::fs;
 use dynamo_test_cluster::{
     backups::until,
     nodes::Nodes,
-    pki::{Authority, CLUSTER, Life, Pki},
+    pki::{Authority, CLUSTER, Pki, Validity},
     user::{Running, User},
 };
 use dynamo_tls::{Name, Role};
@@ -46,8 +46,8 @@ impl Region {
     }
 
     /// Fills a folder with credentials for this cluster.
-    fn grants(&self, folder: &str, role: Role, life: Life) {
-        let (certificate, key) = self.authority.sign(&Name::new(CLUSTER, role, "other"), life);
+    fn grants(&self, folder: &str, role: Role, validity: Validity) {
+        let (certificate, key) = self.authority.sign(&Name::new(CLUSTER, role, "other"), validity);
         for (file, text) in [("ca.crt", &self.authority.pem), ("tls.key", &key), ("tls.crt", &certificate)] {
             self.admin.write("new", text);
             fs::create_dir_all(self.admin.path(folder)).unwrap();
@@ -67,8 +67,8 @@ impl Region {
 fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
     let user = User::new();
     let [eu, us] = [(); 2].map(|()| Region::start(&user));
-    eu.grants("to-eu", Role::Link, Life::Now);
-    us.grants("to-us", Role::Link, Life::Now);
+    eu.grants("to-eu", Role::Link, Validity::Now);
+    us.grants("to-us", Role::Link, Validity::Now);
     eu.admin.ok("table create Orders --partition-key id:S");
     eu.admin.refused("region add us --table Orders", "need a replicator");
     eu.admin.refused("replicate --region eu --link eu=127.0.0.1:1", "own name");
@@ -95,17 +95,17 @@ fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
     for line in ["export --table Orders all.json", "get key", "region status"] {
         as_link.refused(line, "your credentials are not enough");
     }
-    for (number, (role, life, words)) in
-        [(Role::Link, Life::Past, "expired"), (Role::Restore, Life::Now, "role `link`")].into_iter().enumerate()
+    for (number, (role, validity, words)) in
+        [(Role::Link, Validity::Past, "expired"), (Role::Restore, Validity::Now, "role `link`")].into_iter().enumerate()
     {
-        us.grants("to-us", role, life);
+        us.grants("to-us", role, validity);
         drop(replicator);
         replicator = eu.replicates("eu", "us", &us, "to-us");
         replicator.until_it_says(words);
         put(&eu.admin, "waits", number);
     }
     assert_eq!(items(&us.admin), ["first=1"]);
-    us.grants("to-us", Role::Link, Life::Now);
+    us.grants("to-us", Role::Link, Validity::Now);
     until("the write arrives", || items(&us.admin) == ["first=1", "waits=1"]);
 }
 
@@ -113,8 +113,8 @@ fn a_wrong_link_or_credential_is_named_and_a_killed_replicator_loses_nothing() {
 fn a_link_outlives_the_other_regions_new_authority_without_new_files() {
     let user = User::new();
     let [eu, us] = [(); 2].map(|()| Region::start(&user));
-    eu.grants("to-eu", Role::Link, Life::Now);
-    us.grants("to-us", Role::Link, Life::Now);
+    eu.grants("to-eu", Role::Link, Validity::Now);
+    us.grants("to-us", Role::Link, Validity::Now);
     let replicator = eu.replicates("eu", "us", &us, "to-us");
     let _back = us.replicates("us", "eu", &eu, "to-eu");
     until_link(&eu.admin, None);
@@ -136,7 +136,7 @@ fn a_link_outlives_the_other_regions_new_authority_without_new_files() {
     params.subject_alt_names.push(rcgen::SanType::URI(name.to_string().try_into().unwrap()));
     let renewed = next.sign_request(&params.serialize_request(&key).unwrap().pem().unwrap());
     // The file also has the certificate of a third region, and by mistake its key.
-    let (third, third_key) = next.sign(&name, Life::Now);
+    let (third, third_key) = next.sign(&name, Validity::Now);
     let file = [next.pem.as_str(), &renewed, &third, &third_key].concat().replace('\n', "\r\n");
     assert!(!dynamo_tls::only_certificates(&file).contains("KEY"));
     user.write("us.pem", file);

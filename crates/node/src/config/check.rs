@@ -18,7 +18,7 @@ const WEIGHT_MAX: u64 = 1_000_000;
 
 /// The greatest incarnation, which is a time in milliseconds. It leaves room for a next one. Temporary incarnations
 /// begin at twice this value.
-const LIFE_MAX: u64 = 1 << 62;
+const LIFETIME_MAX: u64 = 1 << 62;
 
 /// Something wrong with one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,9 +89,9 @@ impl Config {
         vec![
             ("cluster.replication", cluster.replication.into(), 1..=16),
             ("cluster.partitions", cluster.partitions.into(), 1..=PartitionCount::MAX.into()),
-            ("cluster.founded_ms", cluster.founded_ms, 0..=LIFE_MAX),
+            ("cluster.founded_ms", cluster.founded_ms, 0..=LIFETIME_MAX),
             ("node.weight", node.weight.into(), 1..=WEIGHT_MAX),
-            ("node.retired", node.retired, 0..=LIFE_MAX),
+            ("node.retired", node.retired, 0..=LIFETIME_MAX),
             ("storage.interval_ms", storage.interval_ms, 1..=MS),
             ("storage.cache_mib", storage.cache_mib, 0..=MIB),
             ("storage.records_mib", storage.records_mib, 0..=MIB),
@@ -190,8 +190,12 @@ impl Config {
             found.demand_address("cluster.seeds", seed, "node-1.example:8400");
         }
         for retired in &cluster.retired {
-            let text = format!("{:?}: a name, and a life from 1 to {LIFE_MAX}", retired.name);
-            found.demand(!retired.name.is_empty() && (1..=LIFE_MAX).contains(&retired.life), "cluster.retired", text);
+            let text = format!("{:?}: a name, and a life from 1 to {LIFETIME_MAX}", retired.name);
+            found.demand(
+                !retired.name.is_empty() && (1..=LIFETIME_MAX).contains(&retired.life),
+                "cluster.retired",
+                text,
+            );
         }
         for member in &cluster.members {
             found.demand_address("cluster.members", &member.address, "node-1.example:8400");

@@ -104,10 +104,10 @@ pub fn is_born(
         store.loss_is_known().context("the loss of durable writes can't be noted")?;
     }
     if gone {
-        let life = directory.identity.incarnation;
+        let incarnation = directory.identity.incarnation;
         tracing::warn!(
             target: "dynamo_node::server",
-            life,
+            life = incarnation,
             "there is no store beside this disk's identity: it goes on as a new disk"
         );
     } else if found.lost_tail {

@@ -66,8 +66,8 @@ pub struct Signer {
 /// When a certificate should be renewed: after two thirds of its validity, and up to a twentieth of it later. `lot` is
 /// a random number for that delay, so that nodes that were started together do not all ask at once.
 fn due_s((from_s, until_s): (i64, i64), lot: u16) -> i64 {
-    let life = until_s.saturating_sub(from_s).max(0);
-    from_s + life / 3 * 2 + life / 20 * i64::from(lot) / i64::from(u16::MAX)
+    let lifetime = until_s.saturating_sub(from_s).max(0);
+    from_s + lifetime / 3 * 2 + lifetime / 20 * i64::from(lot) / i64::from(u16::MAX)
 }
 
 impl Signer {
@@ -292,19 +292,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_is_renewed_after_two_thirds_of_its_life_and_not_by_all_at_once() {
+    fn a_certificate_is_renewed_after_two_thirds_of_its_lifetime_and_not_by_all_at_once() {
         let day = 24 * 3600;
-        let life = (1000, 1000 + 30 * day);
-        assert_eq!(due_s(life, 0), 1000 + 20 * day);
-        let last = due_s(life, u16::MAX);
+        let lifetime = (1000, 1000 + 30 * day);
+        assert_eq!(due_s(lifetime, 0), 1000 + 20 * day);
+        let last = due_s(lifetime, u16::MAX);
         assert_eq!(last, 1000 + 20 * day + 30 * day / 20);
-        assert!((0..u16::MAX).step_by(997).all(|lot| (due_s(life, 0)..=last).contains(&due_s(life, lot))));
+        assert!((0..u16::MAX).step_by(997).all(|lot| (due_s(lifetime, 0)..=last).contains(&due_s(lifetime, lot))));
         // This is long before it expires, so there is time for more attempts.
-        assert!(life.1 - last > 8 * day);
+        assert!(lifetime.1 - last > 8 * day);
     }
 
     #[test]
-    fn a_life_that_makes_no_sense_is_over_and_none_overflows() {
+    fn a_lifetime_that_makes_no_sense_is_over_and_none_overflows() {
         assert_eq!(due_s((500, 400), 7), 500);
         assert_eq!(due_s((500, 500), u16::MAX), 500);
         let four_thousand = 4096 * 366 * 24 * 3600;

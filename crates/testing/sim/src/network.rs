@@ -48,7 +48,7 @@ pub struct Stream {
     /// Rises when the stream is opened and when it breaks. Each message belongs to one such number.
     pub generation: u32,
     /// The run of the server's process to which the stream was opened.
-    pub server_life: u32,
+    pub server_boot: u32,
     /// The server has ended the stream in order, and drops the requests that still arrive.
     pub ending: bool,
     /// Requests that the server has begun, and whose replies the client has not read.

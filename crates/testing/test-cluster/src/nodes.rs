@@ -364,7 +364,7 @@ impl Nodes {
     }
 
     /// The incarnation of a node's disk.
-    pub fn life(&self, name: &str) -> u64 {
+    pub fn incarnation(&self, name: &str) -> u64 {
         let identity = self.with(name, |node| fs::read_to_string(node.dir.join("data/identity.yaml")).unwrap());
         identity.lines().find_map(|line| line.strip_prefix("incarnation: ")).unwrap().parse().unwrap()
     }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_client::CallerFiles;
-pub use dynamo_test_support::authority::{Authority, Life};
+pub use dynamo_test_support::authority::{Authority, Validity};
 use dynamo_tls::{Name, Role};
 use serde_json::{Value, json};
 
@@ -52,9 +52,9 @@ impl Pki {
     pub fn renew(&self, nodes: usize, authority: &Authority) {
         for number in 1..=nodes {
             let name = format!("node-{number}");
-            self.give(&name, authority.sign(&node(&name), Life::Now));
+            self.give(&name, authority.sign(&node(&name), Validity::Now));
         }
-        self.give("boss", authority.sign(&admin(), Life::Now));
+        self.give("boss", authority.sign(&admin(), Validity::Now));
     }
 
     /// Writes a certificate and its key to their files, one after the other.

@@ -21,7 +21,7 @@ pub struct Authority {
 
 /// When a certificate is valid.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Life {
+pub enum Validity {
     /// For centuries.
     Now,
     /// It has expired.
@@ -43,14 +43,14 @@ impl Authority {
     }
 
     /// Signs a certificate for loopback that has this URI as its name. Returns the certificate and its key.
-    pub fn sign(&self, uri: &impl Display, life: Life) -> (String, String) {
+    pub fn sign(&self, uri: &impl Display, validity: Validity) -> (String, String) {
         self.sign_with(|params| {
             params.subject_alt_names.push(SanType::URI(uri.to_string().try_into().unwrap()));
             let now = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap();
-            (params.not_before, params.not_after) = match life {
-                Life::Now => return,
-                Life::Past => (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1)),
-                Life::Seconds(seconds) => (now - Duration::from_secs(3600), now + Duration::from_secs(seconds)),
+            (params.not_before, params.not_after) = match validity {
+                Validity::Now => return,
+                Validity::Past => (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1)),
+                Validity::Seconds(seconds) => (now - Duration::from_secs(3600), now + Duration::from_secs(seconds)),
             };
         })
     }

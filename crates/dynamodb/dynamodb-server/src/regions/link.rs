@@ -156,7 +156,8 @@ async fn listen(
 
 /// Whether the sender wants this region as a new member, although this one has removed the sender by force.
 fn have_removed_each_other(global: &Global, from: &str, shared: &Shared) -> bool {
-    let is_added_again = shared.membership.members.get(&global.region).is_some_and(|its| its.life > global.own().life);
+    let is_added_again =
+        shared.membership.members.get(&global.region).is_some_and(|its| its.incarnation > global.own().incarnation);
     is_added_again && !global.listens_to(from, &shared.membership)
 }
 

@@ -169,7 +169,7 @@ fn empty_replica(
     assert!(!old.is_open(), "a former copy takes no writes");
     let mut global = Global::empty(region, offer.membership.clone(), backend.losses());
     global.membership.join(region, Stage::Joining);
-    // An earlier attempt may have had the same life, and a part of its copies.
+    // An earlier attempt may have had the same incarnation, and a part of its copies.
     global.membership.restarts.insert(backend.random());
     global.is_protected = old.global.as_ref().is_none_or(|old| old.is_protected);
     let mut new = Definition {

@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf};
 
-pub use dynamo_test_support::authority::{Authority, Life};
+pub use dynamo_test_support::authority::{Authority, Validity};
 use dynamo_tls::{Files, Name, Role};
 
 /// A folder for certificates and keys.
@@ -27,7 +27,7 @@ impl Folder {
 
     /// Files with a certificate of this authority, which is also the trusted one.
     pub fn files(&self, authority: &Authority, name: &Name) -> Files {
-        self.files_of(authority.sign(name, Life::Now), authority)
+        self.files_of(authority.sign(name, Validity::Now), authority)
     }
 
     /// Files with this certificate and key, and a trusted authority.

@@ -5,7 +5,7 @@ use std::fs;
 
 use dynamo_tls::{Caller, CallerFiles, LoadError, Material, client, server};
 
-use crate::authority::{Authority, Folder, Life, node};
+use crate::authority::{Authority, Folder, Validity, node};
 
 #[test]
 fn what_fits_together_is_loaded_with_its_name_and_fingerprints_and_serves_both_sides() {
@@ -42,7 +42,7 @@ fn a_bundle_of_two_is_two_fingerprints_in_whatever_order() {
 fn a_key_of_another_pair_is_refused_until_its_certificate_is_there() {
     let (folder, authority) = (Folder::new(), Authority::new("one"));
     let files = folder.files(&authority, &node("a"));
-    let (certificate, key) = authority.sign(&node("a"), Life::Now);
+    let (certificate, key) = authority.sign(&node("a"), Validity::Now);
     folder.put("key", &key);
     assert!(matches!(Material::load(&files), Err(LoadError::Mismatch { .. })));
     folder.put("certificate", &certificate);

@@ -10,7 +10,7 @@ use tokio::{
     net::TcpListener,
 };
 
-use crate::authority::{Authority, Folder, Life, node};
+use crate::authority::{Authority, Folder, Validity, node};
 
 /// The outcome at both ends: the names that the server sees, and whether the client can read.
 struct Met {
@@ -53,7 +53,8 @@ fn as_node(material: &Material, whom: &'static str) -> Connector {
 
 fn material(authority: &Authority, name: &str, expired: bool, trusted: &Authority) -> Material {
     Material::load(
-        &Folder::new().files_of(authority.sign(&node(name), if expired { Life::Past } else { Life::Now }), trusted),
+        &Folder::new()
+            .files_of(authority.sign(&node(name), if expired { Validity::Past } else { Validity::Now }), trusted),
     )
     .unwrap()
 }
@@ -119,7 +120,7 @@ async fn a_renewal_adds_authorities_for_a_token_and_nothing_for_a_certificate_th
             meet(&server, caller.connector(), server::Certificates::Asked).await.client.is_ok()
         };
         assert!(!trusts(&next).await);
-        caller.renew(&(next.pem.clone() + &next.sign(&node("link"), Life::Now).0));
+        caller.renew(&(next.pem.clone() + &next.sign(&node("link"), Validity::Now).0));
         assert_eq!([trusts(&old).await, trusts(&next).await], [true, is_renewed]);
     }
 }

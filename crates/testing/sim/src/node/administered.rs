@@ -139,7 +139,7 @@ impl Node {
             replicas: view.replicas().iter().map(|replicas| replicas.iter().map(|id| pod(*id)).collect()).collect(),
             change,
             leavers: ring_config.leavers().iter().map(|id| pod(*id)).collect(),
-            gone: view.last_gone().into_iter().map(|(id, life)| (pod(id), life)).collect(),
+            gone: view.last_gone().into_iter().map(|(id, boot)| (pod(id), boot)).collect(),
             behind: ring_config
                 .ring()
                 .members()

@@ -82,7 +82,7 @@ impl Node {
         link.heard_us = 0;
         link.pause_us = if connected { RECONNECT_MIN_US } else { (link.pause_us * 2).min(RECONNECT_MAX_US) };
         let (pause_us, number) = (link.pause_us, class as u8);
-        kernel.node_after(pause_us, self.me, self.life, NodeEvent::Connect { peer, class: number });
+        kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class: number });
         self.tables_lost(peer, class, lost, kernel);
         if class == Class::Foreground {
             self.gossip_failed(peer, lost, kernel);

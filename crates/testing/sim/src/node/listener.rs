@@ -252,13 +252,13 @@ impl Node {
     fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
             let report = ListenerEvent::Report { from: self.me, report: self.listener.queue.report(), asks };
-            let (after_us, life) = (self.shape.plan.network.latency_us.into(), kernel.lives[usize::from(peer)]);
-            kernel.node_after(after_us, peer, life, NodeEvent::Listener(Box::new(report)));
+            let (after_us, boot) = (self.shape.plan.network.latency_us.into(), kernel.boots[usize::from(peer)]);
+            kernel.node_after(after_us, peer, boot, NodeEvent::Listener(Box::new(report)));
         }
     }
 
     fn at_listener(&self, after_us: u64, event: ListenerEvent, kernel: &mut Kernel) {
-        kernel.node_after(after_us, self.me, self.life, NodeEvent::Listener(Box::new(event)));
+        kernel.node_after(after_us, self.me, self.boot, NodeEvent::Listener(Box::new(event)));
     }
 
     /// The number of calls that wait for their turn.

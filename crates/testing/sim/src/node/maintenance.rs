@@ -136,7 +136,7 @@ impl Node {
         let (surrendered, refilling) = self.upkeep();
         self.gossip.set_self(|info| (info.surrendered, info.refilling) = (surrendered as u32, refilling as u32));
         let after = driver::tick_us(&self.maintenance.machine);
-        kernel.node_after(after, self.me, self.life, NodeEvent::MaintenanceTick);
+        kernel.node_after(after, self.me, self.boot, NodeEvent::MaintenanceTick);
     }
 
     /// max(R, N - R + 1) for the bucket that needs most.
@@ -231,7 +231,7 @@ impl Node {
             Verdict::Pending | Verdict::Verified => return,
         };
         if self.maintenance.outlived.replace(outlived).is_none() {
-            kernel.node_after(0, self.me, self.life, NodeEvent::Outlived);
+            kernel.node_after(0, self.me, self.boot, NodeEvent::Outlived);
         }
     }
 

@@ -208,7 +208,7 @@ impl Node {
                 _ => return,
             },
         };
-        kernel.send_gossip(self.me, self.life, (place, meant), message);
+        kernel.send_gossip(self.me, self.boot, (place, meant), message);
     }
 
     /// The address at which this node looks for a peer.

@@ -135,7 +135,7 @@ impl From<StoreError> for NotStarted {
 /// A running node.
 pub struct Node {
     pub me: u8,
-    pub life: u32,
+    pub boot: u32,
     shape: Rc<Shape>,
     store: Store,
     contexts: ContextCodec,
@@ -174,7 +174,7 @@ impl Node {
         kernel: &mut Kernel,
     ) -> Result<Self, NotStarted> {
         let shape = kernel.shape.clone();
-        let life = kernel.lives[usize::from(me)];
+        let life = kernel.boots[usize::from(me)];
         let plan = &shape.plan;
         let stream = u64::from(me) << 16 | u64::from(life & 0xffff);
         let mut chance = Chance::new(plan.seed, For::Gossip, stream);
@@ -204,7 +204,7 @@ impl Node {
         let (gossip, buckets) = membership::machine((me, place), identity, &shape, &store, &view);
         let mut node = Self {
             me,
-            life,
+            boot: life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
             listener: Listener::new(),
             requests: Requests::new(plan.cluster.durability),
@@ -244,10 +244,10 @@ impl Node {
         self.apply_verdict(kernel);
         self.exchange_with_tables(kernel);
         let offset = self.chance.below(LOOK_US);
-        kernel.node_after(offset, self.me, self.life, NodeEvent::Look);
-        kernel.node_after(offset / 2, self.me, self.life, NodeEvent::MaintenanceTick);
+        kernel.node_after(offset, self.me, self.boot, NodeEvent::Look);
+        kernel.node_after(offset / 2, self.me, self.boot, NodeEvent::MaintenanceTick);
         if !self.shape.plan.calls.is_empty() || self.shape.plan.has_indexes() {
-            kernel.node_after(offset, self.me, self.life, NodeEvent::ApiWork);
+            kernel.node_after(offset, self.me, self.boot, NodeEvent::ApiWork);
         }
     }
 
@@ -278,7 +278,7 @@ impl Node {
     }
 
     fn look(&mut self, kernel: &mut Kernel) {
-        kernel.node_after(LOOK_US, self.me, self.life, NodeEvent::Look);
+        kernel.node_after(LOOK_US, self.me, self.boot, NodeEvent::Look);
         self.store.look_after_disk(kernel.now);
         self.look_at_links(kernel);
         self.count_wait_for_peers(kernel);
@@ -296,7 +296,7 @@ impl Node {
         self.tamper_with_op(&mut op, &done, kernel);
         if self.store.submit(op, done) {
             let after = APPLY_US * self.slow_disk + kernel.backlog_us(self.me);
-            kernel.node_after(after, self.me, self.life, NodeEvent::Apply);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::Apply);
         }
     }
 
@@ -307,7 +307,7 @@ impl Node {
             cover!("get.from_hints");
         }
         let after = self.read_time(kernel);
-        kernel.node_after(after, self.me, self.life, NodeEvent::Read { done, result });
+        kernel.node_after(after, self.me, self.boot, NodeEvent::Read { done, result });
     }
 
     pub fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
@@ -330,7 +330,7 @@ impl Node {
     fn begin_sync(&mut self, kernel: &mut Kernel) {
         if self.store.begin_sync() {
             let after = self.disk_chance.between(SYNC_US.0, SYNC_US.1) * self.slow_disk;
-            kernel.node_after(after, self.me, self.life, NodeEvent::Synced);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::Synced);
         }
     }
 

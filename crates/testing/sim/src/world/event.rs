@@ -16,7 +16,7 @@ use crate::{
 /// An event that happens at its time.
 pub enum Event {
     /// An event of a node. It is ignored if the node was started again since.
-    Node { node: u8, life: u32, what: NodeEvent },
+    Node { node: u8, boot: u32, what: NodeEvent },
     /// A client's request reaches a node.
     Request { node: u8, request: Box<ClientRequest> },
     /// A node is asked to switch tables on, unless they are.
@@ -44,9 +44,9 @@ pub enum Event {
     /// A reply reaches the client of a stream.
     StreamReply { stream: u16, generation: u32, reply: Box<ReplicaReply> },
     /// A stream is opened, if both processes are still the same and can reach each other.
-    StreamOpens { stream: u16, client_life: u32, server_life: u32 },
+    StreamOpens { stream: u16, client_boot: u32, server_boot: u32 },
     /// A stream could not be opened.
-    StreamFails { stream: u16, client_life: u32, lost: Lost },
+    StreamFails { stream: u16, client_boot: u32, lost: Lost },
     /// The client of a stream notices that it is broken.
     StreamBreaks { stream: u16, generation: u32 },
     /// A stream was silent for long. It is closed if it still is.
@@ -54,7 +54,7 @@ pub enum Event {
     /// Messages that waited for the end of a cut are sent again.
     StreamFlush { stream: u16, generation: u32 },
     /// A gossip message arrives.
-    Gossip { from: u8, to: u8, from_life: u32, message: Box<Message> },
+    Gossip { from: u8, to: u8, from_boot: u32, message: Box<Message> },
     /// A fault begins.
     FaultBegins { fault: u16 },
     /// A fault ends.

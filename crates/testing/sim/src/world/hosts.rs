@@ -150,7 +150,7 @@ impl World {
         host.beside.identity = Some(identity);
         host.last_incarnation = identity.incarnation;
         let found = host.beside.high_water;
-        self.kernel.lives[usize::from(node)] += 1;
+        self.kernel.boots[usize::from(node)] += 1;
         self.kernel.powers[usize::from(node)] = Power::On;
         self.kernel.changed();
         say!(self.kernel, "node-{node} starts, incarnation {}, start {}", identity.incarnation, identity.boot);
@@ -174,9 +174,9 @@ impl World {
                 say!(self.kernel, "node-{node} does not start: {error}");
                 host.disk.process_ends();
                 self.kernel.powers[usize::from(node)] = Power::Down;
-                let life = self.kernel.lives[usize::from(node)];
+                let boot = self.kernel.boots[usize::from(node)];
                 // This event usually ends an orderly stop. On a host without a running node, it starts the node.
-                self.kernel.node_after(RESTART_US, node, life, NodeEvent::Drained);
+                self.kernel.node_after(RESTART_US, node, boot, NodeEvent::Drained);
             }
         }
     }
@@ -216,7 +216,7 @@ impl World {
     /// Ends the streams and messages of a node that is gone.
     fn gone(&mut self, node: u8, power: Power) {
         self.kernel.powers[usize::from(node)] = power;
-        self.kernel.lives[usize::from(node)] += 1;
+        self.kernel.boots[usize::from(node)] += 1;
         self.kernel.changed();
         for stream in self.streams_where(|client, server| client == node || server == node) {
             let (client, ..) = self.kernel.network.ends(stream);
@@ -257,9 +257,9 @@ impl World {
         if let Some(stopping) = &mut self.hosts[usize::from(node)].node {
             say!(self.kernel, "node-{node} is stopped");
             stopping.stop(&mut self.kernel);
-            let life = self.kernel.lives[usize::from(node)];
+            let boot = self.kernel.boots[usize::from(node)];
             let after = if self.kernel.shape.plan.table.is_some() { DRAIN_CHECK_US } else { DRAIN_US };
-            self.kernel.node_after(after, node, life, NodeEvent::Drained);
+            self.kernel.node_after(after, node, boot, NodeEvent::Drained);
         }
     }
 
@@ -270,7 +270,7 @@ impl World {
             && self.kernel.shape.plan.table.is_some()
             && !stopping.drain_tables(self.kernel.now)
         {
-            return self.kernel.node_after(DRAIN_CHECK_US, node, stopping.life, NodeEvent::Drained);
+            return self.kernel.node_after(DRAIN_CHECK_US, node, stopping.boot, NodeEvent::Drained);
         }
         let Some(ended) = host.node.take() else { return self.start(node) };
         let outlived = ended.outlived();
@@ -325,17 +325,17 @@ impl World {
         }
     }
 
-    pub(super) fn stream_opens(&mut self, stream: u16, client_life: u32, server_life: u32) {
+    pub(super) fn stream_opens(&mut self, stream: u16, client_boot: u32, server_boot: u32) {
         let (client, server, class) = self.kernel.network.ends(stream);
-        // News about a stream of its former life can make a node connect twice. A real node has one attempt at a time.
+        // News about a stream of its former boot can make a node connect twice. A real node has one attempt at a time.
         let is_open = self.hosts[usize::from(client)].node.as_ref().is_some_and(|node| node.is_open(server, class));
-        if self.kernel.lives[usize::from(client)] != client_life {
+        if self.kernel.boots[usize::from(client)] != client_boot {
             return;
         }
         if is_open {
             return cover!("link.opened_twice");
         }
-        let same = self.kernel.is_on(server) && self.kernel.lives[usize::from(server)] == server_life;
+        let same = self.kernel.is_on(server) && self.kernel.boots[usize::from(server)] == server_boot;
         if !same || !self.kernel.network.connected(client, server) {
             return self.tell_lost(client, server, class, if same { Lost::Timeout } else { Lost::Refused });
         }
@@ -343,7 +343,7 @@ impl World {
         state.generation += 1;
         state.open = true;
         (state.there_at, state.back_at) = (0, 0);
-        state.server_life = server_life;
+        state.server_boot = server_boot;
         let kernel = &mut self.kernel;
         if let Some(node) = &mut self.hosts[usize::from(client)].node {
             node.link_up(server, class, kernel);
@@ -361,8 +361,8 @@ impl World {
             cover!("link.stalled");
             return state.waiting_there.push_back(request);
         }
-        let server_life = state.server_life;
-        if self.kernel.lives[usize::from(server)] != server_life {
+        let server_boot = state.server_boot;
+        if self.kernel.boots[usize::from(server)] != server_boot {
             // The host does not know the connection, and says so. A host that is off says nothing.
             if self.kernel.powers[usize::from(server)] != Power::Off {
                 self.kernel.break_stream(stream);

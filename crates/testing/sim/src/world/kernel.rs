@@ -186,7 +186,7 @@ pub struct Kernel {
     pub has_wrong_start: bool,
     /// Whether each node runs, and how often its process has started or ended.
     pub powers: Vec<Power>,
-    pub lives: Vec<u32>,
+    pub boots: Vec<u32>,
     /// The number of each node's address.
     pub places: Vec<u8>,
     /// How many faults are under way that make answers uncertain.
@@ -232,7 +232,7 @@ impl Kernel {
             clock_error_ms: vec![0; nodes],
             has_wrong_start: false,
             powers: vec![Power::Off; nodes],
-            lives: vec![0; nodes],
+            boots: vec![0; nodes],
             places: (0..nodes as u8).collect(),
             disturbances: 0,
             views: BTreeMap::from([(1, Rc::new(first))]),
@@ -364,8 +364,8 @@ impl Kernel {
         self.queue.push(self.now + delay_us, event);
     }
 
-    pub fn node_after(&mut self, delay_us: u64, node: u8, life: u32, what: NodeEvent) {
-        self.after(delay_us, Event::Node { node, life, what });
+    pub fn node_after(&mut self, delay_us: u64, node: u8, boot: u32, what: NodeEvent) {
+        self.after(delay_us, Event::Node { node, boot, what });
     }
 
     /// Takes the next event, if there is one before `until`, and advances the time to it.

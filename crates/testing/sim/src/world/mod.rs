@@ -115,7 +115,7 @@ impl World {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Node { node, life, what } => self.node_event(node, life, what),
+            Event::Node { node, boot, what } => self.node_event(node, boot, what),
             Event::Request { node, request } => {
                 self.kernel.distance.on_request(
                     &self.kernel.shape.plan,
@@ -126,7 +126,7 @@ impl World {
                     host.0.knock(Visit::Request(*host.1), kernel);
                 }
             }
-            Event::Gossip { from, to, from_life, message } => self.gossip(from, to, from_life, message),
+            Event::Gossip { from, to, from_boot, message } => self.gossip(from, to, from_boot, message),
             Event::ClientBegins { .. }
             | Event::Answer { .. }
             | Event::NobodyThere { .. }
@@ -169,8 +169,8 @@ impl World {
         Some(((node, what), &mut self.kernel))
     }
 
-    fn node_event(&mut self, node: u8, life: u32, what: NodeEvent) {
-        if self.kernel.lives[usize::from(node)] != life {
+    fn node_event(&mut self, node: u8, boot: u32, what: NodeEvent) {
+        if self.kernel.boots[usize::from(node)] != boot {
             return;
         }
         if matches!(what, NodeEvent::Drained) {
@@ -179,20 +179,20 @@ impl World {
         if matches!(what, NodeEvent::Outlived) {
             return self.stop(node);
         }
-        if let Some(((host, what), kernel)) = self.awake(node, |what| Event::Node { node, life, what }, what) {
+        if let Some(((host, what), kernel)) = self.awake(node, |what| Event::Node { node, boot, what }, what) {
             host.on_event(what, kernel);
         }
     }
 
-    fn gossip(&mut self, from: u8, to: u8, from_life: u32, message: Box<dynamo_gossip::Message>) {
+    fn gossip(&mut self, from: u8, to: u8, from_boot: u32, message: Box<dynamo_gossip::Message>) {
         if !self.kernel.is_on(to) {
             let what = NodeEvent::GossipFailed { peer: to, lost: Lost::Refused };
-            return self.kernel.node_after(0, from, from_life, what);
+            return self.kernel.node_after(0, from, from_boot, what);
         }
-        let again = |message| Event::Gossip { from, to, from_life, message };
+        let again = |message| Event::Gossip { from, to, from_boot, message };
         if let Some(((host, message), kernel)) = self.awake(to, again, message) {
             host.on_gossip(from, *message, kernel);
-            kernel.send_receipt(to, from, from_life);
+            kernel.send_receipt(to, from, from_boot);
         }
     }
 
@@ -222,12 +222,12 @@ impl World {
 
     fn stream_event(&mut self, event: Event) {
         match event {
-            Event::StreamOpens { stream, client_life, server_life } => {
-                self.stream_opens(stream, client_life, server_life);
+            Event::StreamOpens { stream, client_boot, server_boot } => {
+                self.stream_opens(stream, client_boot, server_boot);
             }
-            Event::StreamFails { stream, client_life, lost } => {
+            Event::StreamFails { stream, client_boot, lost } => {
                 let (client, server, class) = self.kernel.network.ends(stream);
-                if self.kernel.lives[usize::from(client)] == client_life {
+                if self.kernel.boots[usize::from(client)] == client_boot {
                     self.tell_lost(client, server, class, lost);
                 }
             }

@@ -101,7 +101,7 @@ impl World {
         }
         let network = &self.kernel.network;
         let of_the_past = |(number, stream): &(u16, &crate::network::Stream)| {
-            stream.open && stream.server_life != self.kernel.lives[usize::from(network.ends(*number).1)]
+            stream.open && stream.server_boot != self.kernel.boots[usize::from(network.ends(*number).1)]
         };
         if network.streams().any(|stream| of_the_past(&stream)) {
             return Some("a stream is open to a node's former life".into());

@@ -26,8 +26,8 @@ impl Kernel {
     /// Opens a stream from a node to a peer that it expects at `place`, or reports why this is not possible.
     pub fn connect(&mut self, client: u8, server: u8, place: u8, class: Class) {
         let stream = self.network.stream_number(client, server, class);
-        let client_life = self.lives[usize::from(client)];
-        let server_life = self.lives[usize::from(server)];
+        let client_boot = self.boots[usize::from(client)];
+        let server_boot = self.boots[usize::from(server)];
         let power = match self.resident(place) {
             Some(found) if found == server => self.powers[usize::from(server)],
             // Another node is at this address. The caller names the node that it wants, and is refused.
@@ -40,11 +40,11 @@ impl Kernel {
         let round_trip = self.network.round_trip(client, server);
         let silent = power == Power::Off || !self.network.connected(client, server);
         let (after, event) = if silent || round_trip > CONNECT_TIMEOUT_US {
-            (CONNECT_TIMEOUT_US, Event::StreamFails { stream, client_life, lost: Lost::Timeout })
+            (CONNECT_TIMEOUT_US, Event::StreamFails { stream, client_boot, lost: Lost::Timeout })
         } else if power == Power::Down {
-            (round_trip, Event::StreamFails { stream, client_life, lost: Lost::Refused })
+            (round_trip, Event::StreamFails { stream, client_boot, lost: Lost::Refused })
         } else {
-            (2 * round_trip, Event::StreamOpens { stream, client_life, server_life })
+            (2 * round_trip, Event::StreamOpens { stream, client_boot, server_boot })
         };
         self.after(after, event);
     }
@@ -121,11 +121,11 @@ impl Kernel {
 
     /// Sends a gossip message to the node at an address. The sender gets a receipt. If the message was meant for a
     /// certain node, the sender also hears of a loss.
-    pub fn send_gossip(&mut self, from: u8, life: u32, (place, meant): (u8, Option<u8>), message: Message) {
+    pub fn send_gossip(&mut self, from: u8, boot: u32, (place, meant): (u8, Option<u8>), message: Message) {
         let failed = |lost| NodeEvent::GossipFailed { peer: meant.unwrap_or(from), lost };
         let Some(to) = self.resident(place).filter(|to| *to != from) else {
             cover!("gossip.nobody_there");
-            return self.node_after(CONNECT_TIMEOUT_US, from, life, failed(Lost::Timeout));
+            return self.node_after(CONNECT_TIMEOUT_US, from, boot, failed(Lost::Timeout));
         };
         let fate = self.network.datagram(from, to);
         let lost = match (fate, self.powers[usize::from(to)]) {
@@ -135,27 +135,27 @@ impl Kernel {
                 if let Some(again) = again_after_us {
                     cover!("gossip.duplicate");
                     let message = Box::new(message.clone());
-                    self.after(again, Event::Gossip { from, to, from_life: life, message });
+                    self.after(again, Event::Gossip { from, to, from_boot: boot, message });
                 }
                 let message = Box::new(message);
-                return self.after(after_us, Event::Gossip { from, to, from_life: life, message });
+                return self.after(after_us, Event::Gossip { from, to, from_boot: boot, message });
             }
         };
         cover!("gossip.lost");
         let after = if lost == Lost::Timeout { CONNECT_TIMEOUT_US } else { self.network.round_trip(from, to) };
-        self.node_after(after, from, life, failed(lost));
+        self.node_after(after, from, boot, failed(lost));
     }
 
     /// Sends the receipt of a gossip message, which may be lost.
-    pub fn send_receipt(&mut self, from: u8, to: u8, to_life: u32) {
+    pub fn send_receipt(&mut self, from: u8, to: u8, to_boot: u32) {
         match self.network.datagram(from, to) {
             Fate::Arrives { after_us, .. } => {
-                self.node_after(after_us, to, to_life, NodeEvent::GossipReceipt { peer: from });
+                self.node_after(after_us, to, to_boot, NodeEvent::GossipReceipt { peer: from });
             }
             Fate::Lost => {
                 cover!("gossip.lost");
                 let what = NodeEvent::GossipFailed { peer: from, lost: Lost::Timeout };
-                self.node_after(CONNECT_TIMEOUT_US, to, to_life, what);
+                self.node_after(CONNECT_TIMEOUT_US, to, to_boot, what);
             }
         }
     }
@@ -167,8 +167,8 @@ impl Kernel {
         if !state.open || state.generation != generation {
             return false;
         }
-        let server_life = state.server_life;
-        let answers = self.is_on(server) && self.lives[usize::from(server)] == server_life;
+        let server_boot = state.server_boot;
+        let answers = self.is_on(server) && self.boots[usize::from(server)] == server_boot;
         if answers && self.network.connected(client, server) {
             return false;
         }

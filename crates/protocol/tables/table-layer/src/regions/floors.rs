@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use super::{Global, Member, Membership, records::Peer};
 
-/// For each region of a table, in its present life: all its partitions have had a floor this high. It never falls.
+/// For each region of a table, in its present incarnation: all its partitions have had a floor this high. It never
+/// falls.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFloors(BTreeMap<String, u64>);
 
 fn key(region: &str, member: Member) -> String {
-    format!("{region}/{}", member.life)
+    format!("{region}/{}", member.incarnation)
 }
 
 impl StoredFloors {

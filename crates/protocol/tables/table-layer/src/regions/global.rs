@@ -43,7 +43,8 @@ pub enum Stage {
 #[serde(deny_unknown_fields)]
 pub struct Member {
     /// How often it has joined.
-    pub life: u32,
+    #[serde(rename = "life")]
+    pub incarnation: u32,
     /// How far it is.
     pub stage: Stage,
 }
@@ -95,7 +96,8 @@ pub enum Event {
     Hear(String, Membership),
     /// This region is no member any more. It is not asked.
     Remove(String),
-    /// This region has no such table, and was to leave in this life or has never opened. With a reason, it can't join.
+    /// This region has no such table, and was to leave in this incarnation or has never opened. With a reason, it can't
+    /// join.
     Gone(String, u32, Option<String>),
     /// The others have all writes of this region, and its copies under the generation with this hash.
     Drained(u64),
@@ -103,7 +105,7 @@ pub enum Event {
     Released,
     /// An administrator wants the regions compared.
     Check,
-    /// This region's disks have gone back too far in this life.
+    /// This region's disks have gone back too far in this incarnation.
     OldDisks(u32),
 }
 
@@ -124,10 +126,10 @@ impl Event {
 impl Membership {
     /// Grows with each region that joins, leaves or restarts.
     pub fn generation(&self) -> Generation {
-        let events = |member: &Member| 2 * u64::from(member.life) + u64::from(member.stage == Stage::Left);
-        let lives = Vec::from_iter(self.members.iter().map(|(name, member)| (name, events(member))));
-        let text = serde_json::to_vec(&(self.id, &lives, &self.restarts)).expect("lists are JSON");
-        let size = lives.iter().map(|(_, events)| events).sum::<u64>() + self.restarts.len() as u64;
+        let events = |member: &Member| 2 * u64::from(member.incarnation) + u64::from(member.stage == Stage::Left);
+        let incarnations = Vec::from_iter(self.members.iter().map(|(name, member)| (name, events(member))));
+        let text = serde_json::to_vec(&(self.id, &incarnations, &self.restarts)).expect("lists are JSON");
+        let size = incarnations.iter().map(|(_, events)| events).sum::<u64>() + self.restarts.len() as u64;
         Generation { size, hash: xxh3_64(&text) }
     }
 
@@ -142,8 +144,8 @@ impl Membership {
     }
 
     /// How often a region has joined.
-    pub fn life_of(&self, region: &str) -> u32 {
-        self.members.get(region).map_or(0, |member| member.life)
+    pub fn incarnation_of(&self, region: &str) -> u32 {
+        self.members.get(region).map_or(0, |member| member.incarnation)
     }
 
     /// Moves a region on, unless it is further.
@@ -151,17 +153,17 @@ impl Membership {
         self.members.get_mut(region).into_iter().for_each(|member| member.stage = member.stage.max(stage));
     }
 
-    /// Begins a region's next life.
+    /// Begins a region's next incarnation.
     pub fn join(&mut self, region: &str, stage: Stage) {
-        let life = self.life_of(region).saturating_add(1);
-        self.members.insert(region.to_owned(), Member { life, stage });
+        let incarnation = self.incarnation_of(region).saturating_add(1);
+        self.members.insert(region.to_owned(), Member { incarnation, stage });
     }
 }
 
 impl Member {
     /// The cursor of the link to this region.
     pub fn link(self, region: &str) -> TableId {
-        TableId::of_link(xxh3_64(format!("{region}/{}", self.life).as_bytes()))
+        TableId::of_link(xxh3_64(format!("{region}/{}", self.incarnation).as_bytes()))
     }
 }
 
@@ -230,14 +232,17 @@ impl Global {
     /// Whether this region has gone back to before a join. A new member opens only after the copies of all others, so
     /// each of them has known it.
     pub fn has_forgotten_member(&self, region: &str, theirs: &Membership) -> bool {
-        let life = |name: &str| self.membership.members.get(name).map(|member| member.life);
-        let is_counted = theirs.present().any(|(name, its)| name == self.region && Some(its.life) == life(name));
-        let has_stranger = theirs.present().any(|(name, its)| its.stage == Stage::Open && Some(its.life) > life(name));
+        let incarnation = |name: &str| self.membership.members.get(name).map(|member| member.incarnation);
+        let is_counted =
+            theirs.present().any(|(name, its)| name == self.region && Some(its.incarnation) == incarnation(name));
+        let has_stranger =
+            theirs.present().any(|(name, its)| its.stage == Stage::Open && Some(its.incarnation) > incarnation(name));
         self.listens_to(region, theirs) && is_counted && has_stranger
     }
 
     fn hear(&mut self, region: &str, theirs: &Membership) {
-        let life = |membership: &Membership| membership.members.get(&self.region).map(|member| member.life);
+        let incarnation =
+            |membership: &Membership| membership.members.get(&self.region).map(|member| member.incarnation);
         if !self.listens_to(region, theirs) {
             return;
         }
@@ -248,7 +253,7 @@ impl Global {
             self.drained = Some(Stage::Deleting);
         }
         // This region was removed and added again, and has missed the deletions in between.
-        if life(theirs) > life(&self.membership) {
+        if incarnation(theirs) > incarnation(&self.membership) {
             return self.membership.advance(&self.region, Stage::Left);
         }
         for (name, member) in &theirs.members {
@@ -276,8 +281,9 @@ impl Global {
                     self.membership.advance(&self.region, Stage::Left);
                 }
             }
-            Event::Gone(region, life, why) => {
-                let is_meant = |its: &Member| its.life == *life && !matches!(its.stage, Stage::Open | Stage::Left);
+            Event::Gone(region, incarnation, why) => {
+                let is_meant =
+                    |its: &Member| its.incarnation == *incarnation && !matches!(its.stage, Stage::Open | Stage::Left);
                 if self.membership.members.get(region).is_some_and(is_meant) {
                     self.membership.advance(region, Stage::Left);
                     self.failures.extend(why.clone().map(|why| (region.clone(), why)));

@@ -86,7 +86,7 @@ impl<S: TableSchema> Receiver<'_, S> {
     /// shows that a change of TTL is on its way.
     fn refuses_revival(&self, version: &Version) -> Result<bool> {
         match &version.value {
-            Some(value) if self.is_ahead && version.is_revival() => Ok(self.life_left_ms(value)? == Some(0)),
+            Some(value) if self.is_ahead && version.is_revival() => Ok(self.lifetime_left_ms(value)? == Some(0)),
             _ => Ok(false),
         }
     }
@@ -123,7 +123,7 @@ impl<S: TableSchema> Receiver<'_, S> {
         for ((version, _), item) in expiries.iter().zip(items) {
             assert!(version.is_expiry());
             if let Some(item) = item.filter(|item| item.origin_us.max(1) == version.origin.us)
-                && let Some(left_ms) = self.life_left_ms(&item.value)?.filter(|ms| *ms <= SKEW_MAX_MS)
+                && let Some(left_ms) = self.lifetime_left_ms(&item.value)?.filter(|ms| *ms <= SKEW_MAX_MS)
             {
                 wait_ms = wait_ms.max(left_ms);
                 due.insert(version.key.clone(), Mutation::Expire(item.version));
@@ -152,7 +152,7 @@ impl<S: TableSchema> Receiver<'_, S> {
     }
 
     /// How long an item has to live in this region. `None` if it does not expire here.
-    fn life_left_ms(&self, value: &Bytes) -> Result<Option<u64>> {
+    fn lifetime_left_ms(&self, value: &Bytes) -> Result<Option<u64>> {
         let Some(attribute) = &self.table.definition.ttl_attribute else { return Ok(None) };
         let now_ms = self.backend.cluster_ms().ok_or(Error::NotReady)?;
         let counts = |seconds: &u64| (now_ms / 1000).saturating_sub(*seconds) <= EXPIRY_AGE_MAX_SECONDS;

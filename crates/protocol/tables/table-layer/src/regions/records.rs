@@ -151,9 +151,10 @@ pub struct Departure {
     pub region: String,
     /// How far it was.
     pub member: Member,
-    /// This region's life at that time.
+    /// This region's incarnation at that time.
     #[serde(default)]
-    pub own_life: u32,
+    #[serde(rename = "own_life")]
+    pub own_incarnation: u32,
 }
 
 /// How far a region's links have come with one table (rule 3).
@@ -244,14 +245,14 @@ impl LinkReport {
 impl Peer {
     /// Remembers it if this region or the peer leaves a table.
     pub fn note_departures(&mut self, membership: &Membership, own: &str) {
-        let own_life = membership.life_of(own);
+        let own_incarnation = membership.incarnation_of(own);
         let both = membership.members.iter().filter(|(region, _)| *region == own || **region == self.region);
         for (region, member) in both.filter(|(_, member)| member.stage > Stage::Open) {
-            let departure = Departure { id: membership.id, region: region.clone(), member: *member, own_life };
+            let departure = Departure { id: membership.id, region: region.clone(), member: *member, own_incarnation };
             match self.departures.iter_mut().find(|its| its.id == departure.id && its.region == *region) {
                 Some(known) => {
                     known.member = known.member.max(*member);
-                    known.own_life = known.own_life.max(own_life);
+                    known.own_incarnation = known.own_incarnation.max(own_incarnation);
                 }
                 None => self.departures.push(departure),
             }
@@ -264,7 +265,8 @@ impl Peer {
     pub fn is_outdated(&self, membership: &Membership, own: &str) -> bool {
         let mut departures = self.departures.iter().filter(|departure| departure.id == membership.id);
         departures.any(|its| {
-            membership.members.get(&its.region) < Some(&its.member) && membership.life_of(own) <= its.own_life
+            membership.members.get(&its.region) < Some(&its.member)
+                && membership.incarnation_of(own) <= its.own_incarnation
         })
     }
 

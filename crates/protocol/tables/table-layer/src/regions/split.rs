@@ -134,7 +134,7 @@ impl Definition {
         let has_gone_back = matches!(event, Event::Hear(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
         self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();
-        if has_gone_back && global.is_filled || *event == Event::OldDisks(before.life) && !global.is_alone() {
+        if has_gone_back && global.is_filled || *event == Event::OldDisks(before.incarnation) && !global.is_alone() {
             self.split_off(SplitCause::OldDisks, backend);
         } else if has_gone_back && self.billing.replica.former.is_empty() {
             // Its copy so far may come from old disks. The other regions create it again.

@@ -164,7 +164,7 @@ impl Node {
     /// Begins the next step of the background tasks.
     pub(super) fn api_work(&mut self, kernel: &mut Kernel) {
         if self.stopping || !self.serves_tables() {
-            return kernel.node_after(IDLE_US, self.me, self.life, NodeEvent::ApiWork);
+            return kernel.node_after(IDLE_US, self.me, self.boot, NodeEvent::ApiWork);
         }
         let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
         self.api
@@ -204,7 +204,7 @@ impl Node {
         for owner in std::mem::take(&mut *self.api.woken.lock()) {
             let chance = &mut self.api.backend.0.lock().chance;
             let longest = *chance.pick(DELAYS_US);
-            kernel.node_after(chance.below(longest), self.me, self.life, NodeEvent::ApiPoll(owner));
+            kernel.node_after(chance.below(longest), self.me, self.boot, NodeEvent::ApiPoll(owner));
         }
     }
 
@@ -229,7 +229,7 @@ impl Node {
         let polled = future.as_mut().poll(&mut Context::from_waker(&waker));
 
         for (number, ms) in std::mem::take(&mut self.api.backend.0.lock().timers) {
-            kernel.node_after(ms * 1000, self.me, self.life, NodeEvent::ApiTimer(number));
+            kernel.node_after(ms * 1000, self.me, self.boot, NodeEvent::ApiTimer(number));
         }
         let sent = std::mem::take(&mut self.api.backend.0.lock().sent);
         for (number, mut request, leader) in sent {
@@ -269,7 +269,7 @@ impl Node {
             }
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);
-                kernel.node_after(worked.pause_ms * 1000, self.me, self.life, NodeEvent::ApiWork);
+                kernel.node_after(worked.pause_ms * 1000, self.me, self.boot, NodeEvent::ApiWork);
             }
         }
     }

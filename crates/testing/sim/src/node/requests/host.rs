@@ -238,7 +238,7 @@ impl Host for SimHost<'_> {
         match notice {
             Notice::ReadOnly | Notice::Latency(..) => self.node.on_notice(notice, self.kernel),
             // In a real node these go through a queue to another task.
-            _ => self.kernel.node_after(0, self.node.me, self.node.life, NodeEvent::Notice(Box::new(notice))),
+            _ => self.kernel.node_after(0, self.node.me, self.node.boot, NodeEvent::Notice(Box::new(notice))),
         }
     }
 

@@ -145,7 +145,7 @@ impl Node {
         let at = next.max(kernel.clock_us()).next_multiple_of(TICK_US);
         if self.requests.tick_at.is_none_or(|planned| planned > at) {
             self.requests.tick_at = Some(at);
-            kernel.node_after(at - kernel.clock_us(), self.me, self.life, NodeEvent::Tick);
+            kernel.node_after(at - kernel.clock_us(), self.me, self.boot, NodeEvent::Tick);
         }
     }
 
@@ -190,7 +190,7 @@ impl Node {
         if let Some(next) = handoff.next_time().filter(|_| !self.requests.handoff_ticks) {
             self.requests.handoff_ticks = true;
             let after = next.saturating_sub(kernel.clock_us()).clamp(TICK_US, hinted_handoff::TICK_US);
-            kernel.node_after(after, self.me, self.life, NodeEvent::HandoffTick);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::HandoffTick);
         }
         self.requests.handoff = Some(handoff);
     }

@@ -156,7 +156,7 @@ impl Node {
     /// A read has waited for its thread. Writes may overtake it before this, and before its result arrives.
     pub(super) fn tables_read(&mut self, io_id: u64, read: &Read, kernel: &mut Kernel) {
         let (done, result) = (Done::Table { io_id }, Box::new(self.read_table(read)));
-        kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::Read { done, result });
+        kernel.node_after(self.read_time(kernel), self.me, self.boot, NodeEvent::Read { done, result });
     }
 
     fn read_table(&self, read: &Read) -> Result<Outcome, StoreError> {
@@ -201,7 +201,7 @@ impl Node {
         let after = self.tables.machine.tick_us();
         if self.view.ring_config.has_tables() && self.tables.tick_at.is_none_or(|at| at > kernel.now + after) {
             self.tables.tick_at = Some(kernel.now + after);
-            kernel.node_after(after, self.me, self.life, NodeEvent::TableTick);
+            kernel.node_after(after, self.me, self.boot, NodeEvent::TableTick);
         }
     }
 
@@ -222,7 +222,7 @@ impl Node {
                     let result = self.read_table(&read).map(table_outcome);
                     return self.tables.machine.on_stored(io_id, result, kernel.clock_us());
                 }
-                kernel.node_after(self.read_time(kernel), self.me, self.life, NodeEvent::TableRead { io_id, read });
+                kernel.node_after(self.read_time(kernel), self.me, self.boot, NodeEvent::TableRead { io_id, read });
             }
             Effect::Reply { caller, result, .. } if caller & BACKUP_CALLER != 0 => {
                 kernel.backup_after(0, caller as u32, Some(self.me), BackupEvent::Items(result));

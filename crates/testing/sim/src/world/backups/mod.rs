@@ -105,7 +105,7 @@ impl Backups {
 impl Kernel {
     /// Schedules an event of a call. One that happens at a `node` waits while it is paused, and is lost if it crashes.
     pub fn backup_after(&mut self, delay_us: u64, call: u32, node: Option<u8>, what: BackupEvent) {
-        let at = node.map(|node| (node, self.lives[usize::from(node)]));
+        let at = node.map(|node| (node, self.boots[usize::from(node)]));
         self.after(delay_us, Event::Backup { call, at, what: Box::new(what) });
     }
 }
@@ -175,7 +175,7 @@ impl World {
 
     fn begin_work(&mut self, job: &mut Job) {
         let node = job.chance.below(self.kernel.shape.nodes().into()) as u8;
-        job.coordinator = (node, self.kernel.lives[usize::from(node)]);
+        job.coordinator = (node, self.kernel.boots[usize::from(node)]);
         let begun = self.runs(job.coordinator)
             && match job.unrestored.last() {
                 Some(&key) => self.begin_record(job, key).is_ok(),
@@ -199,8 +199,8 @@ impl World {
         self.kernel.backup_after(delay_us, job.call, None, what);
     }
 
-    fn is_alive(&self, (node, life): Process) -> bool {
-        self.hosts[usize::from(node)].node.is_some() && self.kernel.lives[usize::from(node)] == life
+    fn is_alive(&self, (node, boot): Process) -> bool {
+        self.hosts[usize::from(node)].node.is_some() && self.kernel.boots[usize::from(node)] == boot
     }
 
     fn runs(&self, process: Process) -> bool {

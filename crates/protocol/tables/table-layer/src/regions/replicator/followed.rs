@@ -300,7 +300,7 @@ impl Followed {
         }
         if self.disk_age.is_too_old {
             return Some((
-                Event::OldDisks(global.own().life),
+                Event::OldDisks(global.own().incarnation),
                 "its disks are too old, so it is closed until it rejoins",
             ));
         }

@@ -83,8 +83,8 @@ impl Followed {
         flow.is_released = true;
         flow.refusal = Some(why.clone());
         match member.stage {
-            Stage::Joining if is_stranger => Some(Event::Gone(region.to_owned(), member.life, Some(why))),
-            Stage::Deleting | Stage::Detaching => Some(Event::Gone(region.to_owned(), member.life, None)),
+            Stage::Joining if is_stranger => Some(Event::Gone(region.to_owned(), member.incarnation, Some(why))),
+            Stage::Deleting | Stage::Detaching => Some(Event::Gone(region.to_owned(), member.incarnation, None)),
             _ => None,
         }
     }

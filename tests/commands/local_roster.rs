@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_test_cluster::cluster::PATIENCE;
+use dynamo_test_cluster::cluster::TIMEOUT;
 use dynamo_test_support::{
     ports::ten_ports,
     processes::{Signal, end_of, signal},
@@ -36,7 +36,7 @@ impl Local {
             .spawn()
             .unwrap();
         let mut local = Self { dir, supervisor };
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !local.dir.join("cluster.json").exists() {
             if local.supervisor.try_wait().unwrap().is_some() {
                 return None;
@@ -55,7 +55,7 @@ impl Local {
 
     fn ask(&self, request: &Value) -> Value {
         let mut stream = UnixStream::connect(self.dir.join("control.sock")).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         writeln!(stream, "{request}").unwrap();
         let mut answer = String::new();
         BufReader::new(stream).read_line(&mut answer).unwrap();

@@ -11,7 +11,7 @@ use std::{
 };
 
 use dynamo_test_cluster::{
-    cluster::{PATIENCE, dynamo},
+    cluster::{TIMEOUT, dynamo},
     http,
 };
 use dynamo_test_support::{file_operations::library, ports::ten_ports, processes::run_to_end};
@@ -49,7 +49,7 @@ impl Alone {
 
     /// Waits until the node serves. Returns false if it ends before that.
     fn is_ready(&self, node: &mut Child) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while node.try_wait().unwrap().is_none() {
             if http::get(&self.address(2000), "/readyz").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200")) {
                 return true;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dynamo_client::{Client, Put};
 use dynamo_test_cluster::{
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     counters::Counters,
     nodes::{Nodes, zone},
     tables::{TABLE, create, until_caught_up},
@@ -71,7 +71,7 @@ fn no_write_is_lost_or_doubled_when_nodes_die_stand_still_or_lose_their_disks() 
 #[test]
 fn items_move_with_their_partitions_when_a_node_joins_and_another_leaves() {
     let nodes = start(3);
-    let counters = Counters::start(&nodes, PATIENCE);
+    let counters = Counters::start(&nodes, TIMEOUT);
     nodes.add("node-4", &zone(4));
     nodes.change_to(&["node-1", "node-2", "node-3", "node-4"]);
     counters.go_on(&nodes, "after a join");
@@ -87,7 +87,7 @@ fn items_move_with_their_partitions_when_a_node_joins_and_another_leaves() {
 #[test]
 fn no_request_fails_in_a_rolling_restart() {
     let nodes = start(3);
-    let counters = Counters::start(&nodes, PATIENCE);
+    let counters = Counters::start(&nodes, TIMEOUT);
     for name in nodes.names() {
         // Kubernetes runs `prestop` first. Other supervisors only send the signal. The command uses all its time
         // here, because one client keeps to its node.

@@ -9,7 +9,7 @@ use std::{
 };
 
 use dynamo_test_cluster::{
-    cluster::{Cluster, PATIENCE, dynamo},
+    cluster::{Cluster, TIMEOUT, dynamo},
     http,
     nodes::Nodes,
     released::api::Api,
@@ -64,8 +64,8 @@ impl Connection {
 
     fn at(address: &str) -> Self {
         let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         Self(BufReader::new(stream))
     }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dynamo_test_cluster::{
-    cluster::{PATIENCE, dynamo},
+    cluster::{TIMEOUT, dynamo},
     http,
 };
 use dynamo_test_support::{
@@ -76,7 +76,7 @@ impl One {
     }
 
     fn until(&mut self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !holds(self) {
             assert!(self.process.try_wait().unwrap().is_none(), "{what}: the node has ended");
             assert!(Instant::now() < until, "{what}: not in time");
@@ -152,7 +152,7 @@ fn a_node_goes_on_while_its_log_is_not_read_and_tells_later_how_much_is_missing(
         };
         lines.map(tell).last()
     });
-    assert!(missing.recv_timeout(PATIENCE).unwrap() > 0);
+    assert!(missing.recv_timeout(TIMEOUT).unwrap() > 0);
     assert!(node.signal(Signal::TERM).success());
     assert_eq!(reader.join().unwrap().unwrap()["fields"]["message"], "stopped");
 }
@@ -221,7 +221,7 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
             .spawn()
             .unwrap();
         let mut until = |what: &str, holds: &dyn Fn() -> bool| {
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + TIMEOUT;
             while !holds() {
                 assert!(cluster.try_wait().unwrap().is_none(), "{what}: the cluster has ended");
                 assert!(Instant::now() < until, "{what}: not in time");

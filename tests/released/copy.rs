@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::orders::Shop;
 
-/// Each item takes about one read unit. With `--read-units 1`, their scan outlasts the test's patience.
+/// Each item takes about one read unit. With `--read-units 1`, their scan outlasts the test's timeout.
 const ITEMS: usize = 200;
 const ITEM_BYTES: usize = 3500;
 /// How many items change after the scan has copied them.

@@ -10,7 +10,7 @@ use std::{
 };
 
 use dynamo_client::{Client, Config, Put};
-use dynamo_test_cluster::{cluster::PATIENCE, counters::Counters, nodes::Nodes, released::api::Api};
+use dynamo_test_cluster::{cluster::TIMEOUT, counters::Counters, nodes::Nodes, released::api::Api};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -114,14 +114,14 @@ impl Load {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let going = Arc::new(Going::default());
         let client = |(number, bucket): (usize, &'static str)| {
-            let config = Config { timeout: PATIENCE, ..nodes.client_config() };
+            let config = Config { timeout: TIMEOUT, ..nodes.client_config() };
             let work = write_and_read(config, bucket, format!("{bucket}-{number}"), going.clone());
             (bucket, runtime.spawn(work))
         };
         let clients = ["default", STRICT, "default", STRICT].into_iter().enumerate().map(client).collect();
         let (its_api, told) = (api.clone(), going.clone());
         let items = std::thread::spawn(move || write_and_read_items(&its_api, &told));
-        Self { runtime, going, clients, counters: Counters::start(nodes, PATIENCE), api, items }
+        Self { runtime, going, clients, counters: Counters::start(nodes, TIMEOUT), api, items }
     }
 
     /// Waits until the clients have gone on for a while, and each node has taken an item.

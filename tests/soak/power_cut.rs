@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Config, Put};
 use dynamo_test_cluster::{
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     packages::write_records,
 };
 use dynamo_test_support::processes::output_of;
@@ -86,7 +86,7 @@ fn nothing_acknowledged_is_lost(durability: &str) {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
             };
-            tokio::time::timeout(PATIENCE, enough).await.expect("the nodes acknowledge writes");
+            tokio::time::timeout(TIMEOUT, enough).await.expect("the nodes acknowledge writes");
             tokio::task::block_in_place(|| cluster.kill_at_once(&nodes));
             stop.store(true, Ordering::Relaxed);
         };

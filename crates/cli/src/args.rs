@@ -23,9 +23,9 @@ use crate::{
     failure::Failure,
     local::{control, layout::Layout},
     output::Format,
-    patience::Patience,
     progress::Progress,
     tables::find,
+    timeout::Timeout,
 };
 
 /// The client port of the first node of `dynamo local`.
@@ -289,10 +289,10 @@ impl Endpoint {
 
     /// The same for a command that runs as a Job. A new pod reaches nothing until the network's policies and a mesh's
     /// proxy know it, and each further attempt of a Job is a new pod. So in Kubernetes this waits.
-    pub async fn connect_as_job(&self, patience: Patience) -> Result<Client, Failure> {
+    pub async fn connect_as_job(&self, timeout: Timeout) -> Result<Client, Failure> {
         if env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             let config = self.config()?;
-            patience.repeat(&Progress::default(), || Client::connect(config.clone())).await?;
+            timeout.repeat(&Progress::default(), || Client::connect(config.clone())).await?;
         }
         self.connect().await
     }

@@ -10,7 +10,7 @@ use dynamo_client::{Client, Error, Records};
 use dynamo_wire::v1::{Bucket, Coverage, Dataset, Record, ScanRequest};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::{output, patience::Patience, progress::Progress};
+use crate::{output, progress::Progress, timeout::Timeout};
 
 const PARTITIONS_AT_ONCE: usize = 8;
 const EXAMPLES: usize = 5;
@@ -39,11 +39,11 @@ pub struct Count {
 
 impl Keys {
     /// All keys of the bucket.
-    pub async fn of(bucket: Bucket, client: &Client, patience: Patience, progress: &Progress) -> Result<Self, Error> {
+    pub async fn of(bucket: Bucket, client: &Client, timeout: Timeout, progress: &Progress) -> Result<Self, Error> {
         Ok(Self {
-            records: patience.records(client, progress),
+            records: timeout.records(client, progress),
             progress: progress.clone(),
-            partitions: patience.repeat(progress, || client.describe_ring()).await?.partitions,
+            partitions: timeout.repeat(progress, || client.describe_ring()).await?.partitions,
             dataset: bucket.into(),
             prefix: Bytes::new(),
             coverage: Coverage::Unspecified,

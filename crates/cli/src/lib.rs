@@ -12,10 +12,10 @@ mod consumers;
 mod local;
 mod moment;
 mod output;
-mod patience;
 mod records;
 mod replicator;
 mod tables;
+mod timeout;
 mod typed;
 
 use std::process::ExitCode;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    attempt::{Failed, Kind, Next, Patience},
+    attempt::{Failed, Kind, Next, Timeouts},
     config::{Config, Routing},
     connect::unreachable,
     error::{Code, Error},
@@ -151,7 +151,7 @@ impl Shared {
                 Err(_) => return Err(Failed::unsent(unreachable(address, "not connected in time"))),
             },
         };
-        session.ask(request, Patience { silence, to_send, to_answer }).await
+        session.ask(request, Timeouts { silence, to_send, to_answer }).await
     }
 
     /// The node to ask next: the key's home in the client's zone, its homes in the order of preference, then the
@@ -226,14 +226,14 @@ impl Shared {
     }
 
     /// [`Shared::everyone`], each with the time to wait for its ring. The only way to a cluster may be slow.
-    pub(crate) fn everyone_with_patience(&self) -> impl Iterator<Item = (Arc<str>, Duration)> {
+    pub(crate) fn everyone_with_timeout(&self) -> impl Iterator<Item = (Arc<str>, Duration)> {
         let everyone = self.everyone();
         let within = if everyone.len() == 1 { self.config.connection_timeout() } else { self.config.connect_timeout };
         everyone.into_iter().map(move |address| (address, within))
     }
 
     async fn refresh(&self) {
-        for (address, within) in self.everyone_with_patience() {
+        for (address, within) in self.everyone_with_timeout() {
             let described = describe(&self.nodes.connector, &address, within).await;
             let learnt = described.and_then(|description| Map::of(&description));
             match learnt.and_then(|newer| self.map().followed_by(newer)) {

@@ -65,7 +65,7 @@ impl Kind {
 
 /// Time limits for one attempt.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     /// A node that sends nothing at all for this long counts as silent. Requests that were not sent yet, and reads,
     /// then go to another node.
     pub(crate) silence: Duration,

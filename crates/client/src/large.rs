@@ -13,7 +13,7 @@ use tokio::time::timeout_at;
 use tonic::Status;
 
 use crate::{
-    attempt::{Failed, Kind, Next, Patience},
+    attempt::{Failed, Kind, Next, Timeouts},
     channel::NodeChannel,
     error::{Code, Error, cause_of, no_node},
     one_connection::was_not_sent,
@@ -32,13 +32,13 @@ pub(crate) async fn ask(
     channel: &NodeChannel,
     node: &str,
     request: Request,
-    patience: Patience,
+    timeout: Timeouts,
 ) -> Result<Response, Failed> {
     let (kind, bytes) = (Kind::of(&request), bytes_of(&request));
     if bytes > REQUEST_BYTES {
         return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
     }
-    match timeout_at(patience.to_answer, call(channel, request)).await {
+    match timeout_at(timeout.to_answer, call(channel, request)).await {
         Ok(Ok(response)) => Ok(response),
         Ok(Err(status)) => Err(failed(&status, node, kind, bytes)),
         Err(_) => Err(Failed::silent(node, kind)),

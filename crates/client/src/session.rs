@@ -24,7 +24,7 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    attempt::{Failed, Kind, Next, Patience},
+    attempt::{Failed, Kind, Next, Timeouts},
     channel::NodeChannel,
     connect::{Connector, unreachable},
     error::cause_of,
@@ -83,13 +83,13 @@ impl Session {
     }
 
     /// Sends a request, and waits for the answer.
-    pub(crate) async fn ask(&self, request: Request, patience: Patience) -> Result<Response, Failed> {
+    pub(crate) async fn ask(&self, request: Request, timeout: Timeouts) -> Result<Response, Failed> {
         let kind = Kind::of(&request);
         let answer = if bytes_of(&request) > LARGE {
-            self.ask_large(request, patience).await?
+            self.ask_large(request, timeout).await?
         } else {
             let waiting = self.pending.enter(request).map_err(|why| Failed::closed_before(&self.node, &why))?;
-            let outcome = self.wait(waiting, kind, patience).await?;
+            let outcome = self.wait(waiting, kind, timeout).await?;
             self.answer(outcome, kind)?
         };
         match answer {
@@ -101,17 +101,17 @@ impl Session {
 
     /// Sends a large request. The connection of the last one may have ended since. Then nothing was sent, and this
     /// opens a new one.
-    async fn ask_large(&self, request: Request, patience: Patience) -> Result<Response, Failed> {
-        let channel = self.channel(patience).await?;
-        match large::ask(&channel, &self.node, request.clone(), patience).await {
+    async fn ask_large(&self, request: Request, timeout: Timeouts) -> Result<Response, Failed> {
+        let channel = self.channel(timeout).await?;
+        match large::ask(&channel, &self.node, request.clone(), timeout).await {
             Err(Failed { next: Next::Elsewhere, .. }) if channel.has_ended() => {
-                large::ask(&self.channel(patience).await?, &self.node, request, patience).await
+                large::ask(&self.channel(timeout).await?, &self.node, request, timeout).await
             }
             asked => asked,
         }
     }
 
-    async fn channel(&self, patience: Patience) -> Result<NodeChannel, Failed> {
+    async fn channel(&self, timeout: Timeouts) -> Result<NodeChannel, Failed> {
         let cell = {
             let mut cell = self.channel.lock();
             if cell.get().is_some_and(NodeChannel::has_ended) {
@@ -120,24 +120,24 @@ impl Session {
             cell.clone()
         };
         let connecting = cell.get_or_try_init(|| self.connector.channel(&self.node));
-        match timeout_at(patience.to_send, connecting).await {
+        match timeout_at(timeout.to_send, connecting).await {
             Ok(channel) => channel.cloned().map_err(Failed::unsent),
             Err(_) => Err(Failed::unsent(unreachable(&self.node, "not connected in time"))),
         }
     }
 
-    async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, patience: Patience) -> Result<Outcome, Failed> {
+    async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, timeout: Timeouts) -> Result<Outcome, Failed> {
         loop {
-            let (heard, look) = (self.liveness.count(), Instant::now() + patience.silence);
-            if let Ok(outcome) = timeout_at(look.min(patience.to_answer), &mut waiting.outcome).await {
+            let (heard, look) = (self.liveness.count(), Instant::now() + timeout.silence);
+            if let Ok(outcome) = timeout_at(look.min(timeout.to_answer), &mut waiting.outcome).await {
                 return Ok(outcome.expect(GIVEN));
             }
             let now = Instant::now();
             let is_silent = now >= look && self.liveness.none_since(heard);
-            if (is_silent || now >= patience.to_send) && waiting.take_back() {
+            if (is_silent || now >= timeout.to_send) && waiting.take_back() {
                 return Err(Failed::stalled(&self.node));
             }
-            if is_silent && kind.reads() || now >= patience.to_answer {
+            if is_silent && kind.reads() || now >= timeout.to_answer {
                 return Err(Failed::silent(&self.node, kind));
             }
         }

@@ -24,7 +24,7 @@ const HTTP_PORT: u16 = 9400;
 /// How long a pod may be silent before the next one is tried as well.
 const NEXT_POD: Duration = Duration::from_millis(500);
 /// How long a pod may be silent before it is given up.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A forwarded port. Forwarding ends when this is dropped.
 pub struct Forwarded {
@@ -104,7 +104,7 @@ where
     let (mut pods, mut attempts, mut last) = (pods.into_iter(), JoinSet::new(), anyhow!("no pod is ready"));
     loop {
         if let Some(pod) = pods.next() {
-            let attempt = timeout(PATIENCE, open(pod.clone()));
+            let attempt = timeout(TIMEOUT, open(pod.clone()));
             attempts.spawn(async move {
                 let opened = attempt.await.unwrap_or_else(|_| Err(anyhow!("it does not answer")));
                 opened.map_err(|error| anyhow!("pod {pod}: {error}"))

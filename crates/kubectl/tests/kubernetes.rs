@@ -17,7 +17,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const OURS: &str = "dynamo-k8s.io/v1alpha1";
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
@@ -37,7 +37,7 @@ async fn apply(client: &Client, version: &str, kind: &str, mut object: Value) {
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(PATIENCE, applied).await.expect(kind);
+    timeout(TIMEOUT, applied).await.expect(kind);
     if let Some(mut status) = object.get("status").cloned() {
         // Removes the default of a new resource.
         status["observedGeneration"] = Value::Null;
@@ -93,7 +93,7 @@ async fn prepare(client: &Client) {
 async fn plugin(user: &Path, line: &str) -> (String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kubectl-dynamo"));
     command.arg("--kubeconfig").arg(user).args(["-n", "default"]).args(line.split(' ')).kill_on_drop(true);
-    let output = timeout(PATIENCE, command.output()).await.expect(line).unwrap();
+    let output = timeout(TIMEOUT, command.output()).await.expect(line).unwrap();
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert!(output.status.success(), "{line}: {err}");
     (out, err)
@@ -209,10 +209,10 @@ async fn forwarded_certificate(user: &Path) -> String {
             note = notes.next_line() => note.unwrap().unwrap(),
         }
     };
-    let first = timeout(PATIENCE, first).await.unwrap();
+    let first = timeout(TIMEOUT, first).await.unwrap();
     let ended = Command::new("sh").args(["-c", &format!("kill {}", child.id().unwrap())]).status().await.unwrap();
     assert!(ended.success());
-    timeout(PATIENCE, child.wait()).await.unwrap().unwrap();
+    timeout(TIMEOUT, child.wait()).await.unwrap().unwrap();
     assert_eq!(std::fs::read_dir(files.path()).unwrap().count(), 0, "a key was left in a file");
     first
 }
@@ -242,7 +242,7 @@ async fn the_plugin_shows_the_best_certificate_that_its_user_may_read() {
     let nina = plane.kubeconfig("nina", None);
     // The API server learns of a changed role a moment later.
     let narrowed = async { while forwarded_certificate(&nina).await != "shop-client-default" {} };
-    timeout(PATIENCE, narrowed).await.expect("the certificate of a client");
+    timeout(TIMEOUT, narrowed).await.expect("the certificate of a client");
 }
 
 /// A proxy that leads each `CONNECT` to this address.
@@ -283,7 +283,7 @@ async fn the_plugin_uses_https_proxy_as_kubectl_does() {
     {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kubectl-dynamo"));
         command.env("HTTPS_PROXY", url).env("NO_PROXY", "127.0.0.1").arg("--kubeconfig").arg(kubeconfig);
-        let output = timeout(PATIENCE, command.args(["-n", "default", "why"]).output()).await.unwrap().unwrap();
+        let output = timeout(TIMEOUT, command.args(["-n", "default", "why"]).output()).await.unwrap().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 }

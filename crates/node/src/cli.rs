@@ -64,7 +64,7 @@ struct Prestop {
     sources: Sources,
     /// For how long at most; some of the time until it is killed has to be left to stop
     #[arg(long, value_name = "SECONDS", default_value_t = 20)]
-    #[arg(value_parser = clap::value_parser!(u64).range(..=drain::PATIENCE_MAX_S))]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=drain::TIMEOUT_MAX_S))]
     seconds: u64,
 }
 

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_test_cluster::cluster::PATIENCE;
+use dynamo_test_cluster::cluster::TIMEOUT;
 
 use super::{Shell, line, numbered, records};
 
@@ -59,7 +59,7 @@ fn a_killed_import_resumes_unless_its_file_has_changed() {
     shell.write("in", &file);
     let mut import = shell.cluster.command(&["import", "in", "--skip-bad-lines", "--concurrency", "1"]);
     let mut import = import.current_dir(&shell.dir).stderr(Stdio::piped()).spawn().unwrap();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while shell.run("ls in.import-????????").0 != Some(0) && Instant::now() < until {
         std::thread::sleep(Duration::from_millis(20));
     }

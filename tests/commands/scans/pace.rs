@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use dynamo_test_cluster::{
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     http::gauge,
     nodes::Nodes,
     scans::{bucket, connect, connect_to, contents, first_page, in_first_partition, numbered, rest_of, store},
@@ -37,7 +37,7 @@ async fn scans_yield_to_the_clients_of_tables_but_not_to_themselves_or_to_stores
             sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, yields).await.unwrap();
+    timeout(TIMEOUT, yields).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,7 +53,7 @@ async fn a_node_that_drains_ends_a_slow_listing_and_another_node_goes_on_with_it
     let mut listing = connect(&nodes).await.records().list_keys("default", Bytes::new());
     let mut keys = listing.next().await.unwrap().unwrap().keys;
     assert!(nodes.run_beside("node-1", &["prestop"]).status.success());
-    keys.extend(timeout(PATIENCE, rest_of(listing)).await.unwrap().unwrap());
+    keys.extend(timeout(TIMEOUT, rest_of(listing)).await.unwrap().unwrap());
     keys.sort();
     assert_eq!(keys, Vec::from_iter(contents(&written).into_keys()));
     let pages = gauge(&nodes.http_address("node-1"), r#"dynamo_scan_pages_total{result="ok"}"#);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_client::{CallerFiles, Client, Code, Config, Error, Put};
 use dynamo_test_cluster::{
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     nodes::Nodes,
     pki::{Authority, CLUSTER, Pki, Validity},
     scans::{bucket, first_page, numbered, record, rest_of},
@@ -27,7 +27,7 @@ fn token(role: &str) -> String {
 }
 
 async fn connect(nodes: &Nodes, caller: CallerFiles) -> Client {
-    Client::connect(Config { tls: Some(caller), timeout: PATIENCE, ..nodes.client_config() }).await.unwrap()
+    Client::connect(Config { tls: Some(caller), timeout: TIMEOUT, ..nodes.client_config() }).await.unwrap()
 }
 
 /// Makes each call, and returns those that succeed. The others must name the role that they need.

@@ -1,6 +1,6 @@
 //! What the audit log says about changes, refused callers and audited tables, and what it never says.
 
-use dynamo_test_cluster::cluster::PATIENCE;
+use dynamo_test_cluster::cluster::TIMEOUT;
 use serde_json::{Value, json};
 
 use super::{GOOD, House, LISTENERS, Listener, Put};
@@ -19,7 +19,7 @@ impl House {
             if all.iter().any(|line| wanted.as_object().unwrap().iter().all(|(name, value)| line[name] == *value)) {
                 return all;
             }
-            assert!(began.elapsed() < PATIENCE, "{wanted} is not in {lines:#?}");
+            assert!(began.elapsed() < TIMEOUT, "{wanted} is not in {lines:#?}");
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
     }

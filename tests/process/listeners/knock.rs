@@ -7,7 +7,7 @@ use std::{
 
 use dynamo_dynamodb_server::signature::Secret;
 use dynamo_frames::{Call, Exchange, Incoming, Limits};
-use dynamo_test_cluster::{cluster::PATIENCE, nodes::Nodes, pki::Pki};
+use dynamo_test_cluster::{cluster::TIMEOUT, nodes::Nodes, pki::Pki};
 use dynamo_tls::{Caller, Connector};
 use dynamo_wire::{
     CLUSTER_METADATA, CODE_METADATA, SESSION_PATH,
@@ -57,7 +57,7 @@ impl Knocker {
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([trust]).danger_accept_invalid_hostnames(true);
         Self {
             connector: Caller::open(pki.bearer(None)).unwrap().connector(),
-            http: http.timeout(PATIENCE).build().unwrap(),
+            http: http.timeout(TIMEOUT).build().unwrap(),
             clients: nodes.endpoint("node-1"),
             dynamodb: nodes.dynamodb_address("node-1"),
         }

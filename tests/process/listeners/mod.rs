@@ -61,7 +61,7 @@ impl House {
                 last = self.knocker.put(listener, put).await;
             }
         };
-        let is_in_time = tokio::time::timeout(dynamo_test_cluster::cluster::PATIENCE, repeat).await.is_ok();
+        let is_in_time = tokio::time::timeout(dynamo_test_cluster::cluster::TIMEOUT, repeat).await.is_ok();
         assert!(is_in_time, "{listener:?} never says {result}, but {last:?}");
         last.1
     }
@@ -73,7 +73,7 @@ impl House {
         let mut rounds =
             (0..).map(|round| Vec::from_iter((0..40).map(|number| format!("{listener:?}-{round}-{number}"))));
         loop {
-            assert!(began.elapsed() < dynamo_test_cluster::cluster::PATIENCE, "{listener:?} refuses nothing, or all");
+            assert!(began.elapsed() < dynamo_test_cluster::cluster::TIMEOUT, "{listener:?} refuses nothing, or all");
             let keys = rounds.next().unwrap();
             let puts = join_all(keys.iter().map(|key| self.knocker.put(listener, Put { key, bytes: 400_000, ..GOOD })));
             let get = json!({ "TableName": "things", "Key": { "k": { "S": "first" } } });

@@ -7,7 +7,7 @@ use std::{
 };
 
 use dynamo_frames::{Call, Exchange, Incoming, Limits};
-use dynamo_test_cluster::{api, cluster::PATIENCE};
+use dynamo_test_cluster::{api, cluster::TIMEOUT};
 use dynamo_wire::{
     SESSION_PATH,
     v1::{ErrorCode, Failure, SessionRequest, SessionResponse, session_request, session_response::Response},
@@ -104,7 +104,7 @@ impl Listeners {
     ) -> Result<T, &'static str> {
         let endpoint = Endpoint::new(format!("http://{}", self.address)).unwrap();
         let channel = endpoint.initial_stream_window_size(self.stalls.then_some(0)).connect_lazy();
-        let answer = timeout(if self.stalls { STALL } else { PATIENCE }, call(channel)).await.map_err(|_| "left")?;
+        let answer = timeout(if self.stalls { STALL } else { TIMEOUT }, call(channel)).await.map_err(|_| "left")?;
         answer.map(tonic::Response::into_inner).map_err(|status| {
             status.metadata().get(dynamo_wire::CODE_METADATA).map_or("broken", |_| passing(&format!("{status:?}")))
         })
@@ -117,7 +117,7 @@ impl Listeners {
         let (opened, _) = dynamo_frames::open(socket, &call).await.map_err(|_| "broken")?;
         let requests = (1..).zip(requests).map(|(id, request)| SessionRequest { id, request: Some(request) });
         let answers = Answers { stall: Box::pin(sleep(STALL * self.stalls.into())), reply: Err("broken") };
-        let limits = Limits { message_bytes: usize::MAX, silence: PATIENCE };
+        let limits = Limits { message_bytes: usize::MAX, silence: TIMEOUT };
         let mut exchange = Exchange::new(opened, limits, answers, stream::iter(Vec::from_iter(requests)));
         let _ = (&mut exchange).await;
         exchange.incoming().reply.clone()

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_test_cluster::{cluster::PATIENCE, http, nodes::Nodes};
+use dynamo_test_cluster::{cluster::TIMEOUT, http, nodes::Nodes};
 use dynamo_test_support::{chance::Chance, processes::Signal};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
@@ -42,7 +42,7 @@ fn number_in(variable: &str) -> u64 {
 
 /// Repeats a request as long as the cluster is busy.
 async fn served<F: Future<Output = Reply>>(what: &str, request: impl Fn() -> F) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = request().await {
         assert!(Instant::now() < until, "{what} is not served: {error}");
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -118,7 +118,7 @@ impl Limited {
             for _ in 0..count {
                 let node = if chance.percent(elsewhere_percent) { chance.index(NODES) } else { target };
                 let (listeners, number) = (self.listeners(node, chance.percent(slow_percent)), chance.index(1 << 20));
-                let client = async move { (kind, tokio::time::timeout(PATIENCE, kind.send(&listeners, number)).await) };
+                let client = async move { (kind, tokio::time::timeout(TIMEOUT, kind.send(&listeners, number)).await) };
                 clients.spawn_on(client, self.runtime.handle());
             }
         }

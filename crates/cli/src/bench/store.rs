@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{
     failure::Failure,
-    records::insist,
+    records::with_retries,
     tables::{
         api::{Api, CallError},
         description::Description,
@@ -102,8 +102,8 @@ impl Store {
                 Ok(api.call(Operation::PutItem, &put_of(table, &key, &value)).await.map(drop)?)
             }
             Self::Bucket(bucket) => {
-                insist(|| bucket.get(number, key.clone())).await.0?;
-                Ok(insist(|| bucket.put(number, key.clone(), value.clone())).await.0.map(drop)?)
+                with_retries(|| bucket.get(number, key.clone())).await.0?;
+                Ok(with_retries(|| bucket.put(number, key.clone(), value.clone())).await.0.map(drop)?)
             }
         }
     }

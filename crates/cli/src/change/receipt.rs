@@ -16,7 +16,7 @@ use crate::failure::Failure;
 const EVERY: Duration = Duration::from_millis(500);
 /// After a node has handed over its part, it may take this long to delete the rest. Then its receipt is shown as it
 /// is.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Waits for the receipt of a node whose change is over. Returns it once it is complete, or as it is when the time is
 /// up.
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// # Errors
 /// The node can't be asked, or the user stopped waiting.
 pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Failure> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     // Draws only on a terminal.
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(Duration::from_millis(100));

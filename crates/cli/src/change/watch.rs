@@ -20,7 +20,7 @@ use crate::{
 /// The pause between two questions.
 const EVERY: Duration = Duration::from_millis(300);
 /// The command gives up if no node answers for this long.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of the progress bar, which stands for the whole change.
 const WHOLE: u64 = 1000;
 const BAR: &str = "{spinner} {prefix}\n  [{bar:40}] {percent:>3}%  {msg}";
@@ -80,7 +80,7 @@ pub async fn poll<T>(
             }
             match answer {
                 Ok(_) => answered = Instant::now(),
-                Err(error) if answered.elapsed() > PATIENCE => return Err(given_up(&error)),
+                Err(error) if answered.elapsed() > TIMEOUT => return Err(given_up(&error)),
                 Err(_) => {}
             }
             sleep(EVERY).await;
@@ -96,7 +96,7 @@ fn given_up(error: &dynamo_client::Error) -> Failure {
     Failure::unavailable(format!(
         "no node has answered for {} s, so this command stops waiting ({error}). The change goes on by itself once \
          they are back: see `{} ring status`",
-        PATIENCE.as_secs(),
+        TIMEOUT.as_secs(),
         called::program()
     ))
 }

@@ -22,7 +22,7 @@ serving what is left. Backups wait until you accept the loss, so that they displ
 data: restore a backup first, if you need to.";
 
 /// How long the command waits until the ring can change again.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Accepts that writes may be lost, after too many disks were
 #[derive(Debug, Args)]
@@ -86,7 +86,7 @@ impl Command {
 
 /// Waits until a majority of the members confirms the ring. That takes all members, so it does not wait for one.
 async fn has_majority(client: &Client) -> bool {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while Instant::now() < until {
         match client.ring_changes().view(true).await {
             Ok(view) if view.confirmed => return true,

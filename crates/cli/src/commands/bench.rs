@@ -67,10 +67,10 @@ pub struct Command {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000_000), value_name = "PER_SECOND")]
     rate: Option<u32>,
     /// How long to measure (30s, 2m, 500ms)
-    #[arg(long, default_value = "30s", value_parser = crate::patience::seconds)]
+    #[arg(long, default_value = "30s", value_parser = crate::timeout::seconds)]
     duration: Duration,
     /// How long to run before that
-    #[arg(long, default_value = "5s", value_parser = crate::patience::seconds)]
+    #[arg(long, default_value = "5s", value_parser = crate::timeout::seconds)]
     warmup: Duration,
     /// Which key next
     #[arg(long, value_enum, default_value_t)]

@@ -14,8 +14,8 @@ use crate::{
     confirm,
     failure::{Failure, exit_of},
     output,
-    patience::Patience,
     progress::{Progress, counted},
+    timeout::Timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -36,7 +36,7 @@ pub struct Command {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -46,8 +46,8 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let (client, progress) = (self.endpoint.connect().await?, Progress::default());
-        let state = self.patience.repeat(&progress, || client.plan_bucket_deletion(&self.name)).await?;
-        let deletion = Deletion { name: &self.name, state, client, patience: self.patience, progress };
+        let state = self.timeout.repeat(&progress, || client.plan_bucket_deletion(&self.name)).await?;
+        let deletion = Deletion { name: &self.name, state, client, timeout: self.timeout, progress };
         let found = deletion.confirm(self.yes).await?;
         let deleted = deletion.run().await.map_err(|error| {
             let again = self.endpoint.command(&format!("bucket delete {}", self.name));
@@ -69,7 +69,7 @@ struct Deletion<'a> {
     name: &'a str,
     state: BucketState,
     client: Client,
-    patience: Patience,
+    timeout: Timeout,
     progress: Progress,
 }
 
@@ -93,8 +93,8 @@ impl Deletion<'_> {
 
     /// Returns the number of keys that it has deleted.
     async fn run(&self) -> Result<u64, Error> {
-        let Self { name, state, client, patience, progress } = self;
-        patience.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
+        let Self { name, state, client, timeout, progress } = self;
+        timeout.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
         let keys = self.keys(true).await?;
         let mut stage = "deleting";
         loop {
@@ -105,15 +105,15 @@ impl Deletion<'_> {
                 Err(error) => return Err(error),
             }
         }
-        patience.repeat(progress, || client.finish_bucket_deletion(name, state.generation)).await?;
+        timeout.repeat(progress, || client.finish_bucket_deletion(name, state.generation)).await?;
         Ok(keys.deleted())
     }
 
     /// Whether another command has finished this deletion.
     async fn is_finished(&self) -> Result<bool, Error> {
-        let Self { name, state, client, patience, progress } = self;
+        let Self { name, state, client, timeout, progress } = self;
         // Repeating the first step gives all members the same table.
-        patience.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
+        timeout.repeat(progress, || client.begin_bucket_deletion(name, state.generation)).await?;
         let is_ours = |other: &BucketState| {
             other.generation == state.generation && other.bucket.as_ref().is_some_and(|bucket| bucket.name == *name)
         };
@@ -123,7 +123,7 @@ impl Deletion<'_> {
     async fn keys(&self, deleting: bool) -> Result<Keys, Error> {
         let name = if deleting { generation_name(self.name, self.state.generation) } else { self.name.to_owned() };
         let bucket = Bucket { name, ..self.state.bucket.clone().unwrap_or_default() };
-        let mut keys = Keys::of(bucket, &self.client, self.patience, &self.progress).await?;
+        let mut keys = Keys::of(bucket, &self.client, self.timeout, &self.progress).await?;
         keys.coverage = Coverage::AllNodes;
         Ok(keys)
     }

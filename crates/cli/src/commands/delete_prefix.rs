@@ -10,8 +10,8 @@ use crate::{
     confirm,
     failure::{Failure, exit_of},
     output,
-    patience::Patience,
     progress::{Progress, counted},
+    timeout::Timeout,
 };
 
 #[derive(Debug, Args)]
@@ -23,7 +23,7 @@ pub struct Flags {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
 }
 
 impl Flags {
@@ -36,8 +36,8 @@ impl Flags {
     ) -> Result<(), Failure> {
         refuse_empty(bucket, &prefix, endpoint)?;
         let (client, progress) = (endpoint.connect().await?, Progress::default());
-        let settings = self.patience.repeat(&progress, || client.describe_bucket(bucket)).await?;
-        let mut keys = Keys::of(settings, &client, self.patience, &progress).await?;
+        let settings = self.timeout.repeat(&progress, || client.describe_bucket(bucket)).await?;
+        let mut keys = Keys::of(settings, &client, self.timeout, &progress).await?;
         keys.prefix = prefix.clone();
 
         let count = keys.count().await?;

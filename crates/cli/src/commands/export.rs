@@ -18,9 +18,9 @@ use crate::{
     },
     failure::Failure,
     output,
-    patience::Patience,
     progress::{Progress, counted},
     tables::{find::ApiEndpoint, store::Listeners},
+    timeout::Timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -66,7 +66,7 @@ pub struct Command {
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=64))]
     concurrency: u16,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: ApiEndpoint,
     #[command(flatten)]
@@ -91,7 +91,7 @@ impl Command {
         };
         let started = Instant::now();
         let exported = export
-            .run(&Listeners { endpoint: &self.endpoint, patience: self.patience, progress: &progress }, &progress)
+            .run(&Listeners { endpoint: &self.endpoint, timeout: self.timeout, progress: &progress }, &progress)
             .await;
         progress.finish();
         let summary = summary(&export.name, &exported?, started.elapsed().as_secs_f64(), self.output.json());

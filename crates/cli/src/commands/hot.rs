@@ -31,7 +31,7 @@ only the dataset and the partition.";
 #[command(after_help = EXAMPLES)]
 pub struct Command {
     /// How long to count, up to a minute
-    #[arg(long, default_value = "8s", value_parser = crate::patience::seconds)]
+    #[arg(long, default_value = "8s", value_parser = crate::timeout::seconds)]
     duration: Duration,
     /// How many keys to name in each ranking
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=256), value_name = "KEYS")]

@@ -14,9 +14,9 @@ use crate::{
     },
     failure::{Exit, Failure},
     output,
-    patience::Patience,
     progress::{Progress, counted},
     tables::{find::ApiEndpoint, store::Listeners},
+    timeout::Timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -84,7 +84,7 @@ pub struct Command {
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=16))]
     concurrency: u16,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: ApiEndpoint,
     #[command(flatten)]
@@ -115,7 +115,7 @@ impl Command {
             concurrency: self.concurrency.into(),
         };
         let progress = Progress::default();
-        let listeners = Listeners { endpoint: &self.endpoint, patience: self.patience, progress: &progress };
+        let listeners = Listeners { endpoint: &self.endpoint, timeout: self.timeout, progress: &progress };
         let paths = import.paths.clone();
         let mut ended = Ok(());
         for import in import.for_each_table(&listeners, &progress).await.inspect_err(|_| progress.finish())? {

@@ -11,8 +11,8 @@ use crate::{
     args,
     failure::{Failure, exit_of},
     output,
-    patience::Patience,
     progress::{Progress, counted},
+    timeout::Timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -45,7 +45,7 @@ pub struct Command {
     #[arg(long, conflicts_with_all = ["count", "output"])]
     null: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -65,7 +65,7 @@ impl Command {
         if self.count || is_redirected_to_file() {
             progress.stage("listing");
         }
-        let listing = self.patience.records(&client, &progress).list_keys(&self.bucket, prefix);
+        let listing = self.timeout.records(&client, &progress).list_keys(&self.bucket, prefix);
         let count = self.print_keys(listing, &progress).await;
         progress.finish();
         match (count?, self.output.json()) {

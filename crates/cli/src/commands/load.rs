@@ -11,7 +11,7 @@ use crate::{
     args,
     exchange::input::{self, Input},
     failure::Failure,
-    records::{Record, insist, key::Problem, lanes, summary::Progress},
+    records::{Record, key::Problem, lanes, summary::Progress, with_retries},
 };
 
 const EXAMPLES: &str = "\
@@ -139,7 +139,7 @@ impl Writer {
         let context = match earlier {
             None if !self.replace => Bytes::new(),
             Some(Earlier { context: Some(context), .. }) => context.clone(),
-            _ => insist(|| self.client.get(&self.bucket, record.key.clone(), None)).await.0?.context,
+            _ => with_retries(|| self.client.get(&self.bucket, record.key.clone(), None)).await.0?.context,
         };
         // In a table the context would be a condition, on which a repeated write could fail.
         let context = if dynamo_wire::is_table_context(&context) { Bytes::new() } else { context };
@@ -150,7 +150,7 @@ impl Writer {
             context: context.clone(),
             w: self.w,
         };
-        let (ended, tries) = insist(|| self.client.put(put())).await;
+        let (ended, tries) = with_retries(|| self.client.put(put())).await;
         let context = ended.as_ref().ok().filter(|_| tries == 1).map(|written| written.context.clone());
         let has_siblings = ended.as_ref().map_or(had_siblings, |written| written.siblings > 1);
         self.progress.siblings(i64::from(has_siblings) - i64::from(had_siblings));

@@ -24,7 +24,7 @@ that can't be asked are the last that gossip carried, marked ~ (\"live\": false)
 node whose disk is full or failing refuses writes, and serves reads, until that is mended: no restart is needed.";
 
 /// How long to wait for a node's own figures. A node that is up sends them at once.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows the nodes as the asked one sees them
 #[derive(Debug, Args)]
@@ -98,7 +98,7 @@ async fn freshen(status: &mut v1::StatusResponse, config: &Config) -> BTreeSet<S
     for node in status.nodes.iter().filter(may_answer).filter(|node| node.name != asked) {
         let id = node.id.clone();
         let config = Config { endpoints: vec![node.client_address.clone()], ..config.clone() };
-        questions.spawn(async move { tokio::time::timeout(PATIENCE, own_figures(id, config)).await.ok().flatten() });
+        questions.spawn(async move { tokio::time::timeout(TIMEOUT, own_figures(id, config)).await.ok().flatten() });
     }
     let mut live: BTreeSet<String> =
         status.nodes.iter().filter(|node| node.name == asked).map(|node| node.id.clone()).collect();

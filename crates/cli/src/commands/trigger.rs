@@ -23,9 +23,10 @@ use crate::{
     consumers::{self, HttpFunction, HttpServer, Process, failure, wall_ms},
     failure::Failure,
     moment::time,
-    output, patience,
+    output,
     progress::{Progress, counted},
     tables::{api::unsent, cells::inert, find::ApiEndpoint},
+    timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -61,10 +62,10 @@ pub struct Command {
     #[arg(long, env = "DYNAMO_TRIGGER_HEADERS", value_name = "FOLDER")]
     headers: Option<PathBuf>,
     /// How long a call of the handler may take
-    #[arg(long, default_value = "60s", value_name = "DURATION", value_parser = patience::seconds)]
+    #[arg(long, default_value = "60s", value_name = "DURATION", value_parser = timeout::seconds)]
     timeout: Duration,
     /// How long a call gets to end after its timeout, or after its process was lost, before its records are sent again
-    #[arg(long, default_value = "15s", value_name = "DURATION", value_parser = patience::seconds)]
+    #[arg(long, default_value = "15s", value_name = "DURATION", value_parser = timeout::seconds)]
     grace: Duration,
     /// The most calls at once for all shards together [default: --parallelization-factor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]

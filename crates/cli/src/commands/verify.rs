@@ -19,11 +19,12 @@ use crate::{
     exchange::input::{self, Input},
     failure::Failure,
     records::{
-        Record, insist,
+        Record,
         key::Problem,
         keyed::{self, Item},
         lanes,
         summary::Progress,
+        with_retries,
     },
 };
 
@@ -123,7 +124,7 @@ async fn compare_all(
 ) {
     while let Some(record) = records.recv().await {
         let key = String::from_utf8_lossy(&record.key);
-        match insist(|| client.get(&bucket, record.key.clone(), r)).await.0 {
+        match with_retries(|| client.get(&bucket, record.key.clone(), r)).await.0 {
             Ok(found) => {
                 progress.siblings(i64::from(found.values.len() > 1));
                 match compare(&found.values, &record.value) {

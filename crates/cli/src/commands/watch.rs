@@ -19,7 +19,6 @@ use crate::{
     exchange::checkpoint::{Checkpoint, Pace},
     failure::Failure,
     output,
-    patience::Patience,
     progress::Progress,
     tables::{
         api::CallError,
@@ -27,6 +26,7 @@ use crate::{
         find::{self, ApiEndpoint},
         store::ApiStore,
     },
+    timeout::Timeout,
 };
 
 const EXAMPLES: &str = "\
@@ -61,7 +61,7 @@ pub struct Command {
     #[arg(long)]
     until_idle: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: ApiEndpoint,
 }
@@ -153,11 +153,11 @@ impl Command {
         if let Some(api) = self.endpoint.named_api().await? {
             // A wrong URL or key shows at once.
             description::find(&api, &self.table).await?;
-            return Ok(Listener::Api(ApiStore::new(api, self.patience.patience, &Progress::default())));
+            return Ok(Listener::Api(ApiStore::new(api, self.timeout.patience, &Progress::default())));
         }
         let client = self.endpoint.cluster.connect().await?;
         find::note_unused_key(find::TO_USE_THE_KEY);
-        Ok(Listener::Clients(self.patience.records(&client, &Progress::default())))
+        Ok(Listener::Clients(self.timeout.records(&client, &Progress::default())))
     }
 
     async fn follow(

@@ -29,7 +29,7 @@ const SCRATCH: &str = "scratch";
 const SAVED: &str = "saved";
 const LOCK: &str = "lock";
 const HANDOVER: &str = "handover";
-const HANDOVER_PATIENCE: Duration = Duration::from_secs(30);
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const HANDOVER_PAUSE: Duration = Duration::from_millis(20);
 
 /// The open folder. Only one process has it.
@@ -59,7 +59,7 @@ impl StateFolder {
         let mut handover = None;
         while let Err(error) = lock.try_lock() {
             match error {
-                TryLockError::WouldBlock if takes_over && began.elapsed() < HANDOVER_PATIENCE => {
+                TryLockError::WouldBlock if takes_over && began.elapsed() < HANDOVER_TIMEOUT => {
                     let file = File::create(path.join(HANDOVER)).and_then(|file| file.lock_shared().map(|()| file));
                     handover = Some(file.map_err(|why| cannot(&why))?);
                     sleep(HANDOVER_PAUSE).await;

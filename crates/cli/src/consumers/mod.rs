@@ -20,7 +20,7 @@ pub use self::{folder::StateFolder, handler::HttpFunction};
 use crate::{
     failure::Failure,
     progress::Progress,
-    tables::api::{Api, CallError, PATIENCE},
+    tables::api::{Api, CallError, TIMEOUT},
 };
 
 /// The time by this machine's clock.
@@ -109,13 +109,8 @@ impl Server for HttpServer {
 
 /// A client of our own cluster, for a command whose user waits.
 pub fn client(api: &Api, progress: &Progress) -> Client {
-    let server = Box::new(HttpServer { tables: api.clone(), streams: api.clone(), attempt: PATIENCE });
+    let server = Box::new(HttpServer { tables: api.clone(), streams: api.clone(), attempt: TIMEOUT });
     let host = Process::of_command(progress);
     let progress = progress.clone();
-    Client {
-        host,
-        server,
-        patience_ms: PATIENCE.as_millis() as u64,
-        on_wait: Box::new(move |why| progress.waiting(why)),
-    }
+    Client { host, server, timeout_ms: TIMEOUT.as_millis() as u64, on_wait: Box::new(move |why| progress.waiting(why)) }
 }

@@ -8,11 +8,11 @@ use tokio::{
     time::timeout,
 };
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether the node answers with status 200. Any other result means "not yet".
 pub async fn is_ready(address: &str) -> bool {
-    timeout(PATIENCE, ask(address)).await.ok().flatten().is_some_and(|status| is_success(&status))
+    timeout(TIMEOUT, ask(address)).await.ok().flatten().is_some_and(|status| is_success(&status))
 }
 
 async fn ask(address: &str) -> Option<Vec<u8>> {

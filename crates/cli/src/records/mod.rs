@@ -47,7 +47,9 @@ fn may_pass(code: &Code) -> bool {
 
 /// Repeats a request if that may help. Also returns the number of tries: a write that was tried more than once may
 /// have happened more than once.
-pub async fn insist<T, F: Future<Output = Result<T, Error>>>(request: impl FnMut() -> F) -> (Result<T, Error>, u32) {
+pub async fn with_retries<T, F: Future<Output = Result<T, Error>>>(
+    request: impl FnMut() -> F,
+) -> (Result<T, Error>, u32) {
     let mut tries = 1;
     let ended = request.retry(RETRIES).when(|error| may_pass(&error.code)).notify(|_, _| tries += 1).await;
     (ended, tries)

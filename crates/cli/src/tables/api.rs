@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// How long a call is repeated while the cluster is busy or elects new leaders.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The nodes of one cluster. Clones share their connections.
 #[derive(Clone)]
@@ -152,7 +152,7 @@ impl Api {
         let began = Instant::now();
         let may_pass = |CallError(error): &CallError| {
             let is_safe = error.is_throttled() || error.is_server_error() && only_reads(operation, parameters);
-            is_safe && began.elapsed() < PATIENCE
+            is_safe && began.elapsed() < TIMEOUT
         };
         let pauses = ExponentialBuilder::new()
             .with_min_delay(Duration::from_millis(20))

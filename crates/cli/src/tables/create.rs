@@ -5,7 +5,7 @@ use dynamo_dynamodb_server::Operation;
 use serde_json::json;
 
 use super::{
-    api::{Api, PATIENCE},
+    api::{Api, TIMEOUT},
     changes,
     description::{self, Description},
     store::ApiStore,
@@ -95,7 +95,7 @@ pub async fn check_items(table: &TableDefinition, progress: &Progress) -> Result
 pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Result<(), Failure> {
     let import = Import::of_seed(table.items.clone(), Some(Name::Table(table.name.clone())));
     let unfinished = format!("The table {} lacks some of its items: delete it, and create it again", table.name);
-    seed(&import, &ApiStore::new(api.clone(), PATIENCE, progress), progress)
+    seed(&import, &ApiStore::new(api.clone(), TIMEOUT, progress), progress)
         .await
         .map(drop)
         .map_err(|failure| failure.and(&unfinished))

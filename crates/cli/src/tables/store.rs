@@ -36,8 +36,8 @@ use crate::{
         store::{Store, StoreResults, Stores},
     },
     failure::Failure,
-    patience::Patience,
     progress::Progress,
+    timeout::Timeout,
 };
 
 /// The segments of a Scan, which stand in for the partitions.
@@ -48,7 +48,7 @@ const PUTS_AT_ONCE: usize = 8;
 /// Takes the API for a table if the user has named it, and else the clients' port.
 pub struct Listeners<'a> {
     pub endpoint: &'a ApiEndpoint,
-    pub patience: Patience,
+    pub timeout: Timeout,
     pub progress: &'a Progress,
 }
 
@@ -57,7 +57,7 @@ impl Stores for Listeners<'_> {
     async fn open(&self, name: &Name) -> Result<Arc<dyn Store>, Failure> {
         let is_table = matches!(name, Name::Table(_));
         if is_table && let Some(api) = self.endpoint.named_api().await? {
-            return Ok(Arc::new(ApiStore::new(api, self.patience.patience, self.progress)));
+            return Ok(Arc::new(ApiStore::new(api, self.timeout.patience, self.progress)));
         }
         if self.endpoint.is_only_api() {
             return Err(Failure::usage(format!(
@@ -71,7 +71,7 @@ impl Stores for Listeners<'_> {
         if is_table {
             find::note_unused_key(find::TO_USE_THE_KEY);
         }
-        Ok(Arc::new(self.patience.records(&client, self.progress)))
+        Ok(Arc::new(self.timeout.records(&client, self.progress)))
     }
 }
 
@@ -79,15 +79,15 @@ impl Stores for Listeners<'_> {
 #[derive(Clone)]
 pub struct ApiStore {
     api: Api,
-    patience: Duration,
+    timeout: Duration,
     progress: Progress,
     /// When any call last succeeded. Under a low limit, a single call may be refused for long.
     succeeded: Arc<Mutex<Instant>>,
 }
 
 impl ApiStore {
-    pub fn new(api: Api, patience: Duration, progress: &Progress) -> Self {
-        Self { api, patience, progress: progress.clone(), succeeded: Arc::new(Mutex::new(Instant::now())) }
+    pub fn new(api: Api, timeout: Duration, progress: &Progress) -> Self {
+        Self { api, timeout, progress: progress.clone(), succeeded: Arc::new(Mutex::new(Instant::now())) }
     }
 
     /// Makes a call that is harmless if it is made twice.
@@ -101,7 +101,7 @@ impl ApiStore {
             .without_max_times();
         let result = (|| self.api.call_once(None, operation, parameters))
             .retry(pauses)
-            .when(|CallError(error)| error.is_transient() && waited() < self.patience)
+            .when(|CallError(error)| error.is_transient() && waited() < self.timeout)
             .adjust(|CallError(error), pause| match error {
                 // Otherwise the lost attempt could overwrite a later line with its key.
                 Error::Unavailable(_) if operation == Operation::PutItem => Some(Duration::from_millis(LOST_WRITE_MS)),

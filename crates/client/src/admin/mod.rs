@@ -74,7 +74,7 @@ impl Client {
     pub async fn describe_ring(&self) -> Result<v1::DescribeRingResponse, Error> {
         let until = self.shared.deadline();
         let mut last = nobody();
-        for (address, within) in self.shared.everyone_with_patience() {
+        for (address, within) in self.shared.everyone_with_timeout() {
             let described = describe(&self.shared.nodes.connector, &address, within);
             match timeout_at(until, described).await {
                 Ok(Ok(description)) => return Ok(description),

@@ -129,9 +129,9 @@ impl RingChanges<'_> {
         let (mut newest, mut last): (Option<ViewResponse>, Error) = (None, nobody());
         let mut unconfirmed = 0;
         for address in self.shared.everyone() {
-            let patience = until.min(Instant::now() + self.shared.attempt());
+            let timeout = until.min(Instant::now() + self.shared.attempt());
             let view = async |mut admin: Admin| admin.view(ViewRequest { confirm }).await;
-            match self.ask(&address, patience, patience, &view).await {
+            match self.ask(&address, timeout, timeout, &view).await {
                 Asked::Answered(view) if view.confirmed || !confirm => return Ok(view),
                 Asked::Answered(view) => {
                     unconfirmed += 1;
@@ -154,8 +154,8 @@ impl RingChanges<'_> {
         let until = self.shared.deadline();
         let mut last = nobody();
         for address in self.shared.everyone() {
-            let patience = until.min(Instant::now() + self.shared.attempt());
-            let error = match self.ask(&address, patience, patience, &call).await {
+            let timeout = until.min(Instant::now() + self.shared.attempt());
+            let error = match self.ask(&address, timeout, timeout, &call).await {
                 Asked::Answered(answer) => return Ok(answer),
                 // This node may be the one that is cut off, if it reaches no majority, or not the node that it was
                 // asked about.

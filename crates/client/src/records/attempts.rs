@@ -138,13 +138,13 @@ impl Attempts {
         }
         self.left.clear();
         let error = self.refusals.drain(..).min_by_key(|refusal| refusal.code == Code::NotReady).unwrap_or(error);
-        if failing >= self.records.patience {
+        if failing >= self.records.timeout {
             return Err(error);
         }
         if failing >= NOTICEABLE {
             (self.records.on_wait)(&error);
         }
-        sleep(jittered(self.pause).min(self.records.patience - failing)).await;
+        sleep(jittered(self.pause).min(self.records.timeout - failing)).await;
         self.pause = (self.pause * 2).min(PAUSE_MAX);
         Ok(())
     }

@@ -25,7 +25,7 @@ use self::attempts::Attempts;
 pub use self::{listing::Listing, store::Stored};
 use crate::{channel::NodeChannel, client::Client, config::Routing, error::Error};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// How many batches of records are under way at once. Further ones wait. A node takes twice as many.
 const BATCHES: usize = 16;
 
@@ -41,7 +41,7 @@ pub struct Records {
     /// When each node last failed.
     failures: Arc<Mutex<HashMap<Arc<str>, Instant>>>,
     batches: Arc<Semaphore>,
-    patience: Duration,
+    timeout: Duration,
     on_wait: Arc<OnWait>,
 }
 
@@ -56,7 +56,7 @@ impl Client {
             channels: Arc::default(),
             failures: Arc::default(),
             batches: Arc::new(Semaphore::new(BATCHES)),
-            patience: PATIENCE,
+            timeout: TIMEOUT,
             on_wait: Arc::new(|_| {}),
         }
     }
@@ -66,8 +66,8 @@ impl Records {
     /// Sets how long a call is repeated without progress. The default is two minutes. With zero, a call still skips
     /// the nodes that fail.
     #[must_use]
-    pub fn with_patience(self, patience: Duration) -> Self {
-        Self { patience, ..self }
+    pub fn with_patience(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Sets a function that gets the reason before each pause of a call that has failed for a second.

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// How long a disruption slot waits for the new disk to show up.
-const PATIENCE_S: u64 = 600;
+const TIMEOUT_S: u64 = 600;
 
 /// Whether a pod's disk is gone for good. These are the cases:
 /// - there is no claim, or Kubernetes reports its volume as lost
@@ -167,13 +167,13 @@ pub fn is_over((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: 
     match observed.claims.get(pod) {
         Some(claim) if claim.uid == *old => {
             let lost = is_lost(wanted, observed, memory, pod).is_ok_and(|lost| lost);
-            let late = memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S;
+            let late = memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S;
             // The slot does not wait for what is not allowed now, nor for a pod on a machine that does not answer.
             !lost || late || observed.ring.as_ref().is_none_or(|ring| check(observed, ring, pod).is_err())
         }
         _ => {
             let new = observed.node(pod).is_some_and(|node| node.up && node.incarnation != *incarnation);
-            new || memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S
+            new || memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S
         }
     }
 }

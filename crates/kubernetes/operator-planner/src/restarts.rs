@@ -20,7 +20,7 @@ use crate::{
 
 /// How long a disruption slot waits for the pods that it restarted. After that other work may have a slot. No healthy
 /// pod restarts as long as a restarted one is not ready.
-const PATIENCE_S: u64 = 300;
+const TIMEOUT_S: u64 = 300;
 /// How long a slot waits for pods that are stopping and whose nodes do not answer. If a machine is off, its pods
 /// never finish stopping.
 const STOPPING_S: u64 = 120;
@@ -317,7 +317,7 @@ fn may_be_away(wanted: &Wanted, observed: &Observed, left: &[(&PodId, &Uid)]) ->
 /// remaining pods may not be away any more.
 fn is_done((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &DisruptionSlot) -> bool {
     let Work::Restart { pods, template } = &slot.work else { return true };
-    if *template != wanted.template || memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S {
+    if *template != wanted.template || memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S {
         return true;
     }
     let left = remaining(observed, memory, pods);

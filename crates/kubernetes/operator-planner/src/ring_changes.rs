@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long nodes that are ready to join wait for other new nodes.
-const JOIN_PATIENCE_S: u64 = 300;
+const JOIN_TIMEOUT_S: u64 = 300;
 /// How long a change may be refused before other work gets a disruption slot.
 const REFUSED_S: u64 = 120;
 
@@ -130,7 +130,7 @@ impl Needs<'_> {
             // If a volume already exists, it may hold the pod up for long, so the others do not wait for it.
             return !self.observed.claims.contains_key(pod);
         }
-        self.memory.age(&Fact::Unjoined(pod.clone()), self.observed.now_s) < JOIN_PATIENCE_S
+        self.memory.age(&Fact::Unjoined(pod.clone()), self.observed.now_s) < JOIN_TIMEOUT_S
     }
 
     /// The nodes that can leave now. None does unless the data fits on those that stay or join.

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long a disruption slot waits until its pods are gone. Pods on a machine that does not answer may stay for hours.
-const PATIENCE_S: u64 = 120;
+const TIMEOUT_S: u64 = 120;
 
 /// Picks the pods and disks that can be removed now.
 pub fn next((wanted, observed, memory): (&Wanted, &Observed, &Memory), shape: &Shape, plan: &mut Plan) -> Option<Work> {
@@ -153,5 +153,5 @@ pub fn is_over(inputs: (&Wanted, &Observed, &Memory), shape: &Shape, slot: &Disr
         return true;
     }
     plan.wait(Why::PodsGo { pods: going });
-    memory.age(&Fact::Slot(slot.id), observed.now_s) > PATIENCE_S
+    memory.age(&Fact::Slot(slot.id), observed.now_s) > TIMEOUT_S
 }

@@ -16,7 +16,7 @@ use dynamo_wire::{
 use crate::{ring::Line, status::Trouble};
 
 /// The timeout of one request.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of one pass.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -33,7 +33,7 @@ pub struct Kept {
 pub async fn keep(cluster: &DynamoCluster, nodes: &[Line]) -> Option<Kept> {
     for node in nodes {
         let mut admin = AdminClient::new(node.clone());
-        let Ok(Ok(found)) = tokio::time::timeout(PATIENCE, admin.list_buckets(ListBucketsRequest {})).await else {
+        let Ok(Ok(found)) = tokio::time::timeout(TIMEOUT, admin.list_buckets(ListBucketsRequest {})).await else {
             continue;
         };
         return Some(create(cluster, node, &found.into_inner().buckets).await);
@@ -54,7 +54,7 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
             Some(other) => kept.troubles.push(conflict(&wanted, Some(other))),
             None if refused.contains(&is_table) => {}
             None => {
-                let answer = tokio::time::timeout(PATIENCE, create_one(node, wanted.clone())).await;
+                let answer = tokio::time::timeout(TIMEOUT, create_one(node, wanted.clone())).await;
                 if !matches!(answer, Ok(Ok(_))) {
                     refused.insert(is_table);
                 }

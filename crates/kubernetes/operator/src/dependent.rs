@@ -23,11 +23,11 @@ use crate::{
 };
 
 /// The longest time for one object, so that a request without an answer does not stop the others for good.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub async fn patiently<T>(work: impl Future<Output = Result<T, Trouble>>) -> Result<T, Trouble> {
+pub async fn with_timeout<T>(work: impl Future<Output = Result<T, Trouble>>) -> Result<T, Trouble> {
     let late = |_| Err(trouble("Unreached", "the API server did not answer in time: the operator tries again"));
-    timeout(PATIENCE, work).await.unwrap_or_else(late)
+    timeout(TIMEOUT, work).await.unwrap_or_else(late)
 }
 
 /// Whether this operator now tends the resources that name a cluster: no other installation manages that cluster.

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The timeout of an acceptance. A node waits two seconds until the others have it.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The key of the founding's time. It has the nodes' name for their cluster, so a later cluster of the same resource
 /// name does not read it.
@@ -57,7 +57,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Re
 async fn accept(context: &Context, cluster: &DynamoCluster, seen: &Seen, id: &str) {
     let nodes = context.rings.nodes(id_of(cluster), seen.targets.clone(), seen.security.clone());
     let Some(node) = seen.ring.as_ref().and_then(|heard| nodes.line_to(&heard.asked)) else { return };
-    match timeout(PATIENCE, LossesClient::new(node).accept(AcceptLossRequest { id: id.to_owned() })).await {
+    match timeout(TIMEOUT, LossesClient::new(node).accept(AcceptLossRequest { id: id.to_owned() })).await {
         Ok(Ok(_)) => {}
         Ok(Err(status)) => tracing::warn!(id, "the loss was not accepted: {}", status.message()),
         Err(_) => tracing::warn!(id, "the loss was not accepted in time"),

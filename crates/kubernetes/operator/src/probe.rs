@@ -10,7 +10,7 @@ use tokio::{
 };
 
 /// How long to try in all. A container that has just started may have no network yet.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIME_LIMIT: Duration = Duration::from_secs(60);
 const EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,10 +37,10 @@ pub fn main_with(url: &str) -> ExitCode {
 /// # Errors
 /// Time is up. The error has the last answer, or says that there was none.
 pub async fn probe(url: &str) -> Result<String> {
-    probe_for(url, PATIENCE).await
+    probe_for(url, TIME_LIMIT).await
 }
 
-async fn probe_for(url: &str, patience: Duration) -> Result<String> {
+async fn probe_for(url: &str, timeout: Duration) -> Result<String> {
     let rest = url.strip_prefix("http://").with_context(|| format!("{url:?} is no http:// address"))?;
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     ensure!(authority.contains(':'), "{url:?} names no port");
@@ -55,7 +55,7 @@ async fn probe_for(url: &str, patience: Duration) -> Result<String> {
             tokio::time::sleep(EVERY).await;
         }
     };
-    match tokio::time::timeout(patience, asking).await {
+    match tokio::time::timeout(timeout, asking).await {
         Ok(answer) => Ok(answer),
         Err(_) => bail!("{url}: {}", last.unwrap_or_else(|| "no answer in time".to_owned())),
     }

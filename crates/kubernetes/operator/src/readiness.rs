@@ -13,18 +13,18 @@ use crate::{
 };
 
 /// How long a problem that needs a person has to last.
-pub const PATIENCE_S: u64 = 120;
+pub const TIMEOUT_S: u64 = 120;
 
 impl Conditions<'_> {
-    /// The condition of a resource that is not as its spec says because of `unmet`. It stalls after `patience_s`.
+    /// The condition of a resource that is not as its spec says because of `unmet`. It stalls after `timeout_s`.
     /// `None`: waiting is all that it needs.
-    pub fn unready(&self, unmet: &Condition, patience_s: Option<u64>) -> Condition {
+    pub fn unready(&self, unmet: &Condition, timeout_s: Option<u64>) -> Condition {
         let former = |kind| find(self.before, kind).filter(|former| former.observed_generation == self.generation);
         let same = former(RECONCILING).filter(|former| former.reason == unmet.reason);
         let since_s = same.map_or(self.now_s, |former| seconds(&former.last_transition_time));
         let make = |kind| self.make(kind, Some(true), &unmet.reason, &unmet.message);
-        match patience_s {
-            Some(patience_s) if former(STALLED).is_some() || self.now_s >= since_s + patience_s => make(STALLED),
+        match timeout_s {
+            Some(timeout_s) if former(STALLED).is_some() || self.now_s >= since_s + timeout_s => make(STALLED),
             _ => Condition { last_transition_time: time(since_s), ..make(RECONCILING) },
         }
     }
@@ -37,9 +37,9 @@ mod tests {
     #[test]
     fn a_resource_stalls_when_one_problem_has_lasted_under_one_spec() {
         let mut before = Vec::new();
-        let mut look = |now_s, generation, reason, patience_s| {
+        let mut look = |now_s, generation, reason, timeout_s| {
             let conditions = Conditions { before: &before, generation: Some(generation), now_s };
-            before = vec![conditions.unready(&conditions.make("Ready", Some(false), reason, ""), patience_s)];
+            before = vec![conditions.unready(&conditions.make("Ready", Some(false), reason, ""), timeout_s)];
             before[0].type_.clone()
         };
         assert_eq!(look(0, 1, "Starting", None), RECONCILING);

@@ -35,7 +35,7 @@ use crate::{
 /// How long a member may take to send its table. A client waits a little longer for this node.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the import is tried. Nodes that have just started need a moment to hear of each other.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 /// How often a cluster with counters tries the import by itself.
 const COUNTERS_PAUSE: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ impl Membership {
 
     /// Returns once the ring configuration has the buckets, or gets them with its first change.
     pub async fn prepare_buckets(self: &Arc<Self>, _: &Permit) -> Result<(), Refused> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while self.node.cluster.view().config.buckets().is_none() && self.founding() != Founding::Due {
             match self.import_buckets().await {
                 Ok(()) => break,

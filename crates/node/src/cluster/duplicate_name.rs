@@ -16,7 +16,7 @@ use crate::cluster::{gossip_wire, membership::Membership};
 
 /// How long a node waits for an answer from the known address. A host that is gone may not even refuse, and the caller
 /// waits for this.
-const PATIENCE: Duration = Duration::from_millis(250);
+const TIMEOUT: Duration = Duration::from_millis(250);
 
 /// An empty message that tells the receiver who sends it, and from which address.
 const GREETING: Message = Message::Ping { seq: 0 };
@@ -70,7 +70,7 @@ impl Membership {
         if from != self.me() {
             // Sent without an address, so that the receiver does not check this node in turn.
             let asked = self.hand_over((&known, None), "", GREETING);
-            let Ok(Ok(receipt)) = tokio::time::timeout(PATIENCE, asked).await else { return Ok(()) };
+            let Ok(Ok(receipt)) = tokio::time::timeout(TIMEOUT, asked).await else { return Ok(()) };
             // One process may be reached at several addresses: the configured one, and the one that it publishes.
             let is_another = gossip_wire::id_from_wire(&receipt.from) == Some(from) && receipt.address != address;
             if !is_another {

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// How long a switch is tried. Nodes that have just started need a moment to hear of each other, and to vote.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A feature that the ring configuration notes.
@@ -42,7 +42,7 @@ pub enum Feature {
 impl Feature {
     /// Repeats [`Feature::switch_on`] for some seconds.
     pub async fn switch_on_patiently(self, node: &LocalNode, membership: &Membership) -> Result<(), Refused> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while let Err(refused) = self.switch_on(node, membership).await {
             if refused.code == ErrorCode::InvalidArgument || Instant::now() >= until {
                 return Err(refused);

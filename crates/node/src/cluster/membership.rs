@@ -240,10 +240,10 @@ impl Membership {
 
     /// Reports what the links observed since the last check: an answer, or silence while requests are waiting.
     fn look_at_links(self: &Arc<Self>) {
-        let (now, patience) = (self.node.clock.now_us(), self.node.requests.settings.replica_us);
+        let (now, timeout) = (self.node.clock.now_us(), self.node.requests.settings.replica_us);
         for peer in self.node.cluster.view().peers() {
             let Some(links) = &peer.links else { continue };
-            if links.foreground.silent_us(now) > patience {
+            if links.foreground.silent_us(now) > timeout {
                 self.failed(peer.id, Lost::Timeout);
             } else if now.saturating_sub(links.foreground.heard_us()) < LOOK.as_micros() as u64 {
                 self.heard_from(peer.id);

@@ -25,7 +25,7 @@ use super::{ListenerKind, Permit, Refusal};
 use crate::{config::Config, local_node::LocalNode, memory::NodeMemory, net::budget::Budget};
 
 /// A call waits for this share of `timeouts.request_ms`. With the request itself, that is below a client's timeout.
-const PATIENCE_PERCENT: u64 = 80;
+const TIMEOUT_PERCENT: u64 = 80;
 /// The node measures its delay for this long after a peer has needed it.
 const ASKED_US: u64 = 1_000_000;
 
@@ -61,12 +61,12 @@ pub(super) struct QueuePermit<'a> {
 
 impl Queue {
     pub fn new(config: &Config, memory: &NodeMemory) -> Self {
-        let patience_us = config.timeouts.request_ms * 10 * PATIENCE_PERCENT;
+        let timeout_us = config.timeouts.request_ms * 10 * TIMEOUT_PERCENT;
         let [http, dynamodb] = [config.limits.http_memory_mib, config.dynamodb.memory_mib].map(Budget::for_bodies);
         let ((decided, inbox), (wake, asked_until_us, memory_wait_us)) =
             (mpsc::unbounded_channel(), Default::default());
         Self {
-            queue: Mutex::new(FairQueue::new(patience_us, config.limits.inflight.div_ceil(2))),
+            queue: Mutex::new(FairQueue::new(timeout_us, config.limits.inflight.div_ceil(2))),
             room_bytes: [memory.for_calls_bytes(), http, dynamodb],
             decided,
             inbox: Mutex::new(Some(inbox)),

@@ -24,7 +24,7 @@ const TELL: Duration = Duration::from_secs(1);
 /// The node must have no requests for this long. A short pause between requests does not count.
 const QUIET: Duration = Duration::from_millis(200);
 /// The longest time that a caller may allow.
-pub const PATIENCE_MAX_S: u64 = 3600;
+pub const TIMEOUT_MAX_S: u64 = 3600;
 
 /// The parts of the node that draining needs.
 pub struct Drain {
@@ -39,12 +39,12 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// Drains the node, for at most `patience`. Returns the result as a message for users.
-    pub async fn run(&self, patience: Duration) -> String {
-        let until = Instant::now() + patience;
-        tracing::info!(target: "dynamo_node::handover", seconds = patience.as_secs(), "handing over before a stop");
+    /// Drains the node, for at most `time_limit`. Returns the result as a message for users.
+    pub async fn run(&self, time_limit: Duration) -> String {
+        let until = Instant::now() + time_limit;
+        tracing::info!(target: "dynamo_node::handover", seconds = time_limit.as_secs(), "handing over before a stop");
         self.readiness.draining().await;
-        let _ = timeout(TELL.min(patience), self.membership.announce(Phase::Draining)).await;
+        let _ = timeout(TELL.min(time_limit), self.membership.announce(Phase::Draining)).await;
         self.node.tables.hand_over(until).await;
         while self.deliverable() > 0 && Instant::now() < until {
             sleep(LOOK).await;

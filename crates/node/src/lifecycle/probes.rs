@@ -35,7 +35,7 @@ use tonic_health::{
 
 use crate::{
     front::grpc::ring::RingService,
-    lifecycle::drain::{Drain, Ends, PATIENCE_MAX_S},
+    lifecycle::drain::{Drain, Ends, TIMEOUT_MAX_S},
     service::NodeService,
     telemetry::exposition::Metrics,
 };
@@ -129,22 +129,22 @@ async fn prestop(
     if headers.contains_key(header::ORIGIN) {
         return (StatusCode::FORBIDDEN, "a web page may not ask for this: nothing was done\n".to_owned());
     }
-    match patience(ends, query.as_deref()) {
-        Ok(patience) => (StatusCode::OK, drain_hook.run(patience).await),
+    match timeout(ends, query.as_deref()) {
+        Ok(timeout) => (StatusCode::OK, drain_hook.run(timeout).await),
         Err(refused) => refused,
     }
 }
 
 /// Checks the caller, and reads the time limit from the query.
-fn patience(ends: Ends, query: Option<&str>) -> Result<Duration, (StatusCode, String)> {
+fn timeout(ends: Ends, query: Option<&str>) -> Result<Duration, (StatusCode, String)> {
     if !ends.are_here() {
         let why = "only a process of the node's own machine may ask for this: nothing was done\n";
         return Err((StatusCode::FORBIDDEN, why.to_owned()));
     }
     let seconds = query.and_then(|query| query.strip_prefix("seconds=")?.parse::<u64>().ok());
-    let seconds = seconds.filter(|seconds| *seconds <= PATIENCE_MAX_S);
+    let seconds = seconds.filter(|seconds| *seconds <= TIMEOUT_MAX_S);
     let unsaid = || {
-        let why = format!("say for how long at most, ?seconds=0 to {PATIENCE_MAX_S}: nothing was done\n");
+        let why = format!("say for how long at most, ?seconds=0 to {TIMEOUT_MAX_S}: nothing was done\n");
         (StatusCode::BAD_REQUEST, why)
     };
     seconds.map(Duration::from_secs).ok_or_else(unsaid)
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn who_is_elsewhere_is_refused_and_who_is_here_says_for_how_long() {
         let ends = |from: &str| Ends { from: from.parse().unwrap(), at: Some("10.0.0.7:9400".parse().unwrap()) };
-        let code = |from: &str, query| patience(ends(from), query).map_err(|(code, _)| code);
+        let code = |from: &str, query| timeout(ends(from), query).map_err(|(code, _)| code);
         assert_eq!(code("10.0.0.8:4000", Some("seconds=1")), Err(StatusCode::FORBIDDEN));
         assert_eq!(code("10.0.0.7:4000", Some("seconds=1")), Ok(Duration::from_secs(1)));
         for query in [None, Some(""), Some("seconds"), Some("seconds=-1"), Some("seconds=3601"), Some("minutes=1")] {

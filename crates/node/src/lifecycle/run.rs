@@ -412,8 +412,8 @@ impl Assembly {
         let answered = membership.introduce(others(config)).await?;
         network.start(events);
         // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
-        let patience = Duration::from_millis(config.timeouts.connect_ms);
-        let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, patience };
+        let timeout = Duration::from_millis(config.timeouts.connect_ms);
+        let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, timeout };
         let met = async {
             peers.wait(&mut verdict).await;
             if lacks_ring {
@@ -455,9 +455,9 @@ impl Assembly {
         let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
         node.tables.hand_over(tokio::time::Instant::now() + Duration::from_millis(config.timeouts.drain_ms)).await;
         node.requests.stop();
-        let patience = Duration::from_millis(config.timeouts.drain_ms);
-        let calls = OptionFuture::from(dynamodb.as_ref().map(|port| port.close(patience)));
-        tokio::join!(drain(&node, patience), calls, sessions.end(CLOSE_WAIT));
+        let timeout = Duration::from_millis(config.timeouts.drain_ms);
+        let calls = OptionFuture::from(dynamodb.as_ref().map(|port| port.close(timeout)));
+        tokio::join!(drain(&node, timeout), calls, sessions.end(CLOSE_WAIT));
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
         links.end(CLOSE_WAIT).await;
         servers.shutdown().await;
@@ -473,8 +473,8 @@ impl Assembly {
 /// A client or peer that reads its answers closes its connection at once. Others are not waited for.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
-async fn drain(node: &LocalNode, patience: Duration) {
-    let until = tokio::time::Instant::now() + patience;
+async fn drain(node: &LocalNode, timeout: Duration) {
+    let until = tokio::time::Instant::now() + timeout;
     while node.in_flight() > 0 && tokio::time::Instant::now() < until {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

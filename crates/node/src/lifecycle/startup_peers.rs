@@ -36,7 +36,7 @@ pub struct StartupPeers<'a> {
     /// The peers that have already answered.
     pub answered: &'a [NodeId],
     /// The time limit for connecting.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl StartupPeers<'_> {
@@ -46,7 +46,7 @@ impl StartupPeers<'_> {
     pub async fn wait(&self, verdict: &mut watch::Receiver<Verdict>) {
         let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| !self.is_awaited(peer))) };
-        let _ = timeout(self.patience, met).await;
+        let _ = timeout(self.timeout, met).await;
         if !self.is_alone() {
             return;
         }
@@ -58,7 +58,7 @@ impl StartupPeers<'_> {
         // Where one peer has answered, others are usually up as well.
         let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
         let met = async { tokio::join!(told, self.until(|peer| self.is_settled(peer))) };
-        let _ = timeout(self.patience, met).await;
+        let _ = timeout(self.timeout, met).await;
     }
 
     /// Waits until a node with an empty disk goes by the cluster's ring. Under the first ring it would look for keys
@@ -67,7 +67,7 @@ impl StartupPeers<'_> {
         let (me, began) = (self.node.cluster.me, Instant::now());
         let is_founder = self.node.cluster.view().ring().member(me).is_some();
         let has_answer = self.has_answer();
-        let mut remind_at = began + self.patience;
+        let mut remind_at = began + self.timeout;
         loop {
             let version = status.load().version;
             let is_behind = self.membership.with(|gossip| gossip.ahead_of(version).next().is_some());
@@ -86,7 +86,7 @@ impl StartupPeers<'_> {
             tokio::time::sleep(LOOK).await;
         }
         if status.load().version > FIRST_VERSION {
-            let _ = timeout(self.patience, self.until(|peer| self.is_settled(peer))).await;
+            let _ = timeout(self.timeout, self.until(|peer| self.is_settled(peer))).await;
         }
     }
 

@@ -26,7 +26,7 @@ use super::NodeMemory;
 use crate::{
     net::{
         budget::{Pool, Reservation},
-        expiring::{PIECE_BYTES, Patience, body_of_frames, pieces_of},
+        expiring::{ClientTimeout, PIECE_BYTES, body_of_frames, pieces_of},
     },
     requests::reply::status,
 };
@@ -36,29 +36,29 @@ const PREFIX_BYTES: usize = 5;
 /// Its reader may pause for as long as it likes. The service limits the number of listings, and the size of a page.
 const LISTING: &str = "/dynamo.v1.Records/ListKeys";
 
-/// Adds the counting to the calls of clients. A large message or answer that stands still for `patience` ends its call.
-pub fn for_clients(routes: Routes, memory: Arc<NodeMemory>, patience: Duration) -> Routes {
-    routes.into_axum_router().layer(from_fn_with_state((memory, patience), client_call)).into()
+/// Adds the counting to the calls of clients. A large message or answer that stands still for `timeout` ends its call.
+pub fn for_clients(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -> Routes {
+    routes.into_axum_router().layer(from_fn_with_state((memory, timeout), client_call)).into()
 }
 
 /// The same for the answers to peers.
-pub fn for_peers(routes: Routes, memory: Arc<NodeMemory>, patience: Duration) -> Routes {
-    routes.into_axum_router().layer(from_fn_with_state((memory, patience), peer_call)).into()
+pub fn for_peers(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -> Routes {
+    routes.into_axum_router().layer(from_fn_with_state((memory, timeout), peer_call)).into()
 }
 
 type Shared = State<(Arc<NodeMemory>, Duration)>;
 
-async fn client_call(State((memory, patience)): Shared, request: Request, next: Next) -> Response {
+async fn client_call(State((memory, timeout)): Shared, request: Request, next: Next) -> Response {
     let path = request.uri().path();
     let is_unary = path.starts_with("/dynamo.") && path != LISTING;
     let reserved = Arc::new(OnceLock::new());
-    let request = request.map(|body| counted_message(body, memory.clone(), reserved.clone(), patience));
+    let request = request.map(|body| counted_message(body, memory.clone(), reserved.clone(), timeout));
     let response = next.run(request).await;
-    if is_unary { response.map(|body| counted_answer(body, &memory.records, patience)) } else { response }
+    if is_unary { response.map(|body| counted_answer(body, &memory.records, timeout)) } else { response }
 }
 
-async fn peer_call(State((memory, patience)): Shared, request: Request, next: Next) -> Response {
-    next.run(request).await.map(|body| counted_answer(body, &memory.replies, patience))
+async fn peer_call(State((memory, timeout)): Shared, request: Request, next: Next) -> Response {
+    next.run(request).await.map(|body| counted_answer(body, &memory.replies, timeout))
 }
 
 /// The first message of a call, while it arrives.
@@ -66,7 +66,7 @@ struct Arriving {
     chunks: BodyDataStream,
     memory: Arc<NodeMemory>,
     reserved: Arc<OnceLock<Reservation>>,
-    patience: Duration,
+    timeout: Duration,
     prefix: [u8; PREFIX_BYTES],
     arrived: usize,
 }
@@ -75,11 +75,11 @@ fn counted_message(
     body: Body,
     memory: Arc<NodeMemory>,
     reserved: Arc<OnceLock<Reservation>>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Body {
     let (chunks, prefix) = (body.into_data_stream(), [0; PREFIX_BYTES]);
     Body::from_stream(stream::try_unfold(
-        Arriving { chunks, memory, reserved, patience, prefix, arrived: 0 },
+        Arriving { chunks, memory, reserved, timeout, prefix, arrived: 0 },
         Arriving::next,
     ))
 }
@@ -89,7 +89,7 @@ impl Arriving {
         let late = "the message did not arrive in time (timeouts.http_transfer_ms): nothing was read or written; send \
                     it again";
         let chunk = match self.reserved.get() {
-            Some(_) => timeout(self.patience, self.chunks.next()).await.map_err(|_| Status::unavailable(late))?,
+            Some(_) => timeout(self.timeout, self.chunks.next()).await.map_err(|_| Status::unavailable(late))?,
             None => self.chunks.next().await,
         };
         let Some(chunk) = chunk.transpose().map_err(|error| Status::from_error(error.into()))? else { return Ok(None) };
@@ -109,13 +109,13 @@ impl Arriving {
 
 /// The answer to a unary call is ready, and its first frame is the whole message. Encoding it drops the message, and so
 /// returns the memory that its request had reserved. The encoded copy takes that place.
-fn counted_answer(mut body: Body, pool: &Pool, patience: Duration) -> Body {
+fn counted_answer(mut body: Body, pool: &Pool, timeout: Duration) -> Body {
     let Some(Some(first)) = body.frame().now_or_never() else { return body };
     let rest = BodyStream::new(body);
     match first.as_ref().ok().and_then(Frame::data_ref).filter(|message| message.len() > PIECE_BYTES) {
         Some(message) => {
             let pieces = stream::iter(pieces_of(message.clone()).map(|piece| Ok(Frame::data(piece))));
-            body_of_frames(pieces.chain(rest), pool.owe(message.len()), Patience::ForEach(patience))
+            body_of_frames(pieces.chain(rest), pool.owe(message.len()), ClientTimeout::ForEach(timeout))
         }
         None => Body::new(StreamBody::new(stream::iter([first]).chain(rest))),
     }
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
     use crate::memory::tests::of_16_mib;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(start_paused = true)]
     async fn a_message_is_counted_from_its_prefix_on_and_refused_if_it_finds_no_memory_or_stalls() {
@@ -139,7 +139,7 @@ mod tests {
             let chunks =
                 [&[0, 0][..], &[32, 0], &[0, 9]].map(|chunk| Ok::<_, Infallible>(Bytes::copy_from_slice(chunk)));
             let body = Body::from_stream(stream::iter(chunks).chain(stream::pending()));
-            counted_message(body, memory.clone(), Arc::default(), PATIENCE)
+            counted_message(body, memory.clone(), Arc::default(), TIMEOUT)
         };
         let code = async |body: Body| Status::from_error(body.collect().await.unwrap_err().into()).code();
         let mut first = stalling();
@@ -154,7 +154,7 @@ mod tests {
     #[tokio::test]
     async fn an_answer_counts_until_it_is_read() {
         let (memory, message) = (of_16_mib(), Bytes::from_iter((0..251).cycle().take(1 << 20)));
-        let answer = counted_answer(message.clone().into(), &memory.records, PATIENCE);
+        let answer = counted_answer(message.clone().into(), &memory.records, TIMEOUT);
         assert_eq!(memory.reserved_bytes(), 1 << 20);
         assert!(answer.collect().await.unwrap().to_bytes() == message);
         assert_eq!(memory.reserved_bytes(), 0);

@@ -16,14 +16,14 @@ use crate::net::budget::{Pool, Reservation};
 const OF_A_LINK_BYTES: usize = 2 << 20;
 /// A peer's message is read after this time in any case. Otherwise a peer that hangs in the middle of a message would
 /// hold up the links of the others.
-const PEER_PATIENCE: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The memory for the next message of one connection.
 pub struct Inflow {
     pool: Pool,
     small: Pool,
     uncounted_bytes: usize,
-    patience: Duration,
+    timeout: Duration,
     waiting: Option<BoxFuture<'static, Reservation>>,
     reserved: Option<Reservation>,
 }
@@ -31,12 +31,12 @@ pub struct Inflow {
 impl Inflow {
     pub fn of_session(memory: &NodeMemory) -> Self {
         let (pool, small) = (memory.sessions.clone(), memory.small.clone());
-        Self { pool, small, uncounted_bytes: UNCOUNTED_BYTES, patience: Duration::MAX, waiting: None, reserved: None }
+        Self { pool, small, uncounted_bytes: UNCOUNTED_BYTES, timeout: Duration::MAX, waiting: None, reserved: None }
     }
 
     pub fn of_peer(memory: &NodeMemory) -> Self {
         let pool = memory.from_peers.clone();
-        Self { pool, uncounted_bytes: OF_A_LINK_BYTES, patience: PEER_PATIENCE, ..Self::of_session(memory) }
+        Self { pool, uncounted_bytes: OF_A_LINK_BYTES, timeout: PEER_TIMEOUT, ..Self::of_session(memory) }
     }
 
     /// For [`Incoming::poll_room`](dynamo_frames::Incoming::poll_room).
@@ -53,7 +53,7 @@ impl Inflow {
                 return Poll::Ready(());
             }
         }
-        let queue = || timeout(self.patience, self.pool.queue(bytes)).map(Result::unwrap_or_default).boxed();
+        let queue = || timeout(self.timeout, self.pool.queue(bytes)).map(Result::unwrap_or_default).boxed();
         self.reserved = Some(ready!(self.waiting.get_or_insert_with(queue).poll_unpin(cx)));
         self.waiting = None;
         Poll::Ready(())
@@ -74,7 +74,7 @@ mod tests {
     use crate::memory::tests::of_16_mib;
 
     async fn gets_room(inflow: &mut Inflow, bytes: usize) -> bool {
-        timeout(PEER_PATIENCE * 100, poll_fn(|cx| inflow.poll_room(cx, bytes))).await.is_ok()
+        timeout(PEER_TIMEOUT * 100, poll_fn(|cx| inflow.poll_room(cx, bytes))).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]

@@ -71,7 +71,7 @@ impl NodeMemory {
     }
 
     /// It does not queue. A large amount at the head of a queue would keep out all the requests that can't queue.
-    async fn wait(&self, pool: &Pool, bytes: usize, patience: Duration) -> Result<Reservation, Refused> {
+    async fn wait(&self, pool: &Pool, bytes: usize, time_limit: Duration) -> Result<Reservation, Refused> {
         let granted = async {
             loop {
                 match self.take(pool, bytes) {
@@ -80,7 +80,7 @@ impl NodeMemory {
                 }
             }
         };
-        timeout(patience, granted).await.map_err(|_| Refused::no_memory())
+        timeout(time_limit, granted).await.map_err(|_| Refused::no_memory())
     }
 
     /// Memory for a request that this node coordinates, if it is free now.
@@ -89,8 +89,8 @@ impl NodeMemory {
     }
 
     /// Waits for it. The request must hold none meanwhile.
-    pub async fn wait_for_request(&self, bytes: usize, patience: Duration) -> Result<Reservation, Refused> {
-        self.wait(&self.records, bytes, patience).await
+    pub async fn wait_for_request(&self, bytes: usize, timeout: Duration) -> Result<Reservation, Refused> {
+        self.wait(&self.records, bytes, timeout).await
     }
 
     /// Counts a part of a reply to a peer, with the copy that is sent. Returns false if there is no memory for it.
@@ -104,8 +104,8 @@ impl NodeMemory {
     }
 
     /// Waits for memory for a reply.
-    pub async fn wait_for_reply(&self, bytes: usize, patience: Duration) -> Result<Reservation, Refused> {
-        self.wait(&self.replies, bytes, patience).await
+    pub async fn wait_for_reply(&self, bytes: usize, timeout: Duration) -> Result<Reservation, Refused> {
+        self.wait(&self.replies, bytes, timeout).await
     }
 }
 

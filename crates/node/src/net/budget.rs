@@ -18,7 +18,7 @@ use crate::system::memory_pressure;
 
 /// How long a call waits for memory. Calls reserve for their largest answer, so a burst fills the pool for a moment.
 /// Each connection has at most one waiting call.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The bytes of one permit.
 const UNIT: usize = 1024;
 
@@ -88,7 +88,7 @@ impl Pool {
 
     /// Waits a short time for memory, in the order of arrival.
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, Overrun> {
-        timeout(PATIENCE, self.queue(bytes)).await.map_err(|_| Overrun::Memory)
+        timeout(TIMEOUT, self.queue(bytes)).await.map_err(|_| Overrun::Memory)
     }
 
     /// The same without a limit on the time. Nothing else gets memory while this waits.

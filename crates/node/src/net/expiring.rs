@@ -16,7 +16,7 @@ pub const PIECE_BYTES: usize = 16 << 10;
 
 /// How long a client may take.
 #[derive(Clone, Copy)]
-pub enum Patience {
+pub enum ClientTimeout {
     /// For the whole answer.
     InAll(Duration),
     /// For each piece, or up to twice as long.
@@ -33,16 +33,16 @@ pub fn pieces_of(answer: Bytes) -> impl Iterator<Item = Bytes> + Send {
 pub fn body(
     pieces: impl Iterator<Item = Bytes> + Send + 'static,
     memory: impl Send + 'static,
-    patience: Patience,
+    timeout: ClientTimeout,
 ) -> Body {
-    body_of_frames(stream::iter(pieces.map(|piece| Ok(Frame::data(piece)))), memory, patience)
+    body_of_frames(stream::iter(pieces.map(|piece| Ok(Frame::data(piece)))), memory, timeout)
 }
 
 /// The same with trailers.
 pub fn body_of_frames(
     frames: impl Stream<Item = Result<Frame<Bytes>, axum::Error>> + Send + 'static,
     memory: impl Send + 'static,
-    patience: Patience,
+    timeout: ClientTimeout,
 ) -> Body {
     struct Unread<S, M> {
         frames: S,
@@ -52,12 +52,12 @@ pub fn body_of_frames(
     let unread = Arc::new(Mutex::new(Some(Unread { frames: frames.boxed(), was_read: false, _memory: memory })));
     let (watched, mut timer) = (Arc::downgrade(&unread), JoinSet::new());
     timer.spawn(async move {
-        let (Patience::InAll(time) | Patience::ForEach(time)) = patience;
+        let (ClientTimeout::InAll(time) | ClientTimeout::ForEach(time)) = timeout;
         loop {
             sleep(time).await;
             let Some(watched) = watched.upgrade() else { return };
             let was_read = watched.lock().as_mut().is_some_and(|unread| std::mem::take(&mut unread.was_read));
-            if !was_read || matches!(patience, Patience::InAll(_)) {
+            if !was_read || matches!(timeout, ClientTimeout::InAll(_)) {
                 return *watched.lock() = None;
             }
         }
@@ -82,10 +82,11 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[tokio::test(start_paused = true)]
-    async fn a_slow_reader_keeps_an_answer_only_as_long_as_the_patience_says() {
-        for (patience, pieces_read) in [(Patience::InAll(3 * SECOND), 2), (Patience::ForEach(3 * SECOND), 10)] {
+    async fn a_slow_reader_keeps_an_answer_only_as_long_as_the_timeout_says() {
+        for (timeout, pieces_read) in [(ClientTimeout::InAll(3 * SECOND), 2), (ClientTimeout::ForEach(3 * SECOND), 10)]
+        {
             let memory = Arc::new(());
-            let mut body = body(pieces_of(vec![0; 20 * PIECE_BYTES].into()), memory.clone(), patience);
+            let mut body = body(pieces_of(vec![0; 20 * PIECE_BYTES].into()), memory.clone(), timeout);
             let mut read = 0;
             while read < 10 && body.frame().await.unwrap().is_ok() {
                 read += 1;

@@ -39,11 +39,11 @@ impl GracefulClose {
     }
 
     /// Takes no more requests on any connection. Each ends once its answers are given. Waits until the other ends have
-    /// closed them too, but no longer than `patience`: a connection that is closed with something unread in it may
+    /// closed them too, but no longer than `timeout`: a connection that is closed with something unread in it may
     /// lose the last answers.
-    pub async fn end(&self, patience: Duration) {
+    pub async fn end(&self, timeout: Duration) {
         self.ending.send_replace(true);
-        let _ = tokio::time::timeout(patience, self.ending.closed()).await;
+        let _ = tokio::time::timeout(timeout, self.ending.closed()).await;
     }
 }
 

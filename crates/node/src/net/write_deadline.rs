@@ -15,13 +15,13 @@ use tokio::{
 /// A socket whose writes fail if too much time passes between the first one that blocks and the next complete flush.
 pub struct WriteDeadline<S> {
     socket: S,
-    patience: Duration,
+    timeout: Duration,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: Unpin> WriteDeadline<S> {
-    pub fn new(socket: S, patience: Duration) -> Self {
-        Self { socket, patience, timer: None }
+    pub fn new(socket: S, timeout: Duration) -> Self {
+        Self { socket, timeout, timer: None }
     }
 
     fn timed<T>(
@@ -32,7 +32,7 @@ impl<S: Unpin> WriteDeadline<S> {
         if let written @ Poll::Ready(_) = write(Pin::new(&mut self.socket), cx) {
             return written;
         }
-        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.patience)));
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep(self.timeout)));
         timer.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 }

@@ -45,8 +45,8 @@ impl NodeRecords {
         let _place = timeout(QUEUE_TIME, self.pages.acquire()).await.map_err(|_| overloaded())?;
         let mut bytes = PAGE_BYTES;
         loop {
-            let patience = QUEUE_TIME.saturating_sub(arrived.elapsed());
-            let memory = self.node.memory.wait_for_request(bytes, patience).await?;
+            let timeout = QUEUE_TIME.saturating_sub(arrived.elapsed());
+            let memory = self.node.memory.wait_for_request(bytes, timeout).await?;
             if let Some(table) = table {
                 return self.page_of_table(request, table).await;
             }

@@ -21,8 +21,8 @@ impl NodeRecords {
         self.check_serving()?;
         let operation = Operation::from_target(&format!("DynamoDBStreams_20120810.{}", request.operation));
         let operation = operation.map_err(|_| invalid("streams have no such operation", "upgrade the node"))?;
-        let patience = Duration::from_micros(self.node.requests.settings.deadline_us);
-        let _memory = self.node.memory.wait_for_request(operation.memory_bytes(&request.parameters), patience).await?;
+        let timeout = Duration::from_micros(self.node.requests.settings.deadline_us);
+        let _memory = self.node.memory.wait_for_request(operation.memory_bytes(&request.parameters), timeout).await?;
         match self.dynamodb.call(permit, operation, request.parameters, &Setting::of_region(REGION)).await.result {
             Ok(answer) => Ok(ReadStreamResponse { answer, ..ReadStreamResponse::default() }),
             Err(error) if error.may_pass() => Err(api_refusal(error)),

@@ -209,8 +209,8 @@ impl Host for NodeHost<'_> {
         Some(Arc::new(self.node.memory.for_request(bytes)?))
     }
 
-    fn patience_us(caller: &ReplyTo) -> u64 {
-        caller.patience_us()
+    fn timeout_us(caller: &ReplyTo) -> u64 {
+        caller.timeout_us()
     }
 
     fn known_size(&self, record: &RecordKey) -> usize {

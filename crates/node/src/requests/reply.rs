@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 use crate::{front::Permit, net::budget::Reservation};
 
 /// The other gets of a batch hold their memory until the whole batch is answered, so waiting for long would not help.
-const BATCH_PATIENCE_US: u64 = 500_000;
+const BATCH_TIMEOUT_US: u64 = 500_000;
 
 /// Where an answer goes. The permit for it is reserved beforehand, so that giving the answer never waits.
 pub enum ReplyTo {
@@ -103,8 +103,8 @@ impl ReplyTo {
     }
 
     /// How long the request may wait for memory, if its deadline allows it.
-    pub fn patience_us(&self) -> u64 {
-        if matches!(self, Self::Client(_, Destination::InBatch(_))) { BATCH_PATIENCE_US } else { u64::MAX }
+    pub fn timeout_us(&self) -> u64 {
+        if matches!(self, Self::Client(_, Destination::InBatch(_))) { BATCH_TIMEOUT_US } else { u64::MAX }
     }
 
     /// Gives the answer, and returns the permit. The answer is dropped if the caller has closed its connection.

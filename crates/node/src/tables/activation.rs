@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long the first elections may take.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether the cluster uses tables. A majority of the members confirms a "no".
@@ -33,7 +33,7 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: F
     }
     feature.switch_on_patiently(node, membership).await?;
     // The first elections need all replicas. The caller waits for them, because it may stop a node next.
-    let (partitions, until) = (node.cluster.view().ring().partitions(), Instant::now() + PATIENCE);
+    let (partitions, until) = (node.cluster.view().ring().partitions(), Instant::now() + TIMEOUT);
     for partition in partitions.iter() {
         let count =
             Request { partition: partition.0, table: TableId::CATALOG, consistent: true, action: Action::Count };

@@ -43,7 +43,7 @@ const NEW_FILE: &str = "node.pem.new";
 /// stand for the node's name and zone.
 const HOSTS_FILE: &str = "signer.hosts";
 /// The time limit for one request to the signer.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(300);
 /// How often the clock is checked. It may be set in the meantime.
@@ -191,7 +191,7 @@ impl Signer {
     async fn renew(&self) -> anyhow::Result<()> {
         let key = KeyPair::generate().context("making a key")?;
         let request = self.request(&key)?;
-        let signed = tokio::time::timeout(PATIENCE, self.ask(request)).await;
+        let signed = tokio::time::timeout(TIMEOUT, self.ask(request)).await;
         let signed = signed.map_err(|_| anyhow!("the signer did not answer in time"))??;
         self.keep(&key.serialize_pem(), &signed)
     }

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::{NodeTls, Socket};
 
 /// A connection that has not finished the handshake by then is no client of ours.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a refused caller may take to read the reason.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
@@ -107,7 +107,7 @@ impl Acceptor {
 
     async fn shake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, Speaker), NotIn> {
         let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
-        let shaken = tokio::time::timeout(PATIENCE, shaking).await;
+        let shaken = tokio::time::timeout(TIMEOUT, shaking).await;
         let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
         let stream = match shaken {
             Ok(stream) => stream,

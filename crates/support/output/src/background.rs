@@ -16,7 +16,7 @@ use crate::{note, stream::write_whole};
 /// The queue holds this much text while the reader does not read. Further text is dropped.
 const ROOM_BYTES: usize = 1 << 20;
 /// How long the end of a process waits for the reader.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Makes the line that reports how many lines are missing. `None`: no such line is written.
 pub type Notice = Option<Box<dyn Fn(u64) -> String + Send>>;
@@ -86,7 +86,7 @@ impl Queue {
     /// Waits until everything is written, but not long if the reader does not read.
     pub fn flush(&self) {
         let is_busy = |waiting: &mut Waiting| waiting.writing || !waiting.text.is_empty();
-        drop(self.0.changed.wait_timeout_while(self.0.lock(), PATIENCE, is_busy));
+        drop(self.0.changed.wait_timeout_while(self.0.lock(), TIMEOUT, is_busy));
     }
 }
 

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// It gives a question up after this time. The node may have crashed.
-const PATIENCE_US: u64 = 1_200_000;
+const TIMEOUT_US: u64 = 1_200_000;
 const ROUND_US: u64 = 150_000;
 const BASE_US: u64 = 1_000_000;
 
@@ -161,7 +161,7 @@ impl ArchiveClient {
         let scan = session.scanning.iter().filter(|base| base.scanned < partitions);
         let mut asked = Vec::new();
         for (slot, question) in collects.chain(scan.map(|base| (None, Question::Scan(table, base.scanned)))) {
-            if session.open.get(&slot).is_none_or(|(_, since_us)| now_us >= since_us + PATIENCE_US) {
+            if session.open.get(&slot).is_none_or(|(_, since_us)| now_us >= since_us + TIMEOUT_US) {
                 self.questions += 1;
                 session.open.insert(slot, (self.questions, now_us));
                 asked.push((self.questions, question));

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How long a client waits for an answer, microseconds. Some clients are patient, and some are not.
-const PATIENCE_US: [u64; 2] = [6_000_000, 1_500_000];
+const TIMEOUT_US: [u64; 2] = [6_000_000, 1_500_000];
 /// How often a client tries an operation.
 const TRIES: u32 = 4;
 /// The pause between two tries, microseconds.
@@ -90,8 +90,8 @@ impl Client {
         self.send(kernel);
     }
 
-    fn patience(&self) -> u64 {
-        PATIENCE_US[usize::from(self.index) % PATIENCE_US.len()]
+    fn timeout(&self) -> u64 {
+        TIMEOUT_US[usize::from(self.index) % TIMEOUT_US.len()]
     }
 
     fn send(&mut self, kernel: &mut Kernel) {
@@ -120,7 +120,7 @@ impl Client {
     fn dispatch(&self, node: u8, request: ClientRequest, kernel: &mut Kernel) {
         let (client, attempt) = (self.index, self.attempt);
         let endpoint = kernel.shape.nodes() + client;
-        kernel.after(self.patience(), Event::ClientTimeout { client, attempt });
+        kernel.after(self.timeout(), Event::ClientTimeout { client, attempt });
         let Fate::Arrives { after_us, .. } = kernel.network.datagram(endpoint, node) else { return };
         match kernel.powers[usize::from(node)] {
             Power::On => kernel.after(after_us, Event::Request { node, request: Box::new(request) }),
@@ -141,7 +141,7 @@ impl Client {
             cover!("client.retried_write");
         }
         // An impatient client may give up before the promised answer.
-        let patient = self.patience() == PATIENCE_US[0];
+        let patient = self.timeout() == TIMEOUT_US[0];
         let promise = if patient { promise_of(kernel, self.index, node, key) } else { Promise::None };
         let write = kernel.history.begin_write(WriteRecord {
             client: self.index,
@@ -274,7 +274,7 @@ impl Client {
         }
     }
 
-    /// The client's patience is over.
+    /// The client's timeout is over.
     pub fn on_timeout(&mut self, attempt: u32, kernel: &mut Kernel) {
         if attempt == self.attempt && self.current.is_some() {
             cover!("client.timed_out");

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The reader gives a call up after this time. Its node may have crashed.
-const PATIENCE_US: u64 = 1_500_000;
+const TIMEOUT_US: u64 = 1_500_000;
 
 pub struct StreamClient {
     follower: Follower,
@@ -114,7 +114,7 @@ impl StreamClient {
                 self.disabled_us.get_or_insert(now_us);
                 Some((Operation::UpdateTable, json!({ "StreamSpecification": { "StreamEnabled": false } })))
             }
-            _ if self.problem.is_some() || self.open.is_some_and(|(_, since_us)| now_us < since_us + PATIENCE_US) => {
+            _ if self.problem.is_some() || self.open.is_some_and(|(_, since_us)| now_us < since_us + TIMEOUT_US) => {
                 None
             }
             _ => {

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 
 pub const SMALL: [&str; 6] = ["--zones", "1", "--replication", "1", "--partitions", "8"];
 
@@ -40,7 +40,7 @@ pub fn values(cluster: &Cluster, bucket: &str, key: &str) -> Vec<String> {
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < PATIENCE, "{what}: not in time");
+        assert!(began.elapsed() < TIMEOUT, "{what}: not in time");
         thread::sleep(Duration::from_millis(50));
     }
 }

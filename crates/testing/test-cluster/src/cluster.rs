@@ -17,7 +17,7 @@ use dynamo_test_support::{
 use serde_json::Value;
 
 /// How long a cluster may take to be ready, or to deliver hints. It is not an expectation of speed.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The path of the `dynamo` that cargo has built with this test.
 pub fn dynamo() -> &'static str {
@@ -76,7 +76,7 @@ impl Cluster {
             .stderr(log)
             .spawn()
             .unwrap();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !dir.path().join("c/cluster.json").exists() {
             if supervisor.try_wait().unwrap().is_some() {
                 eprintln!("{}", std::fs::read_to_string(dir.path().join("supervisor.log")).unwrap());
@@ -142,7 +142,7 @@ impl Cluster {
         let log = File::options().append(true).open(self.dir.path().join("supervisor.log")).unwrap();
         command.arg("local").arg("--dir").arg(self.dir()).args(extra).stdin(Stdio::null());
         self.supervisor = command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         let file = self.dir().join("cluster.json");
         let has_started = || {
             let described = std::fs::read_to_string(&file).ok();
@@ -229,7 +229,7 @@ impl Cluster {
 
     /// Waits until something is true.
     pub fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !holds() {
             assert!(Instant::now() < until, "{what}: not in time");
             std::thread::sleep(Duration::from_millis(200));
@@ -240,7 +240,7 @@ impl Cluster {
 /// Kills processes at once with `kill -9`, and waits until they are gone.
 fn kill_all(pids: &[u32]) {
     pids.iter().for_each(|pid| signal(*pid, Signal::KILL));
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     for pid in pids {
         let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).ok();
         // The main thread may be a zombie while other threads still hold the ports and files.

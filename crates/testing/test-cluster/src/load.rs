@@ -64,7 +64,7 @@ impl Load {
 
     /// Waits for this many more acknowledged writes. The cluster must accept them, whatever goes on.
     pub fn go_on(&self, writes: usize) {
-        let (before, until) = (self.history.writes(), std::time::Instant::now() + crate::cluster::PATIENCE);
+        let (before, until) = (self.history.writes(), std::time::Instant::now() + crate::cluster::TIMEOUT);
         while self.history.writes() < before + writes {
             assert!(std::time::Instant::now() < until, "no {writes} writes in time: {}", self.history.writes());
             std::thread::sleep(Duration::from_millis(20));

@@ -19,7 +19,7 @@ use dynamo_test_support::{
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::{PATIENCE, dynamo},
+    cluster::{TIMEOUT, dynamo},
     http,
 };
 
@@ -235,7 +235,7 @@ impl Nodes {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while child.try_wait().unwrap().is_none() {
             if Instant::now() > until {
                 let _ = child.kill();
@@ -533,7 +533,7 @@ impl Nodes {
 
     /// Waits until a node serves. Returns its log if it ends before that.
     fn is_ready_or_ends(&self, name: &str) -> Result<(), String> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         let http = self.with(name, |node| address(node.port + 2000));
         while !is_ready(&http) {
             let ended = self.with(name, |node| {

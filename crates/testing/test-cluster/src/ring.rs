@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::{cluster::PATIENCE, nodes::Nodes};
+use crate::{cluster::TIMEOUT, nodes::Nodes};
 
 impl Nodes {
     /// The names of the ring's members, sorted. None if no node answers.
@@ -25,7 +25,7 @@ impl Nodes {
 
     /// Waits until something is true.
     pub fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !holds() {
             let status = String::from_utf8(self.run(&["ring", "status"]).stdout).unwrap();
             assert!(Instant::now() < until, "{what}: not in time; {status}");
@@ -66,7 +66,7 @@ impl Nodes {
         wanted.sort();
         let mut refused = String::new();
         // A change has up to a dozen steps, and each waits for all nodes.
-        let until = Instant::now() + 5 * PATIENCE;
+        let until = Instant::now() + 5 * TIMEOUT;
         while !self.is_settled_with(&wanted, &mut refused) {
             assert!(Instant::now() < until, "the members are not {wanted:?} in time: {refused}");
             std::thread::sleep(Duration::from_millis(200));
@@ -93,7 +93,7 @@ impl Nodes {
 
     /// Waits until a node that has left may be switched off for good.
     pub fn until_may_be_switched_off(&self, name: &str) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let receipt = self.run(&["node", "receipt", name]);
             if receipt.status.success() {

@@ -8,7 +8,7 @@ use dynamo_ring::{Partition, Position};
 use dynamo_wire::v1::{Bucket, Dataset, Record, ScanRequest};
 use tonic::transport::Endpoint;
 
-use crate::{cluster::PATIENCE, nodes::Nodes};
+use crate::{cluster::TIMEOUT, nodes::Nodes};
 
 /// Keys with their values.
 pub type Contents = BTreeMap<Bytes, Vec<Bytes>>;
@@ -17,12 +17,12 @@ pub type Contents = BTreeMap<Bytes, Vec<Bytes>>;
 pub const PARTITIONS: u32 = 64;
 
 pub async fn connect(nodes: &Nodes) -> Client {
-    Client::connect(Config { timeout: PATIENCE, ..nodes.client_config() }).await.unwrap()
+    Client::connect(Config { timeout: TIMEOUT, ..nodes.client_config() }).await.unwrap()
 }
 
 /// A client that asks only this node.
 pub async fn connect_to(nodes: &Nodes, name: &str) -> Client {
-    let config = Config { routing: Routing::Server, timeout: PATIENCE, ..Config::new(vec![nodes.endpoint(name)]) };
+    let config = Config { routing: Routing::Server, timeout: TIMEOUT, ..Config::new(vec![nodes.endpoint(name)]) };
     Client::connect(config).await.unwrap()
 }
 

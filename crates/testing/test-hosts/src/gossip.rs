@@ -13,7 +13,7 @@ use dynamo_test_support::chance::Chance;
 /// Microseconds between a node's rounds.
 pub const ROUND: u64 = 1_000_000;
 /// Microseconds after which a sender stops waiting for a receipt.
-pub const PATIENCE: u64 = ROUND / 2;
+pub const TIMEOUT: u64 = ROUND / 2;
 /// Microseconds of suspicion after which a peer counts as down.
 pub const DOWN_AFTER: u64 = 5 * ROUND;
 pub const SETTINGS: Settings = Settings { down_after_us: DOWN_AFTER };
@@ -325,7 +325,7 @@ impl World {
     }
 
     fn plan_failure(&mut self, node: usize, peer: Target, failure: Failure) {
-        let after = if failure == Failure::Timeout { PATIENCE } else { 0 };
+        let after = if failure == Failure::Timeout { TIMEOUT } else { 0 };
         self.plan(after, node, Event::Fail { node, peer, failure });
     }
 }

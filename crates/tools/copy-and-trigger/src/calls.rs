@@ -74,7 +74,7 @@ pub struct Client {
     /// The server.
     pub server: Box<dyn Server>,
     /// How long it repeats a call without progress.
-    pub patience_ms: u64,
+    pub timeout_ms: u64,
     /// Hears why it waits.
     pub on_wait: Box<dyn Fn(&str)>,
 }
@@ -181,11 +181,11 @@ impl<'a> Backoff<'a> {
         Self { client, since_ms: client.host.now_ms(), pause_ms: PAUSE_MIN_MS }
     }
 
-    /// Pauses because of an error. Returns that error when the client's patience is over.
+    /// Pauses because of an error. Returns that error when the client's timeout is over.
     pub async fn pause(&mut self, error: Error, least_ms: u64) -> Result<()> {
-        let Client { host, patience_ms, on_wait, .. } = self.client;
+        let Client { host, timeout_ms, on_wait, .. } = self.client;
         let waited_ms = host.now_ms() - self.since_ms;
-        if waited_ms > *patience_ms {
+        if waited_ms > *timeout_ms {
             return Err(error);
         }
         if waited_ms >= SILENT_MS {

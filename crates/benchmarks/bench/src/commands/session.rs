@@ -44,7 +44,7 @@ const WARMUP_SLICE: Duration = Duration::from_secs(1);
 /// The most requests of an open loop that may be under way at once. A store that keeps up has far fewer.
 const IN_FLIGHT: usize = 1024;
 /// After the last request of an open loop was due, requests without an answer are given up after this time.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stores, and how they are measured.
 pub struct Session {
@@ -264,7 +264,7 @@ impl Session {
                 warmup: self.warmup(round),
                 measured: Duration::from_secs(self.loading.seconds),
                 slices,
-                patience: PATIENCE,
+                timeout: TIMEOUT,
                 servers: self.stores[store].pids(),
                 seed: u64::from(round) + 1,
             };

@@ -42,7 +42,8 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
             let mut checked = Checked::default();
             for &key in keys.iter().skip(client as usize).step_by(CLIENTS as usize) {
                 checked.keys += 1;
-                let found = insist(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
+                let found =
+                    with_retries(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
                 checked.lost.extend(ledger.judge(key, &found).err().map(|fault| (key, fault)));
             }
             anyhow::Ok(checked)
@@ -72,7 +73,7 @@ pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
         let driver = driver.clone();
         clients.spawn(async move {
             for key in (client..keys).step_by(CLIENTS as usize) {
-                insist(|| driver.all_replicas(key)).await.with_context(|| unreadable(key))?;
+                with_retries(|| driver.all_replicas(key)).await.with_context(|| unreadable(key))?;
             }
             anyhow::Ok(())
         });
@@ -91,7 +92,7 @@ fn unreadable(key: u64) -> String {
 ///
 /// # Errors
 /// That of the last try.
-pub async fn insist<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
+pub async fn with_retries<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
     let mut tries = 1;
     loop {
         match request().await {

@@ -172,7 +172,7 @@ impl Store {
             Kind::Peer(cluster) => cluster.renew().await?,
         };
         let asking = self.asking(load).await?;
-        check::insist(|| asking.driver.create()).await?;
+        check::with_retries(|| asking.driver.create()).await?;
         Ok(heat)
     }
 

@@ -34,7 +34,7 @@ pub struct Offer {
     /// The number of parts of equal length for which there are separate results. At least one.
     pub slices: u32,
     /// After the last request was due, requests without an answer are given up after this time.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The servers' processes.
     pub servers: Vec<u32>,
     /// The seed, which is the same for every store of a round.
@@ -135,9 +135,9 @@ pub async fn run(requests: Arc<impl Requests>, offer: &Offer) -> Result<Arrived>
     tokio::time::sleep_until(to.into()).await;
     let after = Snapshot::take(&offer.servers);
     let all_ended = async { while clients.join_next().await.is_some() {} };
-    let _ = tokio::time::timeout(offer.patience, all_ended).await;
+    let _ = tokio::time::timeout(offer.timeout, all_ended).await;
     clients.shutdown().await;
-    Ok(sum(&queue.slices, total - first, offer.patience, |operations| after.since(&before, operations)))
+    Ok(sum(&queue.slices, total - first, offer.timeout, |operations| after.since(&before, operations)))
 }
 
 /// Releases each request when it is due. Ends after the last one, or when all clients have ended.
@@ -176,8 +176,8 @@ async fn client(requests: Arc<impl Requests>, number: usize, queue: Arc<Queue>) 
     }
 }
 
-/// Adds up the results. A request without an answer waited for at least `patience`, and counts with that time.
-fn sum(slices: &[Mutex<Tally>], due: u64, patience: Duration, usage: impl Fn(u64) -> Usage) -> Arrived {
+/// Adds up the results. A request without an answer waited for at least `timeout`, and counts with that time.
+fn sum(slices: &[Mutex<Tally>], due: u64, timeout: Duration, usage: impl Fn(u64) -> Usage) -> Arrived {
     let count = slices.len() as u64;
     let first_of = |slice: usize| (slice as u64 * due).div_ceil(count);
     let slice = |(number, tally): (usize, &Mutex<Tally>)| {
@@ -186,7 +186,7 @@ fn sum(slices: &[Mutex<Tally>], due: u64, patience: Duration, usage: impl Fn(u64
         let unanswered = due - tally.operations() - tally.errors();
         if unanswered > 0 {
             // It is unknown whether these were reads or writes. They count as reads.
-            tally.reads.saturating_record_n(patience.as_micros() as u64, unanswered);
+            tally.reads.saturating_record_n(timeout.as_micros() as u64, unanswered);
         }
         Slice { tally, due, unanswered }
     };
@@ -233,9 +233,9 @@ mod tests {
         Arc::new(Asking { driver, ledger: Arc::new(Ledger::new(load.keys)), values: Values::new(100), load })
     }
 
-    fn offer(rate: f64, warmup_ms: u64, measured_ms: u64, patience_ms: u64) -> Offer {
-        let [warmup, measured, patience] = [warmup_ms, measured_ms, patience_ms].map(Duration::from_millis);
-        Offer { rate, warmup, measured, slices: 4, patience, servers: Vec::new(), seed: 1 }
+    fn offer(rate: f64, warmup_ms: u64, measured_ms: u64, timeout_ms: u64) -> Offer {
+        let [warmup, measured, timeout] = [warmup_ms, measured_ms, timeout_ms].map(Duration::from_millis);
+        Offer { rate, warmup, measured, slices: 4, timeout, servers: Vec::new(), seed: 1 }
     }
 
     /// Four clients in a closed loop would see a pause of 400 ms as four slow requests. Here, 200 of the 500 requests

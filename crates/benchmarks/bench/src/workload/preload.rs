@@ -27,7 +27,7 @@ pub async fn preload<D: Driver>(asking: Arc<Asking<D>>, done: impl Fn() + Clone 
         clients.spawn(async move {
             let mut draws = Draws::new(7 + client);
             for key in (client..asking.load.keys).step_by(CLIENTS as usize) {
-                insist(&asking, client as usize, key, &mut draws).await?;
+                with_retries(&asking, client as usize, key, &mut draws).await?;
                 done();
             }
             anyhow::Ok(())
@@ -39,7 +39,7 @@ pub async fn preload<D: Driver>(asking: Arc<Asking<D>>, done: impl Fn() + Clone 
     Ok(())
 }
 
-async fn insist<D: Driver>(asking: &Asking<D>, client: usize, key: u64, draws: &mut Draws) -> Result<()> {
+async fn with_retries<D: Driver>(asking: &Asking<D>, client: usize, key: u64, draws: &mut Draws) -> Result<()> {
     let mut last = anyhow!("nothing was tried");
     for _ in 0..TRIES {
         match asking.ask(client, Wish::Write(key), draws).await {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use tokio::{sync::watch, time::timeout};
 
 use super::{prune::age, report::ReportFile, session::Access, time};
-use crate::{args, failure::Failure, output, patience, progress::Progress};
+use crate::{args, failure::Failure, output, progress::Progress, timeout};
 
 /// How long a stopped archiver tries to store the last changes. A second signal ends it at once.
 const DRAIN: Duration = Duration::from_secs(20);
@@ -62,7 +62,7 @@ pub struct Command {
 }
 
 fn period(text: &str) -> Result<Duration, String> {
-    let period = patience::duration(text)?;
+    let period = timeout::duration(text)?;
     if period >= Duration::from_millis(100) { Ok(period) } else { Err("give 100ms or more".to_owned()) }
 }
 
@@ -75,8 +75,8 @@ impl Command {
     async fn archive(&self) -> Result<(), Failure> {
         let records = self
             .access
-            .patience
-            .records(&self.endpoint.connect_as_job(self.access.patience).await?, &Progress::default());
+            .timeout
+            .records(&self.endpoint.connect_as_job(self.access.timeout).await?, &Progress::default());
         let url = self.to.as_deref().unwrap_or_default();
         let place = url.trim_end_matches('/').to_owned();
         if self.end {

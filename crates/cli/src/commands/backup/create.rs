@@ -87,9 +87,9 @@ impl Command {
 
     async fn create(&self) -> Result<Outcome, Failure> {
         self.id.as_deref().map(dynamo_backup::check_id).transpose()?;
-        let client = self.endpoint.connect_as_job(self.access.patience).await?;
+        let client = self.endpoint.connect_as_job(self.access.timeout).await?;
         let session = self.access.create(&self.to).await?;
-        let records = self.access.patience.records(&client, &session.progress);
+        let records = self.access.timeout.records(&client, &session.progress);
         let work = async {
             let created = session.repository.create(&records, &self.options()).await;
             let created = created.map_err(|error| super::with_state(error, UNFINISHED))?;

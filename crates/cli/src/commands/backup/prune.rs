@@ -7,7 +7,7 @@ use dynamo_backup::{PruneOptions, Pruned, archive::ArchivePruned};
 use serde_json::json;
 
 use super::session::Access;
-use crate::{args, failure::Failure, output, patience, progress::counted};
+use crate::{args, failure::Failure, output, progress::counted, timeout};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -69,7 +69,7 @@ impl Retention {
 pub fn age(text: &str) -> Result<Duration, String> {
     match text.trim().trim_end_matches(['m', 'M']).trim().parse::<f64>() {
         Ok(_) => Err("the unit is unclear. Write days as 30d, and minutes as 0h30m".to_owned()),
-        Err(_) => patience::duration(text),
+        Err(_) => timeout::duration(text),
     }
 }
 

@@ -18,8 +18,8 @@ use tokio::{sync::Notify, time::timeout};
 use crate::{
     args,
     failure::{Exit, Failure},
-    patience::Patience,
     progress::Progress,
+    timeout::Timeout,
 };
 
 const S3: &str = "S3";
@@ -75,7 +75,7 @@ pub struct Access {
     #[arg(long, value_name = "SECONDS", env = "DYNAMO_STALL_TIMEOUT", value_parser = value_parser!(u32).range(1..))]
     stall_timeout: Option<u32>,
     #[command(flatten)]
-    pub patience: Patience,
+    pub timeout: Timeout,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -111,7 +111,7 @@ impl Access {
             virtual_hosted: self.s3_addressing == Addressing::VirtualHosted,
             kms_key: self.s3_kms_key.clone(),
             credentials: self.s3_credentials.clone(),
-            patience: self.patience.patience,
+            timeout: self.timeout.patience,
             ..Options::default()
         }
     }

@@ -24,12 +24,12 @@ use crate::{
     exchange::checkpoint::Pace,
     failure::Failure,
     moment::{self, time},
-    patience::Patience,
     progress::Progress,
     tables::{
-        api::PATIENCE,
+        api::TIMEOUT,
         server::{Server, ServerFlags},
     },
+    timeout::Timeout,
 };
 
 /// The way back's folder has the name of the move's, and this.
@@ -87,7 +87,7 @@ pub struct Command {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     output: args::Output,
     #[command(flatten)]
@@ -297,8 +297,8 @@ impl Command {
         let progress = progress.clone();
         let client = Client {
             host: host.clone(),
-            server: Box::new(HttpServer { tables: api, streams, attempt: PATIENCE }),
-            patience_ms: self.patience.patience.as_millis() as u64,
+            server: Box::new(HttpServer { tables: api, streams, attempt: TIMEOUT }),
+            timeout_ms: self.timeout.patience.as_millis() as u64,
             on_wait: Box::new(move |why| progress.waiting(format_args!("the {role}: {why}"))),
         };
         Ok(End::new(role, client, is_aws, self.read_units.filter(|_| role == Role::Source)))

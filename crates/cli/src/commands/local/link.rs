@@ -10,7 +10,7 @@ use crate::{
         layout::Layout,
         links::{self, Fault},
     },
-    output, patience,
+    output, timeout,
 };
 
 /// Cuts, delays or heals the way to another region, in both directions
@@ -23,7 +23,7 @@ pub struct Command {
     #[arg(long, group = "fault")]
     cut: bool,
     /// Make each direction take this long, such as 100ms
-    #[arg(long, group = "fault", value_name = "DURATION", value_parser = patience::duration)]
+    #[arg(long, group = "fault", value_name = "DURATION", value_parser = timeout::duration)]
     delay: Option<Duration>,
     /// End the cut and the delay that were made in this directory
     #[arg(long, group = "fault")]

@@ -107,7 +107,7 @@ pub struct Command {
     #[arg(long)]
     tls: bool,
     /// Make each message between two zones take this long, as between sites
-    #[arg(long, value_name = "DURATION", value_parser = crate::patience::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::timeout::duration)]
     zone_delay: Option<Duration>,
     /// Make the cluster a region of this name, for global tables
     #[arg(long, value_name = "NAME", value_parser = replicator::region_name)]

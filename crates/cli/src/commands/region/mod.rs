@@ -13,9 +13,9 @@ use clap::{Args, Subcommand};
 use dynamo_client::{Client, Code, Records};
 use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
 
-use crate::{args, failure::Failure, patience::Patience, progress::Progress};
+use crate::{args, failure::Failure, progress::Progress, timeout::Timeout};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -62,7 +62,7 @@ impl Command {
 }
 
 async fn connect(endpoint: &args::Endpoint) -> Result<Records, Failure> {
-    Ok(Patience { patience: PATIENCE }.records(&endpoint.connect().await?, &Progress::default()))
+    Ok(Timeout { patience: TIMEOUT }.records(&endpoint.connect().await?, &Progress::default()))
 }
 
 async fn describe(records: &Records) -> Result<RegionStatus, Failure> {
@@ -99,7 +99,7 @@ fn warnings_for(tables: &[&str], global: Result<Vec<(String, Vec<String>)>, Fail
 
 /// The global tables of a cluster, each with its other regions.
 pub async fn global_tables(client: &Client) -> Result<Vec<(String, Vec<String>)>, Failure> {
-    let status = match client.records().with_patience(PATIENCE).describe_regions().await {
+    let status = match client.records().with_patience(TIMEOUT).describe_regions().await {
         // The nodes run a release without regions.
         Err(error) if error.code == Code::InvalidArgument => RegionStatus::default(),
         answer => parse(&answer?)?,

@@ -23,9 +23,9 @@ use crate::{
     args, confirm,
     failure::Failure,
     output,
-    patience::Patience,
     progress::{Progress, counted},
     replicator::region_name,
+    timeout::Timeout,
 };
 
 const REJOIN_HELP: &str = "\
@@ -52,7 +52,7 @@ pub struct Rejoin {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
     #[command(flatten)]
     endpoint: args::Endpoint,
     #[command(flatten)]
@@ -114,7 +114,7 @@ fn filled(status: &RegionStatus, name: &str) -> Result<ControlFlow<TableRegions,
 impl Rejoin {
     pub async fn run(self) -> Result<(), Failure> {
         let progress = Progress::default();
-        let records = self.patience.records(&self.endpoint.connect().await?, &progress);
+        let records = self.timeout.records(&self.endpoint.connect().await?, &progress);
         let status = describe(&records).await?;
         let due = status.tables.iter().filter(|table| table.split.is_some() || is_under_way(table));
         let names =

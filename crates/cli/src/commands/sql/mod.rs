@@ -101,8 +101,8 @@ impl Command {
     /// The keys come first in each item. A program relies on that order, and a person would rather not wait for it.
     async fn describe(&self, api: &Api, table: &str) -> Result<Option<Description>, Failure> {
         let needs_order = self.output != Format::Text && !self.typed;
-        let patience = if needs_order { Duration::MAX } else { DESCRIBED_WITHIN };
-        match tokio::time::timeout(patience, description::of(api, table)).await {
+        let timeout = if needs_order { Duration::MAX } else { DESCRIBED_WITHIN };
+        match tokio::time::timeout(timeout, description::of(api, table)).await {
             Ok(Ok(table)) => Ok(Some(table)),
             Ok(Err(error)) if self.output == Format::Csv && error.0.is_transient() => Err(error.into()),
             // The statement has the better error.

@@ -9,7 +9,6 @@ use crate::{
     args, confirm, consumers,
     failure::Failure,
     output,
-    patience::Patience,
     progress::{Progress, counted},
     tables::{
         api::Api,
@@ -17,6 +16,7 @@ use crate::{
         find::ApiEndpoint,
         truncate::truncate,
     },
+    timeout::Timeout,
 };
 
 /// Deletes a table with its items, indexes and stream
@@ -39,7 +39,7 @@ pub struct Truncate {
     #[command(flatten)]
     table: Command,
     #[command(flatten)]
-    patience: Patience,
+    timeout: Timeout,
 }
 
 impl Truncate {
@@ -48,7 +48,7 @@ impl Truncate {
         let (table, _) = self.table.confirmed(&api, "delete them all, in each of its regions").await?;
         let progress = Progress::default();
         let client =
-            Client { patience_ms: self.patience.patience.as_millis() as u64, ..consumers::client(&api, &progress) };
+            Client { timeout_ms: self.timeout.patience.as_millis() as u64, ..consumers::client(&api, &progress) };
         progress.stage(format!("emptying {}", table.name()));
         let deleted = truncate(&client, &table, &progress).await;
         progress.finish();

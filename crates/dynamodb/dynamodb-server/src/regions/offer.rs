@@ -9,7 +9,7 @@ use futures_util::{FutureExt, future::join_all};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    relay::{self, Patience, Question, Reply},
+    relay::{self, Question, RelayTimeout, Reply},
     settings::SharedSettings,
 };
 use crate::{
@@ -101,7 +101,7 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
 
 async fn ask(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
     let question = Question { table, region, operation: OPERATION, body: own.as_bytes() };
-    let offer: Offer = match relay::send(backend, question, Patience::WhileHeard).await? {
+    let offer: Offer = match relay::send(backend, question, RelayTimeout::WhileHeard).await? {
         Reply::Answer(answer) => parse(answer.as_bytes())?,
         Reply::Silence => refuse!("it does not answer"),
         Reply::Refusal(error) => return Err(error),

@@ -104,8 +104,8 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
     };
     context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
     let region = setting.region;
-    let patience = if kind == Kind::Change { Patience::Full } else { Patience::WhileHeard };
-    let reply = send(backend, Question { table: &table, region, operation: operation.name(), body }, patience).await?;
+    let timeout = if kind == Kind::Change { RelayTimeout::Full } else { RelayTimeout::WhileHeard };
+    let reply = send(backend, Question { table: &table, region, operation: operation.name(), body }, timeout).await?;
     context.used = vec![table.name.clone()];
     let theirs = match reply {
         Reply::Answer(json) => Some(json),
@@ -140,13 +140,13 @@ async fn describe(context: &mut Context<'_>, theirs: Option<String>) -> Result<B
 
 /// How long a call waits for another region.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Patience {
+pub(super) enum RelayTimeout {
     Full,
     /// Only while that region answers the replicator's heartbeats.
     WhileHeard,
 }
 
-impl Patience {
+impl RelayTimeout {
     async fn lasts(self, backend: &dyn Backend, region: &str) -> Result<bool> {
         if self == Self::Full {
             return Ok(true);
@@ -173,12 +173,12 @@ pub(super) enum Reply {
 }
 
 /// Has the replicator make a call in another region. An error is this cluster's own, and says nothing about that one.
-pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, patience: Patience) -> Result<Reply> {
+pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, timeout: RelayTimeout) -> Result<Reply> {
     let Question { table, region, operation, body } = question;
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiError::too_large());
     }
-    if !patience.lasts(backend, region).await? {
+    if !timeout.lasts(backend, region).await? {
         return Ok(Reply::Silence);
     }
     let relay = Relay {
@@ -191,16 +191,16 @@ pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, patience
         answer: None,
     };
     mailbox::put(backend, &relay, Condition::Always).await?;
-    let reply = wait_for_reply(backend, &relay, patience).await;
+    let reply = wait_for_reply(backend, &relay, timeout).await;
     // Otherwise the next survey removes it.
     mailbox::delete(backend, &relay).await.ok();
     reply
 }
 
-async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, patience: Patience) -> Result<Reply> {
+async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTimeout) -> Result<Reply> {
     let until_ms = backend.now_ms() + WAIT_MS;
     let mut last_look = Ok(Reply::Silence);
-    while backend.now_ms() < until_ms && patience.lasts(backend, &relay.region).await? {
+    while backend.now_ms() < until_ms && timeout.lasts(backend, &relay.region).await? {
         backend.sleep(PAUSE_MS).await;
         last_look = match mailbox::get::<Relay>(backend, &relay.name()).await {
             Ok(found) => match found.and_then(|(relay, _)| relay.answer) {

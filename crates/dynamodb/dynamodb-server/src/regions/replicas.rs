@@ -14,7 +14,7 @@ use serde_json::{Map, Value as Json, json};
 
 use super::{
     SplitStatus,
-    relay::{self, Patience, Question, Reply},
+    relay::{self, Question, RelayTimeout, Reply},
 };
 use crate::{
     Backend, Declarations, Operation,
@@ -296,7 +296,7 @@ async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Resul
 async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
     let question = Question { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
-    let described = match relay::send(backend, question, Patience::Full).await? {
+    let described = match relay::send(backend, question, RelayTimeout::Full).await? {
         Reply::Answer(described) => parse::<Json>(described.as_bytes())?,
         Reply::Refusal(error) if error.kind == ErrorKind::NotFound => Json::Null,
         Reply::Silence | Reply::Refusal(_) => refuse!(

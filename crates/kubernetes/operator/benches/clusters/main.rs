@@ -90,10 +90,10 @@ async fn run(number: u8, given: &Invocation) -> Run {
     let stage = Stage::start(number).await;
     let operator = Operator::start(&stage, &given.log_level).await;
     let mut run = Run { clusters: number, phases: Vec::new() };
-    let patience = Duration::from_secs(given.patience);
+    let timeout = Duration::from_secs(given.patience);
     let phase = measured("created", &stage, &operator, async || {
         stage.create().await;
-        settled_and_at_rest(&stage, &operator, 3, patience).await
+        settled_and_at_rest(&stage, &operator, 3, timeout).await
     });
     run.phases.push(phase.await);
     let phase = measured("idle", &stage, &operator, async || {
@@ -103,14 +103,14 @@ async fn run(number: u8, given: &Invocation) -> Run {
     run.phases.push(phase.await);
     let phase = measured("scaled", &stage, &operator, async || {
         stage.scale(6).await;
-        settled_and_at_rest(&stage, &operator, 6, patience).await
+        settled_and_at_rest(&stage, &operator, 6, timeout).await
     });
     run.phases.push(phase.await);
     run
 }
 
-async fn settled_and_at_rest(stage: &Stage, operator: &Operator, nodes: usize, patience: Duration) -> Vec<Duration> {
-    let took = stage.settle_at(nodes, patience, || operator.expect_running()).await;
+async fn settled_and_at_rest(stage: &Stage, operator: &Operator, nodes: usize, timeout: Duration) -> Vec<Duration> {
+    let took = stage.settle_at(nodes, timeout, || operator.expect_running()).await;
     stage.rest().await;
     took
 }

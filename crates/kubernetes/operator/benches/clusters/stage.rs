@@ -84,7 +84,7 @@ impl Stage {
     }
 
     /// Waits until all clusters have so many nodes and nothing is under way. Returns how long each took.
-    pub async fn settle_at(&self, nodes: usize, patience: Duration, alive: impl Fn()) -> Vec<Duration> {
+    pub async fn settle_at(&self, nodes: usize, timeout: Duration, alive: impl Fn()) -> Vec<Duration> {
         let began = Instant::now();
         let mut told = began;
         let mut took: BTreeMap<usize, Duration> = BTreeMap::new();
@@ -92,7 +92,7 @@ impl Stage {
             alive();
             let why = self.look(nodes, &mut took, began);
             let Some(why) = why else { return took.into_values().collect() };
-            assert!(began.elapsed() < patience, "{} of {} are settled: {why}", took.len(), self.clusters.len());
+            assert!(began.elapsed() < timeout, "{} of {} are settled: {why}", took.len(), self.clusters.len());
             if told.elapsed() >= TELL_EVERY {
                 told = Instant::now();
                 dynamo_output::errln!(

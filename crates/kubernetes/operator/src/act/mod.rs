@@ -46,7 +46,7 @@ use write::{Writer, once};
 /// How long observations may be acted on.
 const VALID: Duration = Duration::from_secs(VALID_S);
 /// How long a write may take that belongs to no slot.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How much of a plan was carried out.
 #[derive(Debug, Default)]
@@ -170,7 +170,7 @@ impl Writer<'_> {
             let wanted = self.context.is_wanted(self.cluster).await;
             wanted.map_err(|error| self.failed("get", "dynamoclusters", &self.cluster_name(), error))
         };
-        match once(PATIENCE, asked).await {
+        match once(TIMEOUT, asked).await {
             Ok(wanted) => Ok(wanted),
             Err(Failure::Dropped(_)) => Ok(false),
             Err(Failure::Error(error)) => Err(error),
@@ -202,18 +202,18 @@ impl Writer<'_> {
     }
 
     async fn act(&self, action: &Action) -> Result<(), Failure> {
-        let patience = match action.under() {
-            None => PATIENCE,
+        let timeout = match action.under() {
+            None => TIMEOUT,
             Some(slot) => {
                 let read = Instant::now();
                 once(VALID, self.stands(slot)).await?;
                 VALID.saturating_sub(read.elapsed())
             }
         };
-        if patience.is_zero() {
+        if timeout.is_zero() {
             return Err(Dropped::Late.into());
         }
-        once(patience, self.write(action)).await
+        once(timeout, self.write(action)).await
     }
 
     /// Checks with the API server, not the cache, that the slot is still under way.

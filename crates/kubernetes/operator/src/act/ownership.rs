@@ -15,7 +15,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 
 use super::{
-    Done, PATIENCE,
+    Done, TIMEOUT,
     failure::{ActError, Dropped, Failure},
     write::{Writer, Written, once},
 };
@@ -73,7 +73,7 @@ impl Writer<'_> {
         done: &mut Done,
         mending: impl Future<Output = Result<usize, Failure>>,
     ) -> Result<(), ActError> {
-        match once(PATIENCE, mending).await {
+        match once(TIMEOUT, mending).await {
             Ok(mended) => done.written += mended,
             // The object has changed. The next look sees it as it is then.
             Err(Failure::Dropped(dropped)) => {

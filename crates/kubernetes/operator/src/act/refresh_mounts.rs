@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::{
-    PATIENCE,
+    TIMEOUT,
     failure::{ActError, Failure},
     write::{Writer, once},
 };
@@ -37,7 +37,7 @@ impl Writer<'_> {
             }
             // The uid is a precondition: a new pod of this name has started with the present certificates.
             let patch = json!({"metadata": {"uid": live.uid(), "annotations": {ANNOTATION_TRUST: version}}});
-            match once(PATIENCE, self.merge::<Pod>("pods", &pod.to_string(), patch)).await {
+            match once(TIMEOUT, self.merge::<Pod>("pods", &pod.to_string(), patch)).await {
                 Ok(()) => written += 1,
                 Err(Failure::Dropped(dropped)) => {
                     tracing::debug!(

@@ -37,10 +37,10 @@ pub struct Writer<'a> {
     pub seen: &'a Seen,
 }
 
-/// Waits for a write, but no longer than `patience`: a write that is sent late may be wrong by then.
-pub async fn once<T>(patience: Duration, write: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let late = || ActError::Unanswered(patience.as_secs().max(1));
-    timeout(patience, write).await.unwrap_or_else(|_| Err(late().into()))
+/// Waits for a write, but no longer than `time_limit`: a write that is sent late may be wrong by then.
+pub async fn once<T>(time_limit: Duration, write: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let late = || ActError::Unanswered(time_limit.as_secs().max(1));
+    timeout(time_limit, write).await.unwrap_or_else(|_| Err(late().into()))
 }
 
 impl<'a> Writer<'a> {

@@ -52,7 +52,7 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// The number of connections that are served at once. Others wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 128;
 /// The longest time for a connection, from its beginning to its end.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits for one pod. A node asks once in weeks, and again if the answer was lost.
 const POD_BURST: u32 = 5;
 const POD_EVERY: Duration = Duration::from_secs(30);
@@ -151,7 +151,7 @@ pub async fn serve_at(
                     let (acceptor, router) = (acceptor.clone(), router.clone());
                     tokio::spawn(async move {
                         // This may be a failed handshake or a lost connection. No client is left to report it to.
-                        let _ = timeout(PATIENCE, connection(stream, acceptor, router)).await;
+                        let _ = timeout(TIMEOUT, connection(stream, acceptor, router)).await;
                         drop(place);
                     });
                 }

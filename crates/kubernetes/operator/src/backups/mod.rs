@@ -33,8 +33,8 @@ use crate::{
     caches::Kind,
     context::Context,
     dependent::{
-        api, cluster_of, created_s, delete, is_mine, is_owned_by, name_is_taken, patiently, seconds, trouble,
-        unless_stale,
+        api, cluster_of, created_s, delete, is_mine, is_owned_by, name_is_taken, seconds, trouble, unless_stale,
+        with_timeout,
     },
     status::Trouble,
 };
@@ -81,7 +81,7 @@ impl Pace {
         if self.0.contains_key(&key) {
             return;
         }
-        if let Err(Trouble { reason, message }) = patiently(tend).await {
+        if let Err(Trouble { reason, message }) = with_timeout(tend).await {
             let (namespace, kind, name) = (object.namespace(), K::kind(&()), object.name_any());
             tracing::warn!(namespace, %kind, name, reason, "{message}");
             self.0.insert(key, context.clock.now_s() + BLOCKED_S);

@@ -22,10 +22,10 @@ use kube::{ResourceExt, api::PostParams};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    api, delete, is_drill, jobs, patiently,
+    api, delete, is_drill, jobs,
     progress::{self, Progress},
     status::{self, Conditions},
-    trouble, unless_stale,
+    trouble, unless_stale, with_timeout,
 };
 use crate::{
     context::{Context, id_of},
@@ -143,7 +143,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan:
         Record::None if !restored(cluster).is_some_and(is_closed) => {
             cluster.spec.bootstrap.is_some().then_some(State::Skipped)
         }
-        _ => Some(patiently(advance(context, cluster, seen, plan)).await.unwrap_or_else(State::Blocked)),
+        _ => Some(with_timeout(advance(context, cluster, seen, plan)).await.unwrap_or_else(State::Blocked)),
     }
 }
 

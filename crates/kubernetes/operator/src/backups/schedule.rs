@@ -23,7 +23,7 @@ use crate::{
     caches::Missing,
     context::Context,
     events::Told,
-    readiness::PATIENCE_S,
+    readiness::TIMEOUT_S,
     status::{Trouble, time},
 };
 
@@ -178,7 +178,7 @@ fn unready(all: &[Condition], sleeps: bool, conditions: &Conditions<'_>) -> Opti
         condition::DRILL_PASSED => its.status == "False" && its.reason != drill::FAILED,
         _ => false,
     })?;
-    Some(conditions.unready(unmet, (unmet.status == "False").then_some(PATIENCE_S)))
+    Some(conditions.unready(unmet, (unmet.status == "False").then_some(TIMEOUT_S)))
 }
 
 fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Condition {

@@ -22,7 +22,7 @@ use crate::{
     context::Context,
     events::Told,
     observe::ANNOTATION_NAME,
-    readiness::PATIENCE_S,
+    readiness::TIMEOUT_S,
     render::job::{ANNOTATION_LOCATION, LABEL_COMPONENT, Task},
     status::{STARTING, Trouble},
     workloads::credentials,
@@ -162,8 +162,8 @@ fn summed_up(mut status: DynamoBackupStatus, conditions: &Conditions<'_>) -> Dyn
     let Some(complete) = status::find(&status.conditions, condition::COMPLETE) else { return status };
     let ready = Condition { type_: condition::READY.to_owned(), ..complete.clone() };
     let passes = ready.reason == "Running" || PASSING.contains(&ready.reason.as_str());
-    let patience_s = if status.phase == Phase::Failed { Some(0) } else { (!passes).then_some(PATIENCE_S) };
-    let unready = (status.phase != Phase::Completed).then(|| conditions.unready(&ready, patience_s));
+    let timeout_s = if status.phase == Phase::Failed { Some(0) } else { (!passes).then_some(TIMEOUT_S) };
+    let unready = (status.phase != Phase::Completed).then(|| conditions.unready(&ready, timeout_s));
     status.conditions.extend([ready].into_iter().chain(unready));
     status
 }

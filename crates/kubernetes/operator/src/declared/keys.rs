@@ -32,7 +32,7 @@ use crate::{
     apply::hash,
     authority::{DECLARED, Kept, wall_s},
     context::{ClusterId, Context, id_of},
-    dependent::{self, Conditions, api, cluster_of, is_mine, patiently, trouble, unless_stale},
+    dependent::{self, Conditions, api, cluster_of, is_mine, trouble, unless_stale, with_timeout},
     events::Told,
     observe::is_ready,
     ring::CallError,
@@ -102,17 +102,17 @@ async fn look(
         let entry = format!("{DECLARED}{}", key.uid().unwrap_or_default());
         let record = before.get(&entry).and_then(|entry| KeyRecord::parse(entry)).unwrap_or_default();
         let mut look = KeyLook { context, key, record, told: Vec::new(), rotation: None };
-        let outcome = patiently(look.advance(secret.is_some(), &loaded)).await;
+        let outcome = with_timeout(look.advance(secret.is_some(), &loaded)).await;
         if look.record != KeyRecord::default() {
             after.insert(entry, look.record.entry(key));
         }
         looks.push((look, outcome));
     }
     if let (Some(secret), Some(cluster)) = (&secret, cluster) {
-        let written = match patiently(write_entries(context, secret, &before, &after)).await {
+        let written = match with_timeout(write_entries(context, secret, &before, &after)).await {
             // The Secret has changed, and that causes the next look.
             Ok(false) => return Ok(0),
-            Ok(true) => patiently(refresh_mounts(context, cluster, &after)).await,
+            Ok(true) => with_timeout(refresh_mounts(context, cluster, &after)).await,
             Err(why) => {
                 for (look, outcome) in &mut looks {
                     (look.told, *outcome) = (Vec::new(), Err(why.clone()));
@@ -126,7 +126,7 @@ async fn look(
     }
     let mut pause_s = SETTLED_S;
     for (look, outcome) in looks {
-        pause_s = pause_s.min(patiently(look.report(outcome)).await?);
+        pause_s = pause_s.min(with_timeout(look.report(outcome)).await?);
     }
     Ok(pause_s)
 }

@@ -41,7 +41,7 @@ use crate::{
     events::Told,
     gauges::Samples,
     old_release,
-    readiness::PATIENCE_S,
+    readiness::TIMEOUT_S,
     ring::CallError,
     status::Trouble,
 };
@@ -219,7 +219,7 @@ fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &Trouble) -> Condi
 
 /// The condition `Reconciling` or `Stalled`, unless the resource is ready.
 fn unready(conditions: &Conditions<'_>, ready: &Condition) -> Option<Condition> {
-    (ready.status != "True").then(|| conditions.unready(ready, needs_a_person(ready).then_some(PATIENCE_S)))
+    (ready.status != "True").then(|| conditions.unready(ready, needs_a_person(ready).then_some(TIMEOUT_S)))
 }
 
 /// How soon to look again at a resource with these conditions.

@@ -22,7 +22,7 @@ use super::{
 use crate::{
     backups::restore::Record,
     context::{Context, id_of},
-    dependent::{self, Conditions, api, cluster_of, patiently, trouble, unless_stale},
+    dependent::{self, Conditions, api, cluster_of, trouble, unless_stale, with_timeout},
     events::Told,
     replicated,
     ring::Nodes,
@@ -51,7 +51,7 @@ pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Cla
     let replicated = replicated(context, table, &conditions).await;
     status.conditions = [ready].into_iter().chain(unready).chain(replicated).collect();
     if status != before {
-        match patiently(dependent::write(context, table, &status)).await {
+        match with_timeout(dependent::write(context, table, &status)).await {
             Ok(true) => context.recorder.send(table, warnings(&conditions, &status.conditions)).await,
             Ok(false) => return 0,
             Err(why) => tracing::warn!(namespace = table.namespace(), name = table.name_any(), "{}", why.message),
@@ -183,7 +183,7 @@ fn ttl_release(context: &Context, table: &DynamoTable, cluster: &DynamoCluster) 
 /// Asks the API server, because an old spec in the cache could delete what the present one keeps.
 async fn is_current(context: &Context, table: &DynamoTable) -> Result<bool, Trouble> {
     let read = async { Ok(api::<DynamoTable>(context, table).get_opt(&table.name_any()).await?) };
-    Ok(patiently(read).await?.is_some_and(|now| now.uid() == table.uid() && now.spec == table.spec))
+    Ok(with_timeout(read).await?.is_some_and(|now| now.uid() == table.uid() && now.spec == table.spec))
 }
 
 /// Whether no other resource declares the table. The cache may lack one that was just created.
@@ -191,7 +191,7 @@ async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, Troubl
     let all = async { Ok(api::<DynamoTable>(context, table).list(&ListParams::default()).await?) };
     let is_same =
         |other: &&DynamoTable| other.spec.cluster == table.spec.cluster && other.table_name() == table.table_name();
-    Ok(patiently(all).await?.iter().filter(is_same).all(|other| other.uid() == table.uid()))
+    Ok(with_timeout(all).await?.iter().filter(is_same).all(|other| other.uid() == table.uid()))
 }
 
 fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), Trouble> {
@@ -225,7 +225,7 @@ async fn patch(context: &Context, table: &DynamoTable, mut metadata: Value) -> R
     let patch = Patch::Merge(json!({"metadata": metadata}));
     let (tables, name) = (api::<DynamoTable>(context, table), table.name_any());
     let write = async { unless_stale(tables.patch(&name, &PatchParams::default(), &patch).await) };
-    Ok(patiently(write).await?.is_some())
+    Ok(with_timeout(write).await?.is_some())
 }
 
 fn report(description: &Value, status: &mut DynamoTableStatus) {

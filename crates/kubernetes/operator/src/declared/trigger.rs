@@ -18,7 +18,8 @@ use crate::{
     authority::wall_s,
     context::{Context, id_of},
     dependent::{
-        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, patiently, trouble, unless_stale,
+        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, trouble, unless_stale,
+        with_timeout,
     },
     old_release,
     render::job::{CLIENT_DIR, Task},
@@ -40,8 +41,8 @@ const MISSED: &str = "RecordsMissed";
 /// Returns the seconds until the next look.
 pub(super) async fn tend(context: &Context, trigger: &DynamoTrigger) -> u64 {
     let mut stored = None;
-    let outcome = patiently(advance(context, trigger, &mut stored)).await;
-    patiently(report(context, trigger, outcome, stored)).await.unwrap_or_else(|why| {
+    let outcome = with_timeout(advance(context, trigger, &mut stored)).await;
+    with_timeout(report(context, trigger, outcome, stored)).await.unwrap_or_else(|why| {
         tracing::warn!(namespace = trigger.namespace(), trigger = trigger.name_any(), "{}", why.message);
         LOOK_S
     })

@@ -113,10 +113,10 @@ impl Nodes<'_> {
     async fn answer<T>(
         &self,
         target: &Target,
-        patience: Duration,
+        time_limit: Duration,
         asked: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
-        match timeout(patience, asked).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))) {
+        match timeout(time_limit, asked).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))) {
             Ok(answer) => Ok(answer.into_inner()),
             Err(status) => {
                 self.failed(target, &status);

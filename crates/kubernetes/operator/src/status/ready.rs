@@ -11,19 +11,19 @@ use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, Plan};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::STARTING;
-use crate::{dependent::Conditions, readiness::PATIENCE_S};
+use crate::{dependent::Conditions, readiness::TIMEOUT_S};
 
 /// How long a pod may lack a machine, which an autoscaler may be about to add.
-const MACHINE_PATIENCE_S: u64 = 600;
+const MACHINE_TIMEOUT_S: u64 = 600;
 
 /// Replaces the three conditions. Call it when all others are there. `plan` is `None` if the look has failed.
 pub fn sum_up(cluster: &DynamoCluster, status: &mut DynamoClusterStatus, plan: Option<&Plan>, now_s: u64) {
     let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
     status.conditions.retain(|condition| ![READY, RECONCILING, STALLED].contains(&condition.type_.as_str()));
-    let unready = |reason: &str, message: &str, patience_s| {
+    let unready = |reason: &str, message: &str, timeout_s| {
         let ready = conditions.make(READY, Some(false), reason, message);
-        vec![ready.clone(), conditions.unready(&ready, patience_s)]
+        vec![ready.clone(), conditions.unready(&ready, timeout_s)]
     };
     let with = |kind, value: &str| status.condition(kind).filter(|condition| condition.status == value);
     let problem = with(Degraded, "True").filter(|degraded| degraded.reason != NODES_ABSENT);
@@ -41,8 +41,8 @@ pub fn sum_up(cluster: &DynamoCluster, status: &mut DynamoClusterStatus, plan: O
     let summed = match (problem, asleep, unmet) {
         (Some(problem), ..) => {
             let lacks_machine = ["PodUnschedulable", "NoHostIn", "ZoneClosed"].contains(&problem.reason.as_str());
-            let patience_s = if lacks_machine { MACHINE_PATIENCE_S } else { PATIENCE_S };
-            unready(&problem.reason, &problem.message, Some(patience_s))
+            let timeout_s = if lacks_machine { MACHINE_TIMEOUT_S } else { TIMEOUT_S };
+            unready(&problem.reason, &problem.message, Some(timeout_s))
         }
         (_, Some(asleep), _) => vec![conditions.make(READY, Some(true), HIBERNATED, &asleep.message)],
         (_, _, Some(unmet)) => unready(&unmet.reason, &unmet.message, None),

@@ -10,12 +10,12 @@ use serde_json::json;
 
 use crate::{
     backups::s3,
-    support::{World, patient},
+    support::{World, eventually},
 };
 
 async fn delete_cluster(world: &World) {
     world.discard::<DynamoCluster>("c").await;
-    patient("its pods go", async || world.pods().await.is_empty() && world.sets().await.is_empty()).await;
+    eventually("its pods go", async || world.pods().await.is_empty() && world.sets().await.is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -25,7 +25,7 @@ async fn a_mistyped_storage_class_can_be_corrected() {
     world.create(3, json!({"storage": {"size": "1Gi", "storageClassName": "missing"}})).await;
     let advice = "run `kubectl delete dc c` and `kubectl delete pvc data-c-a-0 data-c-b-0 data-c-c-0`";
     let told = async || world.reports::<DynamoCluster>("c", "Degraded", "StorageClassMissing").await;
-    patient("it names all claims", async || told().await.contains(advice)).await;
+    eventually("it names all claims", async || told().await.contains(advice)).await;
     delete_cluster(&world).await;
     for claim in world.claims().await {
         world.discard::<PersistentVolumeClaim>(&claim.name_any()).await;
@@ -48,10 +48,10 @@ async fn a_class_that_is_mistyped_for_one_founder_can_be_corrected() {
     let zones =
         |class| json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "c", "storage": {"storageClassName": class}}]});
     world.create(3, zones("missing")).await;
-    patient("the others answer", async || world.resource().await.status.is_some_and(|its| its.ring.is_some())).await;
+    eventually("the others answer", async || world.resource().await.status.is_some_and(|its| its.ring.is_some())).await;
     // The advice follows the status before, so it needs one more look.
     world.edit(json!({"replaceAfterSeconds": 1234})).await;
-    patient("the edit is seen", async || {
+    eventually("the edit is seen", async || {
         let resource = world.resource().await;
         resource.status.unwrap().observed_generation == resource.metadata.generation
     })
@@ -71,7 +71,7 @@ async fn volumes_of_a_deleted_namespace_come_back_under_their_identity_and_get_n
     let bootstrap = json!({"restoreFrom": {"source": s3("c"), "optional": true}});
     // The kubelet of these tests does not start this image.
     world.create(3, json!({"image": "bad", "bootstrap": bootstrap})).await;
-    patient("there are pods", async || world.pods().await.len() == 3).await;
+    eventually("there are pods", async || world.pods().await.len() == 3).await;
     let name = format!("{}/c/1a2b3c4d", world.namespace());
     let log = json!({"message": format!("/data holds the data of node \"c-a-0\" of cluster {name:?}, and this is")});
     let node = json!({"name": "node", "image": "i", "imageID": "", "ready": false, "restartCount": 1,
@@ -89,7 +89,7 @@ async fn volumes_of_a_deleted_namespace_come_back_under_their_identity_and_get_n
     set_finalizers(&["example.com/slow"]).await;
     world.discard::<DynamoCluster>("c").await;
     let resource = world.create(3, json!({"identity": "1a2b3c4d", "bootstrap": bootstrap})).await;
-    patient("the operator has seen it", async || world.resource().await.status.is_some()).await;
+    eventually("the operator has seen it", async || world.resource().await.status.is_some()).await;
     set_finalizers(&[]).await;
     world.settles_at(3).await;
     let maps = world.api::<ConfigMap>().list(&Default::default()).await.unwrap();

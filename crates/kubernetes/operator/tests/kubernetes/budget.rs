@@ -10,7 +10,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::support::{World, patient};
+use crate::support::{World, eventually};
 
 async fn budget(world: &World) -> PodDisruptionBudget {
     world.api::<PodDisruptionBudget>().get("c").await.unwrap()
@@ -18,7 +18,7 @@ async fn budget(world: &World) -> PodDisruptionBudget {
 
 /// Waits until so many pods have to stay, and the controller allows so many evictions for the present budget.
 async fn is_held(world: &World, stay: i32, allowed: i32) {
-    patient("the budget is counted", async || {
+    eventually("the budget is counted", async || {
         let budget = budget(world).await;
         let (spec, status) = (budget.spec.clone().unwrap(), budget.status.clone().unwrap_or_default());
         spec.min_available == Some(IntOrString::Int(stay))
@@ -42,7 +42,7 @@ async fn one_pod_may_be_evicted_whether_its_statefulset_is_there_or_not() {
     let before = budget(&world).await.status.unwrap();
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
     world.api::<StatefulSet>().delete("c-a", &orphan).await.unwrap();
-    patient("its pod is an orphan", async || {
+    eventually("its pod is an orphan", async || {
         let pods = world.pods().await;
         pods.iter().any(|pod| pod.name_any() == "c-a-0" && pod.owner_references().is_empty())
     })

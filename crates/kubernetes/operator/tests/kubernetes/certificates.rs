@@ -12,14 +12,14 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::support::{World, patient, plane::from, tls::Loaded};
+use crate::support::{World, eventually, plane::from, tls::Loaded};
 
 impl World {
     /// Creates three nodes with certificates, and waits until nothing is left to do.
     async fn secure(&self) -> DynamoCluster {
         self.create(3, json!({"tls": {"mode": "OperatorCA"}})).await;
         self.settles_at(3).await;
-        patient("one authority has signed for all", async || self.signer().await.is_some()).await;
+        eventually("one authority has signed for all", async || self.signer().await.is_some()).await;
         self.resource().await
     }
 
@@ -77,7 +77,7 @@ async fn keys_that_are_deleted_are_followed_by_others_and_no_node_is_cut_off() {
 
     world.api::<Secret>().delete("c-ca", &DeleteParams::default()).await.unwrap();
     let mut bundles = Vec::new();
-    patient("another authority has signed for all", async || {
+    eventually("another authority has signed for all", async || {
         world.nobody_is_cut_off();
         let trust = world.config_map("c-trust").await.and_then(|map| map.data).unwrap_or_default();
         let trusted = trust.get(TRUST_KEY).map_or(0, |bundle| bundle.matches("BEGIN CERTIFICATE").count());

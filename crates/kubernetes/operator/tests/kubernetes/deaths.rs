@@ -5,7 +5,7 @@ use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::PersistentVolumeClaim, c
 use kube::{ResourceExt, api::DeleteParams};
 use serde_json::json;
 
-use crate::support::{OPERATOR, World, faults::Faults, patient};
+use crate::support::{OPERATOR, World, eventually, faults::Faults};
 
 /// Runs `steps` while the operator dies again and again.
 async fn while_it_dies(world: &World, steps: impl Future<Output = ()>) {
@@ -65,7 +65,7 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
         world.settles_at(3).await;
         let first: Vec<_> = world.pods().await.iter().map(ResourceExt::uid).collect();
         world.edit(json!({"image": "example.com/node:two"})).await;
-        patient("all pods run the new one", async || {
+        eventually("all pods run the new one", async || {
             let pods = world.pods().await;
             pods.len() == 3 && pods.iter().all(|pod| image(pod).as_deref() == Some("example.com/node:two"))
         })
@@ -75,7 +75,7 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
         assert!(rolled.iter().all(|uid| !first.contains(uid)));
 
         world.edit(json!({"storage": {"size": "2Gi"}})).await;
-        patient("claims and StatefulSets are larger", async || {
+        eventually("claims and StatefulSets are larger", async || {
             let (claims, sets) = (world.claims().await, world.sets().await);
             (claims.len(), sets.len()) == (3, 3)
                 && claims.iter().all(|claim| is_two_gi(size(claim)))
@@ -89,7 +89,7 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
         let claims = async || -> Vec<_> { world.claims().await.iter().map(ResourceExt::uid).collect() };
         let before = claims().await;
         world.api::<PersistentVolumeClaim>().delete("data-c-b-0", &DeleteParams::default()).await.unwrap();
-        patient("there is another disk", async || {
+        eventually("there is another disk", async || {
             let now = claims().await;
             now.len() == 3 && now[1] != before[1]
         })
@@ -99,7 +99,7 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
         assert_eq!((&after[0], &after[2]), (&before[0], &before[2]), "no other disk was given up");
 
         world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
-        patient("nothing of it is left", async || {
+        eventually("nothing of it is left", async || {
             let (pods, sets, claims) = (world.pods().await, world.sets().await, world.claims().await);
             let founders = world.config_map("c-founders").await;
             pods.is_empty() && sets.is_empty() && claims.is_empty() && founders.is_none()

@@ -17,7 +17,7 @@ use crate::{
     backups::s3,
     objects::Object,
     support::{
-        World, patient,
+        World, eventually,
         plane::{from, resource},
     },
 };
@@ -80,7 +80,7 @@ async fn a_cluster_keeps_its_size_when_its_manifest_loses_replicas() {
     let _operator = world.operator().await;
     // An autoscaler reads the size like this.
     let has_size = async |size: i32| {
-        patient(&format!("the spec has {size} nodes"), async || {
+        eventually(&format!("the spec has {size} nodes"), async || {
             let scale = world.api::<DynamoCluster>().get_scale("c").await;
             scale.is_ok_and(|scale| scale.spec.unwrap().replicas == Some(size))
         })
@@ -98,7 +98,7 @@ async fn a_cluster_keeps_its_size_when_its_manifest_loses_replicas() {
     world.edit(json!({"replicas": null})).await;
     has_size(5).await;
     world.discard::<DynamoCluster>("c").await;
-    patient("the pods are gone", async || world.pods().await.is_empty()).await;
+    eventually("the pods are gone", async || world.pods().await.is_empty()).await;
     world.apply(None).await;
     has_size(5).await;
     assert_eq!(world.cluster.changes(), 1, "only the join");
@@ -136,7 +136,7 @@ async fn argo_cd_is_told_to_keep_all_that_outlives_the_resource() {
     world.change::<Secret>("c-ca", without).await;
     assert_eq!(prunable().await, ["data-c-a-0", "c-founders", "c-ca"]);
     let _operator = world.operator().await;
-    patient("all are protected", async || prunable().await.is_empty()).await;
+    eventually("all are protected", async || prunable().await.is_empty()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -202,7 +202,7 @@ async fn no_resource_counts_as_ready_without_an_operator_or_without_its_cluster(
     waits_for_all().await;
 
     world.change::<DynamoBackupSchedule>("one", json!({"spec": {"pause": true}})).await;
-    patient("a paused schedule is as its spec says", async || {
+    eventually("a paused schedule is as its spec says", async || {
         let status = world.api::<DynamoBackupSchedule>().get("one").await.unwrap().status.unwrap();
         let holding = status.conditions.iter().filter(|condition| condition.status == "True");
         Vec::from_iter(holding.map(|condition| condition.type_.as_str())) == ["Ready"]

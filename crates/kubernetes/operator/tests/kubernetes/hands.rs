@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{World, patient};
+use crate::support::{World, eventually};
 
 async fn patch_set(world: &World, name: &str, patch: Value) {
     let manager = PatchParams { field_manager: Some("by-hand".into()), ..PatchParams::default() };
@@ -26,7 +26,7 @@ async fn what_is_deleted_or_edited_by_hand_is_as_it_was() {
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
     let old = world.api::<StatefulSet>().get("c-a").await.unwrap().uid();
     world.api::<StatefulSet>().delete("c-a", &orphan).await.unwrap();
-    patient("the StatefulSet is back", async || {
+    eventually("the StatefulSet is back", async || {
         let set = world.api::<StatefulSet>().get_opt("c-a").await.unwrap();
         set.is_some_and(|set| set.uid() != old && set.spec.unwrap().replicas == Some(2))
     })
@@ -40,7 +40,7 @@ async fn what_is_deleted_or_edited_by_hand_is_as_it_was() {
     let spec =
         json!({"template": {"spec": {"containers": [container]}}, "persistentVolumeClaimRetentionPolicy": policy});
     patch_set(&world, "c-b", json!({"spec": spec})).await;
-    patient("the StatefulSet is as it was", async || {
+    eventually("the StatefulSet is as it was", async || {
         let spec = world.api::<StatefulSet>().get("c-b").await.unwrap().spec.unwrap();
         let policy = spec.persistent_volume_claim_retention_policy.unwrap();
         let names: Vec<String> = spec.template.spec.unwrap().containers.into_iter().map(|one| one.name).collect();
@@ -54,7 +54,7 @@ async fn what_is_deleted_or_edited_by_hand_is_as_it_was() {
 
     // The StatefulSet gets fewer pods than the ring has nodes.
     patch_set(&world, "c-c", json!({"spec": {"replicas": 1}})).await;
-    patient("there are as many as the ring needs", async || {
+    eventually("there are as many as the ring needs", async || {
         world.api::<StatefulSet>().get("c-c").await.unwrap().spec.unwrap().replicas == Some(2)
     })
     .await;
@@ -63,7 +63,7 @@ async fn what_is_deleted_or_edited_by_hand_is_as_it_was() {
     // Deletes other objects of the cluster.
     world.api::<Service>().delete("c-nodes", &DeleteParams::default()).await.unwrap();
     world.api::<PodDisruptionBudget>().delete("c", &DeleteParams::default()).await.unwrap();
-    patient("they are back", async || {
+    eventually("they are back", async || {
         let service = world.api::<Service>().get_opt("c-nodes").await.unwrap();
         let budget = world.api::<PodDisruptionBudget>().get_opt("c").await.unwrap();
         service.is_some_and(|service| service.meta().deletion_timestamp.is_none()) && budget.is_some()

@@ -11,7 +11,7 @@ use kube::{
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::support::{OPERATOR, World, patient};
+use crate::support::{OPERATOR, World, eventually};
 
 const A_WHILE: Duration = Duration::from_secs(60);
 
@@ -28,7 +28,7 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
     let mut renewed = async |times| {
         tokio::select! {
             lost = &mut holding => panic!("{lost}"),
-            () = patient("the Lease is renewed", async || renewals() >= times) => {}
+            () = eventually("the Lease is renewed", async || renewals() >= times) => {}
         }
     };
     renewed(3).await;

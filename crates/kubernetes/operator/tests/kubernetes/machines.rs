@@ -9,7 +9,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    World, patient,
+    World, eventually,
     plane::{machine, machines},
 };
 
@@ -23,7 +23,7 @@ async fn a_zone_without_a_machine_is_told_until_there_is_one_and_then_has_its_no
     let _operator = world.operator().await;
     world.create(3, json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "d"}]})).await;
     let mut told = String::new();
-    patient("it is told", async || {
+    eventually("it is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
         told = message;
@@ -32,7 +32,7 @@ async fn a_zone_without_a_machine_is_told_until_there_is_one_and_then_has_its_no
     .await;
     assert!(told.starts_with("zone d has no machine: unless an autoscaler adds one, label one"), "{told}");
     // The other nodes do not wait for it.
-    patient("the ring is available without it", async || {
+    eventually("the ring is available without it", async || {
         let condition = world.condition(ConditionKind::Available).await;
         condition.is_some_and(|(holds, ..)| holds)
     })
@@ -48,7 +48,7 @@ async fn a_zone_without_a_machine_is_told_until_there_is_one_and_then_has_its_no
 
     machines(&world.plane.admin(), "d").await;
     world.settles_at(3).await;
-    patient("it is no longer told, nor anything else", async || {
+    eventually("it is no longer told, nor anything else", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let status = status_of(&world.resource().await);
         condition.is_some_and(|(holds, ..)| !holds) && !status.contains("has no machine")
@@ -80,13 +80,13 @@ async fn a_disk_on_a_machine_that_a_person_says_is_off_is_given_up_and_no_other(
     taint(&world, "b0", unreachable).await;
     let off = json!([{"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}]);
     taint(&world, "a0", off).await;
-    patient("it is told that its disk will be given up", async || {
+    eventually("it is told that its disk will be given up", async || {
         let told = status_of(&world.resource().await);
         told.contains(&format!("c-a-0 is on machine a0.{}, which is gone", world.namespace()))
             && !told.contains("machine b0")
     })
     .await;
-    patient("there is another disk", async || {
+    eventually("there is another disk", async || {
         let now = claims().await;
         now.len() == 3 && now[0] != before[0]
     })

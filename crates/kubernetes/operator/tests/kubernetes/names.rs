@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::support::{
-    World, patient,
+    World, eventually,
     plane::{self, Id, SPEED, machines},
     stub::Cluster,
 };
@@ -73,7 +73,7 @@ async fn of_two_clusters_that_want_one_name_the_younger_waits_until_the_older_go
         Some((condition.status == "True", condition.reason.clone(), condition.message.clone()))
     };
     let mut told = String::new();
-    patient("the younger is told", async || {
+    eventually("the younger is told", async || {
         let Some((true, reason, message)) = degraded().await else { return false };
         told = message;
         reason == "NameIsTaken"
@@ -89,12 +89,12 @@ async fn of_two_clusters_that_want_one_name_the_younger_waits_until_the_older_go
     assert!(condition.is_some_and(|(holds, ..)| !holds), "the older is not disturbed");
 
     world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
-    patient("the younger has its nodes", async || {
+    eventually("the younger has its nodes", async || {
         let (pods, claims) = (labelled::<Pod>(&world).await, labelled::<PersistentVolumeClaim>(&world).await);
         plane::what_is_not(&younger, 3, (&pods, claims.len()), &Default::default(), &read().await).is_none()
     })
     .await;
     let set: StatefulSet = world.api().get("c-a-b").await.unwrap();
     assert_eq!(set.owner_references()[0].uid, read().await.uid().unwrap());
-    patient("it is no longer told", async || degraded().await.is_some_and(|(holds, ..)| !holds)).await;
+    eventually("it is no longer told", async || degraded().await.is_some_and(|(holds, ..)| !holds)).await;
 }

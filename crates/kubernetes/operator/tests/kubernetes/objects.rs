@@ -10,7 +10,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use crate::support::{World, patient, plane::from};
+use crate::support::{World, eventually, plane::from};
 
 pub trait Object:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Serialize
@@ -45,7 +45,7 @@ impl World {
     /// Waits until a condition has this reason, and returns its message.
     pub async fn reports<K: Object>(&self, name: &str, kind: &str, reason: &str) -> String {
         let mut found = Value::Null;
-        patient(&format!("{kind} of {name} is {reason}"), async || {
+        eventually(&format!("{kind} of {name} is {reason}"), async || {
             let object = json!(self.api::<K>().get(name).await.unwrap());
             let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
             found = conditions.find(|condition| condition["type"] == kind).cloned().unwrap_or_default();

@@ -10,7 +10,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::support::{World, patient};
+use crate::support::{World, eventually};
 
 /// An object's uid, and those of its owners.
 async fn owned<K>(world: &World, name: &str) -> (Option<String>, Vec<String>)
@@ -32,13 +32,14 @@ async fn a_resource_that_is_made_again_takes_up_what_was_left_of_it() {
 
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
     world.api::<DynamoCluster>().delete("c", &orphan).await.unwrap();
-    patient("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none()).await;
+    eventually("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none())
+        .await;
     // The next operator knows nothing of what was before.
     drop(operator);
     let _operator = world.operator().await;
     let uid = world.create(4, json!({})).await.uid().unwrap();
     world.settles_at(4).await;
-    patient("nothing hinders it", async || {
+    eventually("nothing hinders it", async || {
         world.condition(ConditionKind::Degraded).await.is_some_and(|(holds, ..)| !holds)
     })
     .await;

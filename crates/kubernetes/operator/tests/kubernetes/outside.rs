@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use kube::ResourceExt;
 use serde_json::json;
 
-use crate::support::{World, patient};
+use crate::support::{World, eventually};
 
 #[tokio::test]
 async fn they_come_and_go_without_a_restart() {
@@ -29,9 +29,9 @@ async fn they_come_and_go_without_a_restart() {
     let follows = |claim: &PersistentVolumeClaim| {
         claim.annotations().contains_key("backup") && !claim.labels().contains_key("team")
     };
-    patient("the claims follow", async || world.claims().await.iter().all(follows)).await;
+    eventually("the claims follow", async || world.claims().await.iter().all(follows)).await;
     assert_eq!(world.claims().await[0].labels()["by"], "hand");
-    patient("the Service is there", async || world.has::<Service>("c-dynamodb").await).await;
+    eventually("the Service is there", async || world.has::<Service>("c-dynamodb").await).await;
     let service = json!(world.api::<Service>().get("c-dynamodb").await.unwrap().spec);
     let port =
         json!({"name": "dynamodb", "port": 8000, "targetPort": "dynamodb", "nodePort": 30800, "protocol": "TCP"});
@@ -39,10 +39,10 @@ async fn they_come_and_go_without_a_restart() {
     let hosts = async || world.config_map("c-trust").await.unwrap().data.unwrap().remove("signer.hosts");
     let own = format!("c-dynamodb.{}.svc", world.namespace());
     let lists = |hosts: String| hosts.starts_with("db.example.com\n") && hosts.contains(&own);
-    patient("the nodes are told their names", async || hosts().await.is_some_and(lists)).await;
+    eventually("the nodes are told their names", async || hosts().await.is_some_and(lists)).await;
 
     world.edit(json!({"dynamodb": {"service": null}, "tls": {"extraNames": null}})).await;
-    patient("both are gone", async || !world.has::<Service>("c-dynamodb").await && hosts().await.is_none()).await;
+    eventually("both are gone", async || !world.has::<Service>("c-dynamodb").await && hosts().await.is_none()).await;
     world.rests().await;
     assert_eq!(lives().await, before);
 }

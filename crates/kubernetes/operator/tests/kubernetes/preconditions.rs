@@ -27,7 +27,7 @@ use serde_json::json;
 use crate::support::{
     OPERATOR, World,
     faults::Faults,
-    plane::{PATIENCE, SPEED},
+    plane::{SPEED, TIMEOUT},
 };
 
 /// An operator that the test leads step by step, from observing to acting.
@@ -119,7 +119,7 @@ impl<'a> Led<'a> {
             if rests && kinds.iter().all(|kind| self.met.contains(kind)) {
                 return;
             }
-            assert!(began.elapsed() < PATIENCE, "{kinds:?}, met: {:?}, waits: {:?}", self.met, plan.waits);
+            assert!(began.elapsed() < TIMEOUT, "{kinds:?}, met: {:?}, waits: {:?}", self.met, plan.waits);
             // In a rollout, the StatefulSet's controller may delete the same pod first.
             let is_ours = |kind| kind != "DeletePod" || kinds.contains(&kind);
             let new = |action: &Action| of(action).filter(|(kind, _)| !self.met.contains(kind) && is_ours(*kind));

@@ -12,13 +12,13 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{World, patient, plane::from};
+use crate::support::{World, eventually, plane::from};
 
 async fn quota(world: &World, hard: Value) {
     let quota: ResourceQuota = from(json!({"metadata": {"name": "small"}, "spec": {"hard": hard}}));
     let quotas = world.api::<ResourceQuota>();
     quotas.create(&PostParams::default(), &quota).await.unwrap();
-    patient("the quota counts", async || {
+    eventually("the quota counts", async || {
         let status = quotas.get("small").await.unwrap().status.unwrap_or_default();
         status.used.is_some_and(|used| !used.is_empty())
     })
@@ -49,7 +49,7 @@ async fn forbid(world: &World, (group, resource): (&str, &str), verb: &str) {
     let (probe, dry) =
         (from(json!({"metadata": {"name": "probe"}})), PostParams { dry_run: true, ..PostParams::default() });
     let maps = Api::<ConfigMap>::namespaced(admin, name);
-    patient("the policy is in force", async || maps.create(&dry, &probe).await.is_err()).await;
+    eventually("the policy is in force", async || maps.create(&dry, &probe).await.is_err()).await;
 }
 
 async fn allow(world: &World) {
@@ -59,7 +59,7 @@ async fn allow(world: &World) {
 
 async fn is_told(world: &World, reason: &str, part: &str) -> String {
     let mut told = String::new();
-    patient("what is refused is told", async || {
+    eventually("what is refused is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         told = format!("{condition:?}");
         condition.is_some_and(|(holds, found, message)| holds && found == reason && message.contains(part))
@@ -69,7 +69,7 @@ async fn is_told(world: &World, reason: &str, part: &str) -> String {
 }
 
 async fn is_no_longer_told(world: &World) {
-    patient("it is no longer told", async || {
+    eventually("it is no longer told", async || {
         world.condition(ConditionKind::Degraded).await.is_some_and(|(holds, ..)| !holds)
     })
     .await;
@@ -80,7 +80,7 @@ fn image(pod: &Pod) -> Option<String> {
 }
 
 async fn all_run(world: &World, wanted: &str) {
-    patient("all pods run it", async || world.pods().await.iter().all(|pod| image(pod).as_deref() == Some(wanted)))
+    eventually("all pods run it", async || world.pods().await.iter().all(|pod| image(pod).as_deref() == Some(wanted)))
         .await;
 }
 
@@ -96,7 +96,7 @@ async fn volumes_that_a_quota_keeps_small_stop_nothing_else_and_their_size_can_b
     assert!(told.contains("set spec.storage.size back"), "{told}");
     // A fourth node fits into the quota, and all nodes get another image.
     world.edit(json!({"replicas": 4, "image": "example.com/node:two"})).await;
-    patient("a node joins", async || world.cluster.members().len() == 4).await;
+    eventually("a node joins", async || world.cluster.members().len() == 4).await;
     all_run(&world, "example.com/node:two").await;
     assert_eq!(world.resource().await.status.unwrap().volume_size.as_deref(), Some("1Gi"));
 
@@ -136,7 +136,7 @@ async fn a_statefulset_that_could_not_be_remade_is_not_deleted() {
     is_told(&world, "Refused", "not by this house's rules").await;
     assert_eq!(world.sets().await.iter().map(ResourceExt::uid).collect::<Vec<_>>(), before);
     allow(&world).await;
-    patient("they are remade", async || {
+    eventually("they are remade", async || {
         let sets = world.sets().await;
         sets.len() == 3 && sets.iter().all(|set| !before.contains(&set.uid()))
     })
@@ -154,7 +154,7 @@ async fn claims_that_nobody_may_delete_keep_nodes_from_neither_leaving_nor_resta
     forbid(&world, ("", "persistentvolumeclaims"), "DELETE").await;
     world.edit(json!({"replicas": 3})).await;
     is_told(&world, "Refused", "not by this house's rules").await;
-    patient("the pod is gone", async || world.pods().await.len() == 3).await;
+    eventually("the pod is gone", async || world.pods().await.len() == 3).await;
     world.edit(json!({"image": "example.com/node:two"})).await;
     all_run(&world, "example.com/node:two").await;
     assert_eq!(world.claims().await.len(), 4);

@@ -15,9 +15,8 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    World,
+    World, eventually,
     faults::Faults,
-    patient,
     plane::{Operator, from},
 };
 
@@ -75,7 +74,7 @@ async fn lacks(resource: &str, verb: &str) {
     world.create(3, json!({})).await;
     let mut told = (String::new(), String::new());
     let lacks_it = [format!("cannot {verb}"), format!("\"{resource}\""), format!("namespace {:?}", world.namespace())];
-    patient("what lacks is told", async || {
+    eventually("what lacks is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
         let names_it = lacks_it.iter().all(|part| message.contains(part));
@@ -92,7 +91,7 @@ async fn lacks(resource: &str, verb: &str) {
 
 /// Waits for the operator's next look, because the status is only as new as the last one.
 async fn is_no_longer_told(world: &World) {
-    patient("it is no longer told", async || {
+    eventually("it is no longer told", async || {
         world.condition(ConditionKind::Degraded).await.is_some_and(|(holds, ..)| !holds)
     })
     .await;
@@ -118,7 +117,7 @@ async fn who_may_not_call_kubelets_says_so_beside_all_else() {
     world.create(3, json!({"tls": {"mode": "OperatorCA"}})).await;
     world.settles_at(3).await;
     world.api::<Secret>().delete("c-ca", &DeleteParams::default()).await.unwrap();
-    patient("the right that lacks is told beside the rotation", async || {
+    eventually("the right that lacks is told beside the rotation", async || {
         let (degraded, progressing) =
             (world.condition(ConditionKind::Degraded).await, world.condition(ConditionKind::Progressing).await);
         let told = degraded.is_some_and(|(holds, reason, message)| {
@@ -178,5 +177,5 @@ async fn the_account_that_nodes_run_as_reads_no_secret() {
         "subjects": [{"kind": "ServiceAccount", "name": "c-node", "namespace": world.namespace()}],
     }));
     world.api().create(&PostParams::default(), &binding).await.unwrap();
-    patient("it is let", async || may(&world, "c-node", "get", "c-ca").await).await;
+    eventually("it is let", async || may(&world, "c-node", "get", "c-ca").await).await;
 }

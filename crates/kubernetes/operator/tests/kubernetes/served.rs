@@ -15,7 +15,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::support::{OPERATOR, World, patient, plane::from};
+use crate::support::{OPERATOR, World, eventually, plane::from};
 
 fn size(claim: &PersistentVolumeClaim) -> String {
     claim.spec.as_ref().unwrap().resources.as_ref().unwrap().requests.as_ref().unwrap()["storage"].0.clone()
@@ -34,7 +34,7 @@ async fn volumes_of_a_class_that_does_not_let_them_grow_stay_as_they_are_until_i
     let mark = world.plane.mark();
     world.edit(json!({"storage": {"size": "2Gi"}})).await;
     let mut told = String::new();
-    patient("it is told", async || {
+    eventually("it is told", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         let Some((true, reason, message)) = condition else { return false };
         told = message;
@@ -49,12 +49,12 @@ async fn volumes_of_a_class_that_does_not_let_them_grow_stay_as_they_are_until_i
 
     let allow = Patch::Merge(json!({"allowVolumeExpansion": true}));
     classes.patch("rigid", &PatchParams::default(), &allow).await.unwrap();
-    patient("they grow", async || {
+    eventually("they grow", async || {
         world.claims().await.iter().all(|claim| ["2Gi", "2147483648"].contains(&size(claim).as_str()))
     })
     .await;
     world.settles_at(3).await;
-    patient("it is no longer told", async || {
+    eventually("it is no longer told", async || {
         world.condition(ConditionKind::Degraded).await.is_some_and(|(holds, ..)| !holds)
     })
     .await;
@@ -84,16 +84,17 @@ async fn a_service_monitor_is_made_where_that_kind_is_served() {
         .create(&PostParams::default(), &definition)
         .await
         .unwrap();
-    patient("the kind is served", async || monitors.list(&ListParams::default()).await.is_ok()).await;
+    eventually("the kind is served", async || monitors.list(&ListParams::default()).await.is_ok()).await;
     let _operator = world.operator().await;
-    patient("it is made", async || monitors.get_opt("c").await.unwrap().is_some()).await;
+    eventually("it is made", async || monitors.get_opt("c").await.unwrap().is_some()).await;
     let monitor = monitors.get("c").await.unwrap();
     assert_eq!(monitor.labels()["dynamo-k8s.io/cluster"], "c");
     assert!(monitor.data["spec"]["endpoints"].as_array().is_some_and(|ports| !ports.is_empty()), "{monitor:?}");
     // It is created only once.
     world.rests().await;
     world.edit(json!({"serviceMonitor": false})).await;
-    patient("it goes where it is not wanted any more", async || monitors.get_opt("c").await.unwrap().is_none()).await;
+    eventually("it goes where it is not wanted any more", async || monitors.get_opt("c").await.unwrap().is_none())
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -125,7 +126,7 @@ async fn a_scaler_finds_the_pods_by_the_selector_and_scales_the_resource() {
     world.settles_at(4).await;
     assert_eq!(world.resource().await.spec.replicas, Some(4));
     let mut told = String::new();
-    patient("it looks for figures of the pods that are selected", async || {
+    eventually("it looks for figures of the pods that are selected", async || {
         let status = scalers.get("c").await.unwrap().status.unwrap_or_default();
         let conditions = status.conditions.unwrap_or_default();
         told = format!("{conditions:?}");

@@ -20,9 +20,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    OPERATOR, SECOND, World,
+    OPERATOR, SECOND, World, eventually,
     faults::Faults,
-    patient,
     plane::{Operator, SPEED},
 };
 
@@ -38,13 +37,13 @@ async fn who_restarts_a_statefulset_is_told_what_restarts_nodes() {
     let annotations = json!({"kubectl.kubernetes.io/restartedAt": "2026-01-01T00:00:00Z"});
     let patch = json!({"spec": {"template": {"metadata": {"annotations": annotations}}}});
     world.api::<StatefulSet>().patch("c-a", &manager, &Patch::Strategic(patch)).await.unwrap();
-    patient("it is told", async || {
+    eventually("it is told", async || {
         let steps = world.resource().await.status.and_then(|status| status.plan).unwrap_or_default().steps;
         steps.iter().flat_map(|step| &step.waits_for).any(|why| why.contains("kubectl dynamo restart"))
     })
     .await;
     assert_eq!(world.pods().await.iter().map(ResourceExt::uid).collect::<Vec<_>>(), pods);
-    patient("nothing else goes on", async || {
+    eventually("nothing else goes on", async || {
         world.resource().await.status.unwrap().reason.as_deref() == Some("settled")
     })
     .await;
@@ -65,14 +64,14 @@ async fn of_two_operators_one_steps_back_and_both_say_so() {
     // By a fast clock, the second one's claim could succeed before the first one has seen it.
     world.speed = 1;
     let second = another(&world).await;
-    patient("the one that tends the cluster tells of the other", async || {
+    eventually("the one that tends the cluster tells of the other", async || {
         let condition = world.condition(ConditionKind::Degraded).await;
         condition.is_some_and(|(holds, reason, message)| {
             holds && reason == "AnotherOperator" && message.contains("another/dynamo-operator")
         })
     })
     .await;
-    patient("the other one says that it steps back", async || {
+    eventually("the other one says that it steps back", async || {
         let events = world.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         let told =
             |event: &Event| event.note.clone().unwrap_or_default().contains("another/dynamo-operator steps back");
@@ -82,7 +81,7 @@ async fn of_two_operators_one_steps_back_and_both_say_so() {
     // Only one of the two does what the spec asks for.
     let mark = world.plane.mark();
     world.edit(json!({"replicas": 4})).await;
-    patient("a node joins", async || world.cluster.members().len() == 4).await;
+    eventually("a node joins", async || world.cluster.members().len() == 4).await;
     let says = |resource: &str| resource.starts_with("dynamoclusters") || resource == "events";
     let written = world.plane.writes_since(mark).of(SECOND);
     let written = written.that(|write| write.namespace == world.namespace() && !says(&write.resource));
@@ -104,7 +103,7 @@ async fn slow(world: &World) -> (Context, DynamoCluster, Seen, Watches) {
     context.serving.keep(context.clock.now_s()).await.unwrap();
     let cluster = world.resource().await;
     let mut seen = None;
-    patient("it sees the cluster", async || {
+    eventually("it sees the cluster", async || {
         seen = observe::observe(&context, &cluster).await.ok().filter(|seen| seen.objects.founders.is_some());
         seen.is_some()
     })
@@ -122,12 +121,13 @@ async fn keys_of_a_cluster_that_was_deleted_do_not_come_back() {
     }
     let (context, cluster, seen, _watches) = slow(&world).await;
     world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
-    patient("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none()).await;
+    eventually("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none())
+        .await;
     let keys = [names::authority("c"), names::context_key("c")];
     for name in &keys {
         world.api::<Secret>().delete(name, &DeleteParams::default()).await.unwrap();
     }
-    patient("it has heard that they are gone, and goes by the resource as it saw it before", async || {
+    eventually("it has heard that they are gone, and goes by the resource as it saw it before", async || {
         keys.iter().all(|name| context.caches.secrets.get(world.namespace(), name).is_none())
     })
     .await;
@@ -146,7 +146,7 @@ async fn what_was_kept_of_a_cluster_is_not_given_back_to_it_and_deleted() {
         let storage = json!({"size": "1Gi", "storageClassName": "static", "reclaim": {"onDelete": "Delete"}});
         world.create(3, json!({"storage": storage})).await;
         world.settles_at(3).await;
-        patient("the claims go with the resource", async || {
+        eventually("the claims go with the resource", async || {
             world.claims().await.iter().all(|claim| !claim.owner_references().is_empty())
         })
         .await;
@@ -154,13 +154,14 @@ async fn what_was_kept_of_a_cluster_is_not_given_back_to_it_and_deleted() {
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
     let cluster = world.resource().await;
     world.api::<DynamoCluster>().delete("c", &orphan).await.unwrap();
-    patient("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none()).await;
+    eventually("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none())
+        .await;
     // The claims have no owner. An operator that has not heard of the deletion would become their owner again.
     let client = world.client(OPERATOR, None, &Faults::each(0)).await;
     let (caches, _watches) = Caches::start(&client, &world.settings());
     let context = Context::new(client, caches, world.settings(), Clock::fast(SPEED));
     let mut seen = None;
-    patient("it sees the cluster", async || {
+    eventually("it sees the cluster", async || {
         seen = observe::observe(&context, &cluster).await.ok().filter(|seen| seen.objects.claims.len() == 3);
         seen.is_some()
     })

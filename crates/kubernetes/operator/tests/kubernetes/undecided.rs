@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     World,
-    plane::{from, patient, resource},
+    plane::{eventually, from, resource},
 };
 
 impl World {
@@ -27,7 +27,7 @@ impl World {
         definitions.replace(name, &PostParams::default(), &from(definition)).await.unwrap();
         let mut cluster = resource("c", 3, &spec);
         cluster.spec.clients.anonymous = None;
-        patient("the cluster is stored", async || self.api().create(&PostParams::default(), &cluster).await.is_ok())
+        eventually("the cluster is stored", async || self.api().create(&PostParams::default(), &cluster).await.is_ok())
             .await;
     }
 
@@ -59,7 +59,7 @@ impl World {
 
     async fn is_upgraded(&self, replicas: usize) {
         let upgraded = vec!["example.com/node:0.6.0".to_owned(); replicas];
-        patient("all nodes are upgraded", async || self.images().await == upgraded).await;
+        eventually("all nodes are upgraded", async || self.images().await == upgraded).await;
         self.settles_at(replicas).await;
     }
 }

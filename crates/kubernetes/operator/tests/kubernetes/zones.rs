@@ -9,7 +9,7 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    World, patient,
+    World, eventually,
     plane::{machine, machines},
 };
 
@@ -61,7 +61,7 @@ async fn a_founder_that_could_never_start_does_so_elsewhere_once_its_zone_is_tak
     let _operator = world.operator().await;
     world.create(4, json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "c"}, {"name": "d"}]})).await;
     let mut told = String::new();
-    patient("it is told", async || {
+    eventually("it is told", async || {
         let Some((true, reason, message)) = world.condition(ConditionKind::Degraded).await else { return false };
         told = message;
         reason == "ZoneClosed"
@@ -88,12 +88,13 @@ async fn a_resource_that_is_made_again_keeps_its_zones() {
 
     let orphan = DeleteParams { propagation_policy: Some(PropagationPolicy::Orphan), ..DeleteParams::default() };
     world.api::<DynamoCluster>().delete("c", &orphan).await.unwrap();
-    patient("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none()).await;
+    eventually("the resource is gone", async || world.api::<DynamoCluster>().get_opt("c").await.unwrap().is_none())
+        .await;
     again().await;
     world.settles_at(3).await;
     assert_eq!(recorded(&world).await, in_abc());
     world.edit(json!({"image": "example.com/node:two"})).await;
-    patient("all are made anew", async || {
+    eventually("all are made anew", async || {
         let image = |pod: &k8s_openapi::api::core::v1::Pod| pod.spec.as_ref()?.containers[0].image.clone();
         let pods = world.pods().await;
         pods.len() == 3 && pods.iter().all(|pod| image(pod).as_deref() == Some("example.com/node:two"))

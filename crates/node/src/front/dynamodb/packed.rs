@@ -10,7 +10,7 @@ use dynamo_dynamodb_server::whole_json;
 
 use crate::net::{
     budget::{Pool, Reservation},
-    expiring::{self, Patience},
+    expiring::{self, ClientTimeout},
 };
 
 const BLOCK_BYTES: usize = 64 << 10;
@@ -42,7 +42,7 @@ impl Packed {
         drop(reservation);
         let debt = pool.owe(2 * BLOCK_BYTES + self.blocks.iter().map(|block| block.len()).sum::<usize>());
         let unpack = |block: Box<[u8]>| lz4_flex::decompress_size_prepended(&block).expect("it was packed here").into();
-        expiring::body(self.blocks.into_iter().map(unpack), debt, Patience::InAll(transfer))
+        expiring::body(self.blocks.into_iter().map(unpack), debt, ClientTimeout::InAll(transfer))
     }
 }
 

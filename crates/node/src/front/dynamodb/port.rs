@@ -165,9 +165,9 @@ impl Port {
     }
 
     /// Takes no more connections, and one more call on each open one. Waits until all calls are answered.
-    pub async fn close(&self, patience: Duration) {
+    pub async fn close(&self, timeout: Duration) {
         self.closing.send_replace(true);
-        if tokio::time::timeout(patience, self.closing.closed()).await.is_err() {
+        if tokio::time::timeout(timeout, self.closing.closed()).await.is_err() {
             tracing::warn!(
                 target: "dynamo_node::dynamodb",
                 "calls were not finished in time (timeouts.drain_ms); their clients see the connection close"

@@ -25,7 +25,7 @@ use crate::{
         body::{self, SMALL_BYTES},
         budget::{Overrun, Reservation},
         connections::{Connection, Http1},
-        expiring::{self, Patience, pieces_of},
+        expiring::{self, ClientTimeout, pieces_of},
         http1::{self, Http1Limits},
     },
 };
@@ -116,14 +116,14 @@ impl HttpApi {
 
     /// The text of an answer, and its length.
     async fn text_of(&self, content: Content, head: &Parts) -> Result<(usize, Body), Problem> {
-        let (calls, patience) = (&self.budget.calls, Patience::InAll(self.transfer));
+        let (calls, timeout) = (&self.budget.calls, ClientTimeout::InAll(self.transfer));
         match content {
             Content::Values { key, bucket, found } => {
                 let reserved = calls.reserve(found.values.iter().map(Bytes::len).sum()).await;
                 let reservation = reserved.map_err(|overrun| self.refusal(overrun, 0))?;
                 let (length, pieces) = dynamo_json::found_in_pieces(&key, &bucket, found.values, &found.context);
                 // The context holds the memory that the get has reserved.
-                Ok((length, expiring::body(pieces, (reservation, found.context), patience)))
+                Ok((length, expiring::body(pieces, (reservation, found.context), timeout)))
             }
             Content::Document(document) => {
                 let text = line(&document);
@@ -134,7 +134,7 @@ impl HttpApi {
                 }
                 let reservation = calls.try_reserve(length).ok_or_else(|| self.refusal(Overrun::Memory, 0))?;
                 Ok(match head.version {
-                    Version::HTTP_2 => (length, expiring::body(pieces_of(text), reservation, patience)),
+                    Version::HTTP_2 => (length, expiring::body(pieces_of(text), reservation, timeout)),
                     _ => (length, reservation.attach(text).into()),
                 })
             }

@@ -60,8 +60,8 @@ fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: 
 }
 
 async fn get_with_memory(node: Arc<LocalNode>, get: (Request, Contexts), reply: ReplyTo, bytes: usize) {
-    let patience = Duration::from_micros(reply.patience_us().min(node.requests.settings.deadline_us));
-    match node.memory.wait_for_request(bytes, patience).await {
+    let timeout = Duration::from_micros(reply.timeout_us().min(node.requests.settings.deadline_us));
+    match node.memory.wait_for_request(bytes, timeout).await {
         Ok(reservation) => run_plain(&node, Ok(get), reply, Some((reservation, bytes))),
         Err(refused) => super::refuse(&node, refused, reply),
     }

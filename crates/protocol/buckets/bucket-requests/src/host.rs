@@ -104,7 +104,7 @@ pub trait Host: Surroundings {
         Some(Arc::new(()))
     }
     /// How long the caller's request may wait for memory. It never waits beyond its deadline.
-    fn patience_us(_: &Self::Caller) -> u64 {
+    fn timeout_us(_: &Self::Caller) -> u64 {
         u64::MAX
     }
     /// The size that a large record had lately. 0 if the host does not remember it.

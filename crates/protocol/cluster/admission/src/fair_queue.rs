@@ -76,7 +76,7 @@ pub struct Seat {
 
 /// The calls at the listeners of one node. `W` is what the node keeps of a call that waits.
 pub struct FairQueue<W> {
-    patience_us: u64,
+    timeout_us: u64,
     waiting_max: usize,
     window: Window,
     callers: BTreeMap<u64, Party>,
@@ -126,7 +126,7 @@ struct Flow<W> {
     asked: [u64; 2],
     /// The [`slot`] of its last call.
     last: usize,
-    /// Until then its calls get less patience.
+    /// Until then its calls get less timeout.
     hopeless_until_us: u64,
 }
 
@@ -195,12 +195,12 @@ impl<W> Flow<W> {
 }
 
 impl<W> FairQueue<W> {
-    /// A call waits for `patience_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
-    pub fn new(patience_us: u64, waiting_max: usize) -> Self {
+    /// A call waits for `timeout_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
+    pub fn new(timeout_us: u64, waiting_max: usize) -> Self {
         let (callers, flows, rota, running, waiting) = Default::default();
         let (window, [period, used, done, pressed_until_us, span]) = (Window::new(), [0; 5]);
         Self {
-            patience_us,
+            timeout_us,
             waiting_max,
             window,
             callers,
@@ -398,8 +398,8 @@ impl<W> FairQueue<W> {
     fn refuse(&mut self, now_us: u64) -> Vec<W> {
         let mut refused = Vec::new();
         for flow in self.flows.values_mut() {
-            let patience_us = self.patience_us / if now_us < flow.hopeless_until_us { HOPELESS_PARTS } else { 1 };
-            while flow.queue.front().is_some_and(|(arrived_us, ..)| now_us >= arrived_us + patience_us) {
+            let timeout_us = self.timeout_us / if now_us < flow.hopeless_until_us { HOPELESS_PARTS } else { 1 };
+            while flow.queue.front().is_some_and(|(arrived_us, ..)| now_us >= arrived_us + timeout_us) {
                 flow.hopeless_until_us = now_us.saturating_add(SPAN_US);
                 refused.extend(flow.take(&mut self.waiting).map(|(_, waiter)| waiter));
             }

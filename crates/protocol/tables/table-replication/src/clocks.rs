@@ -24,7 +24,7 @@ pub struct ClockReading {
 #[derive(Default)]
 pub(crate) struct Clocks {
     /// How long a jump has to last.
-    patience_us: u64,
+    timeout_us: u64,
     /// The uptime minus the machine's `now`.
     uptime_us: i64,
     /// The offset that this node believes.
@@ -51,8 +51,8 @@ fn signed(us: u64) -> i64 {
 }
 
 impl Clocks {
-    pub fn new(patience_us: u64) -> Self {
-        Self { patience_us, ..Self::default() }
+    pub fn new(timeout_us: u64) -> Self {
+        Self { timeout_us, ..Self::default() }
     }
 
     pub fn on_reading(&mut self, ClockReading { wall_us, uptime_us }: ClockReading, now: u64) {
@@ -64,7 +64,7 @@ impl Clocks {
             let mut steady = self.heard.values().filter(|heard| heard.is_steady).filter_map(|heard| heard.bounds_us);
             steady.any(|(low_us, high_us)| is_near(offset_us.clamp(low_us, high_us)))
         };
-        if self.own_us.is_none_or(is_near) || uptime_us.saturating_sub(since_us) >= self.patience_us || is_shared() {
+        if self.own_us.is_none_or(is_near) || uptime_us.saturating_sub(since_us) >= self.timeout_us || is_shared() {
             (self.own_us, self.jump) = (Some(offset_us), None);
         } else {
             self.jump = Some((offset_us, since_us));

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// A search then ends with the answers that it has.
-const PATIENCE_US: u64 = 250_000;
+const TIMEOUT_US: u64 = 250_000;
 
 /// The searches that this node coordinates, the oldest first.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Searches {
     }
 
     pub fn expire(&mut self, coordinator: &mut Coordinator, node: &mut Node) {
-        while let Some(oldest) = self.0.first_entry().filter(|oldest| node.now >= oldest.get().began + PATIENCE_US) {
+        while let Some(oldest) = self.0.first_entry().filter(|oldest| node.now >= oldest.get().began + TIMEOUT_US) {
             oldest.remove().end(coordinator, node);
         }
     }

@@ -395,8 +395,8 @@ impl Tables {
             self.node.peers.set_down(peer);
             self.end_calls(|call| call.to == peer, true);
         }
-        let patience = CALL_US.max(self.node.settings.deadline_us);
-        self.end_calls(|call| now >= call.since + patience, true);
+        let timeout = CALL_US.max(self.node.settings.deadline_us);
+        self.end_calls(|call| now >= call.since + timeout, true);
         for peer in self.node.peers.due(now) {
             self.node.call(peer, 0, Question::WallPing, Asked::Ping);
         }

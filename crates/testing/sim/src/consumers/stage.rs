@@ -26,7 +26,7 @@ use crate::{
     world::EPOCH_MS,
 };
 
-const PATIENCE_MS: u64 = 120_000;
+const TIMEOUT_MS: u64 = 120_000;
 /// A write whose connection has broken arrives this late at most. In a way back, a later one would look like a
 /// forgotten writer's.
 const LOST_WRITE_MS: u64 = 9000;
@@ -116,12 +116,7 @@ impl Stage {
     pub fn client(self: &Rc<Self>, is_aws: bool) -> Client {
         let stage = self.clone();
         let server = Box::new(Connection::new(self, is_aws));
-        Client {
-            host: self.clone(),
-            server,
-            patience_ms: PATIENCE_MS,
-            on_wait: Box::new(move |why| stage.waiting(why)),
-        }
+        Client { host: self.clone(), server, timeout_ms: TIMEOUT_MS, on_wait: Box::new(move |why| stage.waiting(why)) }
     }
 }
 

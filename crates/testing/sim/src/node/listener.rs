@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The defaults of a real node.
-const PATIENCE_US: u64 = 4_000_000;
+const TIMEOUT_US: u64 = 4_000_000;
 const WAITING_MAX: usize = 2048;
 const TICKS_IN_A_ROUND: u64 = 10;
 const ASKED_US: u64 = 1_000_000;
@@ -79,7 +79,7 @@ struct HeardDelay {
 impl Listener {
     pub fn new() -> Self {
         Self {
-            queue: FairQueue::new(PATIENCE_US, WAITING_MAX),
+            queue: FairQueue::new(TIMEOUT_US, WAITING_MAX),
             seats: BTreeMap::new(),
             ticks: None,
             tick_due: 0,
@@ -222,7 +222,7 @@ impl Node {
         let (now_us, ticks) = (kernel.clock_us(), self.listener.ticks.take().expect("it ticks"));
         // A call's time also runs out while its node is paused.
         if kernel.now > std::mem::replace(&mut self.listener.tick_due, kernel.now + TICK_US) {
-            self.listener.pause_counts_until_us = now_us + PATIENCE_US;
+            self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
         }
         let was_paused = now_us < self.listener.pause_counts_until_us;
         for (visit, floods) in self.listener.queue.tick(now_us, kernel.backlog_us(self.me)) {

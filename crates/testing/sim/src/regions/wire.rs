@@ -33,8 +33,8 @@ use crate::{
 };
 
 /// A caller gives up after this time. The node may have crashed. A relayed call of the API takes longer.
-const PATIENCE_US: u64 = 3_000_000;
-const API_PATIENCE_US: u64 = 15_000_000;
+const TIMEOUT_US: u64 = 3_000_000;
+const API_TIMEOUT_US: u64 = 15_000_000;
 /// A repeated message may be this late. That is longer than a tombstone stays.
 const LATE_US: u64 = 12_000_000;
 
@@ -179,11 +179,11 @@ impl Wire {
             .then(|| self.delay_us + self.chance.below(self.delay_us / 2))
     }
 
-    fn begin(&mut self, back: Option<(usize, usize)>, patience_us: u64) -> u64 {
+    fn begin(&mut self, back: Option<(usize, usize)>, timeout_us: u64) -> u64 {
         self.numbers += 1;
         let number = self.numbers;
         self.open.insert(number, Open { back, waker: None, answer: None });
-        self.after(patience_us, Due::Ends(number, Err("no answer in time".to_owned())));
+        self.after(timeout_us, Due::Ends(number, Err("no answer in time".to_owned())));
         number
     }
 
@@ -220,9 +220,8 @@ impl Place {
     pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, String> {
         let number = {
             let (wire, way) = (&mut *self.wire.lock(), Some((self.region, region)).filter(|(from, to)| from != to));
-            let patience_us =
-                if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_PATIENCE_US } else { PATIENCE_US };
-            let number = wire.begin(way.map(|(from, to)| (to, from)), patience_us);
+            let timeout_us = if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_TIMEOUT_US } else { TIMEOUT_US };
+            let number = wire.begin(way.map(|(from, to)| (to, from)), timeout_us);
             let via = node.map(|node| node as u8).ok_or(wire.chance.below(64) as u8);
             if let Some(us) = wire.travel_us(way) {
                 if way.is_some() && wire.chance.permille(50) {

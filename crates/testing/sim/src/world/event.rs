@@ -37,7 +37,7 @@ pub enum Event {
     Answer { client: u8, attempt: u32, answer: Box<Answer> },
     /// No process listens for a client at a node.
     NobodyThere { client: u8, attempt: u32 },
-    /// A client's patience is over.
+    /// A client's timeout is over.
     ClientTimeout { client: u8, attempt: u32 },
     /// A request reaches the server of a stream.
     StreamRequest { stream: u16, generation: u32, request: Box<PeerRequest> },

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::{
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     nodes::Nodes,
 };
 
@@ -31,7 +31,7 @@ impl Api {
     }
 
     fn new(urls: Vec<String>, trust: Option<Certificate>) -> Self {
-        let client = Client::builder().no_proxy().tls_certs_only(trust).pool_max_idle_per_host(0).timeout(PATIENCE);
+        let client = Client::builder().no_proxy().tls_certs_only(trust).pool_max_idle_per_host(0).timeout(TIMEOUT);
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         Self { urls, client: client.build().unwrap(), runtime: runtime.into() }
     }

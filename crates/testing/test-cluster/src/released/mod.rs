@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use dynamo_test_support::tools;
 use serde_json::{Value, json};
 
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 
 /// The `dynamo` of the last release, 0.5.0. `.ci/released` has the commit, too.
 pub fn program() -> PathBuf {
@@ -25,7 +25,7 @@ pub fn program() -> PathBuf {
 /// For nodes with the DynamoDB API, of which no request may fail. Neither a busy machine nor a test that holds up a
 /// store makes a request time out, or a node count as down.
 pub fn patient_settings() -> Value {
-    let ms = PATIENCE.as_secs() * 1000;
+    let ms = TIMEOUT.as_secs() * 1000;
     json!({
         "dynamodb": { "listen": "$DYNAMODB", "auth": "none" },
         "timeouts": { "request_ms": ms, "drain_ms": ms / 4 },

@@ -11,7 +11,7 @@ use dynamo_test_support::processes::run_to_end;
 use serde_json::{Value, json};
 
 use super::api::Api;
-use crate::cluster::PATIENCE;
+use crate::cluster::TIMEOUT;
 
 /// A `dynamo` program with a cluster's endpoints.
 pub struct Caller<'a> {
@@ -50,7 +50,7 @@ impl Caller<'_> {
 
     /// Repeats a command that needs all nodes. On a busy machine a node may seem to be down.
     pub fn insist(&self, line: &str) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while let Some(failed) = Some(self.run(line)).filter(|output| !output.status.success()) {
             assert!(failed.status.code() == Some(3) && Instant::now() < until, "{line}: {failed:?}");
             std::thread::sleep(Duration::from_millis(200));

@@ -55,7 +55,7 @@ pub(super) fn open(host: &str, container: &str, prefix: Path, options: &Options)
     let (credentials, keys) = credentials(options)?;
     // Without credentials, the builder would ask a metadata address.
     let builder = builder.with_credentials(credentials);
-    let connector = Connector::new(options.patience, Some(Cloud { keys, rights: RIGHTS }));
+    let connector = Connector::new(options.timeout, Some(Cloud { keys, rights: RIGHTS }));
     let client = client_options(endpoint.starts_with("http://"));
     let unusable = |error| Error::of_store(&error, None).during("open", name);
     let builder = builder.with_endpoint(endpoint.to_owned()).with_client_options(client.clone());
@@ -95,7 +95,7 @@ fn credentials(options: &Options) -> Result<(AzureCredentialProvider, String), E
         url: format!("{}/{tenant}/oauth2/v2.0/token", host.trim_end_matches('/')),
         client,
         token_file: file.into(),
-        connector: Connector::new(options.patience, Some(Cloud { keys: origin.clone(), rights: RIGHTS })),
+        connector: Connector::new(options.timeout, Some(Cloud { keys: origin.clone(), rights: RIGHTS })),
     };
     Ok((Renewing::new(identity), origin))
 }

@@ -47,26 +47,26 @@ pub(super) fn open(bucket: &str, prefix: Path, options: &Options) -> Result<Loca
     let name = name.trim_end_matches('/');
     let endpoint = options.gcs.endpoint.as_deref().unwrap_or("https://storage.googleapis.com");
     let endpoint = checked_endpoint(endpoint, "the endpoint of Google Cloud Storage")?;
-    let (credentials, keys) = credentials(&options.gcs, options.patience)?;
+    let (credentials, keys) = credentials(&options.gcs, options.timeout)?;
     let builder = GoogleCloudStorageBuilder::new()
         // Without credentials, the builder would ask a metadata address.
         .with_credentials(credentials)
         .with_bucket_name(bucket)
         .with_base_url(endpoint.trim_end_matches('/'))
         .with_client_options(client_options(endpoint.starts_with("http://")))
-        .with_http_connector(Connector::new(options.patience, Some(Cloud { keys, rights: RIGHTS })))
+        .with_http_connector(Connector::new(options.timeout, Some(Cloud { keys, rights: RIGHTS })))
         .with_retry(no_retries());
     let store = builder.build().map_err(|error| Error::of_store(&error, None).during("open", name))?;
     Ok(Location::of_store(Arc::new(PrefixStore::new(store, prefix)), name))
 }
 
 /// Also returns where they come from.
-fn credentials(options: &GcsOptions, patience: Duration) -> Result<(GcpCredentialProvider, String), Error> {
+fn credentials(options: &GcsOptions, timeout: Duration) -> Result<(GcpCredentialProvider, String), Error> {
     match options.credentials.clone().or_else(|| variable(KEY_FILE).map(PathBuf::from)) {
         Some(path) => {
             check_is_path(&path)?;
             let origin = path.display().to_string();
-            let connector = Connector::new(patience, Some(Cloud { keys: origin.clone(), rights: RIGHTS }));
+            let connector = Connector::new(timeout, Some(Cloud { keys: origin.clone(), rights: RIGHTS }));
             Ok((Arc::new(KeyFile { path, connector, loaded: Mutex::default() }), origin))
         }
         None if options.asks_metadata => Ok((Renewing::new(Metadata::new()?), "the metadata server".to_owned())),

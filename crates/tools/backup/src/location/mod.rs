@@ -75,7 +75,7 @@ pub struct Options {
     /// Whether to create a missing folder. A bucket or a container is never created.
     pub create: bool,
     /// How long a call is repeated after its first failure.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Called before each pause.
     pub on_wait: Option<OnWait>,
 }
@@ -100,7 +100,7 @@ pub struct Location {
     credentials: Option<Arc<Credentials>>,
     /// Deletes in place of `store`.
     azure: Option<azure::Deleter>,
-    patience: Duration,
+    timeout: Duration,
     on_wait: Option<OnWait>,
     /// Whether the endpoint and the keys have worked once.
     proven: bool,
@@ -117,7 +117,7 @@ impl Location {
             Address::Azure { host, container, prefix } => azure::open(&host, &container, prefix, options)?,
             Address::Gcs { bucket, prefix } => gcs::open(&bucket, prefix, options)?,
         };
-        location.patience = options.patience;
+        location.timeout = options.timeout;
         location.on_wait.clone_from(&options.on_wait);
         location.is_empty().await?;
         Ok(Self { proven: true, ..location })
@@ -137,7 +137,7 @@ impl Location {
             folder: None,
             credentials: None,
             azure: None,
-            patience: Duration::ZERO,
+            timeout: Duration::ZERO,
             on_wait: None,
             proven: false,
             versioned,
@@ -159,7 +159,7 @@ impl Location {
     /// Reads an object. `None` if it is missing.
     pub async fn get(&self, name: &str) -> Result<Option<Bytes>, Error> {
         let path = path(name);
-        found(self.insist("read", name, || async { self.store.get(&path).await?.bytes().await }).await)
+        found(self.with_retries("read", name, || async { self.store.get(&path).await?.bytes().await }).await)
     }
 
     /// Reads a part of an object. `None` if the object is missing. The result is short if the object is.
@@ -173,13 +173,13 @@ impl Location {
             }
             read
         };
-        found(self.insist("read", name, read).await)
+        found(self.with_retries("read", name, read).await)
     }
 
     /// Writes or replaces an object.
     pub async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         let path = path(name);
-        self.insist("write", name, || self.store.put(&path, bytes.clone().into())).await.map(drop)
+        self.with_retries("write", name, || self.store.put(&path, bytes.clone().into())).await.map(drop)
     }
 
     /// Deletes an object, if it exists.
@@ -191,7 +191,7 @@ impl Location {
                 None => self.store.delete(&path).await,
             }
         };
-        found(self.insist("delete", name, delete).await).map(drop)
+        found(self.with_retries("delete", name, delete).await).map(drop)
     }
 
     /// All objects below a folder of the location, sorted by name.
@@ -220,7 +220,7 @@ impl Location {
                 }
             }
         };
-        while !self.insist("list", folder, go_on).await? {}
+        while !self.with_retries("list", folder, go_on).await? {}
         let listed = listed.into_inner();
         let mut objects: Vec<_> = listed.into_iter().filter(|meta| meta.location != path).map(object).collect();
         objects.sort_unstable_by(|one, other| one.name.cmp(&other.name));
@@ -244,7 +244,7 @@ impl Location {
             }
             Ok(true)
         };
-        self.insist("list", "", is_empty).await
+        self.with_retries("list", "", is_empty).await
     }
 
     /// Makes the deletions in a folder of the location durable. In a store they are so already.
@@ -280,7 +280,7 @@ impl Location {
     }
 
     /// Repeats a call for as long as waiting may help.
-    async fn insist<T, F>(&self, verb: &str, name: &str, call: impl Fn() -> F) -> Result<T, Error>
+    async fn with_retries<T, F>(&self, verb: &str, name: &str, call: impl Fn() -> F) -> Result<T, Error>
     where
         F: Future<Output = object_store::Result<T>>,
     {
@@ -292,7 +292,7 @@ impl Location {
                 Err(error) => error.during(verb, format!("{self}/{name}").trim_end_matches('/')),
             };
             let waited = first_failure.get_or_insert_with(Instant::now).elapsed();
-            let left = self.patience_with(&mut error).saturating_sub(waited);
+            let left = self.timeout_with(&mut error).saturating_sub(waited);
             if left.is_zero() {
                 return Err(error.after(waited));
             }
@@ -324,14 +324,14 @@ impl Location {
     }
 
     /// How long to repeat a call that fails in this way. What shows a mistake at first is an outage later.
-    fn patience_with(&self, error: &mut Error) -> Duration {
+    fn timeout_with(&self, error: &mut Error) -> Duration {
         let can_be_renewed = self.credentials.as_deref().is_none_or(Credentials::can_renew);
         if self.proven && (error.kind == Kind::NoStore || (error.kind == Kind::BadKeys && can_be_renewed)) {
             error.kind = Kind::Passing;
         }
         match error.kind {
-            Kind::Unreachable if !self.proven => self.patience.min(FIRST_CONTACT),
-            Kind::Unreachable | Kind::Passing => self.patience,
+            Kind::Unreachable if !self.proven => self.timeout.min(FIRST_CONTACT),
+            Kind::Unreachable | Kind::Passing => self.timeout,
             _ => Duration::ZERO,
         }
     }

@@ -43,7 +43,7 @@ impl Access {
         let is_plain = endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
         let authorities = options.authorities.clone().or_else(|| variable("AWS_CA_BUNDLE").map(PathBuf::from));
         let own_client = authorities.map(|path| trust::client(&path, is_plain)).transpose()?;
-        let connector = Connector { own_client, ..Connector::new(options.patience, None) };
+        let connector = Connector { own_client, ..Connector::new(options.timeout, None) };
         Ok(Self { endpoint, region, credentials, connector, is_plain })
     }
 

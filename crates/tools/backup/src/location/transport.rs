@@ -78,8 +78,8 @@ pub struct Connector {
 }
 
 impl Connector {
-    pub fn new(patience: Duration, cloud: Option<Cloud>) -> Self {
-        let silence = patience.clamp(Duration::from_secs(10), Duration::from_secs(30));
+    pub fn new(timeout: Duration, cloud: Option<Cloud>) -> Self {
+        let silence = timeout.clamp(Duration::from_secs(10), Duration::from_secs(30));
         Self { silence, own_client: None, signer: None, versioned: Arc::default(), cloud: cloud.map(Arc::new) }
     }
 }

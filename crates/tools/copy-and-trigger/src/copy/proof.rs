@@ -180,7 +180,7 @@ async fn refuse_live_writers(Move { run, tables }: &Move<'_>) -> Result<Infallib
         let busy = tables.iter().find(|table| host.now_ms() < table.last_write_ms.get() + QUIET_MS / 2);
         if let Some(TableCopy { name, may_be_expiring, .. }) = busy.filter(|_| waited_ms > QUIET_MS) {
             let why = format!("{name} still gets writes at the source");
-            if waited_ms > run.source.client.patience_ms {
+            if waited_ms > run.source.client.timeout_ms {
                 let advice = if may_be_expiring.get() {
                     "They may be expiries in other regions, which a stream without old images can't show. Stop its \
                      writers, and remove its other regions"

@@ -49,7 +49,7 @@ use crate::{
 const LEASE_MS: u64 = 10_000;
 const STANDBY_PAUSE_MS: u64 = 250;
 const RESTART_PAUSE_MS: u64 = 1000;
-const PATIENCE_MS: u64 = 30_000;
+const TIMEOUT_MS: u64 = 30_000;
 /// The part of [`Problems`] for all calls to the nodes.
 const CLUSTER: &str = "";
 
@@ -188,7 +188,7 @@ impl Trigger {
     fn store(&self, server: Box<dyn Server>) -> Store {
         let problems = self.problems.clone();
         let on_wait = Box::new(move |why: &str| problems.set(CLUSTER, why));
-        let client = Client { host: self.host.clone(), server, patience_ms: PATIENCE_MS, on_wait };
+        let client = Client { host: self.host.clone(), server, timeout_ms: TIMEOUT_MS, on_wait };
         Store::new(client, &self.settings.table, &self.settings.name)
     }
 

@@ -16,7 +16,7 @@ use crate::{
     },
     rows::{append, rounded},
     show::{self, Format},
-    stores::check::insist,
+    stores::check::with_retries,
     usage::take_peak_mib,
     workload::{Asking, draw::Draws, ledger::Ledger},
 };
@@ -80,7 +80,7 @@ async fn fill(api: &DynamoDb, asking: &Arc<Asking<Connected>>, items: Range<u64>
                     batch.push((number, asking.values.stamped(&mut draws, number, write.stamp())));
                     writes.push(write);
                 }
-                insist(|| api.put_batch(client, &batch)).await?;
+                with_retries(|| api.put_batch(client, &batch)).await?;
                 writes.into_iter().for_each(|write| asking.ledger.acknowledged(write));
             }
             anyhow::Ok(())
@@ -93,7 +93,7 @@ async fn fill(api: &DynamoDb, asking: &Arc<Asking<Connected>>, items: Range<u64>
 async fn read_all(ledger: &Ledger, read: impl AsyncFn(usize, Option<&Value>) -> Result<Page>) -> Result<()> {
     let (mut found, mut after) = (0, None);
     for client in 0.. {
-        let page = insist(|| read(client, after.as_ref())).await?;
+        let page = with_retries(|| read(client, after.as_ref())).await?;
         for value in page.values {
             let is_expected = found < ledger.keys() && ledger.judge(found, &[value]).is_ok();
             ensure!(is_expected, "the pages have a wrong item at position {found}");

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::testbed::{beside, pause, until};
 use super::{Lab, at_least};
-use crate::stores::{check::insist, ours::VICTIM};
+use crate::stores::{check::with_retries, ours::VICTIM};
 use crate::{rows::thousandths, trouble::process::Paused};
 
 #[derive(Debug, clap::Args)]
@@ -59,7 +59,7 @@ pub(super) async fn signals(lab: &Lab, flags: &Signals) -> Result<()> {
         let mut cluster = lab.start(3).await?.cluster;
         let first = Config::new(cluster.endpoints()[..1].to_vec());
         let client = Client::connect(Config { routing: Routing::Server, ..first }).await?;
-        insist(|| async { Ok(client.create_table("bench").await?) }).await?;
+        with_retries(|| async { Ok(client.create_table("bench").await?) }).await?;
         let (keys, failed) = (<[Gaps; 24]>::default(), Cell::new(0));
         let write = async |key: usize| {
             match client.put(Put::new("bench", format!("key-{key}").into_bytes(), vec![b'x'; 64])).await {

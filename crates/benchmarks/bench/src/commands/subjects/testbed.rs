@@ -10,10 +10,10 @@ use serde_json::Value;
 use tokio::{process::Command, time::Instant};
 
 use super::Lab;
-use crate::commands::session::PATIENCE;
+use crate::commands::session::TIMEOUT;
 use crate::drivers::dynamodb::http::{KEY_ID, SECRET};
 use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
-use crate::stores::{check::insist, ours::Cluster, ours::Settings};
+use crate::stores::{check::with_retries, ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
 use crate::workload::{Asking, Load, Requests, closed, draw, ledger::Ledger, open, preload::preload, tally::Tally};
 
@@ -75,7 +75,7 @@ impl Testbed {
     pub async fn bucket(&self, bucket: Bucket, load: Load) -> Result<Arc<Asking<Ours>>> {
         let contexts = Contexts::new(load.keys);
         let driver = Ours::connect(self.cluster.endpoints(), None, Routing::Coordinator, bucket, contexts).await?;
-        insist(|| driver.create()).await?;
+        with_retries(|| driver.create()).await?;
         let (ledger, values) = (Arc::new(Ledger::new(load.keys)), draw::Values::new(load.value_bytes));
         let asking = Arc::new(Asking { driver, ledger, values, load });
         preload(asking.clone(), || ()).await?;
@@ -135,7 +135,7 @@ pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed:
 /// Sends this many requests a second. Those without an answer count as failed.
 pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
     let (warmup, measured, seed) = (Duration::ZERO, Duration::from_secs(seconds), draw::fresh());
-    let offer = open::Offer { rate, warmup, measured, slices: 1, patience: PATIENCE, servers: Vec::new(), seed };
+    let offer = open::Offer { rate, warmup, measured, slices: 1, timeout: TIMEOUT, servers: Vec::new(), seed };
     let open::Arrived { tally, unanswered, .. } = open::run(load.clone(), &offer).await?;
     Ok(Tally { failed: tally.failed + unanswered, ..tally })
 }

@@ -12,7 +12,7 @@ use self::report::Row;
 use super::{
     flags::{Beside, Output},
     latency::maxima,
-    session::{PATIENCE, Session},
+    session::{Session, TIMEOUT},
 };
 use crate::{
     cell::{Cell, Cells},
@@ -187,7 +187,7 @@ impl Command {
                 warmup: times.warmup,
                 measured,
                 slices: measured.as_secs() as u32,
-                patience: PATIENCE,
+                timeout: TIMEOUT,
                 servers: session.stores[store].pids(),
                 seed: u64::from(round) + 1,
             };

@@ -7,7 +7,7 @@ use futures_util::{TryStreamExt, stream};
 use serde_json::{Value, json};
 
 use super::http::Endpoint;
-use crate::stores::check::insist;
+use crate::stores::check::with_retries;
 
 /// The most items of a BatchWriteItem.
 pub const BATCH: usize = 25;
@@ -53,7 +53,7 @@ impl Api {
                 _ => Ok(Ok(())),
             }
         };
-        insist(create).await?
+        with_retries(create).await?
     }
 
     /// One BatchWriteItem. It fails unless all of it is done.
@@ -67,7 +67,8 @@ impl Api {
     pub async fn write_all(&self, table: &str, mut writes: impl Iterator<Item = Value>) -> Result<()> {
         let batches = iter::repeat_with(|| Vec::from_iter(writes.by_ref().take(BATCH)));
         let batches = stream::iter(batches.take_while(|batch| !batch.is_empty()).enumerate().map(Ok));
-        let send = |(client, batch): (_, Vec<_>)| async move { insist(|| self.batch(client, table, &batch)).await };
+        let send =
+            |(client, batch): (_, Vec<_>)| async move { with_retries(|| self.batch(client, table, &batch)).await };
         batches.try_for_each_concurrent(BATCHES_AT_ONCE, send).await
     }
 

@@ -225,8 +225,8 @@ impl Command {
         }
         let started = Timestamp::now();
         let session = self.access.open(&self.from).await?;
-        let client = self.endpoint.connect_as_job(self.access.patience).await?;
-        let records = self.access.patience.records(&client, &session.progress);
+        let client = self.endpoint.connect_as_job(self.access.timeout).await?;
+        let records = self.access.timeout.records(&client, &session.progress);
         let run = Run { session: &session, client, records, started, state: RefCell::new(UNTOUCHED.to_owned()) };
         let work = async {
             Ok(match self.source(&run).await? {

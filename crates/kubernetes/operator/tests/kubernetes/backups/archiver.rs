@@ -21,7 +21,7 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     let pod = world.pod_of("first-archiver", "--keep=35d").await;
     assert!(has_argument(&pod, "--all-tables") && !has_argument(&pod, "--new-cluster"));
     assert_own_settings(&pod);
-    patient("it has its credentials", async || world.has::<Secret>("first-archiver-credentials").await).await;
+    eventually("it has its credentials", async || world.has::<Secret>("first-archiver-credentials").await).await;
 
     let report = json!({"error": "the bucket does not exist"}).to_string();
     world.set_state(&pod, "Running", json!({"terminated": {"exitCode": 2, "message": report}})).await;
@@ -34,10 +34,10 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     world.reports::<Schedule>("first", "Archiving", "ClusterNotReady").await;
     assert!(!world.has::<Deployment>("first-archiver").await);
     world.edit(json!({"maintenance": {"hibernate": false}})).await;
-    patient("the archiver is back", async || world.has::<Deployment>("first-archiver").await).await;
+    eventually("the archiver is back", async || world.has::<Deployment>("first-archiver").await).await;
 
     world.change::<Deployment>("first-archiver", json!({"metadata": {"ownerReferences": null}})).await;
-    patient("an archiver without an owner is replaced", async || {
+    eventually("an archiver without an owner is replaced", async || {
         let found = world.api::<Deployment>().get_opt("first-archiver").await.unwrap();
         found.is_some_and(|found| !found.owner_references().is_empty())
     })
@@ -53,7 +53,7 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     assert!(has_argument(&pod, "--end") && has_argument(&pod, "--to=s3://backups/first"));
     assert!(!world.has::<Deployment>("first-archiver").await);
     world.succeed(&pod).await;
-    patient("the condition goes", async || {
+    eventually("the condition goes", async || {
         let status = world.api::<Schedule>().get("first").await.unwrap().status.unwrap();
         status.conditions.iter().all(|condition| condition.type_ != "Archiving")
     })
@@ -73,11 +73,11 @@ async fn hibernation_refuses_clients_and_waits_for_the_archiver_before_the_nodes
     let pod = world.pod_of("first-archiver", "archive").await.name_any();
     world.change::<Pod>(&pod, json!({"metadata": {"finalizers": ["example.com/last-round"]}})).await;
     world.settles_at(3).await;
-    patient("clients are served", async || engine.serves_clients().await).await;
+    eventually("clients are served", async || engine.serves_clients().await).await;
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
     let is_ending = async || world.api::<Pod>().get(&pod).await.unwrap().metadata.deletion_timestamp.is_some();
-    patient("the archiver is told to stop", is_ending).await;
+    eventually("the archiver is told to stop", is_ending).await;
     assert!(!engine.serves_clients().await, "a client could write after the last round");
     assert!(world.sets().await.iter().all(|set| set.spec.as_ref().unwrap().replicas == Some(1)));
     world.change::<Pod>(&pod, json!({"metadata": {"finalizers": null}})).await;

@@ -14,7 +14,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::support::{World, patient, plane::from};
+use crate::support::{World, eventually, plane::from};
 
 pub fn s3(path: &str) -> Value {
     let url = format!("s3://backups/{path}");
@@ -66,7 +66,7 @@ impl World {
     /// Waits for a new pod of a Job whose name begins like this.
     pub async fn job_pod(&self, prefix: &str) -> Pod {
         let (pending, mut found) = (ListParams::default().labels("job-name").fields("status.phase=Pending"), None);
-        patient(&format!("a pod of {prefix}"), async || {
+        eventually(&format!("a pod of {prefix}"), async || {
             let mut pods = self.api::<Pod>().list(&pending).await.unwrap().into_iter();
             found = pods.find(|pod| pod.name_any().starts_with(prefix) && pod.metadata.deletion_timestamp.is_none());
             found.is_some()
@@ -78,7 +78,7 @@ impl World {
     /// Waits for a pod of a Deployment with this argument.
     pub async fn pod_of(&self, deployment: &str, argument: &str) -> Pod {
         let (own, mut found) = (ListParams::default().labels(&format!("dynamo-k8s.io/job={deployment}")), None);
-        patient(&format!("a pod of {deployment} with {argument}"), async || {
+        eventually(&format!("a pod of {deployment} with {argument}"), async || {
             found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
             found.is_some()
         })

@@ -27,15 +27,15 @@ async fn a_region_has_a_replicator_and_a_standby_while_it_is_awake() {
     let deployment = async || json!(world.api::<Deployment>().get_opt("c-replicator").await.unwrap());
     assert_eq!(deployment().await["spec"]["replicas"], 2);
     world.edit(json!({"region": {"standby": false}})).await;
-    patient("the standby goes", async || deployment().await["spec"]["replicas"] == 1).await;
+    eventually("the standby goes", async || deployment().await["spec"]["replicas"] == 1).await;
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
     world.reports::<DynamoCluster>("c", "Available", "Hibernated").await;
     assert!(!world.has::<Deployment>("c-replicator").await);
     world.edit(json!({"maintenance": {"hibernate": false}})).await;
-    patient("it is back", async || world.has::<Deployment>("c-replicator").await).await;
+    eventually("it is back", async || world.has::<Deployment>("c-replicator").await).await;
 
     world.edit(json!({"region": null})).await;
-    patient("its credentials go", async || !world.has::<Secret>("c-replicator-credentials").await).await;
+    eventually("its credentials go", async || !world.has::<Secret>("c-replicator-credentials").await).await;
     assert!(!world.has::<Deployment>("c-replicator").await);
 }

@@ -26,7 +26,7 @@ impl World {
 
     async fn delete_cluster(&self) {
         self.discard::<DynamoCluster>("c").await;
-        patient("the pods are gone", async || self.pods().await.is_empty()).await;
+        eventually("the pods are gone", async || self.pods().await.is_empty()).await;
     }
 }
 
@@ -81,7 +81,7 @@ async fn a_recreated_cluster_is_restored_only_if_its_disks_are_gone() {
     for claim in world.claims().await {
         world.discard::<PersistentVolumeClaim>(&claim.name_any()).await;
     }
-    patient("the disks are gone", async || world.claims().await.is_empty()).await;
+    eventually("the disks are gone", async || world.claims().await.is_empty()).await;
     world.create(3, bootstrap("c")).await;
     world.restore_reports("Restoring").await;
 }

@@ -73,9 +73,9 @@ async fn a_schedule_runs_one_backup_at_a_time_and_keeps_a_short_history() {
     let next = async || world.schedule_status("often").await.next_schedule_time;
     let far = next().await;
     edit(json!({"schedule": "* * * * *"})).await;
-    patient("the edit is seen", async || next().await != far).await;
+    eventually("the edit is seen", async || next().await != far).await;
     let near = next().await;
-    patient("a scheduled time passes", async || next().await > near).await;
+    eventually("a scheduled time passes", async || next().await > near).await;
     let first = world.backup_names().await;
     assert_eq!(first.len(), 1);
     world.succeed(&pod).await;
@@ -83,7 +83,7 @@ async fn a_schedule_runs_one_backup_at_a_time_and_keeps_a_short_history() {
     edit(json!({"pause": true})).await;
     world.reports::<Schedule>("often", "Ready", "Paused").await;
     world.succeed(&pod).await;
-    patient("the older object is deleted", async || !world.has::<DynamoBackup>(&first[0]).await).await;
+    eventually("the older object is deleted", async || !world.has::<DynamoBackup>(&first[0]).await).await;
     assert_eq!(world.backup_names().await.len(), 1);
 }
 
@@ -98,7 +98,7 @@ async fn has_all_metrics(metrics: &PrometheusHandle, namespace: &str) {
     let known = [("last_success_timestamp_seconds", "1767225600"), ("last_success_stored_bytes", "700")];
     for (name, value) in used.chain(known) {
         let line = format!(r#"{name}{{namespace="{namespace}",cluster="c",schedule="passes"}} {value}"#);
-        patient(&line, async || metrics.render().contains(&line)).await;
+        eventually(&line, async || metrics.render().contains(&line)).await;
     }
 }
 
@@ -142,7 +142,7 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     assert!(world.reports::<Schedule>("passes", "DrillPassed", "Passed").await.contains("backup b1"));
     assert!(world.reports::<Schedule>("fails", "DrillPassed", "Failed").await.contains("a part is damaged"));
     assert!(world.reports::<Schedule>("hangs", "DrillPassed", "Failed").await.contains("drill.timeoutSeconds"));
-    patient("the drills' disks are gone", async || world.claims().await.len() == 3).await;
+    eventually("the drills' disks are gone", async || world.claims().await.len() == 3).await;
     let clusters = world.api::<DynamoCluster>().list(&ListParams::default()).await.unwrap();
     assert_eq!(clusters.iter().map(ResourceExt::name_any).collect::<Vec<_>>(), ["c", "drill-copy-1"]);
     has_all_metrics(&recorder.handle(), world.namespace()).await;

@@ -34,10 +34,10 @@ async fn a_job_ends_with_its_program() {
             let job = world.api::<Job>().get(&format!("{name}-backup")).await.unwrap();
             job.status.unwrap().conditions.iter().flatten().any(|its| its.type_ == end && its.status == "True")
         };
-        patient("the Job ends", has_ended).await;
+        eventually("the Job ends", has_ended).await;
         let result = async || world.api::<DynamoBackup>().get(name).await.unwrap().result().and_then(|its| its.keys);
-        patient("the backup has its result", async || result().await == Some(7)).await;
-        patient("the pod goes", async || !world.has::<Pod>(&pod.name_any()).await).await;
+        eventually("the backup has its result", async || result().await == Some(7)).await;
+        eventually("the pod goes", async || !world.has::<Pod>(&pod.name_any()).await).await;
     }
 
     world.add::<DynamoBackup>("refused", spec).await;
@@ -45,7 +45,7 @@ async fn a_job_ends_with_its_program() {
     let error = json!({"error": "no such bucket"});
     world.end_beside_a_sidecar(&pod, "Running", 2, error.clone()).await;
     let deadline = async || world.api::<Pod>().get(&pod.name_any()).await.unwrap().spec?.active_deadline_seconds;
-    patient("the kubelet is told to end the pod", async || deadline().await.is_some()).await;
+    eventually("the kubelet is told to end the pod", async || deadline().await.is_some()).await;
     world.end_beside_a_sidecar(&pod, "Failed", 2, error).await;
     assert!(world.reports::<DynamoBackup>("refused", "Complete", "JobFailed").await.contains("no such bucket"));
 }

@@ -15,7 +15,7 @@ impl World {
     /// The files that the Job of this backup gets.
     async fn credentials(&self, backup: &str) -> Value {
         let name = format!("{backup}-backup-credentials");
-        patient("the Job has credentials", async || self.has::<Secret>(&name).await).await;
+        eventually("the Job has credentials", async || self.has::<Secret>(&name).await).await;
         let data = self.api::<Secret>().get(&name).await.unwrap().data.unwrap();
         data.into_iter().map(|(key, bytes)| (key, String::from_utf8(bytes.0).unwrap())).collect()
     }
@@ -78,7 +78,7 @@ async fn a_possible_loss_shows_and_holds_up_backups_until_the_spec_accepts_it_by
     let _operator = world.operator().await;
     world.create(3, json!({"maintenance": {"acceptLoss": "loss-earlier"}})).await;
     world.settles_at(3).await;
-    patient("the founding is recorded", async || world.config_map("c-founded").await.is_some()).await;
+    eventually("the founding is recorded", async || world.config_map("c-founded").await.is_some()).await;
     let (id, summary) = ("loss-1".to_owned(), "two disks were lost".to_owned());
     *world.cluster.loss.lock().unwrap() =
         Some(PossibleLoss { id, summary, partitions: vec![3], ..PossibleLoss::default() });
@@ -97,7 +97,7 @@ async fn a_possible_loss_shows_and_holds_up_backups_until_the_spec_accepts_it_by
     world.edit(json!({"maintenance": {"acceptLoss": "loss-1"}})).await;
     world.job_pod("first").await;
     assert_eq!(world.resource().await.status.unwrap().possible_loss, None);
-    patient("events tell both", async || {
+    eventually("events tell both", async || {
         let events = world.api::<Event>().list(&ListParams::default()).await.unwrap().items;
         ["PossibleLoss", "LossAccepted"].iter().all(|reason| {
             let is_of_cluster = |event: &&Event| event.regarding.as_ref().unwrap().name.as_deref() == Some("c");
@@ -132,7 +132,7 @@ async fn takes_the_user_s_credentials_and_never_the_nodes(world: &World, files: 
     world.add_secret("tokens", json!({"admin": "not-for-jobs", "backup": "\u{feff}# nightly\n\none\r\ntwo\n"})).await;
     world.add_secret("own", json!({"tls.crt": "certificate", "tls.key": "key"})).await;
     world.edit(json!({"tls": {"mode": "Secret", "secretName": "nodes"}, "maintenance": {"pause": true}})).await;
-    patient("the operator has seen the edit", async || {
+    eventually("the operator has seen the edit", async || {
         let cluster = world.resource().await;
         cluster.status.unwrap().observed_generation == cluster.metadata.generation
     })
@@ -154,13 +154,14 @@ async fn clusters_are_tended_before_the_definitions_of_backups_are_installed() {
     let new = dynamo_crd::backup_definitions().map(from::<CustomResourceDefinition>);
     for name in new.iter().map(ResourceExt::name_any) {
         definitions.delete(&name, &DeleteParams::default()).await.unwrap();
-        patient("the definition is gone", async || definitions.get_opt(&name).await.unwrap().is_none()).await;
+        eventually("the definition is gone", async || definitions.get_opt(&name).await.unwrap().is_none()).await;
     }
     let _operator = world.operator().await;
     world.create(3, json!({})).await;
     world.settles_at(3).await;
     definitions.create(&PostParams::default(), &new[0]).await.unwrap();
-    patient("backups are served", async || world.api::<DynamoBackup>().list(&Default::default()).await.is_ok()).await;
+    eventually("backups are served", async || world.api::<DynamoBackup>().list(&Default::default()).await.is_ok())
+        .await;
     world.add::<DynamoBackup>("b", json!({"cluster": "c", "destination": {"volume": {"claimName": "nfs"}}})).await;
     world.backup_reports("b", "ClaimNotFound").await;
 }
@@ -180,7 +181,7 @@ async fn the_timeout_ends_a_job_that_stalls_or_never_starts_and_none_that_runs()
     assert_eq!(variables[0], json!({"name": "DYNAMO_STALL_TIMEOUT", "value": "10"}));
     assert_eq!(variables[1]["valueFrom"]["resourceFieldRef"]["resource"], "limits.memory");
 
-    patient("the Job has outlived its timeout", async || {
+    eventually("the Job has outlived its timeout", async || {
         let job = world.api::<Job>().get("long-backup").await.unwrap();
         assert_eq!(job.spec.as_ref().unwrap().active_deadline_seconds, None);
         let ran_s = job.annotations().get("dynamo-k8s.io/ran-at").map(|text| text.parse::<i64>().unwrap());

@@ -7,7 +7,7 @@ use kube::{
 use serde_json::json;
 
 use super::Engine;
-use crate::support::{World, patient, plane::from};
+use crate::support::{World, eventually, plane::from};
 
 impl World {
     async fn variable(&self, name: &str) -> Option<String> {
@@ -63,7 +63,7 @@ async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_us
     // Either Secret is enough to restore the other one.
     for lost in ["web", "c-generated-keys"] {
         world.discard::<Secret>(lost).await;
-        patient("the key is in both Secrets again", async || {
+        eventually("the key is in both Secrets again", async || {
             let mounted = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap().and_then(|its| its.data);
             mounted.unwrap_or_default().len() == 2 && world.key_id().await == first
         })
@@ -93,7 +93,7 @@ async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_us
 
     world.discard::<DynamoAccessKey>("web").await;
     engine.loads(&world, 0).await;
-    patient("its Secret is gone", async || world.key_id().await.is_none()).await;
+    eventually("its Secret is gone", async || world.key_id().await.is_none()).await;
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_key_that_is_restored_without_owners_stays_valid() {
     let saved = world.api::<Secret>().get("web").await.unwrap();
     world.discard::<DynamoAccessKey>("web").await;
     engine.loads(&world, 0).await;
-    patient("its Secret is gone", async || world.key_id().await.is_none()).await;
+    eventually("its Secret is gone", async || world.key_id().await.is_none()).await;
 
     let copy: Secret = from(json!({"metadata": {"name": "web", "labels": saved.labels()}, "data": saved.data}));
     world.api().create(&PostParams::default(), &copy).await.unwrap();

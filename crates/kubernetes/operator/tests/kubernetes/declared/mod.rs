@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::spawn_blocking};
 use tonic::transport::Channel;
 
-use crate::support::{World, patient};
+use crate::support::{World, eventually};
 
 pub struct Engine {
     /// The port of the DynamoDB API.
@@ -92,7 +92,7 @@ impl Engine {
     pub async fn call(&self, operation: &str, parameters: Value) -> Result<Value, String> {
         let request = DynamoDbCallRequest { operation: operation.to_owned(), json: parameters.to_string() };
         let mut answer = None;
-        patient(operation, async || {
+        eventually(operation, async || {
             answer = match self.client.clone().call(request.clone()).await.ok().and_then(|it| it.into_inner().result) {
                 Some(dynamo_db_call_response::Result::Json(json)) => Some(Ok(serde_json::from_str(&json).unwrap())),
                 Some(dynamo_db_call_response::Result::Error(error)) if !error.may_pass => Some(Err(error.name)),
@@ -107,7 +107,7 @@ impl Engine {
     /// Plays the kubelet that updates the mounted keys, until the node has loaded exactly so many of resources.
     async fn loads(&self, world: &World, count: usize) -> Vec<String> {
         let mut ids = Vec::new();
-        patient(&format!("the node has {count} keys"), async || {
+        eventually(&format!("the node has {count} keys"), async || {
             let secret = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap();
             let entries = secret.and_then(|secret| secret.data).unwrap_or_default();
             let text: Vec<u8> =

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Engine;
 use crate::{
     backups::s3,
-    support::{World, patient},
+    support::{World, eventually},
 };
 
 fn index(attribute: &str) -> Value {
@@ -35,7 +35,7 @@ impl Engine {
 
 impl World {
     async fn table_is(&self, name: &str, reason: &str) -> String {
-        patient("the operator has seen the spec", async || {
+        eventually("the operator has seen the spec", async || {
             let table = self.api::<DynamoTable>().get(name).await.unwrap();
             table.status.is_some_and(|status| status.observed_generation == table.metadata.generation)
         })
@@ -49,7 +49,7 @@ impl World {
     }
 
     async fn table_is_gone(&self, name: &str) {
-        patient("the resource is gone", async || !self.has::<DynamoTable>(name).await).await;
+        eventually("the resource is gone", async || !self.has::<DynamoTable>(name).await).await;
     }
 }
 
@@ -84,7 +84,7 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
     let edit = json!({"globalSecondaryIndexes": [other], "streamSpecification": {"streamViewType": "KEYS_ONLY"},
         "timeToLiveSpecification": {"attributeName": "end"}, "tags": null});
     world.edit(json!({"maintenance": {"pause": true}})).await;
-    patient("the pause is seen", async || {
+    eventually("the pause is seen", async || {
         let cluster = world.resource().await;
         cluster.status.unwrap().observed_generation == cluster.metadata.generation
     })
@@ -111,7 +111,7 @@ async fn a_table_follows_its_spec_and_outlives_its_resource() {
     assert_eq!(engine.described().await["OnDemandThroughput"], left);
 
     engine.users("UpdateTable", json!({"DeletionProtectionEnabled": false})).await.unwrap();
-    patient("the drift is mended", async || engine.described().await["DeletionProtectionEnabled"] == true).await;
+    eventually("the drift is mended", async || engine.described().await["DeletionProtectionEnabled"] == true).await;
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
     world.table_is("users", "Hibernated").await;
@@ -151,7 +151,7 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
     assert!(world.table_is("another", "Conflict").await.contains("DynamoTable one"));
     let labels = format!(r#"namespace="{}",cluster="c",kind="DynamoTable",name="another""#, world.namespace());
     let blocked = &format!("dynamo_resource_blocked{{{labels}}} 1");
-    patient(blocked, async || recorder.handle().render().contains(blocked)).await;
+    eventually(blocked, async || recorder.handle().render().contains(blocked)).await;
     world.discard::<DynamoTable>("another").await;
     world.table_is_gone("another").await;
     let found = engine.described().await;
@@ -161,7 +161,7 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
     world.table_is("one", "DeletionProtected").await;
     world.change::<DynamoTable>("one", json!({"spec": {"deletionProtectionEnabled": false}})).await;
     world.table_is_gone("one").await;
-    patient("the table is gone", async || engine.described().await.is_null()).await;
+    eventually("the table is gone", async || engine.described().await.is_null()).await;
 
     world.add::<DynamoTable>("one", deletes).await;
     world.table_is("one", "Active").await;

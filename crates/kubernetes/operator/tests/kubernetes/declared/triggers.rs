@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::Engine;
 use crate::{
     backups::has_argument,
-    support::{World, patient},
+    support::{World, eventually},
 };
 
 fn table(name: &str, keys: &[&str]) -> Value {
@@ -84,7 +84,7 @@ async fn a_trigger_gets_a_key_for_its_table_alone_and_shows_what_its_command_sto
     is("Stalled", "RecordsMissed").await;
 
     world.edit(json!({"maintenance": {"hibernate": true}})).await;
-    patient("its pod goes", async || !world.has::<Deployment>("mail-trigger").await).await;
+    eventually("its pod goes", async || !world.has::<Deployment>("mail-trigger").await).await;
     world.discard::<DynamoTrigger>("mail").await;
-    patient("its alert ends", async || !without_withdrawn(&recorder.handle().render()).contains(&labels)).await;
+    eventually("its alert ends", async || !without_withdrawn(&recorder.handle().render()).contains(&labels)).await;
 }

@@ -8,4 +8,4 @@ mod scope;
 pub mod stub;
 pub mod tls;
 
-pub use plane::{OPERATOR, SECOND, World, patient};
+pub use plane::{OPERATOR, SECOND, World, eventually};

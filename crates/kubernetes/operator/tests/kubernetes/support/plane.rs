@@ -66,7 +66,7 @@ pub const SECOND: &str = "second";
 pub const SPEED: u32 = 8;
 
 /// It only turns a hang into a failure. In `deaths`, one wait spans dozens of starts of the operator.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 const ASK_EVERY: Duration = Duration::from_millis(250);
 
 pub struct World {
@@ -104,7 +104,7 @@ pub async fn prepare(admin: Client) {
     Api::<StorageClass>::all(admin.clone()).create(&put, &class).await.unwrap();
     rights::grant(&admin, &[OPERATOR, SECOND]).await;
     let clusters = Api::<DynamoCluster>::all(admin.clone());
-    patient("the resource is served", async || clusters.list(&ListParams::default()).await.is_ok()).await;
+    eventually("the resource is served", async || clusters.list(&ListParams::default()).await.is_ok()).await;
 }
 
 /// The full name of a machine of this client's test, such as `a0`.
@@ -143,10 +143,10 @@ pub fn resource(name: &str, replicas: u32, more: &Value) -> DynamoCluster {
 }
 
 /// Waits until something holds.
-pub async fn patient(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let began = tokio::time::Instant::now();
     while !holds().await {
-        assert!(began.elapsed() < PATIENCE, "it does not come to be: {what}");
+        assert!(began.elapsed() < TIMEOUT, "it does not come to be: {what}");
         sleep(ASK_EVERY).await;
     }
 }
@@ -300,7 +300,7 @@ impl World {
         loop {
             let found = self.what_is_not(replicas).await;
             let Some(why) = found else { return };
-            if began.elapsed() >= PATIENCE {
+            if began.elapsed() >= TIMEOUT {
                 let status = serde_json::to_string_pretty(&self.resource().await.status).unwrap();
                 panic!("it does not come to be: {what}: {why}\n{status}");
             }
@@ -311,7 +311,7 @@ impl World {
     /// Waits until no operator has written anything for longer than it pauses between two looks at a settled cluster.
     pub async fn rests(&self) {
         let (mut mark, mut since) = (self.plane.mark(), tokio::time::Instant::now());
-        patient("nobody writes any more", async || {
+        eventually("nobody writes any more", async || {
             let written = self.plane.writes_since(std::mem::replace(&mut mark, self.plane.mark()));
             if !written.of(OPERATOR).is_empty() || !written.of(SECOND).is_empty() {
                 since = tokio::time::Instant::now();
@@ -327,7 +327,7 @@ impl World {
         let asked = || self.cluster.asked.load(Ordering::Relaxed);
         let (mark, before) = (self.plane.mark(), asked());
         sleep(Duration::from_secs(60 * looks) / self.speed).await;
-        patient("the operator goes on looking", async || asked() >= before + looks).await;
+        eventually("the operator goes on looking", async || asked() >= before + looks).await;
         let written = self.plane.writes_since(mark).of(OPERATOR);
         assert!(written.is_empty(), "a settled cluster was written to:\n{written}");
     }

@@ -299,7 +299,7 @@ impl<C> Call<C> {
     pub fn patient_for_us<H: Host<Caller = C>>(&self, host: &H) -> Option<u64> {
         let (caller, passed_us) = (self.caller.as_ref()?, host.now_us() - self.began_us);
         let is_answered = self.timeline.as_ref().is_some_and(|timeline| timeline.answer.is_some());
-        (!is_answered && passed_us < H::patience_us(caller)).then_some(passed_us)
+        (!is_answered && passed_us < H::timeout_us(caller)).then_some(passed_us)
     }
 
     pub fn has_timeline(&self) -> bool {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use crate::caller;
 
-const PATIENCE_US: u64 = 1_000_000;
+const TIMEOUT_US: u64 = 1_000_000;
 /// The time for one unit of cost.
 const UNIT_US: u64 = 100;
 const SECONDS: u64 = 10;
@@ -69,7 +69,7 @@ fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
 
 fn run(apps: &[App], world: &World) -> Vec<Got> {
     let (mut queue, mut got) =
-        (FairQueue::new(PATIENCE_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
+        (FairQueue::new(TIMEOUT_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
     let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
     let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| app));
     events.extend((1..).zip(first).map(|(at_us, app)| ((apps[app].begins_us + at_us, 0), Event::Arrives(app))));
@@ -94,7 +94,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
                 queue.on_asked(world.peers.len() + world.silent_peers);
                 (0..).zip(&world.peers).for_each(|(peer, report)| queue.on_report(now_us, peer, report.clone()));
                 for (app, arrived_us) in queue.tick(now_us, u64::saturating_sub(busy_until_us, now_us)) {
-                    assert!((PATIENCE_US / 4..=PATIENCE_US + TICK_US).contains(&(now_us - arrived_us)));
+                    assert!((TIMEOUT_US / 4..=TIMEOUT_US + TICK_US).contains(&(now_us - arrived_us)));
                     got[app].refused += u64::from(arrived_us >= 1_000_000);
                     later.push((now_us, Event::Arrives(app)));
                 }
@@ -165,7 +165,7 @@ fn callers_share_by_cost_and_so_do_the_tables_of_a_caller() {
 #[test]
 fn an_overload_is_refused_in_time_and_costs_no_throughput() {
     let mut got = run(&[App { clients: 750, ..BUSY }, QUIET], &World::default());
-    assert!(got[0].percent() >= 95 && got[0].refused > 1000 && got[0].p99_us() < PATIENCE_US + 50_000);
+    assert!(got[0].percent() >= 95 && got[0].refused > 1000 && got[0].p99_us() < TIMEOUT_US + 50_000);
     assert_eq!(got[1].refused, 0);
 }
 
@@ -181,7 +181,7 @@ fn calls_that_wait_for_a_silent_node_or_travel_far_hold_up_no_others() {
 #[test]
 fn one_slow_peer_shrinks_the_window_for_a_light_flow_elsewhere_only_if_another_is_slow_or_silent() {
     let light_of = |app: App| {
-        let mut queue = FairQueue::<()>::new(PATIENCE_US, 1);
+        let mut queue = FairQueue::<()>::new(TIMEOUT_US, 1);
         queue.try_begin(0, &mut claim_of(app.caller, app.table, Kind::Read, 0)).unwrap();
         queue.report().flows
     };
@@ -197,7 +197,7 @@ fn one_slow_peer_shrinks_the_window_for_a_light_flow_elsewhere_only_if_another_i
 #[test]
 fn a_flow_that_fills_the_room_for_waiting_leaves_some_to_the_others() {
     for bytes in [0, 300] {
-        let mut queue = FairQueue::new(PATIENCE_US, if bytes == 0 { 10 } else { 1000 });
+        let mut queue = FairQueue::new(TIMEOUT_US, if bytes == 0 { 10 } else { 1000 });
         let mut arrive = |table| {
             let mut claim = claim_of("a", table, Kind::Range, bytes);
             queue.try_begin(0, &mut claim).is_some() || queue.wait(0, claim, ()).is_ok()
@@ -213,7 +213,7 @@ proptest! {
     fn each_call_begins_or_is_refused_exactly_once(
         steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..300_u32, 0..8_u32), 0..400),
     ) {
-        let (mut queue, mut now_us) = (FairQueue::new(PATIENCE_US, 20), 0);
+        let (mut queue, mut now_us) = (FairQueue::new(TIMEOUT_US, 20), 0);
         let (mut seats, mut ended, mut arrived) = (Vec::<Seat>::new(), Vec::new(), 0);
         for (step, who, table, cost, pause) in steps {
             now_us += 8_u64.pow(pause);

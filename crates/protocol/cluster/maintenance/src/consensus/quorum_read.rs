@@ -7,7 +7,7 @@ use dynamo_ring::{
 };
 
 /// How long a quorum read may take, in microseconds.
-const PATIENCE_US: u64 = 2_000_000;
+const TIMEOUT_US: u64 = 2_000_000;
 /// How often silent voters are asked again, in microseconds. Voters that saw a half-made change are asked again as
 /// often.
 const AGAIN_US: u64 = 200_000;
@@ -67,7 +67,7 @@ impl QuorumReads {
         self.all.push(QuorumRead {
             request,
             reading: Reading::new(name),
-            until: now.saturating_add(PATIENCE_US),
+            until: now.saturating_add(TIMEOUT_US),
             again_at: now.saturating_add(AGAIN_US),
             half_done_since: None,
         });

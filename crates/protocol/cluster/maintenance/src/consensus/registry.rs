@@ -35,7 +35,7 @@ const RESEND_US: u64 = 250_000;
 /// After this time an attempt is given up, in microseconds.
 const GIVE_UP_US: u64 = 2_000_000;
 /// After this time a change is given up, in microseconds.
-const PATIENCE_US: u64 = 12_000_000;
+const TIMEOUT_US: u64 = 12_000_000;
 /// The longest pause after an attempt that was preempted, in microseconds.
 const PAUSE_US: u64 = 400_000;
 /// How often first members are asked to attest this node's incarnation, in microseconds.
@@ -265,7 +265,7 @@ impl Registry {
         now: u64,
         effects: &mut Vec<RegistryEffect>,
     ) {
-        self.want(Some((request, expected, ring_config)), now.saturating_add(PATIENCE_US));
+        self.want(Some((request, expected, ring_config)), now.saturating_add(TIMEOUT_US));
         self.advance(now, effects);
     }
 
@@ -276,7 +276,7 @@ impl Registry {
 
     /// Asks for a [recovery](Proposer::recover): `ring_config` is to follow the known value, whose majority is lost.
     pub fn recover(&mut self, request: u64, ring_config: RingConfig, now: u64, effects: &mut Vec<RegistryEffect>) {
-        self.want(Some((request, self.known.version(), ring_config)), now.saturating_add(PATIENCE_US));
+        self.want(Some((request, self.known.version(), ring_config)), now.saturating_add(TIMEOUT_US));
         self.wanted.back_mut().expect("it was just added").recovers = true;
         self.advance(now, effects);
     }

@@ -33,7 +33,7 @@ const FORMAT: u8 = 1;
 /// The time from one round to the next, in microseconds.
 const ROUND_US: u64 = 200_000;
 /// A round ends without the answers that take longer than this, in microseconds.
-const PATIENCE_US: u64 = 1_000_000;
+const TIMEOUT_US: u64 = 1_000_000;
 
 /// All of this is one value on disk. So a node never counts as refilled without the losses that it has found.
 #[derive(Default)]
@@ -408,7 +408,7 @@ impl LossWatch {
             out.ask(*id, Asked::Disk, Question::Disk(self.report(node, witnesses)));
         }
         let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
-        let (version, until) = (node.version, now.saturating_add(PATIENCE_US));
+        let (version, until) = (node.version, now.saturating_add(TIMEOUT_US));
         self.round = Some(Round { version, until, filled, waits_for, reports: BTreeMap::new() });
         self.next_round = now.saturating_add(ROUND_US);
     }

@@ -40,7 +40,7 @@ const ASK_US: u64 = 500_000;
 /// The same while that is urgent.
 const HURRY_US: u64 = 50_000;
 /// After this time the members that answer are enough, in microseconds.
-const PATIENCE_US: u64 = 5_000_000;
+const TIMEOUT_US: u64 = 5_000_000;
 /// How often risen counts are written, in microseconds. If a crash of this node loses some, the other nodes still
 /// remember them.
 const FLUSH_US: u64 = 2_000_000;
@@ -371,7 +371,7 @@ impl RollbackDetector {
         }
 
         let noted = others.iter().filter(|id| self.noted_by.contains(id)).count();
-        let late = now >= self.since.saturating_add(PATIENCE_US);
+        let late = now >= self.since.saturating_add(TIMEOUT_US);
         self.sure = others.is_empty() || noted > others.len() / 2;
         if !self.verified && (self.sure || (late && noted > 0)) {
             self.verified = true;

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
-const PATIENCE_US: u64 = 15_000_000;
+const TIMEOUT_US: u64 = 15_000_000;
 /// How often the node looks again whether all members are there, in microseconds.
 const CHECK_US: u64 = 5_000_000;
 /// How soon the next round may follow one that had no room for everything, in microseconds.
@@ -113,7 +113,7 @@ impl Caller {
         let missing = |id: &&NodeId| !self.replies.contains_key(*id);
         if let Some(silent) = members.iter().filter(missing).find(|id| {
             let heard = self.heard.get(*id).copied().unwrap_or(0).max(self.since);
-            now.saturating_sub(heard) > PATIENCE_US
+            now.saturating_sub(heard) > TIMEOUT_US
         }) {
             return Next::GiveUp([*silent].into());
         }
@@ -279,7 +279,7 @@ impl Rounds {
     fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
         let version = node.version;
         if version == caller.version {
-            if at.now.saturating_sub(caller.since) > PATIENCE_US {
+            if at.now.saturating_sub(caller.since) > TIMEOUT_US {
                 return self.give_up_round(&caller, BTreeSet::new(), at.now);
             }
         } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {

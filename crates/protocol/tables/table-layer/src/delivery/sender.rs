@@ -39,7 +39,7 @@ const MANY_WRITES: usize = 32;
 const BUSY_PAUSE_MAX_MS: u64 = 1000;
 /// A round goes on without the partitions that stay silent this long. The time doubles with each round that does so,
 /// or a target that is only slow would never get anything. It halves after `CALM_MS` without such a round.
-const PATIENCE_MS: std::ops::RangeInclusive<u64> = 200..=6400;
+const TIMEOUT_MS: std::ops::RangeInclusive<u64> = 200..=6400;
 const CALM_MS: u64 = 10_000;
 /// The pause of a feed after a failed turn.
 const RETRY_MS: u64 = 500;
@@ -79,19 +79,19 @@ impl Room {
 
 impl<S: TableSchema> Work<'_, S> {
     pub async fn deliver(&self) {
-        let (mut patience_ms, mut changed_ms) = (*PATIENCE_MS.start(), 0);
+        let (mut timeout_ms, mut changed_ms) = (*TIMEOUT_MS.start(), 0);
         loop {
             self.delivery.has_news.wait().await;
             let (mut pause_ms, mut was_answered, full) = (0, true, self.backend.full_partitions());
             for uses_reserve in [false, true] {
                 let is_chosen = |partition| full.contains(&partition) == uses_reserve;
-                let (its_pause_ms, its_answered) = self.round(patience_ms, uses_reserve, &is_chosen).await;
+                let (its_pause_ms, its_answered) = self.round(timeout_ms, uses_reserve, &is_chosen).await;
                 (pause_ms, was_answered) = (pause_ms.max(its_pause_ms), was_answered && its_answered);
             }
             let now_ms = self.backend.now_ms();
             if !was_answered || now_ms >= changed_ms + CALM_MS {
-                let wanted_ms = if was_answered { patience_ms / 2 } else { patience_ms * 2 };
-                (patience_ms, changed_ms) = (wanted_ms.clamp(*PATIENCE_MS.start(), *PATIENCE_MS.end()), now_ms);
+                let wanted_ms = if was_answered { timeout_ms / 2 } else { timeout_ms * 2 };
+                (timeout_ms, changed_ms) = (wanted_ms.clamp(*TIMEOUT_MS.start(), *TIMEOUT_MS.end()), now_ms);
             }
             if pause_ms > 0 {
                 self.backend.sleep(pause_ms).await;
@@ -102,7 +102,7 @@ impl<S: TableSchema> Work<'_, S> {
     /// Returns how long to pause, and whether all partitions have answered.
     async fn round(
         &self,
-        patience_ms: u64,
+        timeout_ms: u64,
         uses_reserve: bool,
         is_chosen: &(dyn Fn(u16) -> bool + Sync),
     ) -> (u64, bool) {
@@ -113,7 +113,7 @@ impl<S: TableSchema> Work<'_, S> {
         let (room, wanted, began_ms) = (Room::new(due.len()), due.len(), self.backend.now_ms());
         let reads = stream::iter(due).take_while(|_| ready(room.is_left()));
         let reads = reads.map(|id| self.read(id, &down, &room)).buffer_unordered(CONCURRENCY).boxed();
-        let (feed_rounds, all_read) = while_answered(self.backend, patience_ms, reads).await;
+        let (feed_rounds, all_read) = while_answered(self.backend, timeout_ms, reads).await;
         let mut has_more = feed_rounds.len() < wanted;
         let (mut turns, mut cargo): (Vec<_>, _) = (feed_rounds.into_iter().flatten().collect(), Cargo::new());
         for (target, shipment) in turns.iter_mut().flat_map(|feed_round| feed_round.shipments.drain(..)) {
@@ -129,7 +129,7 @@ impl<S: TableSchema> Work<'_, S> {
             (target, send(self.backend, target.partition, all, uses_reserve).await)
         };
         let writes = stream::iter(cargo).map(send).buffer_unordered(WRITES_IN_FLIGHT).boxed();
-        let (results, all_sent) = while_answered(self.backend, patience_ms, writes).await;
+        let (results, all_sent) = while_answered(self.backend, timeout_ms, writes).await;
         for (target, result) in results {
             failures.remove(&target);
             failures.extend(result.err().map(|error| (target, error)));

@@ -20,7 +20,7 @@ use super::{
 use crate::{TableSchema, backend::CONCURRENCY, definition::Table, error::Result};
 
 const EVERY_MS: u64 = 1000;
-const PATIENCE_MS: u64 = 2000;
+const TIMEOUT_MS: u64 = 2000;
 /// A trimming costs as much as a client's write. So a log in use with fewer entries than this is trimmed only in every
 /// `SELDOM`th pass. Even with the largest items, it then stays below its limit.
 const FEW_ENTRIES: u64 = 32;
@@ -47,7 +47,7 @@ impl<S: TableSchema> Work<'_, S> {
             // Also for the feeds whose pause after a failure has ended.
             self.delivery.has_news.raise();
             let results = stream::iter(trims).map(|trim| self.carry_out(trim)).buffer_unordered(CONCURRENCY).boxed();
-            while_answered(self.backend, PATIENCE_MS, results).await;
+            while_answered(self.backend, TIMEOUT_MS, results).await;
         }
     }
 

@@ -33,15 +33,15 @@ impl Signal {
     }
 }
 
-/// Collects results until none has come for a whole period of `patience_ms`. Also returns whether these are all.
+/// Collects results until none has come for a whole period of `timeout_ms`. Also returns whether these are all.
 pub(crate) async fn while_answered<T>(
     backend: &dyn Backend,
-    patience_ms: u64,
+    timeout_ms: u64,
     mut results: BoxStream<'_, T>,
 ) -> (Vec<T>, bool) {
     let mut collected = Vec::new();
     loop {
-        let (before, mut period) = (collected.len(), results.by_ref().take_until(backend.sleep(patience_ms)));
+        let (before, mut period) = (collected.len(), results.by_ref().take_until(backend.sleep(timeout_ms)));
         while let Some(result) = period.next().await {
             collected.push(result);
         }

@@ -42,7 +42,7 @@ const JOBS_MAX: usize = 4;
 /// The pause after a failed call.
 const RETRY_US: u64 = 50_000;
 /// How long a job waits for a request that has a deadline of its own.
-const PATIENCE_US: u64 = 6_000_000;
+const TIMEOUT_US: u64 = 6_000_000;
 
 /// What happens in a call.
 pub enum BackupEvent {

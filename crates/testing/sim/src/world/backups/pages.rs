@@ -7,7 +7,7 @@ use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, TableScan, Wanted};
 use dynamo_wire::v1::ScanResponse;
 
-use super::{BACKUP_CALLER, BackupEvent, Job, PATIENCE_US, Work, tamper::Tamper};
+use super::{BACKUP_CALLER, BackupEvent, Job, TIMEOUT_US, Work, tamper::Tamper};
 use crate::{
     coverage::cover,
     known_bad::{BadBackup, KnownBad},
@@ -122,7 +122,7 @@ impl World {
     }
 
     fn ask_table(&mut self, job: &mut Job, scan: Box<TableScan>) {
-        self.next_call(job, PATIENCE_US, BackupEvent::Timeout);
+        self.next_call(job, TIMEOUT_US, BackupEvent::Timeout);
         let (node, kernel) = self.running(job.coordinator.0);
         if !node.serves_tables() {
             return self.try_again(job);

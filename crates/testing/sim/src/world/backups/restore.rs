@@ -10,7 +10,7 @@ use dynamo_ring::NodeId;
 use dynamo_scan::{Answer, Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_wire::v1::{ErrorCode, Record};
 
-use super::{BackupEvent, Job, PATIENCE_US, RESTORE_CLIENT, Work, pages::ASK_US};
+use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::ASK_US};
 use crate::{
     backup_plan::Winner,
     coverage::cover,
@@ -136,7 +136,7 @@ impl World {
             ClientRequest::Get(get) if get.r == 0 => cover!("restore.read_fewer"),
             _ => {}
         }
-        self.next_call(job, PATIENCE_US, BackupEvent::Timeout);
+        self.next_call(job, TIMEOUT_US, BackupEvent::Timeout);
         let (about, (node, kernel)) = (storing.about, self.running(job.coordinator.0));
         say!(kernel, "restore {} begins {about} at node-{}, having seen {:?}", job.backup.id, node.me, storing.seen);
         node.on_client(message::ClientRequest { client: RESTORE_CLIENT, attempt: job.call, about, request }, kernel);

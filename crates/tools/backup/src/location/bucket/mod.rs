@@ -87,7 +87,7 @@ impl S3Bucket {
         let client = access.connector.connect(&access.client_options());
         let mut bucket = Self {
             name: name.to_owned(),
-            location: Location { patience: options.patience, on_wait: options.on_wait.clone(), ..location },
+            location: Location { timeout: options.timeout, on_wait: options.on_wait.clone(), ..location },
             client: client.map_err(|error| Error::of_store(&error, None).during("open", name))?,
             credentials: access.credentials,
             url,
@@ -158,7 +158,7 @@ impl S3Bucket {
             }
             result.map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })
         };
-        self.location.insist(verb, key, attempt).await
+        self.location.with_retries(verb, key, attempt).await
     }
 
     async fn send_to(&self, region: &str, request: &Request) -> Result<Bytes, HttpError> {

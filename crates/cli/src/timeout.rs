@@ -17,13 +17,13 @@ const SILENT: Duration = Duration::from_secs(1);
 
 /// How long to wait.
 #[derive(Debug, Clone, Copy, Args)]
-pub struct Patience {
+pub struct Timeout {
     /// Give up after this long without progress, such as 30s or 10m
     #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = duration)]
     pub patience: Duration,
 }
 
-impl Patience {
+impl Timeout {
     /// The client's calls for many records. They wait this long, and tell the user why.
     pub fn records(self, client: &Client, progress: &Progress) -> Records {
         let progress = progress.clone();

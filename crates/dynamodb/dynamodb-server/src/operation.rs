@@ -83,11 +83,11 @@ impl Operation {
             Self::TransactGetItems => (body_len / 48).clamp(1, 12),
             // All partitions send their items at once, also those that the answer has no room for.
             Self::TransactWriteItems | Self::ExecuteTransaction => {
-                let wishes = wishes_for_items(body).clamp(1, 100);
-                wishes.min(12) + (wishes.saturating_sub(12) * 2).div_ceil(5)
+                let requests = requests_for_items(body).clamp(1, 100);
+                requests.min(12) + (requests.saturating_sub(12) * 2).div_ceil(5)
             }
-            Self::BatchExecuteStatement => wishes_for_items(body).clamp(1, 24),
-            Self::ExecuteStatement if wishes_for_items(body) > 0 => 6,
+            Self::BatchExecuteStatement => requests_for_items(body).clamp(1, 24),
+            Self::ExecuteStatement if requests_for_items(body) > 0 => 6,
             Self::BatchWriteItem => 0,
             _ => 1,
         };
@@ -101,7 +101,7 @@ impl Operation {
 }
 
 /// At least the number of statements and conditions in a body that may return an item. An escape could hide one.
-fn wishes_for_items(body: &[u8]) -> usize {
+fn requests_for_items(body: &[u8]) -> usize {
     let is_at = |start: usize, word: &str| {
         body.get(start..start + word.len()).is_some_and(|its| its.eq_ignore_ascii_case(word.as_bytes()))
     };

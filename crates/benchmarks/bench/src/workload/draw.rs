@@ -50,7 +50,7 @@ pub fn sample(mut keys: Vec<u64>, count: u64) -> Vec<u64> {
 
 /// A client's next request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wish {
+pub enum NextRequest {
     /// Read this key.
     Read(u64),
     /// Write this key.
@@ -80,9 +80,9 @@ impl Draws {
     }
 
     /// Any key with equal probability, and a read with the given probability.
-    pub fn wish(&mut self, keys: u64, read_percent: u32) -> Wish {
+    pub fn request(&mut self, keys: u64, read_percent: u32) -> NextRequest {
         let key = self.below(keys);
-        if self.below(100) < u64::from(read_percent) { Wish::Read(key) } else { Wish::Write(key) }
+        if self.below(100) < u64::from(read_percent) { NextRequest::Read(key) } else { NextRequest::Write(key) }
     }
 }
 
@@ -135,12 +135,12 @@ mod tests {
 
     #[test]
     fn one_seed_asks_the_same_again_and_another_something_else() {
-        let wishes = |seed| {
+        let requests = |seed| {
             let mut draws = Draws::new(seed);
-            (0..1000).map(|_| draws.wish(100_000, 50)).collect::<Vec<_>>()
+            (0..1000).map(|_| draws.request(100_000, 50)).collect::<Vec<_>>()
         };
-        assert_eq!(wishes(1003), wishes(1003));
-        assert_ne!(wishes(1003), wishes(1004));
+        assert_eq!(requests(1003), requests(1003));
+        assert_ne!(requests(1003), requests(1004));
         // These are the numbers of the generator in the peers checkout, so that the figures of both can be compared.
         let mut draws = Draws::new(42);
         assert_eq!((0..4).map(|_| draws.next() as u8).collect::<Vec<_>>(), &Values::new(100).pool[..4]);
@@ -152,19 +152,19 @@ mod tests {
         let mut draws = Draws::new(7);
         let (mut counts, mut reads) = ([0u32; 100], 0);
         for _ in 0..100_000 {
-            let (Wish::Read(key) | Wish::Write(key)) = match draws.wish(100, 95) {
-                read @ Wish::Read(_) => {
+            let (NextRequest::Read(key) | NextRequest::Write(key)) = match draws.request(100, 95) {
+                read @ NextRequest::Read(_) => {
                     reads += 1;
                     read
                 }
-                write @ Wish::Write(_) => write,
+                write @ NextRequest::Write(_) => write,
             };
             counts[key as usize] += 1;
         }
         assert!(counts.iter().all(|count| (800..1200).contains(count)), "{counts:?}");
         assert!((94_500..95_500).contains(&reads), "{reads}");
-        assert!((0..1000).all(|_| matches!(draws.wish(5, 100), Wish::Read(_))));
-        assert!((0..1000).all(|_| matches!(draws.wish(5, 0), Wish::Write(_))));
+        assert!((0..1000).all(|_| matches!(draws.request(5, 100), NextRequest::Read(_))));
+        assert!((0..1000).all(|_| matches!(draws.request(5, 0), NextRequest::Write(_))));
     }
 
     #[test]

@@ -22,7 +22,7 @@ use anyhow::Result;
 use bytes::Bytes;
 
 use self::{
-    draw::{Draws, Values, Wish},
+    draw::{Draws, NextRequest, Values},
     ledger::Ledger,
 };
 
@@ -80,13 +80,13 @@ pub struct Asking<D> {
 
 impl<D: Driver> Asking<D> {
     /// Sends one request. A write that fails stays in doubt, because it may become visible later.
-    async fn ask(&self, client: usize, wish: Wish, draws: &mut Draws) -> Result<Answer> {
-        match wish {
-            Wish::Read(key) => match self.driver.get(client, key).await? {
+    async fn ask(&self, client: usize, request: NextRequest, draws: &mut Draws) -> Result<Answer> {
+        match request {
+            NextRequest::Read(key) => match self.driver.get(client, key).await? {
                 Some(length) if length == self.load.value_bytes => Ok(Answer::Read),
                 _ => Ok(Answer::Missing),
             },
-            Wish::Write(key) => {
+            NextRequest::Write(key) => {
                 let write = self.ledger.begin(key);
                 self.driver.put(client, key, self.values.stamped(draws, key, write.stamp())).await?;
                 self.ledger.acknowledged(write);
@@ -102,6 +102,6 @@ impl<D: Driver> Requests for Asking<D> {
     }
 
     async fn send(&self, client: usize, draws: &mut Draws) -> Result<Answer> {
-        self.ask(client, draws.wish(self.load.keys, self.load.read_percent), draws).await
+        self.ask(client, draws.request(self.load.keys, self.load.read_percent), draws).await
     }
 }

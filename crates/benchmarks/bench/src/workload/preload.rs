@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 
 use super::{
     Asking, Driver,
-    draw::{Draws, Wish},
+    draw::{Draws, NextRequest},
 };
 
 /// How many keys are written at once.
@@ -42,7 +42,7 @@ pub async fn preload<D: Driver>(asking: Arc<Asking<D>>, done: impl Fn() + Clone 
 async fn with_retries<D: Driver>(asking: &Asking<D>, client: usize, key: u64, draws: &mut Draws) -> Result<()> {
     let mut last = anyhow!("nothing was tried");
     for _ in 0..TRIES {
-        match asking.ask(client, Wish::Write(key), draws).await {
+        match asking.ask(client, NextRequest::Write(key), draws).await {
             Ok(_) => return Ok(()),
             Err(error) => last = error,
         }

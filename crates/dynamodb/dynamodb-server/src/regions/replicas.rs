@@ -69,16 +69,16 @@ enum Verb {
 }
 
 /// What an `UpdateTable` wants of a table's regions.
-pub(crate) struct Wishes {
+pub(crate) struct ReplicaRequests {
     updates: Vec<(Verb, String, Map<String, Json>)>,
     is_protected: Option<bool>,
     /// This region's name, once a `Create` is checked.
     region: String,
 }
 
-impl Wishes {
+impl ReplicaRequests {
     /// `None` if the call is not about regions.
-    pub fn read(body: &[u8], declared: &Declarations) -> Result<Option<Wishes>> {
+    pub fn read(body: &[u8], declared: &Declarations) -> Result<Option<ReplicaRequests>> {
         let input: Input = parse(body)?;
         let consistency =
             one_of(input.multi_region_consistency.as_deref(), "multiRegionConsistency", &["EVENTUAL", "STRONG"])?;
@@ -122,7 +122,7 @@ impl Wishes {
         if let Some(region) = duplicate(&Vec::from_iter(updates.iter().map(|(_, region, _)| region.as_str()))) {
             refuse!("{INVALID} Only one replica update per region is allowed: {region}");
         }
-        Ok(Some(Wishes { updates, is_protected, region }))
+        Ok(Some(ReplicaRequests { updates, is_protected, region }))
     }
 
     /// Refuses what the links or the other regions would not carry out.

@@ -32,7 +32,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure},
     parameters::{all, check_name, parse, table_name, within},
     recovery,
-    regions::{self, replicas::Wishes},
+    regions::{self, replicas::ReplicaRequests},
 };
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
@@ -162,10 +162,10 @@ fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
 }
 
 async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    if let Some(mut wishes) = Wishes::read(&context.call.body, context.declared)? {
+    if let Some(mut requests) = ReplicaRequests::read(&context.call.body, context.declared)? {
         let backend = context.backend;
-        wishes.check(backend, &find(context, input, Access::Manage).await?).await?;
-        let table = change(context, input, &|_, definition| wishes.apply(definition, backend)).await?;
+        requests.check(backend, &find(context, input, Access::Manage).await?).await?;
+        let table = change(context, input, &|_, definition| requests.apply(definition, backend)).await?;
         return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }));
     }
     input.check_call_in(context.declared)?;

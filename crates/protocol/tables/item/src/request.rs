@@ -476,7 +476,7 @@ impl Request {
                     is_key(&attempt.decision_key())
                         && intents.iter().all(|its| its.table.is_dynamodb() && is_key(&its.key))
                 }
-                Step::Decide(wish) => is_key(&wish.attempt.decision_key()),
+                Step::Decide(request) => is_key(&request.attempt.decision_key()),
                 Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && is_key(key)),
                 Step::Forget { decisions, .. } => decisions.iter().all(|(key, _)| is_key(key)),
             },

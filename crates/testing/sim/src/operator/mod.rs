@@ -6,7 +6,7 @@
 mod nodes;
 
 use dynamo_operator_planner::RingView;
-pub use nodes::{Change, Nodes, Wish};
+pub use nodes::{AdminRequest, Change, Nodes};
 
 /// This bit marks the numbers of operators' questions. Administrators' questions use the same answers.
 pub const MARK: u64 = 1 << 62;

@@ -11,7 +11,7 @@ use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.
 #[derive(Debug)]
-pub enum Wish {
+pub enum AdminRequest {
     /// These pods form the first ring.
     Found(Vec<PodId>),
     /// Run a process on a disk. If the disk's incarnation is `retired` or an earlier one, empty the disk first.
@@ -52,7 +52,7 @@ pub struct Nodes {
     pub disks: BTreeMap<PodId, (Uid, Vec<bool>)>,
     /// The pods that have been complete at least once.
     pub filled: BTreeSet<PodId>,
-    pub wishes: Vec<Wish>,
+    pub requests: Vec<AdminRequest>,
     /// For each operator, the result of its last look at the ring. None: it is still under way.
     pub told: BTreeMap<usize, Option<Told>>,
     /// For each operator, the state of the last change that it asked for.
@@ -73,7 +73,7 @@ impl Store for Nodes {
     }
 
     fn found(&mut self, members: BTreeMap<PodId, u32>) {
-        self.wishes.push(Wish::Found(members.into_keys().collect()));
+        self.requests.push(AdminRequest::Found(members.into_keys().collect()));
     }
 
     fn step(&mut self, _: u64, _: &mut Chance) {}
@@ -81,20 +81,20 @@ impl Store for Nodes {
     fn start(&mut self, pod: &PodId, disk: &Uid, retired: Option<u64>, _: u64) -> bool {
         let is_up = self.up.contains(pod);
         if !is_up {
-            self.wishes.push(Wish::Start { pod: pod.clone(), disk: disk.clone(), retired });
+            self.requests.push(AdminRequest::Start { pod: pod.clone(), disk: disk.clone(), retired });
         }
         is_up
     }
 
     fn stop(&mut self, pod: &PodId, _: u64) {
         if self.up.remove(pod) {
-            self.wishes.push(Wish::Stop(pod.clone()));
+            self.requests.push(AdminRequest::Stop(pod.clone()));
         }
     }
 
     fn look(&mut self, operator: usize, _: u64) {
         self.told.insert(operator, None);
-        self.wishes.push(Wish::Look { operator });
+        self.requests.push(AdminRequest::Look { operator });
     }
 
     fn told(&self, operator: usize, _: u64) -> Option<Told> {
@@ -110,13 +110,13 @@ impl Store for Nodes {
     ) -> Result<(), String> {
         self.asked.insert(operator, Asked::Waits);
         let change = Change::Edits { version, edits: edits.to_vec(), fewer_zones };
-        self.wishes.push(Wish::Change { operator, change });
+        self.requests.push(AdminRequest::Change { operator, change });
         Ok(())
     }
 
     fn cancel(&mut self, operator: usize, id: u64, _: u64) -> Result<(), String> {
         self.asked.insert(operator, Asked::Waits);
-        self.wishes.push(Wish::Change { operator, change: Change::Cancel { id } });
+        self.requests.push(AdminRequest::Change { operator, change: Change::Cancel { id } });
         Ok(())
     }
 

@@ -18,7 +18,7 @@ use crate::{
     history::Violation,
     known_bad::KnownBad,
     kubernetes::Deed,
-    operator::{MARK, News, Nodes, Wish},
+    operator::{AdminRequest, MARK, News, Nodes},
     world::Shape,
 };
 
@@ -120,8 +120,8 @@ impl World {
         }
         kubernetes.logged = kubernetes.world.log.len();
         count(&mut kubernetes);
-        for wish in std::mem::take(&mut kubernetes.world.nodes.wishes) {
-            self.grant(&mut kubernetes, wish);
+        for request in std::mem::take(&mut kubernetes.world.nodes.requests) {
+            self.grant(&mut kubernetes, request);
         }
         self.sweep(&mut kubernetes);
         if let Some((harm, told)) = kubernetes.world.nodes.harm() {
@@ -248,10 +248,10 @@ impl World {
     }
 
     /// Carries out what the model wants from the nodes.
-    fn grant(&mut self, kubernetes: &mut Kubernetes, wish: Wish) {
+    fn grant(&mut self, kubernetes: &mut Kubernetes, request: AdminRequest) {
         let shape = self.kernel.shape.clone();
-        match wish {
-            Wish::Found(pods) => {
+        match request {
+            AdminRequest::Found(pods) => {
                 cover!("operator.founded");
                 let founders = shape.plan.cluster.nodes - shape.plan.cluster.spares;
                 let same: BTreeSet<PodId> = (0..founders).map(|node| shape.pod(node)).collect();
@@ -259,12 +259,12 @@ impl World {
                     self.kernel.broken("operator", format!("{pods:?} are to be the first ring's members"));
                 }
             }
-            Wish::Start { pod, disk, retired } => self.start_pod(kubernetes, &pod, &disk, retired),
-            Wish::Stop(pod) => {
+            AdminRequest::Start { pod, disk, retired } => self.start_pod(kubernetes, &pod, &disk, retired),
+            AdminRequest::Stop(pod) => {
                 self.stop(shape.node_of(&pod));
                 self.kernel.changed();
             }
-            Wish::Look { operator } => {
+            AdminRequest::Look { operator } => {
                 let mut targets = self.targets(&kubernetes.world.kube);
                 let first = kubernetes.first % targets.len().max(1);
                 targets.rotate_left(first);
@@ -280,7 +280,7 @@ impl World {
                 }
                 kubernetes.looks.insert(operator, look);
             }
-            Wish::Change { operator, change } => {
+            AdminRequest::Change { operator, change } => {
                 let request = kubernetes.request(operator);
                 kubernetes.changes.insert(operator, (request, self.kernel.now));
                 let Some(by) = kubernetes.asked.get(&operator) else { return };
@@ -388,8 +388,8 @@ impl World {
             let hints: u64 =
                 self.hosts.iter().filter_map(|host| host.node.as_ref()).map(|node| node.hints_held()).sum();
             perform(&mut kubernetes.world, deed, &shape, hints == 0);
-            for wish in std::mem::take(&mut kubernetes.world.nodes.wishes) {
-                self.grant(&mut kubernetes, wish);
+            for request in std::mem::take(&mut kubernetes.world.nodes.requests) {
+                self.grant(&mut kubernetes, request);
             }
         }
         self.kubernetes = Some(kubernetes);

@@ -29,7 +29,7 @@ pub fn targets(shape: &Shape, fair: &Fair, before: &Before) -> Vec<i64> {
         let due = (fair.nodes[node] - before.held[node] as f64) / replicas;
         let least = 1 - before.owned[node] as i64;
         let low = ((due - 1.0 + EVEN).floor() as i64 + 1).max(least);
-        Quota { wish: 0, due, low, high: ((due + 1.0 - EVEN).ceil() as i64 - 1).max(low), least }
+        Quota { request: 0, due, low, high: ((due + 1.0 - EVEN).ceil() as i64 - 1).max(low), least }
     };
     let quotas: Vec<Quota> = (0..shape.nodes()).map(quota).collect();
     let inside = |zone: usize| shape.zones[zone].iter().map(|node| &quotas[usize::from(*node)]);
@@ -56,14 +56,14 @@ pub fn targets(shape: &Shape, fair: &Fair, before: &Before) -> Vec<i64> {
 fn by_zone(shape: &Shape, fair: &Fair, before: &Before, quotas: &[Quota]) -> Vec<i64> {
     let mut zones = Vec::with_capacity(shape.zones.len());
     for (zone, nodes) in shape.zones.iter().enumerate() {
-        let mut sum = Quota { wish: before.left[zone] as i64, due: 0.0, low: 0, high: 0, least: 0 };
+        let mut sum = Quota { request: before.left[zone] as i64, due: 0.0, low: 0, high: 0, least: 0 };
         let mut free = 0;
         for node in nodes.iter().map(|node| &quotas[usize::from(*node)]) {
             sum.due += node.due;
             sum.low += node.low;
             sum.high += node.high;
             sum.least += node.least;
-            free += node.wish.clamp(node.low, node.high);
+            free += node.request.clamp(node.low, node.high);
         }
         let owned: usize = nodes.iter().map(|node| before.owned[usize::from(*node)]).sum();
         zones.push((sum, free, owned as i64));
@@ -72,12 +72,12 @@ fn by_zone(shape: &Shape, fair: &Fair, before: &Before, quotas: &[Quota]) -> Vec
     if shape.rounds > 0 {
         // Every list has nodes of every zone, so no zone can make up for what another lacks. A zone keeps its tokens,
         // unless the zones change.
-        let stays = zones.iter().all(|(sum, ..)| (sum.low..=sum.high).contains(&sum.wish));
+        let stays = zones.iter().all(|(sum, ..)| (sum.low..=sum.high).contains(&sum.request));
         for (zone, (sum, _, owned)) in zones.iter_mut().enumerate() {
             let share = fair.zones[zone] / shape.replicas as f64;
             let rounded = |share: f64| (share as i64 - *owned).max(sum.least);
             (sum.low, sum.high) = match stays {
-                true => (sum.wish, sum.wish),
+                true => (sum.request, sum.request),
                 false => (rounded((share + EVEN).floor()), rounded((share - EVEN).ceil())),
             };
         }
@@ -97,10 +97,10 @@ fn by_zone(shape: &Shape, fair: &Fair, before: &Before, quotas: &[Quota]) -> Vec
     fit(&zones.into_iter().map(|(sum, ..)| sum).collect::<Vec<_>>(), vacant)
 }
 
-/// How many tokens a node or zone gains: `wish` if that is from `low` to `high`, and never less than `least`.
+/// How many tokens a node or zone gains: `request` if that is from `low` to `high`, and never less than `least`.
 #[derive(Clone, Copy)]
 struct Quota {
-    wish: i64,
+    request: i64,
     /// The number that would bring it to its fair share.
     due: f64,
     low: i64,
@@ -110,7 +110,7 @@ struct Quota {
 
 /// How many tokens each one gains, `total` in all.
 fn fit(quotas: &[Quota], total: i64) -> Vec<i64> {
-    let mut fitted: Vec<i64> = quotas.iter().map(|quota| quota.wish.clamp(quota.low, quota.high)).collect();
+    let mut fitted: Vec<i64> = quotas.iter().map(|quota| quota.request.clamp(quota.low, quota.high)).collect();
     loop {
         let sum: i64 = fitted.iter().sum();
         if sum == total {

@@ -30,12 +30,12 @@ pub struct Resolve {
     /// The clock rises to this at least, and to the cluster's time.
     pub at_least_us: u64,
     /// At most one for each table.
-    pub logs: Vec<SpanWish>,
+    pub logs: Vec<SpanRequest>,
 }
 
 /// What the archiver wants of one log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SpanWish {
+pub struct SpanRequest {
     /// The log's table.
     pub table: TableId,
     /// The span.
@@ -76,7 +76,7 @@ pub struct ResolvedLog {
 }
 
 struct_codec!(Resolve { at_least_us, logs });
-struct_codec!(SpanWish { table, span, step });
+struct_codec!(SpanRequest { table, span, step });
 struct_codec!(Resolved { clock_us, logs });
 struct_codec!(ResolvedLog { state, has_locks, is_dropped });
 enum_codec!(CursorStep { 1 => Begin, 2 => Confirm(position), 3 => End });
@@ -122,7 +122,7 @@ fn end_doubt<D: Draft>(draft: &mut D, clock_us: u64) -> Result<(), D::Failure> {
 }
 
 pub(crate) fn resolve<D: Draft>(draft: &mut D, resolve: &Resolve) -> Result<Resolved, D::Failure> {
-    let logs = resolve.logs.iter().map(|wish| change_cursor(draft, wish)).collect::<Result<Vec<_>, _>>()?;
+    let logs = resolve.logs.iter().map(|request| change_cursor(draft, request)).collect::<Result<Vec<_>, _>>()?;
     let others = [clock(draft)?, draft.clock().us, resolve.at_least_us];
     let clock_us = logs.iter().map(|log| log.state.head.clock_us).chain(others).max().unwrap_or_default();
     store(draft, TableId::CLOCKS, &CLOCK, &clock_us)?;
@@ -134,7 +134,7 @@ pub(crate) fn resolve<D: Draft>(draft: &mut D, resolve: &Resolve) -> Result<Reso
 
 fn change_cursor<D: Draft>(
     draft: &mut D,
-    &SpanWish { table, span, step }: &SpanWish,
+    &SpanRequest { table, span, step }: &SpanRequest,
 ) -> Result<ResolvedLog, D::Failure> {
     let (before, is_dropped) = (load(draft, table)?, draft.count(table.drop_marker()).items > 0);
     let mut state = before.clone();

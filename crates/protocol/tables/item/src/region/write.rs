@@ -56,7 +56,7 @@ pub(crate) fn date<D: Draft>(
 
 pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) -> Result<Response, D::Failure> {
     match step {
-        RegionStep::Round(wish) => Ok(Response::Rounded(Box::new(round(draft, table, wish)?))),
+        RegionStep::Round(request) => Ok(Response::Rounded(Box::new(round(draft, table, request)?))),
         RegionStep::Receive { generation, versions } => receive(draft, table, *generation, versions),
         RegionStep::Forget(keys) => {
             let floor_us = fence(draft, table)?.unwrap_or_default().floor_us;
@@ -70,31 +70,31 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) ->
     }
 }
 
-fn round<D: Draft>(draft: &mut D, table: TableId, wish: &Round) -> Result<Rounded, D::Failure> {
+fn round<D: Draft>(draft: &mut D, table: TableId, request: &Round) -> Result<Rounded, D::Failure> {
     let (stored, before) = (fence(draft, table)?, load(draft, table)?);
     let (mut state, has_locks) = (before.clone(), draft.count(table.locks()).items > 0);
     let found = match stored {
-        Some(found) if found.generation >= wish.generation => found,
+        Some(found) if found.generation >= request.generation => found,
         older => {
-            begin_generation(&mut state, wish);
+            begin_generation(&mut state, request);
             let forgotten_us = older.map_or(0, |fence| fence.forgotten_us);
-            Fence { generation: wish.generation, noted: state.head.last, forgotten_us, ..Fence::default() }
+            Fence { generation: request.generation, noted: state.head.last, forgotten_us, ..Fence::default() }
         }
     };
-    if !wish.applies_to(&found) {
+    if !request.applies_to(&found) {
         return Ok(Rounded { found, state: before, has_locks });
     }
-    let promised_us = found.promised_us.max(wish.promise_us);
-    let floor_us = found.floor_us.max(wish.floor_us);
+    let promised_us = found.promised_us.max(request.promise_us);
+    let floor_us = found.floor_us.max(request.floor_us);
     let forgotten_us = found.forgotten_us.max(floor_us);
-    let is_closed = found.is_closed || wish.closes;
+    let is_closed = found.is_closed || request.closes;
     let fence = Fence { promised_us, floor_us, forgotten_us, is_closed, ..found };
     for cursor in &mut state.cursors.list {
-        if wish.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
+        if request.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
             cursor.copying = Copying::Ended(found.noted);
         }
     }
-    advance(draft, table.log(), &mut state, &Vec::from_iter(wish.links.iter().map(|its| (its.link, its.position))))?;
+    advance(draft, table.log(), &mut state, &Vec::from_iter(request.links.iter().map(|its| (its.link, its.position))))?;
     if stored != Some(fence) {
         store(draft, table.fence(), &FENCE, &fence)?;
     }
@@ -109,11 +109,11 @@ fn round<D: Draft>(draft: &mut D, table: TableId, wish: &Round) -> Result<Rounde
 }
 
 /// Gives exactly the round's links a cursor. Each of them is owed a copy (rule 5).
-fn begin_generation(state: &mut LogState, wish: &Round) {
+fn begin_generation(state: &mut LogState, request: &Round) {
     let last = state.highest_position();
     let position = |link| state.cursor(link).map_or(last, |cursor| cursor.position);
     let cursor = |link| Cursor { consumer: link, position: position(link), copying: Copying::After(None) };
-    let links = Vec::from_iter(wish.links.iter().map(|its| cursor(its.link)));
+    let links = Vec::from_iter(request.links.iter().map(|its| cursor(its.link)));
     state.cursors.list.retain(|cursor| !cursor.consumer.is(Reader::Link));
     state.cursors.list.extend(links);
     (state.head.last, state.head.is_on) = (last, state.cursors.is_new || !state.cursors.list.is_empty());

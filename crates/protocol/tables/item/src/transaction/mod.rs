@@ -174,7 +174,7 @@ enum_codec!(Verdict { 1 => Commit(locks), 2 => Abort(reasons) });
 enum_codec!(Reason { 1 => None, 2 => Conflict, 3 => Refused(answer) });
 enum_codec!(Step {
     1 => Lock { attempt, intents },
-    2 => Decide(wish),
+    2 => Decide(request),
     3 => Unlock { attempt, number, commit, time_us, items },
     4 => Forget { decisions, horizon_ms },
     5 => AtOnce { attempt, intents },

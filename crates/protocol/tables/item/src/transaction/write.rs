@@ -19,7 +19,7 @@ const UNLOCK_BYTES: usize = 1 << 20;
 pub(crate) fn act<D: Draft>(draft: &mut D, step: &Step, evaluate: Evaluate) -> Result<Response, D::Failure> {
     match step {
         Step::Lock { attempt, intents } => lock(draft, attempt, intents, evaluate),
-        Step::Decide(wish) => Ok(Response::Decided(decide(draft, wish)?.map(Box::new))),
+        Step::Decide(request) => Ok(Response::Decided(decide(draft, request)?.map(Box::new))),
         Step::Unlock { attempt, number, commit, time_us, items } => {
             unlock(draft, (*attempt, *number), commit.then_some(*time_us), items)
         }
@@ -102,14 +102,14 @@ fn horizon<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
 }
 
 /// `None` if the attempt is too old: its transaction may have had a decision that is forgotten.
-fn decide<D: Draft>(draft: &mut D, wish: &Decided) -> Result<Option<Decided>, D::Failure> {
-    let (key, began_ms) = (wish.attempt.decision_key(), wish.attempt.began_ms);
+fn decide<D: Draft>(draft: &mut D, request: &Decided) -> Result<Option<Decided>, D::Failure> {
+    let (key, began_ms) = (request.attempt.decision_key(), request.attempt.began_ms);
     let decided = match draft.get(TableId::DECISIONS, &key, IfDamaged::Fail)?.map(decode::<Decided>).transpose()? {
         Some(decided) if decided.attempt.began_ms >= began_ms => return Ok(Some(decided)),
         // This attempt loses its locks because of the decision. So the horizon has to pass it too.
         Some(decided) => Decided { attempt: Attempt { began_ms, ..decided.attempt }, ..decided },
         None if began_ms <= horizon(draft)? => return Ok(None),
-        None => wish.clone(),
+        None => request.clone(),
     };
     store(draft, TableId::DECISIONS, &key, &decided).map(|()| Some(decided))
 }
@@ -160,14 +160,14 @@ fn at_once<D: Draft>(
     intents: &[Intent],
     evaluate: Evaluate,
 ) -> Result<Response, D::Failure> {
-    let wish = |time_us| Decided { attempt: attempt.clone(), verdict: Verdict::Commit(Vec::new()), time_us };
+    let request = |time_us| Decided { attempt: attempt.clone(), verdict: Verdict::Commit(Vec::new()), time_us };
     let is_decided = draft.get(TableId::DECISIONS, &attempt.decision_key(), IfDamaged::Fail)?.is_some();
     if is_decided || attempt.began_ms <= horizon(draft)? {
-        return Ok(Response::Decided(decide(draft, &wish(0))?.map(Box::new)));
+        return Ok(Response::Decided(decide(draft, &request(0))?.map(Box::new)));
     }
     let locked = lock(draft, attempt, intents, evaluate)?;
     let Response::Locked { number: Some(number), time_us, .. } = locked else { return Ok(locked) };
-    decide(draft, &wish(time_us))?;
+    decide(draft, &request(time_us))?;
     let items = Vec::from_iter(intents.iter().map(|intent| (intent.table, intent.key.clone())));
     // With an older number this request is late, and the attempt has gone on in three rounds.
     match unlock(draft, (attempt.id, draft.position()), Some(time_us), &items)? {

@@ -6,7 +6,7 @@ use dynamo_item::{
     codec::Codec,
     log::{
         self, Entry,
-        archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, SpanWish},
+        archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, SpanRequest},
     },
     struct_codec,
 };
@@ -31,7 +31,7 @@ pub struct Collect {
     /// The highest clock that the archiver has seen in any partition.
     pub at_least_us: u64,
     /// Each with the position behind which to read, if that is not the cursor's.
-    pub logs: Vec<(SpanWish, Option<u64>)>,
+    pub logs: Vec<(SpanRequest, Option<u64>)>,
 }
 
 /// The answer.
@@ -146,20 +146,20 @@ pub fn collect(
 ) -> BoxFuture<'_, Result<(Collected, ClockReport)>> {
     Box::pin(async move {
         backend.activate(Feature::Logs).await?;
-        let Collect { partition, at_least_us, logs: wishes } = request;
+        let Collect { partition, at_least_us, logs: requests } = request;
         let at_least_us = at_least_us.max(backend.cluster_ms().ok_or(Error::NotReady)?.saturating_mul(1000));
         if !check_clock(backend, partition, archived_us).await? {
-            let logs = vec![CollectedLog { run: None, is_final: false }; wishes.len()];
+            let logs = vec![CollectedLog { run: None, is_final: false }; requests.len()];
             let collected = Collected { clock_us: 0, resolved_us: Some(0), losses: backend.losses(), logs };
             return Ok((collected, ClockReport { is_rolled_back: true, ..ClockReport::default() }));
         }
-        let logs = wishes.iter().map(|(wish, _)| *wish).collect();
+        let logs = requests.iter().map(|(request, _)| *request).collect();
         let Resolved { mut clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
         let (mut resolved_us, mut room, mut logs) = (Some(clock_us), ANSWER_BYTES, Vec::new());
-        for ((wish, after), ResolvedLog { mut state, has_locks, is_dropped }) in wishes.into_iter().zip(found) {
-            let log = LogAccess { way: Way::Asking(backend), partition, table: wish.table };
-            if has_locks && state.cursor(wish.span).is_some() {
-                let (oldest_us, newest_us) = lock_times_us(backend, partition, wish.table).await?;
+        for ((request, after), ResolvedLog { mut state, has_locks, is_dropped }) in requests.into_iter().zip(found) {
+            let log = LogAccess { way: Way::Asking(backend), partition, table: request.table };
+            if has_locks && state.cursor(request.span).is_some() {
+                let (oldest_us, newest_us) = lock_times_us(backend, partition, request.table).await?;
                 resolved_us = resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
                 // A lock that has ended meanwhile has its entry by now.
                 state = log.state().await?;
@@ -167,10 +167,10 @@ pub fn collect(
                 clock_us = clock_us.max(newest_us).max(state.head.clock_us);
             }
             let mut run = None;
-            if let Some(cursor) = state.cursor(wish.span) {
+            if let Some(cursor) = state.cursor(request.span) {
                 let after = after.unwrap_or(cursor.position);
                 let is_whole = (cursor.position.max(state.cursors.trimmed)..=state.head.last).contains(&after);
-                run = if is_whole { read(log, wish.span, after, state.head.last, &mut room).await? } else { None };
+                run = if is_whole { read(log, request.span, after, state.head.last, &mut room).await? } else { None };
             }
             resolved_us = resolved_us.filter(|_| run.as_ref().is_none_or(|run| run.last == state.head.last));
             logs.push(CollectedLog { run, is_final: is_dropped && !has_locks });
@@ -225,7 +225,7 @@ pub async fn remove_cursors(backend: &dyn Backend, table: TableId) -> Result<()>
     let remove = |partition| async move {
         let state = LogAccess { way: Way::Asking(backend), partition, table }.state().await?;
         let Some(span) = state.spans().next().map(|cursor| cursor.consumer) else { return Ok(()) };
-        let logs = vec![SpanWish { table, span, step: CursorStep::End }];
+        let logs = vec![SpanRequest { table, span, step: CursorStep::End }];
         resolve(backend, partition, Resolve { at_least_us: 0, logs }).await.map(drop)
     };
     let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_item::{
     TableId,
-    log::archive::{CursorStep, Doubt, SpanWish},
+    log::archive::{CursorStep, Doubt, SpanRequest},
     struct_codec,
 };
 
@@ -184,8 +184,9 @@ impl Collector {
         let followed = self
             .spans
             .iter()
-            .map(|(span, its)| (SpanWish { table: its.table, span: *span, step: its.steps[at] }, its.reached[at]));
-        let leaving = self.leaving.iter().map(|&(span, table)| (SpanWish { table, span, step: CursorStep::End }, None));
+            .map(|(span, its)| (SpanRequest { table: its.table, span: *span, step: its.steps[at] }, its.reached[at]));
+        let leaving =
+            self.leaving.iter().map(|&(span, table)| (SpanRequest { table, span, step: CursorStep::End }, None));
         Collect { partition, at_least_us: self.at_least_us, logs: followed.chain(leaving).collect() }
     }
 

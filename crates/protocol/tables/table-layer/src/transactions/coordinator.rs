@@ -152,8 +152,8 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usi
         Ok(None) => Verdict::Abort(reasons(&locks, KEPT_ANSWER_BYTES)),
         Err(error) => return look_for_earlier(backend, locks, items, error).await,
     };
-    let wish = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
-    let decided = match decide(backend, wish.clone()).await {
+    let request = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
+    let decided = match decide(backend, request.clone()).await {
         Ok(Some(decided)) => decided,
         // A commit may have been stored, so only resolvers can end the locks.
         Ok(None) => return Err(DatabaseError::TooOld),
@@ -164,8 +164,8 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usi
     };
     locks.end(Some(&decided)).await;
     Ok(match decided.verdict {
-        _ if decided.attempt.id != wish.attempt.id || decided.verdict != wish.verdict => {
-            as_decided(decided, &wish.attempt, items)
+        _ if decided.attempt.id != request.attempt.id || decided.verdict != request.verdict => {
+            as_decided(decided, &request.attempt, items)
         }
         Verdict::Commit(_) => Ending::Committed(Some(answers(&locks))),
         Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_ANSWER_BYTES)),

@@ -27,10 +27,10 @@ pub(super) async fn send(backend: &dyn Backend, partition: u16, step: Step) -> R
     Err(Error::MayBeWritten)
 }
 
-/// The transaction's decision, which need not be the wish. `None` if the attempt is too old.
-pub(super) async fn decide(backend: &dyn Backend, wish: Decided) -> Result<Option<Decided>> {
-    let partition = partition_of(backend.partitions(), &wish.attempt.name);
-    match send(backend, partition, Step::Decide(wish)).await? {
+/// The transaction's decision, which need not be the request. `None` if the attempt is too old.
+pub(super) async fn decide(backend: &dyn Backend, request: Decided) -> Result<Option<Decided>> {
+    let partition = partition_of(backend.partitions(), &request.attempt.name);
+    match send(backend, partition, Step::Decide(request)).await? {
         Response::Decided(decided) => Ok(decided.map(|decided| *decided)),
         _ => Err(DatabaseError::StrangeResponse),
     }

@@ -29,7 +29,7 @@ pub(super) struct Tamper {
     /// Such values, for the open requests that read the items again.
     stale: BTreeMap<u64, Bytes>,
     /// What a falsified decision says, by request.
-    wishes: BTreeMap<u64, Decided>,
+    requests: BTreeMap<u64, Decided>,
     /// The open requests for locks or for a decision.
     steps: BTreeMap<u64, (u16, Step)>,
     /// The attempts that have heard of a commit, whichever attempt has made it.
@@ -122,21 +122,23 @@ impl Tamper {
 
     fn step(&mut self, variant: BadTable, number: u64, partition: u16, step: &mut Step) {
         match (variant, &mut *step) {
-            (BadTable::ResolverDecidesAlone | BadTable::CoordinatorDecidesAlone, Step::Decide(wish)) => {
-                let is_resolver = wish.verdict == Verdict::Abort(Vec::new());
+            (BadTable::ResolverDecidesAlone | BadTable::CoordinatorDecidesAlone, Step::Decide(request)) => {
+                let is_resolver = request.verdict == Verdict::Abort(Vec::new());
                 if is_resolver == (variant == BadTable::ResolverDecidesAlone) {
-                    self.wishes.insert(number, wish.clone());
+                    self.requests.insert(number, request.clone());
                 }
             }
             (BadTable::ChecksUnlocked, Step::Lock { .. }) | (BadTable::AnyLockCounts, Step::Decide(_)) => {
                 self.steps.insert(number, (partition, step.clone()));
             }
-            (BadTable::DecidedTwice, Step::Decide(wish)) => wish.attempt.name = wish.attempt.id.encode(),
+            (BadTable::DecidedTwice, Step::Decide(request)) => request.attempt.name = request.attempt.id.encode(),
             (BadTable::AnyLockCounts, Step::Unlock { attempt, commit, .. }) => {
                 *commit |= self.committed.contains(attempt)
             }
             (BadTable::ArchiveOwnTimes, Step::Unlock { time_us, .. }) => *time_us += u64::from(partition),
-            (BadTable::ArchiveSlowCommit, Step::Decide(wish)) => wish.time_us = wish.time_us.saturating_sub(1_000_000),
+            (BadTable::ArchiveSlowCommit, Step::Decide(request)) => {
+                request.time_us = request.time_us.saturating_sub(1_000_000)
+            }
             (BadTable::NoHorizon, Step::Forget { horizon_ms, .. }) => *horizon_ms = 0,
             _ => {}
         }
@@ -150,8 +152,10 @@ impl Tamper {
                 let (table, action) = (TableId::DECISIONS, Action::Transact(Box::new(unlock)));
                 self.extra.push((EXTRA | number, Request { partition, table, consistent: false, action }));
             }
-            (Step::Decide(wish), Response::Decided(Some(decided))) if matches!(decided.verdict, Verdict::Commit(_)) => {
-                self.committed.insert(wish.attempt.id);
+            (Step::Decide(request), Response::Decided(Some(decided)))
+                if matches!(decided.verdict, Verdict::Commit(_)) =>
+            {
+                self.committed.insert(request.attempt.id);
             }
             _ => {}
         }
@@ -170,8 +174,8 @@ impl Tamper {
             }
         }
         let Some(KnownBad::Table(variant)) = known_bad else { return };
-        if let Some(wish) = self.wishes.remove(&number) {
-            *result = Ok(Response::Decided(Some(Box::new(wish))));
+        if let Some(request) = self.requests.remove(&number) {
+            *result = Ok(Response::Decided(Some(Box::new(request))));
         }
         if let (Some((partition, step)), Ok(response)) = (self.steps.remove(&number), &*result) {
             self.after_step(number, partition, step, response);

@@ -44,7 +44,7 @@ pub async fn until_over(client: &Client, change: u64) -> Result<Waited, Failure>
         let heard = match answer {
             Ok(answer) => tracker.hear(began.elapsed(), answer),
             Err(error) => {
-                show.trouble(error);
+                show.error(error);
                 return None;
             }
         };
@@ -149,7 +149,7 @@ impl Show {
         }
     }
 
-    fn trouble(&mut self, error: &dynamo_client::Error) {
+    fn error(&mut self, error: &dynamo_client::Error) {
         match &self.bar {
             Some(bar) => bar.set_message(format!("no news: {error}")),
             None => self.tell(format!("no news: {error}")),

@@ -13,7 +13,7 @@ use dynamo_wire::{
     },
 };
 
-use crate::{ring::Line, status::Trouble};
+use crate::{ring::Line, status::ReportedError};
 
 /// The timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ pub struct Kept {
     /// The buckets that were created now.
     pub created: Vec<String>,
     /// The buckets that exist with other settings, or could not be created.
-    pub troubles: Vec<Trouble>,
+    pub errors: Vec<ReportedError>,
 }
 
 /// Creates the missing buckets, through the first of these nodes that answers. `None`: no node answers.
@@ -51,7 +51,7 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
         let is_table = wanted.is_table();
         match found.iter().find(|other| other.name == bucket.name) {
             Some(other) if *other == wanted => drop(kept.there.insert(bucket.name.clone())),
-            Some(other) => kept.troubles.push(conflict(&wanted, Some(other))),
+            Some(other) => kept.errors.push(conflict(&wanted, Some(other))),
             None if refused.contains(&is_table) => {}
             None => {
                 let answer = tokio::time::timeout(TIMEOUT, create_one(node, wanted.clone())).await;
@@ -66,7 +66,7 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
                         }
                     }
                     Ok(Err(status)) if status.code() == tonic::Code::AlreadyExists => {
-                        kept.troubles.push(conflict(&wanted, None));
+                        kept.errors.push(conflict(&wanted, None));
                     }
                     // There may be no majority, or a node may not be upgraded yet. The next look tries again.
                     Ok(Err(status)) => {
@@ -117,7 +117,7 @@ impl fmt::Display for Words<'_> {
     }
 }
 
-fn conflict(wanted: &v1::Bucket, found: Option<&v1::Bucket>) -> Trouble {
+fn conflict(wanted: &v1::Bucket, found: Option<&v1::Bucket>) -> ReportedError {
     let is = found.map(|found| format!(" ({})", Words(found))).unwrap_or_default();
     let message = format!(
         "bucket {} is there with other settings{is} than the spec has ({}): a bucket's settings cannot change, so it \
@@ -126,7 +126,7 @@ fn conflict(wanted: &v1::Bucket, found: Option<&v1::Bucket>) -> Trouble {
         wanted.name,
         Words(wanted)
     );
-    Trouble { reason: "BucketConflict".to_owned(), message }
+    ReportedError { reason: "BucketConflict".to_owned(), message }
 }
 
 #[cfg(test)]

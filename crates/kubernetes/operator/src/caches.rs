@@ -62,11 +62,11 @@ struct Scope<K: Kind> {
     /// The namespace that is watched. `None`: all of them.
     namespace: Option<String>,
     store: Store<K>,
-    trouble: Trouble,
+    error: CacheError,
 }
 
 /// Why a cache can't be relied on. `None`: it can.
-type Trouble = Arc<Mutex<Option<Missing>>>;
+type CacheError = Arc<Mutex<Option<Missing>>>;
 
 /// A kind whose objects are not known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -133,7 +133,7 @@ impl<K: Kind> Cache<K> {
 
 impl<K: Kind> Scope<K> {
     fn missing(&self) -> Option<Missing> {
-        self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.error.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -352,12 +352,12 @@ impl Watches {
     ) -> Scope<K> {
         let (store, writer) = reflector::store();
         let missing = Missing::Unheard(K::plural(&()).into_owned());
-        let trouble: Trouble = Arc::new(Mutex::new(Some(missing)));
+        let error: CacheError = Arc::new(Mutex::new(Some(missing)));
         let config =
             if labels.is_empty() { watcher::Config::default() } else { watcher::Config::default().labels(labels) };
-        let watched = Watched { trouble: Arc::clone(&trouble), touched, wake, slim };
+        let watched = Watched { error: Arc::clone(&error), touched, wake, slim };
         self.tasks.spawn(watched.run(api, config, writer));
-        Scope { namespace, store, trouble }
+        Scope { namespace, store, error }
     }
 }
 
@@ -365,7 +365,7 @@ impl Watches {
 type Touched<K> = Box<dyn Fn(&K) -> Vec<ObjectRef<DynamoCluster>> + Send + Sync>;
 
 struct Watched<K: Kind> {
-    trouble: Trouble,
+    error: CacheError,
     touched: Touched<K>,
     wake: mpsc::Sender<ObjectRef<DynamoCluster>>,
     /// Whether to drop the list of who manages which field.
@@ -403,7 +403,7 @@ impl<K: Kind> Watched<K> {
                 all
             }
         };
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = None;
         for cluster in touched {
             // If the receiver is gone, the operator is about to end.
             let _ = self.wake.send(cluster).await;
@@ -428,7 +428,7 @@ impl<K: Kind> Watched<K> {
         }
         if let Some(status) = status.filter(|status| status.is_forbidden()) {
             let missing = Missing::Forbidden(status.message.clone());
-            *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = Some(missing);
+            *self.error.lock().unwrap_or_else(PoisonError::into_inner) = Some(missing);
         }
     }
 }

@@ -35,7 +35,7 @@ use crate::{
     report,
     rivals::{Rivals, Signed, Verdict},
     size,
-    status::Trouble,
+    status::ReportedError,
     undecided,
 };
 
@@ -190,7 +190,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     if let Ok(looked) = &mut outcome
         && without_upgrade.is_some()
     {
-        looked.troubles.push(undecided::upgrade_waits());
+        looked.errors.push(undecided::upgrade_waits());
     }
     metrics::reconciled(ended(&outcome), began.elapsed());
     if let Err(TendError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
@@ -199,13 +199,13 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     }
     let told = match &outcome {
         Ok(looked) => {
-            let Looked { seen, plan, done, troubles } = looked;
-            report::looked(context, cluster, (seen, plan), done, troubles).await
+            let Looked { seen, plan, done, errors } = looked;
+            report::looked(context, cluster, (seen, plan), done, errors).await
         }
         Err(error) => {
             metrics::failed(reason(error));
-            let trouble = Trouble { reason: reason(error).to_owned(), message: error.to_string() };
-            report::failed(context, cluster, &trouble).await
+            let problem = ReportedError { reason: reason(error).to_owned(), message: error.to_string() };
+            report::failed(context, cluster, &problem).await
         }
     };
     let looked = outcome?;
@@ -217,7 +217,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
 fn ended(outcome: &Result<Looked, TendError>) -> Ended {
     match outcome {
         Err(_) => Ended::Failed,
-        Ok(looked) if looked.done.refused > 0 || !looked.troubles.is_empty() => Ended::Failed,
+        Ok(looked) if looked.done.refused > 0 || !looked.errors.is_empty() => Ended::Failed,
         Ok(looked) if looked.done.written > 0 => Ended::Acted,
         Ok(looked) if looked.plan.waits.is_empty() => Ended::Settled,
         Ok(_) => Ended::Waits,
@@ -229,7 +229,7 @@ struct Looked {
     plan: Plan,
     done: Done,
     /// What could not be written of the objects that need no plan, and other problems to report.
-    troubles: Vec<Trouble>,
+    errors: Vec<ReportedError>,
 }
 
 /// Whether this operator or another installation tends the cluster.
@@ -275,16 +275,16 @@ async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<
     context.memories.with(cluster, |memory| memory.tell_refusals(&mut plan, now_s));
     let sets = seen.objects.sets.iter().map(|(name, set)| (name, &**set));
     plan.waits.extend(context.memories.edited(cluster, |edited| edited.look(sets, now_s)));
-    let troubles = errors.iter().map(|error| {
+    let problems = errors.iter().map(|error| {
         metrics::failed(reason(error));
-        Trouble { reason: reason(error).to_owned(), message: error.to_string() }
+        ReportedError { reason: reason(error).to_owned(), message: error.to_string() }
     });
-    let troubles = troubles.chain(done.not_mended.iter().map(Trouble::from));
-    let troubles = troubles.chain(rival.as_deref().map(report::another_operator));
+    let errors = problems.chain(done.not_mended.iter().map(ReportedError::from));
+    let problems = errors.chain(rival.as_deref().map(report::another_operator));
     let strangers = context.rings.strangers(&id);
-    let strangers = strangers.map(|message| Trouble { reason: "AnotherCluster".to_owned(), message });
-    let troubles = troubles.chain(strangers).collect();
-    Ok(Looked { seen, plan, done, troubles })
+    let strangers = strangers.map(|message| ReportedError { reason: "AnotherCluster".to_owned(), message });
+    let errors = problems.chain(strangers).collect();
+    Ok(Looked { seen, plan, done, errors })
 }
 
 /// The nodes' name for their cluster, as it was recorded when the cluster was founded.
@@ -318,7 +318,7 @@ async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (boo
 }
 
 fn next_look(cluster: &DynamoCluster, looked: &Looked) -> Duration {
-    let Looked { seen, plan, done, troubles } = looked;
+    let Looked { seen, plan, done, errors } = looked;
     if done.dropped.is_some() {
         return AGAIN;
     }
@@ -333,7 +333,7 @@ fn next_look(cluster: &DynamoCluster, looked: &Looked) -> Duration {
         () if seen.restore == Record::Pending => WAITING / 2,
         // A replicator that has stopped reporting changes no object.
         () if cluster.spec.region.is_some() => WAITING,
-        () if waits || !plan.waits.is_empty() || !troubles.is_empty() => WAITING,
+        () if waits || !plan.waits.is_empty() || !errors.is_empty() => WAITING,
         () => SETTLED,
     }
 }

@@ -19,14 +19,14 @@ use crate::{
     act::{right_that_lacks, said},
     caches::Kind,
     context::Context,
-    status::{Trouble, cut, time},
+    status::{ReportedError, cut, time},
 };
 
 /// The longest time for one object, so that a request without an answer does not stop the others for good.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-pub async fn with_timeout<T>(work: impl Future<Output = Result<T, Trouble>>) -> Result<T, Trouble> {
-    let late = |_| Err(trouble("Unreached", "the API server did not answer in time: the operator tries again"));
+pub async fn with_timeout<T>(work: impl Future<Output = Result<T, ReportedError>>) -> Result<T, ReportedError> {
+    let late = |_| Err(reported_error("Unreached", "the API server did not answer in time: the operator tries again"));
     timeout(TIMEOUT, work).await.unwrap_or_else(late)
 }
 
@@ -39,9 +39,10 @@ pub fn is_mine(context: &Context, namespace: &str, cluster: &str) -> bool {
 }
 
 /// The cluster that a resource names.
-pub fn cluster_of(context: &Context, object: &impl Kind, name: &str) -> Result<Arc<DynamoCluster>, Trouble> {
+pub fn cluster_of(context: &Context, object: &impl Kind, name: &str) -> Result<Arc<DynamoCluster>, ReportedError> {
     let found = context.caches.clusters.get(&object.namespace().unwrap_or_default(), name);
-    let missing = || trouble("ClusterNotFound", format!("waiting for DynamoCluster {name}, which does not exist"));
+    let missing =
+        || reported_error("ClusterNotFound", format!("waiting for DynamoCluster {name}, which does not exist"));
     found.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()).ok_or_else(missing)
 }
 
@@ -51,7 +52,7 @@ pub fn api<K: Kind + Resource<Scope = NamespaceResourceScope>>(context: &Context
 }
 
 /// The result of a write. `None`: the object has changed, come or gone meanwhile, and the next pass sees that.
-pub fn unless_stale<T>(written: Result<T, kube::Error>) -> Result<Option<T>, Trouble> {
+pub fn unless_stale<T>(written: Result<T, kube::Error>) -> Result<Option<T>, ReportedError> {
     match written {
         Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(None),
         written => Ok(Some(written?)),
@@ -59,7 +60,7 @@ pub fn unless_stale<T>(written: Result<T, kube::Error>) -> Result<Option<T>, Tro
 }
 
 /// Deletes this very object, and never another one of its name. Kubernetes then deletes what the object owns.
-pub async fn delete<K>(context: &Context, object: &K) -> Result<(), Trouble>
+pub async fn delete<K>(context: &Context, object: &K) -> Result<(), ReportedError>
 where
     K: Kind + Resource<Scope = NamespaceResourceScope>,
 {
@@ -79,21 +80,26 @@ pub fn created_s(object: &impl Kind) -> u64 {
     object.meta().creation_timestamp.as_ref().map_or(0, seconds)
 }
 
-pub fn trouble(reason: &str, message: impl Into<String>) -> Trouble {
-    Trouble { reason: reason.to_owned(), message: message.into() }
+pub fn reported_error(reason: &str, message: impl Into<String>) -> ReportedError {
+    ReportedError { reason: reason.to_owned(), message: message.into() }
 }
 
-pub fn name_is_taken<K: Kind>(name: &str) -> Trouble {
+pub fn name_is_taken<K: Kind>(name: &str) -> ReportedError {
     let kind = K::kind(&());
-    trouble("NameIsTaken", format!("{kind} {name} belongs to something else, and was left alone: rename or delete it"))
+    reported_error(
+        "NameIsTaken",
+        format!("{kind} {name} belongs to something else, and was left alone: rename or delete it"),
+    )
 }
 
-impl From<kube::Error> for Trouble {
-    fn from(error: kube::Error) -> Trouble {
+impl From<kube::Error> for ReportedError {
+    fn from(error: kube::Error) -> ReportedError {
         match (right_that_lacks(&error), &error) {
-            (Some(right), _) => trouble("Forbidden", format!("{right}: give the operator's ServiceAccount that right")),
-            (None, kube::Error::Api(_)) => trouble("Refused", said(&error)),
-            (None, _) => trouble("Unreached", said(&error)),
+            (Some(right), _) => {
+                reported_error("Forbidden", format!("{right}: give the operator's ServiceAccount that right"))
+            }
+            (None, kube::Error::Api(_)) => reported_error("Refused", said(&error)),
+            (None, _) => reported_error("Unreached", said(&error)),
         }
     }
 }
@@ -121,7 +127,7 @@ impl Conditions<'_> {
     }
 
     /// A condition that does not hold because of this problem.
-    pub fn failing(&self, kind: &str, why: &Trouble) -> Condition {
+    pub fn failing(&self, kind: &str, why: &ReportedError) -> Condition {
         self.make(kind, Some(false), &why.reason, &why.message)
     }
 
@@ -137,7 +143,7 @@ pub fn find<'a>(conditions: &'a [Condition], kind: &str) -> Option<&'a Condition
 
 /// Writes a status, unless the object has changed since it was read. So an old cache can't take a result back. Returns
 /// whether it was written.
-pub async fn write<K>(context: &Context, object: &K, status: &(impl Serialize + Sync)) -> Result<bool, Trouble>
+pub async fn write<K>(context: &Context, object: &K, status: &(impl Serialize + Sync)) -> Result<bool, ReportedError>
 where
     K: Kind + Resource<Scope = NamespaceResourceScope>,
 {

@@ -8,7 +8,7 @@ use dynamo_crd::{DynamoCluster, ReclaimPolicy, names};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
-use crate::{dependent, observe::Seen, render::CONTAINER, status::Trouble};
+use crate::{dependent, observe::Seen, render::CONTAINER, status::ReportedError};
 
 /// The nodes' name for the cluster, if the spec declares it.
 pub(crate) fn declared_name(cluster: &DynamoCluster) -> Option<String> {
@@ -17,7 +17,7 @@ pub(crate) fn declared_name(cluster: &DynamoCluster) -> Option<String> {
 }
 
 /// The problem if the volumes, the spec and the recorded name do not agree.
-pub(crate) fn trouble(cluster: &DynamoCluster, seen: &Seen) -> Option<Trouble> {
+pub(crate) fn error(cluster: &DynamoCluster, seen: &Seen) -> Option<ReportedError> {
     let name = &seen.name;
     let again = delete_resource(cluster);
     let has_served = cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
@@ -31,13 +31,13 @@ pub(crate) fn trouble(cluster: &DynamoCluster, seen: &Seen) -> Option<Trouble> {
             (false, _) => "bind it in the namespace and under the name that it had".to_owned(),
         };
         let message = format!("the volume of {pod} belongs to cluster {on_disk}, and is unchanged: {advice}");
-        return Some(dependent::trouble("VolumeOfAnotherCluster", message));
+        return Some(dependent::reported_error("VolumeOfAnotherCluster", message));
     }
     declared_name(cluster).filter(|declared| declared != name).map(|declared| {
         let advice =
             if has_served { "remove spec.identity".to_owned() } else { format!("{again}, and apply it again") };
         let message = format!("spec.identity asks for {declared}, but the cluster was founded as {name}: {advice}");
-        dependent::trouble("IdentityDiffers", message)
+        dependent::reported_error("IdentityDiffers", message)
     })
 }
 

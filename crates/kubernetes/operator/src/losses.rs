@@ -17,7 +17,7 @@ use crate::{
     dependent::created_s,
     identity,
     observe::Seen,
-    status::Trouble,
+    status::ReportedError,
 };
 
 /// The timeout of an acceptance. A node waits two seconds until the others have it.
@@ -33,7 +33,7 @@ pub fn founded_key(cluster_name: &str) -> String {
 ///
 /// # Errors
 /// The record can't be written.
-pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Result<(), Trouble> {
+pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Result<(), ReportedError> {
     let Some(ring) = seen.observed.ring.as_ref().filter(|_| !cluster.spec.maintenance.plan_only) else { return Ok(()) };
     if let Some(loss) =
         ring.loss.as_ref().filter(|loss| cluster.spec.maintenance.accept_loss.as_ref() == Some(&loss.id))
@@ -43,7 +43,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Re
     match record_founding(context, cluster, seen, ring).await {
         // The cache is behind. The next pass looks again.
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-        written => written.map_err(|error| Trouble {
+        written => written.map_err(|error| ReportedError {
             reason: "FoundingNotRecorded".to_owned(),
             message: format!(
                 "ConfigMap {} can't be written ({error}): until it is, the loss of all disks would not be reported",

@@ -5,7 +5,7 @@
 
 use dynamo_crd::DynamoCluster;
 
-use crate::status::{Trouble, tag_of};
+use crate::status::{ReportedError, tag_of};
 
 /// The reason in the conditions of the cluster, and of the resources that name it.
 pub(crate) const REASON: &str = "NodesTooOld";
@@ -24,9 +24,9 @@ pub enum TooOld {
     Wanted(String),
 }
 
-impl From<TooOld> for Trouble {
-    fn from(error: TooOld) -> Trouble {
-        Trouble { reason: REASON.to_owned(), message: error.to_string() }
+impl From<TooOld> for ReportedError {
+    fn from(error: TooOld) -> ReportedError {
+        ReportedError { reason: REASON.to_owned(), message: error.to_string() }
     }
 }
 

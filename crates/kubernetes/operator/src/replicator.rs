@@ -10,10 +10,10 @@ use kube::ResourceExt;
 use crate::{
     backups::restore::Record,
     context::Context,
-    dependent::trouble,
+    dependent::reported_error,
     observe::Seen,
     render::job::Task,
-    status::Trouble,
+    status::ReportedError,
     workloads::{
         credentials,
         deployment::{self, Health, Reports},
@@ -26,7 +26,7 @@ pub(crate) async fn tend(
     cluster: &DynamoCluster,
     seen: &Seen,
     regions: Option<&RegionStatus>,
-) -> (Option<String>, Option<Trouble>) {
+) -> (Option<String>, Option<ReportedError>) {
     let (before, asked) = (cluster.status.as_ref().and_then(|status| status.region.clone()), &cluster.spec.maintenance);
     let wanted = cluster.spec.region.as_ref();
     if asked.pause || asked.plan_only || (wanted.is_none() && before.is_none()) {
@@ -41,7 +41,7 @@ pub(crate) async fn tend(
     (wanted.map(|region| region.name.clone()).or(before.filter(|_| tended.is_err())), tended.err())
 }
 
-async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), Trouble> {
+async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), ReportedError> {
     let name = names::replicator(&cluster.name_any());
     deployment::remove(context, cluster, &name).await?;
     credentials::remove(context, cluster, &name).await
@@ -53,7 +53,7 @@ async fn run(
     called: &str,
     region: &Region,
     reports: Reports,
-) -> Result<(), Trouble> {
+) -> Result<(), ReportedError> {
     let founded = cluster.status.as_ref().filter(|status| status.ring.is_some());
     let Some(image) = founded.and_then(|status| status.image.as_deref()) else { return Ok(()) };
     let task = Task::replicate(region, (cluster, called), image);
@@ -62,11 +62,11 @@ async fn run(
         Health::Starting | Health::Working => {}
         Health::Silent(advice) => {
             let message = format!("the replicator does not report, so no write reaches another region: {advice}");
-            return Err(trouble("ReplicatorSilent", message));
+            return Err(reported_error("ReplicatorSilent", message));
         }
         Health::Failed(why) => {
             let message = format!("the replicator has failed, and is started again; writes wait for it: {why}");
-            return Err(trouble("ReplicatorFailed", message));
+            return Err(reported_error("ReplicatorFailed", message));
         }
     }
     // The other links work without it.

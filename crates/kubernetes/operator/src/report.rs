@@ -16,7 +16,7 @@ use crate::{
     events, identity, losses, metrics,
     observe::Seen,
     render::CONTAINER,
-    status::{self, ChangeFacts, NodeFacts, Told, Trouble},
+    status::{self, ChangeFacts, NodeFacts, ReportedError, Told},
 };
 
 const ANOTHER_OPERATOR: &str = "AnotherOperator";
@@ -30,22 +30,22 @@ pub async fn looked(
     cluster: &DynamoCluster,
     (seen, plan): (&Seen, &Plan),
     done: &Done,
-    troubles: &[Trouble],
+    errors: &[ReportedError],
 ) -> Result<(), kube::Error> {
     context.gauges.show(cluster, metrics::seen(cluster, &seen.observed, plan));
-    let mut troubles = troubles.to_vec();
-    troubles.extend(identity::trouble(cluster, seen));
-    troubles.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
+    let mut problems = errors.to_vec();
+    problems.extend(identity::error(cluster, seen));
+    problems.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
     let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
     let stops = done.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
     told.extend((stops && seen.observed.archiver == Archiver::Runs).then(events::of_undrained_archive));
     let mut there: Option<BTreeSet<String>> = None;
-    troubles.extend(losses::tend(context, cluster, seen).boxed().await.err());
+    problems.extend(losses::tend(context, cluster, seen).boxed().await.err());
     let restore = restore::tend(context, cluster, seen, plan).boxed().await;
-    troubles.extend(restore.as_ref().and_then(State::trouble));
+    problems.extend(restore.as_ref().and_then(State::error));
     let regions = crate::replicated::ask(context, cluster, seen).boxed().await;
     let (region, hindrance) = crate::replicator::tend(context, cluster, seen, regions.as_ref()).boxed().await;
-    troubles.extend(hindrance);
+    problems.extend(hindrance);
     // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
     if cluster.spec.buckets.is_empty() {
         there = Some(BTreeSet::new());
@@ -53,7 +53,7 @@ pub async fn looked(
         let nodes = context.rings.nodes(crate::context::id_of(cluster), seen.targets.clone(), seen.security.clone());
         if let Some(kept) = buckets::keep(cluster, &nodes.lines()).await {
             told.extend(kept.created.iter().map(|name| events::of_bucket(name)));
-            troubles.extend(kept.troubles);
+            problems.extend(kept.errors);
             there = Some(kept.there);
         }
     }
@@ -74,7 +74,7 @@ pub async fn looked(
         zones: &seen.zones,
         nodes: &nodes,
         change: change.as_ref(),
-        troubles: &troubles,
+        errors: &problems,
         pod_problems: &pod_problems,
         buckets: there.as_ref(),
         volume_bytes: volume_bytes(seen),
@@ -95,9 +95,9 @@ pub async fn looked(
 }
 
 /// The problem if pods could not be written to. It only delays new certificates, by a minute or two.
-fn mounts_not_refreshed(error: &ActError) -> Trouble {
+fn mounts_not_refreshed(error: &ActError) -> ReportedError {
     let message = format!("{error}; nodes load new certificates when their kubelets next look");
-    Trouble { reason: error.reason().to_owned(), message }
+    ReportedError { reason: error.reason().to_owned(), message }
 }
 
 /// Replaces another operator's signature in the status by this operator's own, and changes nothing else.
@@ -123,21 +123,21 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: &str)
 }
 
 /// The problem if another operator also wants to tend this cluster.
-pub fn another_operator(other: &str) -> Trouble {
+pub fn another_operator(other: &str) -> ReportedError {
     let message = format!(
         "operator {other} watches this namespace as well and has stepped back: let one of the two watch other \
          namespaces, or \
          uninstall it"
     );
-    Trouble { reason: ANOTHER_OPERATOR.to_owned(), message }
+    ReportedError { reason: ANOTHER_OPERATOR.to_owned(), message }
 }
 
 /// Reports on a cluster that could not be observed.
 ///
 /// # Errors
 /// The status could not be written.
-pub async fn failed(context: &Context, cluster: &DynamoCluster, trouble: &Trouble) -> Result<(), kube::Error> {
-    let status = status::failed(cluster, &context.settings.installation(), trouble, context.clock.now_s());
+pub async fn failed(context: &Context, cluster: &DynamoCluster, error: &ReportedError) -> Result<(), kube::Error> {
+    let status = status::failed(cluster, &context.settings.installation(), error, context.clock.now_s());
     finish(context, cluster, &status, None, vec![]).await
 }
 

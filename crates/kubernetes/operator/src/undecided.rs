@@ -13,10 +13,10 @@ use serde_json::json;
 
 use crate::{
     context::{Context, id_of},
-    dependent::{Conditions, trouble},
+    dependent::{Conditions, reported_error},
     events::Told,
     render::{CONTAINER, LABEL_TEMPLATE, config_in, template_of},
-    status::{Trouble, tag_of},
+    status::{ReportedError, tag_of},
 };
 
 /// The condition that such a cluster has. It is always false, and no part of `Ready`.
@@ -97,10 +97,10 @@ fn with_deployed_image(spec: &DynamoClusterSpec, deployed: &[Deployed]) -> Optio
 }
 
 /// The problem while an upgrade waits.
-pub(crate) fn upgrade_waits() -> Trouble {
+pub(crate) fn upgrade_waits() -> ReportedError {
     let message = "the nodes keep their image until you close the cluster or ask for anonymous access: the condition \
         Closed has the commands";
-    trouble("UpgradeWaits", message)
+    reported_error("UpgradeWaits", message)
 }
 
 /// The condition `Closed`, and its event if it is new. `None` if nothing is left to decide.

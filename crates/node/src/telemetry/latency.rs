@@ -10,12 +10,12 @@ use dynamo_wire::v1;
 #[derive(Default)]
 pub struct Traffic {
     latencies: Counts,
-    mishaps: [AtomicU64; 3],
+    errors: [AtomicU64; 3],
 }
 
 /// Why a call has not succeeded.
 #[derive(Clone, Copy)]
-pub enum Mishap {
+pub enum CallErrorKind {
     /// The cluster could not serve it.
     Failed,
     /// It was wrong, or not allowed.
@@ -31,13 +31,13 @@ impl Traffic {
     }
 
     /// A call has not succeeded.
-    pub fn note(&self, mishap: Mishap) {
-        self.mishaps[mishap as usize].fetch_add(1, Ordering::Relaxed);
+    pub fn note(&self, error_kind: CallErrorKind) {
+        self.errors[error_kind as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// All counts.
     pub fn report(&self) -> v1::Traffic {
-        let [failed, rejected, throttled] = self.mishaps.each_ref().map(|count| count.load(Ordering::Relaxed));
+        let [failed, rejected, throttled] = self.errors.each_ref().map(|count| count.load(Ordering::Relaxed));
         let counts = self.latencies.0.iter().map(|bucket| bucket.load(Ordering::Relaxed)).enumerate();
         let used = counts.filter(|(_, count)| *count > 0).map(|(bucket, count)| (Counts::upper(bucket), count));
         v1::Traffic { calls_by_latency: used.collect(), failed, rejected, throttled }

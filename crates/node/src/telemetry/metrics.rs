@@ -13,7 +13,7 @@ use metrics::{
 use crate::{
     cluster::compaction::phase_name,
     store::LocalStore,
-    telemetry::latency::{Fared, Foreground, Mishap, Quantiles, Traffic},
+    telemetry::latency::{CallErrorKind, Fared, Foreground, Quantiles, Traffic},
 };
 
 /// The metrics of the node.
@@ -378,11 +378,11 @@ impl NodeMetrics {
     pub fn refused(&self, code: ErrorCode) {
         self.refused[code as usize].increment(1);
         self.traffic.note(match code {
-            ErrorCode::Overloaded => Mishap::Throttled,
+            ErrorCode::Overloaded => CallErrorKind::Throttled,
             ErrorCode::InvalidArgument | ErrorCode::UnknownBucket | ErrorCode::BadContext | ErrorCode::NotAllowed => {
-                Mishap::Rejected
+                CallErrorKind::Rejected
             }
-            _ => Mishap::Failed,
+            _ => CallErrorKind::Failed,
         });
     }
 

@@ -42,8 +42,8 @@ pub struct NodeTls {
     settings: TlsConfig,
     loaded: ArcSwap<Loaded>,
     tokens: ArcSwap<Held>,
-    /// The messages for each [`Trouble`]. An empty one means no trouble.
-    troubles: Mutex<[String; 3]>,
+    /// The messages for each [`TlsError`]. An empty one means no trouble.
+    errors: Mutex<[String; 3]>,
 }
 
 /// What was loaded from the files.
@@ -72,7 +72,7 @@ struct TokenFile {
 
 /// A problem that may last. The node's status shows it until it is solved.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Trouble {
+pub(crate) enum TlsError {
     /// Certificate, key or trusted authorities have changed, and can't be used.
     Files,
     /// The tokens have changed, and can't be used.
@@ -137,8 +137,8 @@ impl NodeTls {
         let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
         let held = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
         let (loaded, tokens) = (ArcSwap::from_pointee(loaded), ArcSwap::from_pointee(held));
-        let troubles = Mutex::default();
-        let tls = Self { cluster, me, files, settings: config.tls.clone(), loaded, tokens, troubles };
+        let errors = Mutex::default();
+        let tls = Self { cluster, me, files, settings: config.tls.clone(), loaded, tokens, errors };
         tls.tell();
         Ok(Arc::new(tls))
     }
@@ -198,15 +198,15 @@ impl NodeTls {
     }
 
     /// Reports a problem, or with an empty text that it is solved.
-    fn note(&self, trouble: Trouble, what: &str) {
-        let mut troubles = self.troubles.lock();
+    fn note(&self, error: TlsError, what: &str) {
+        let mut errors = self.errors.lock();
         // Gossip spreads the text, so it is kept short.
-        troubles[trouble as usize] = what.chars().take(300).collect();
+        errors[error as usize] = what.chars().take(300).collect();
     }
 
     fn problem(&self, certificate: Option<&str>) -> String {
-        let troubles = self.troubles.lock();
-        let all = certificate.into_iter().chain(troubles.iter().map(String::as_str));
+        let errors = self.errors.lock();
+        let all = certificate.into_iter().chain(errors.iter().map(String::as_str));
         all.filter(|what| !what.is_empty()).collect::<Vec<_>>().join("; ")
     }
 

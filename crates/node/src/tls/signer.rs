@@ -31,7 +31,7 @@ use metrics::{counter, describe_counter};
 use rcgen::{CertificateParams, DnType, KeyPair, SanType, string::Ia5String};
 use tokio::sync::watch;
 
-use super::{NodeTls, Trouble, now_s, wrong_at};
+use super::{NodeTls, TlsError, now_s, wrong_at};
 use crate::config::Config;
 
 /// A folder beside the store. Key and certificate are in one file, which is replaced as a whole. So a crash never
@@ -143,7 +143,7 @@ impl Signer {
             match self.renew().await {
                 Ok(()) => {
                     counter!("dynamo_tls_renewals_total", "outcome" => "renewed").increment(1);
-                    tls.note(Trouble::Renewal, "");
+                    tls.note(TlsError::Renewal, "");
                     let reader = tls.clone();
                     let _ = tokio::task::spawn_blocking(move || reader.reload_files()).await;
                 }
@@ -153,7 +153,7 @@ impl Signer {
                         signer = %self.url,
                         "the certificate could not be renewed, and is good until it expires: {error:#}"
                     );
-                    tls.note(Trouble::Renewal, &format!("the certificate could not be renewed: {error:#}"));
+                    tls.note(TlsError::Renewal, &format!("the certificate could not be renewed: {error:#}"));
                 }
             }
             lot = rand::random();

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use tokio::sync::watch;
 
-use super::{NodeTls, Report, Trouble};
+use super::{NodeTls, Report, TlsError};
 use crate::cluster::membership::Membership;
 
 /// Loads changed files until `stop` turns true, and publishes the result to the other nodes.
@@ -34,8 +34,8 @@ pub async fn watch(tls: Arc<NodeTls>, membership: Arc<Membership>, every: Durati
         for ((outcome, told), what) in read.into_iter().zip(&mut told).zip(["certificates", "tokens"]) {
             note(what, outcome, told);
         }
-        tls.note(Trouble::Files, &told[0]);
-        tls.note(Trouble::Tokens, &told[1]);
+        tls.note(TlsError::Files, &told[0]);
+        tls.note(TlsError::Tokens, &told[1]);
         let report = tls.report();
         if is_good && !report.problem.is_empty() {
             tracing::error!("something is wrong with this node's certificate or tokens: {}", report.problem);

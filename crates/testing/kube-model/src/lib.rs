@@ -8,7 +8,7 @@
 //! - `sets`: StatefulSets and their controller.
 //! - `writes`: what a write does, with its preconditions.
 //! - `leader`: operators that see old objects, die at any write, or run twice at once.
-//! - `trouble`: accidents, and what people do by hand.
+//! - `faults`: accidents, and what people do by hand.
 //! - `judge`: what must always hold.
 //! - `bad`: operators with known faults, which the judge has to catch.
 //!
@@ -17,13 +17,13 @@
 #![forbid(unsafe_code)]
 
 mod bad;
+mod faults;
 mod judge;
 mod kube;
 mod leader;
 mod nodes;
 mod sets;
 mod store;
-mod trouble;
 mod writes;
 
 use std::collections::BTreeMap;

@@ -11,16 +11,16 @@ use kube::{ResourceExt, api::PostParams};
 use super::{
     api, cluster_of, delete, is_owned_by, jobs, name_is_taken,
     progress::{self, Progress},
-    single,
+    reported_error, single,
     status::{self, Conditions},
-    trouble, unless_stale,
+    unless_stale,
 };
 use crate::{
     context::{Context, id_of},
     old_release,
     render::job::Task,
     ring::CallError,
-    status::Trouble,
+    status::ReportedError,
     workloads::{
         credentials,
         deployment::{self, Health, Reports, pod_hash},
@@ -34,10 +34,10 @@ pub(super) enum State {
     Off,
     Running,
     /// It waits for something that passes by itself.
-    Waiting(Trouble),
+    Waiting(ReportedError),
 }
 
-pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, Trouble> {
+pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, ReportedError> {
     let (spec, name) = (&schedule.spec, names::archiver(&schedule.name_any()));
     let had_one = schedule.status.as_ref().is_some_and(|status| status::find(&status.conditions, ARCHIVING).is_some());
     if spec.archive.is_none() && !had_one {
@@ -57,7 +57,7 @@ pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> 
     let found = match api::<Deployment>(context, schedule).get_opt(&name).await? {
         Some(found) if is_orphan(&found) || is_outdated(&found) => {
             delete(context, &found).await?;
-            return Ok(State::Waiting(trouble("Stopping", format!("stopping Deployment {name}"))));
+            return Ok(State::Waiting(reported_error("Stopping", format!("stopping Deployment {name}"))));
         }
         Some(found) if !is_owned_by(&found, schedule) && spec.archive.is_some() => {
             return Err(name_is_taken::<Deployment>(&name));
@@ -69,9 +69,9 @@ pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> 
         (Some(task), None) if spec.archive.is_none() && rival.is_none() => end(context, schedule, &task).await,
         _ if spec.archive.is_none() => Ok(State::Off),
         _ => {
-            rival.map_or(cluster.as_ref().map(drop).map_err(Trouble::clone), Err)?;
+            rival.map_or(cluster.as_ref().map(drop).map_err(ReportedError::clone), Err)?;
             let message = format!("waiting until cluster {} has started and has its data", spec.cluster);
-            Ok(State::Waiting(trouble("ClusterNotReady", message)))
+            Ok(State::Waiting(reported_error("ClusterNotReady", message)))
         }
     }
 }
@@ -90,12 +90,12 @@ pub(crate) async fn of_cluster(context: &Context, cluster: &DynamoCluster) -> Ar
 }
 
 /// A cluster has one archiver: that of the oldest schedule that wants one.
-fn rival(context: &Context, schedule: &DynamoBackupSchedule) -> Option<Trouble> {
+fn rival(context: &Context, schedule: &DynamoBackupSchedule) -> Option<ReportedError> {
     let all = context.caches.schedules.within(&schedule.namespace().unwrap_or_default()).into_iter();
     let wanting = all.filter(|other| other.spec.cluster == schedule.spec.cluster && other.spec.archive.is_some());
     let first = wanting.min_by_key(|other| (other.creation_timestamp(), other.name_any()))?.name_any();
     let message = format!("schedule {first} runs this cluster's archiver: remove spec.archive from one of the two");
-    (first != schedule.name_any()).then(|| trouble("OtherArchiver", message))
+    (first != schedule.name_any()).then(|| reported_error("OtherArchiver", message))
 }
 
 async fn run(
@@ -104,9 +104,10 @@ async fn run(
     task: &Task<'_>,
     wanted: &Deployment,
     found: Option<Deployment>,
-) -> Result<State, Trouble> {
+) -> Result<State, ReportedError> {
     let name = &task.name;
-    let starting = State::Waiting(trouble("Starting", format!("waiting for the pod of Deployment {name} to start")));
+    let starting =
+        State::Waiting(reported_error("Starting", format!("waiting for the pod of Deployment {name} to start")));
     let Some(deployment) = found else {
         jobs::check(context, task).await?;
         // A Job that was about to end the archive must not end the new one.
@@ -124,11 +125,12 @@ async fn run(
     let reports = if is_silent == Ok(true) { Reports::Nothing } else { Reports::Progress };
     match deployment::health(context, &deployment, reports).await? {
         Health::Starting => Ok(starting),
-        Health::Working if matches!(is_silent, Err(CallError::Unanswered(_))) => {
-            Ok(State::Waiting(trouble("ClusterNotReady", "the nodes do not tell whether the archiver makes progress")))
-        }
+        Health::Working if matches!(is_silent, Err(CallError::Unanswered(_))) => Ok(State::Waiting(reported_error(
+            "ClusterNotReady",
+            "the nodes do not tell whether the archiver makes progress",
+        ))),
         Health::Working => Ok(State::Running),
-        Health::Silent(advice) => Err(trouble(
+        Health::Silent(advice) => Err(reported_error(
             "ArchiverSilent",
             format!(
                 "the archiver makes no progress, and the cluster keeps the changes: its location may fail, {advice}"
@@ -136,14 +138,14 @@ async fn run(
         )),
         Health::Failed(error) => {
             let error = single::with_advice(&error);
-            Err(trouble("ArchiverFailed", format!("the archiver has failed, and is started again: {error}")))
+            Err(reported_error("ArchiverFailed", format!("the archiver has failed, and is started again: {error}")))
         }
     }
 }
 
-async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>) -> Result<State, Trouble> {
+async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>) -> Result<State, ReportedError> {
     let ending =
-        State::Waiting(trouble("Ending", format!("Job {} tells the cluster that the archive ends", task.name)));
+        State::Waiting(reported_error("Ending", format!("Job {} tells the cluster that the archive ends", task.name)));
     let Some(job) = jobs::find(context, schedule, &task.name).await? else {
         // An archiver that still runs would begin again.
         let pods = pods::list(context, schedule, &names::archiver(&schedule.name_any())).await?;
@@ -158,12 +160,14 @@ async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>
     match jobs::follow(context, &job).await? {
         Progress::Waiting(_) | Progress::Running(_) => Ok(ending),
         Progress::Succeeded(_) => Ok(State::Off),
-        Progress::Failed(why) => Err(trouble(&why.reason, format!("{}. Delete the Job to try again", why.message))),
+        Progress::Failed(why) => {
+            Err(reported_error(&why.reason, format!("{}. Delete the Job to try again", why.message)))
+        }
     }
 }
 
 /// The condition `Archiving`. `None`: the schedule has no archiver.
-pub(super) fn condition(tended: &Result<State, Trouble>, conditions: &Conditions<'_>) -> Option<Condition> {
+pub(super) fn condition(tended: &Result<State, ReportedError>, conditions: &Conditions<'_>) -> Option<Condition> {
     match tended {
         Ok(State::Off) => None,
         Ok(State::Running) => Some(conditions.make(ARCHIVING, Some(true), "Running", "the archiver runs")),

@@ -22,14 +22,15 @@ use kube::{Resource, ResourceExt, api::PostParams};
 use super::{
     api,
     calendar::Calendar,
-    cluster_of, created_s, delete, is_owned_by, jobs, name_is_taken, progress, restore, schedule, seconds, short_uid,
+    cluster_of, created_s, delete, is_owned_by, jobs, name_is_taken, progress, reported_error, restore, schedule,
+    seconds, short_uid,
     status::{self, Conditions},
-    trouble, unless_stale,
+    unless_stale,
 };
 use crate::{
     context::{Context, id_of},
     old_release,
-    status::{Trouble, time},
+    status::{ReportedError, time},
 };
 
 /// The reason of the condition after a failed drill.
@@ -56,7 +57,7 @@ pub(super) async fn tend(
     context: &Context,
     schedule: &DynamoBackupSchedule,
     status: &mut Status,
-) -> Result<(), Trouble> {
+) -> Result<(), ReportedError> {
     let namespace = schedule.namespace().unwrap_or_default();
     let clusters = context.caches.clusters.within(&namespace).into_iter();
     let own = clusters.filter_map(|cluster| Some((scheduled_s(&cluster, schedule)?, cluster)));
@@ -67,7 +68,7 @@ pub(super) async fn tend(
         None => start(context, schedule, status).await,
     };
     done.map_err(|why| match why.reason.as_str() {
-        "Forbidden" => trouble(
+        "Forbidden" => reported_error(
             "DrillForbidden",
             format!(
                 "the operator may not create and delete DynamoClusters here: add {namespace} to the value \
@@ -78,7 +79,7 @@ pub(super) async fn tend(
     })
 }
 
-async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut Status) -> Result<(), Trouble> {
+async fn start(context: &Context, schedule: &DynamoBackupSchedule, status: &mut Status) -> Result<(), ReportedError> {
     let Some(drill) = &schedule.spec.drill else { return Ok(()) };
     let calendar = Calendar::new(&drill.schedule, &schedule.spec.time_zone)?;
     let last = status.last_drill.as_ref().map(|last| &last.scheduled_at);
@@ -113,7 +114,7 @@ async fn follow(
     schedule: &DynamoBackupSchedule,
     (scheduled_s, cluster): (u64, &DynamoCluster),
     status: &mut Status,
-) -> Result<(), Trouble> {
+) -> Result<(), ReportedError> {
     let (state, now_s) = (cluster.status.clone().unwrap_or_default(), context.clock.now_s());
     let restored = status::find(&state.conditions, RESTORED);
     let ended = restored.filter(|restored| restored.status == "True" || restored.reason == restore::FAILED);
@@ -154,7 +155,7 @@ async fn follow(
 }
 
 /// Deletes a drill's cluster. Its claims go with it, except for new ones that it does not own yet.
-async fn remove(context: &Context, cluster: &DynamoCluster) -> Result<(), Trouble> {
+async fn remove(context: &Context, cluster: &DynamoCluster) -> Result<(), ReportedError> {
     let (namespace, name) = id_of(cluster);
     for claim in context.caches.claims.of(&namespace, &name).into_values() {
         if claim.owner_references().is_empty() {
@@ -238,7 +239,7 @@ fn storage(drill: &Drill, like: &DynamoClusterSpec) -> Storage {
 pub(super) fn condition(
     schedule: &DynamoBackupSchedule,
     status: &Status,
-    tended: &Result<(), Trouble>,
+    tended: &Result<(), ReportedError>,
     conditions: &Conditions<'_>,
 ) -> Option<Condition> {
     if let Err(why) = tended {

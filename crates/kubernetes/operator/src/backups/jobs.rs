@@ -15,7 +15,7 @@ use serde_json::json;
 use super::{
     api, created_s, delete, is_owned_by, name_is_taken,
     progress::{self, Progress},
-    sidecars, trouble,
+    reported_error, sidecars,
 };
 use crate::{
     caches::Kind,
@@ -25,12 +25,12 @@ use crate::{
         job::{STALL_TIMEOUT, Task},
         location::GCS_KEY,
     },
-    status::Trouble,
+    status::ReportedError,
     workloads::{credentials, is_orphan, pods},
 };
 
 /// The Job of this owner, if it exists. An orphan of that name is deleted.
-pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Result<Option<Job>, Trouble> {
+pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Result<Option<Job>, ReportedError> {
     match api::<Job>(context, owner).get_opt(name).await? {
         Some(job) if is_orphan(&job) => delete(context, &job).await.map(|()| None),
         Some(job) if !is_owned_by(&job, owner) => Err(name_is_taken::<Job>(name)),
@@ -39,7 +39,7 @@ pub(super) async fn find(context: &Context, owner: &impl Kind, name: &str) -> Re
 }
 
 /// Creates the Job, once all that it needs exists.
-pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress, Trouble> {
+pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress, ReportedError> {
     check(context, task).await?;
     if let Some(waiting) = earlier_pod(context, task.cluster, &task.name).await? {
         return Ok(waiting);
@@ -50,27 +50,27 @@ pub(super) async fn start(context: &Context, task: &Task<'_>) -> Result<Progress
 }
 
 /// Fails if something that the task needs does not exist.
-pub(super) async fn check(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
+pub(super) async fn check(context: &Context, task: &Task<'_>) -> Result<(), ReportedError> {
     old_release::check_status(task.cluster)?;
     check_location(context, task).await?;
     credentials::wanted(context, task, &BTreeMap::new()).await.map(drop)
 }
 
 /// The wait for a pod of a deleted Job, which may still be writing.
-async fn earlier_pod(context: &Context, beside: &impl Kind, job: &str) -> Result<Option<Progress>, Trouble> {
+async fn earlier_pod(context: &Context, beside: &impl Kind, job: &str) -> Result<Option<Progress>, ReportedError> {
     let pods = pods::list(context, beside, job).await?;
     let pod = pods.iter().find(|pod| !pods::has_ended(pod));
     let message = pod.map(|pod| format!("waiting for pod {} of an earlier Job to end", pod.name_any()));
-    Ok(message.map(|message| Progress::Waiting(trouble("Queued", message))))
+    Ok(message.map(|message| Progress::Waiting(reported_error("Queued", message))))
 }
 
-async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Trouble> {
+async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), ReportedError> {
     let job = task.settings;
     let may_have_identity = job.service_account_name.is_some() || !job.env.is_empty() || !job.env_from.is_empty();
     let no_credentials = |store: &str| {
         let message =
             format!("the Job has no credentials: set {store}.credentialsSecretName, or job.serviceAccountName");
-        Err(trouble("NoCredentials", message))
+        Err(reported_error("NoCredentials", message))
     };
     match task.location.and_then(|location| Some(&location.azure.as_ref()?.credentials_secret_name)) {
         Some(Some(name)) => {
@@ -94,7 +94,7 @@ async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Troubl
         } else if !may_have_identity {
             let message = "the Job has no keys for S3: set s3.credentialsSecretName, or job.serviceAccountName for a \
                 web identity";
-            return Err(trouble("NoCredentials", message));
+            return Err(reported_error("NoCredentials", message));
         }
         if let Some(name) = &s3.ca_secret_name {
             credentials::entries(context, task.cluster, name, &["ca.crt"]).await?;
@@ -104,13 +104,13 @@ async fn check_location(context: &Context, task: &Task<'_>) -> Result<(), Troubl
         && api::<PersistentVolumeClaim>(context, task.cluster).get_opt(&volume.claim_name).await?.is_none()
     {
         let message = format!("PersistentVolumeClaim {} does not exist: create it", volume.claim_name);
-        return Err(trouble("ClaimNotFound", message));
+        return Err(reported_error("ClaimNotFound", message));
     }
     Ok(())
 }
 
 /// The Job's pods, the newest first.
-pub(super) async fn pods_of(context: &Context, job: &Job) -> Result<Vec<Pod>, Trouble> {
+pub(super) async fn pods_of(context: &Context, job: &Job) -> Result<Vec<Pod>, ReportedError> {
     let mut pods = pods::list(context, job, &job.name_any()).await?;
     pods.retain(|pod| is_owned_by(pod, job));
     pods.sort_by_key(|pod| Reverse(pod.creation_timestamp()));
@@ -118,7 +118,7 @@ pub(super) async fn pods_of(context: &Context, job: &Job) -> Result<Vec<Pod>, Tr
 }
 
 /// Gives a Job its deadline once none of its pods has run for its timeout. Kubernetes then ends it.
-async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), Trouble> {
+async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), ReportedError> {
     let Some(spec) = job.spec.as_ref().filter(|spec| spec.active_deadline_seconds.is_none()) else { return Ok(()) };
     let containers = spec.template.spec.iter().flat_map(|pod| &pod.containers);
     let timeout = containers.flat_map(|container| container.env.iter().flatten()).find(|its| its.name == STALL_TIMEOUT);
@@ -137,7 +137,7 @@ async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), T
 }
 
 /// Reads how far a Job is, and deletes its credentials once it has ended.
-pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Trouble> {
+pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, ReportedError> {
     let pods = pods_of(context, job).await?;
     if progress::has_ended(job) {
         credentials::remove(context, job, &job.name_any()).await?;
@@ -151,7 +151,10 @@ pub(super) async fn follow(context: &Context, job: &Job) -> Result<Progress, Tro
         && matches!(progress, Progress::Waiting(_))
         && let Some(why) = pods::hindrance(context, job, pods.first()).await?
     {
-        return Err(trouble("PodNotStarted", format!("the pod of Job {} does not start: {why}", job.name_any())));
+        return Err(reported_error(
+            "PodNotStarted",
+            format!("the pod of Job {} does not start: {why}", job.name_any()),
+        ));
     }
     Ok(progress)
 }

@@ -33,10 +33,10 @@ use crate::{
     caches::Kind,
     context::Context,
     dependent::{
-        api, cluster_of, created_s, delete, is_mine, is_owned_by, name_is_taken, seconds, trouble, unless_stale,
+        api, cluster_of, created_s, delete, is_mine, is_owned_by, name_is_taken, reported_error, seconds, unless_stale,
         with_timeout,
     },
-    status::Trouble,
+    status::ReportedError,
 };
 
 /// The pause between two passes. A pass sends requests only for the backups and drills that are under way.
@@ -75,13 +75,18 @@ pub async fn run(context: &Context) {
 struct Pace(BTreeMap<(Option<String>, Option<i64>), u64>);
 
 impl Pace {
-    async fn look<K: Kind>(&mut self, context: &Context, object: &K, tend: impl Future<Output = Result<(), Trouble>>) {
+    async fn look<K: Kind>(
+        &mut self,
+        context: &Context,
+        object: &K,
+        tend: impl Future<Output = Result<(), ReportedError>>,
+    ) {
         let key = (object.uid(), object.meta().generation);
         self.0.retain(|_, until_s| *until_s > context.clock.now_s());
         if self.0.contains_key(&key) {
             return;
         }
-        if let Err(Trouble { reason, message }) = with_timeout(tend).await {
+        if let Err(ReportedError { reason, message }) = with_timeout(tend).await {
             let (namespace, kind, name) = (object.namespace(), K::kind(&()), object.name_any());
             tracing::warn!(namespace, %kind, name, reason, "{message}");
             self.0.insert(key, context.clock.now_s() + BLOCKED_S);

@@ -11,10 +11,10 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use serde::Deserialize;
 
-use super::{created_s, seconds, trouble};
+use super::{created_s, reported_error, seconds};
 use crate::{
     render::job::EXIT_STALLED,
-    status::{Trouble, time},
+    status::{ReportedError, time},
     workloads::pods::{error, state},
 };
 
@@ -27,11 +27,11 @@ pub(super) const ANNOTATION_RESULT: &str = "dynamo-k8s.io/result";
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Progress {
     /// It waits for something that passes by itself.
-    Waiting(Trouble),
+    Waiting(ReportedError),
     /// A pod runs, or the next attempt is about to start. The text says which.
     Running(String),
     Succeeded(Summary),
-    Failed(Trouble),
+    Failed(ReportedError),
 }
 
 /// What `--report` writes after a success.
@@ -64,11 +64,14 @@ pub(super) fn of(job: &Job, pods: &[Pod]) -> Progress {
     let error = ends().find(|end| end.exit_code != 0).map(error);
     if let Some(failed) = holds(job, "Failed") {
         return Progress::Failed(if ends().any(|end| end.exit_code == EXIT_STALLED) {
-            trouble("TimedOut", format!("Job {name} made no progress within job.timeoutSeconds"))
+            reported_error("TimedOut", format!("Job {name} made no progress within job.timeoutSeconds"))
         } else if failed.reason.as_deref() == Some("DeadlineExceeded") {
-            trouble("TimedOut", format!("Job {name} did not finish within job.timeoutSeconds"))
+            reported_error("TimedOut", format!("Job {name} did not finish within job.timeoutSeconds"))
         } else {
-            trouble("JobFailed", format!("Job {name} failed: {}", error.or(failed.message.clone()).unwrap_or_default()))
+            reported_error(
+                "JobFailed",
+                format!("Job {name} failed: {}", error.or(failed.message.clone()).unwrap_or_default()),
+            )
         });
     }
     if pods.first().and_then(state).is_none_or(|state| state.waiting.is_some()) {
@@ -95,7 +98,7 @@ pub(super) fn last_ran_s(job: &Job, pods: &[Pod], now_s: u64) -> u64 {
 }
 
 pub(super) fn starting(job: &str) -> Progress {
-    Progress::Waiting(trouble("Starting", format!("waiting for the pod of Job {job} to start")))
+    Progress::Waiting(reported_error("Starting", format!("waiting for the pod of Job {job} to start")))
 }
 
 pub(super) fn has_ended(job: &Job) -> bool {

@@ -24,15 +24,16 @@ use serde::{Deserialize, Serialize};
 use super::{
     api, delete, is_drill, jobs,
     progress::{self, Progress},
+    reported_error,
     status::{self, Conditions},
-    trouble, unless_stale, with_timeout,
+    unless_stale, with_timeout,
 };
 use crate::{
     context::{Context, id_of},
     events::Told,
     observe::{ANNOTATION_NAME, Seen},
     render::job::Task,
-    status::{STARTING, Trouble, cut},
+    status::{ReportedError, STARTING, cut},
     workloads::credentials,
 };
 
@@ -128,7 +129,7 @@ pub enum State {
     /// It is under way.
     Restoring(String),
     /// It needs a person.
-    Blocked(Trouble),
+    Blocked(ReportedError),
     /// It is done.
     Restored(Summary),
     /// The spec asks for a restore, but the cluster is not new.
@@ -147,7 +148,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan:
     }
 }
 
-async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, Trouble> {
+async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, ReportedError> {
     let (name, basis) = (cluster.name_any(), seen.basis(cluster));
     let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &basis));
     let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
@@ -181,16 +182,16 @@ fn obstacle(cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<&'stati
     (!serves).then_some("the restore starts when all nodes serve")
 }
 
-fn incomplete(cluster: &str) -> Trouble {
+fn incomplete(cluster: &str) -> ReportedError {
     let message = format!(
         "spec.bootstrap was removed before the restore was done: put it back, or open the half-filled cluster with \
          kubectl annotate configmap {} {ANNOTATION}-",
         names::founders(cluster)
     );
-    trouble("RestoreIncomplete", message)
+    reported_error("RestoreIncomplete", message)
 }
 
-async fn start(context: &Context, seen: &Seen, task: &Task<'_>) -> Result<State, Trouble> {
+async fn start(context: &Context, seen: &Seen, task: &Task<'_>) -> Result<State, ReportedError> {
     // The cache may still say `pending` after the cluster has opened.
     let fresh = api::<ConfigMap>(context, task.cluster).get(&names::founders(&task.cluster.name_any())).await?;
     if seen.objects.founders.as_ref().is_none_or(|cached| cached.resource_version() != fresh.resource_version()) {
@@ -199,7 +200,7 @@ async fn start(context: &Context, seen: &Seen, task: &Task<'_>) -> Result<State,
     Ok(state_of(task, jobs::start(context, task).await?))
 }
 
-async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> Result<State, Trouble> {
+async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> Result<State, ReportedError> {
     if !progress::has_ended(job) {
         credentials::keep(context, task, job).await?;
     }
@@ -217,20 +218,20 @@ async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> R
 
 fn state_of(task: &Task<'_>, progress: Progress) -> State {
     match progress {
-        Progress::Waiting(Trouble { message, .. }) | Progress::Running(message) => State::Restoring(message),
+        Progress::Waiting(ReportedError { message, .. }) | Progress::Running(message) => State::Restoring(message),
         // The next look finds the record. It opens the Service before it reports the cluster as available.
         Progress::Succeeded(_) => State::Restoring("the data is restored, and the cluster opens".to_owned()),
-        Progress::Failed(why) if is_drill(task.cluster) => State::Blocked(trouble(FAILED, why.message)),
+        Progress::Failed(why) if is_drill(task.cluster) => State::Blocked(reported_error(FAILED, why.message)),
         Progress::Failed(why) => {
             let advice = "The cluster stays closed. To try again, correct spec.bootstrap or delete the Job";
-            State::Blocked(trouble(FAILED, format!("{}. {advice}", why.message.trim_end_matches('.'))))
+            State::Blocked(reported_error(FAILED, format!("{}. {advice}", why.message.trim_end_matches('.'))))
         }
     }
 }
 
 impl State {
     /// The problem that makes the cluster `Degraded`.
-    pub fn trouble(&self) -> Option<Trouble> {
+    pub fn error(&self) -> Option<ReportedError> {
         if let State::Blocked(why) = self { Some(why.clone()) } else { None }
     }
 

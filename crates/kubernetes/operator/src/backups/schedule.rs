@@ -13,24 +13,24 @@ use kube::{Resource, ResourceExt, api::PostParams};
 use super::{
     api, archiver,
     calendar::Calendar,
-    cluster_of, created_s, delete, drill, is_owned_by,
+    cluster_of, created_s, delete, drill, is_owned_by, reported_error,
     restore::Record,
     seconds, single,
     status::{self, Conditions},
-    trouble, unless_stale,
+    unless_stale,
 };
 use crate::{
     caches::Missing,
     context::Context,
     events::Told,
     readiness::TIMEOUT_S,
-    status::{Trouble, time},
+    status::{ReportedError, time},
 };
 
-pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), Trouble> {
+pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), ReportedError> {
     let known = match context.caches.backups.is_known(&schedule.namespace().unwrap_or_default()) {
         Err(Missing::Unheard(_)) => return Ok(()),
-        known => known.map_err(|missing| trouble("Forbidden", missing.to_string())),
+        known => known.map_err(|missing| reported_error("Forbidden", missing.to_string())),
     };
     let (before, backups) = (schedule.status.clone().unwrap_or_default(), backups_of(context, schedule));
     let mut status =
@@ -72,7 +72,7 @@ async fn run(
     schedule: &DynamoBackupSchedule,
     backups: &[Arc<DynamoBackup>],
     status: &mut Status,
-) -> Result<(), Trouble> {
+) -> Result<(), ReportedError> {
     let (spec, now_s) = (&schedule.spec, context.clock.now_s());
     let calendar = Calendar::new(&spec.schedule, &spec.time_zone)?;
     status.next_schedule_time = calendar.after(now_s).filter(|_| !spec.pause).map(time);
@@ -145,7 +145,7 @@ fn run_of(backup: &DynamoBackup, schedule: &DynamoBackupSchedule) -> Run {
 
 fn ready(
     schedule: &DynamoBackupSchedule,
-    ran: &Result<(), Trouble>,
+    ran: &Result<(), ReportedError>,
     backups: &[Arc<DynamoBackup>],
     conditions: &Conditions<'_>,
 ) -> Condition {
@@ -161,7 +161,7 @@ fn ready(
     let mut pending = backups.iter().filter(|one| one.phase() == Phase::Pending && is_owned_by(&***one, schedule));
     let blocked = pending.find_map(|backup| {
         let why = backup.progress().filter(|why| !single::PASSING.contains(&why.reason.as_str()))?;
-        Some(trouble(&why.reason, format!("DynamoBackup {} can't start: {}", backup.name_any(), why.message)))
+        Some(reported_error(&why.reason, format!("DynamoBackup {} can't start: {}", backup.name_any(), why.message)))
     });
     match ran.clone().err().or(blocked) {
         Some(why) => conditions.failing(condition::READY, &why),

@@ -15,7 +15,7 @@ use kube::{
 use serde_json::json;
 
 use super::{api, progress::ANNOTATION_RESULT, unless_stale};
-use crate::{context::Context, render::job::INDEXED, status::Trouble, workloads::pods};
+use crate::{context::Context, render::job::INDEXED, status::ReportedError, workloads::pods};
 
 /// How the program has ended, if another container keeps the pod running.
 fn held_up(pod: &Pod) -> Option<&ContainerStateTerminated> {
@@ -23,7 +23,7 @@ fn held_up(pod: &Pod) -> Option<&ContainerStateTerminated> {
     pods::state(pod)?.terminated.as_ref().filter(|_| has_sidecar && !pods::has_ended(pod))
 }
 
-pub(super) async fn end_if_held_up(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), Trouble> {
+pub(super) async fn end_if_held_up(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), ReportedError> {
     let Some((pod, end)) = pods.iter().find_map(|pod| Some((pod, held_up(pod)?))) else { return Ok(()) };
     let params = PatchParams::default();
     if end.exit_code != 0 {

@@ -13,10 +13,10 @@ use kube::{ResourceExt, api::ListParams};
 use super::{
     api, cluster_of, delete, jobs,
     progress::{self, Progress},
+    reported_error,
     restore::Record,
     short_uid,
     status::{self, Conditions},
-    trouble,
 };
 use crate::{
     context::Context,
@@ -24,14 +24,14 @@ use crate::{
     observe::ANNOTATION_NAME,
     readiness::TIMEOUT_S,
     render::job::{ANNOTATION_LOCATION, LABEL_COMPONENT, Task},
-    status::{STARTING, Trouble},
+    status::{ReportedError, STARTING},
     workloads::credentials,
 };
 
 /// The reasons of waits that need no person.
 pub(super) const PASSING: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
 
-pub(super) async fn tend(context: &Context, backup: &DynamoBackup) -> Result<(), Trouble> {
+pub(super) async fn tend(context: &Context, backup: &DynamoBackup) -> Result<(), ReportedError> {
     let before = backup.status.clone().unwrap_or_default();
     let (generation, now_s) = (backup.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };
@@ -58,7 +58,7 @@ fn id(backup: &DynamoBackup) -> String {
     format!("{}-{}", backup.name_any(), short_uid(backup))
 }
 
-async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, Trouble> {
+async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, ReportedError> {
     let cluster = cluster_of(context, backup, &backup.spec.cluster);
     let Some(job) = jobs::find(context, backup, &names::backup_job(&backup.name_any())).await? else {
         return start(context, backup, &*cluster?).await;
@@ -72,7 +72,7 @@ async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, T
         let Some(cluster) = cluster.as_deref().ok().filter(is_same) else {
             delete(context, &job).await?;
             let message = "the cluster was deleted during the backup; earlier backups are untouched";
-            return Ok(Progress::Failed(trouble("ClusterDeleted", message)));
+            return Ok(Progress::Failed(reported_error("ClusterDeleted", message)));
         };
         if let Some(task) = task(context, backup, cluster) {
             credentials::keep(context, &task, &job).await?;
@@ -81,10 +81,10 @@ async fn advance(context: &Context, backup: &DynamoBackup) -> Result<Progress, T
     jobs::follow(context, &job).await
 }
 
-async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster) -> Result<Progress, Trouble> {
+async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster) -> Result<Progress, ReportedError> {
     let Some(task) = task(context, backup, cluster) else {
         let message = format!("waiting until cluster {} has started and has its data", backup.spec.cluster);
-        return Ok(Progress::Waiting(trouble("ClusterNotReady", message)));
+        return Ok(Progress::Waiting(reported_error("ClusterNotReady", message)));
     };
     let loss = cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref());
     if let Some(loss) = loss.filter(|loss| loss.partitions > 0) {
@@ -93,14 +93,14 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
              `kubectl dynamo accept-loss`",
             loss.id
         );
-        return Ok(Progress::Waiting(trouble("PossibleLoss", message)));
+        return Ok(Progress::Waiting(reported_error("PossibleLoss", message)));
     }
     let (place, all) = (task.place(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
     let writes_there =
         |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);
     if let Some(other) = api::<Job>(context, backup).list(&all).await?.into_iter().find(writes_there) {
         let message = format!("waiting for Job {}, which writes to the same destination", other.name_any());
-        return Ok(Progress::Waiting(trouble("Queued", message)));
+        return Ok(Progress::Waiting(reported_error("Queued", message)));
     }
     jobs::start(context, &task).await
 }
@@ -137,18 +137,18 @@ pub(super) fn with_advice(error: &str) -> String {
 
 fn status_of(
     backup: &DynamoBackup,
-    progress: &Result<Progress, Trouble>,
+    progress: &Result<Progress, ReportedError>,
     conditions: &Conditions<'_>,
 ) -> DynamoBackupStatus {
     let mut result = None;
-    let (phase, Trouble { reason, message }) = match progress {
+    let (phase, ReportedError { reason, message }) = match progress {
         Err(why) | Ok(Progress::Waiting(why)) => (backup.phase(), why.clone()),
-        Ok(Progress::Running(message)) => (Phase::Running, trouble("Running", message)),
-        Ok(Progress::Failed(why)) => (Phase::Failed, trouble(&why.reason, with_advice(&why.message))),
+        Ok(Progress::Running(message)) => (Phase::Running, reported_error("Running", message)),
+        Ok(Progress::Failed(why)) => (Phase::Failed, reported_error(&why.reason, with_advice(&why.message))),
         Ok(Progress::Succeeded(summary)) => {
             let summary = result.insert(summary.clone());
             summary.id = Some(id(backup));
-            (Phase::Completed, trouble("Completed", status::sentence(summary, "is complete")))
+            (Phase::Completed, reported_error("Completed", status::sentence(summary, "is complete")))
         }
     };
     let both = [(condition::COMPLETE, Phase::Completed), (condition::FAILED, Phase::Failed)]

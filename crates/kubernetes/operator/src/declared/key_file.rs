@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
-use crate::{authority::random_hex, dependent::trouble, status::Trouble};
+use crate::{authority::random_hex, dependent::reported_error, status::ReportedError};
 
 /// An access key. It has no `Debug`, so its secret can't get into a log.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -19,8 +19,8 @@ pub(super) struct KeyPair {
 }
 
 impl KeyPair {
-    pub fn generate() -> Result<KeyPair, Trouble> {
-        let random = || random_hex().map_err(|error| trouble("Refused", error.to_string()));
+    pub fn generate() -> Result<KeyPair, ReportedError> {
+        let random = || random_hex().map_err(|error| reported_error("Refused", error.to_string()));
         Ok(KeyPair { id: format!("DK{:.18}", random()?.to_uppercase()), secret: random()? })
     }
 

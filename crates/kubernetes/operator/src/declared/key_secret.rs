@@ -17,8 +17,8 @@ use super::key_file::KeyPair;
 use crate::{
     authority::{DYNAMODB_ENDPOINT, Kept, TRUST},
     context::{Context, id_of},
-    dependent::{api, is_owned_by, name_is_taken, seconds, trouble},
-    status::Trouble,
+    dependent::{api, is_owned_by, name_is_taken, reported_error, seconds},
+    status::ReportedError,
 };
 
 const ID: &str = "AWS_ACCESS_KEY_ID";
@@ -30,7 +30,7 @@ const TRUSTED_FOLDERS: &str = "SSL_CERT_DIR";
 const SYSTEM_FOLDERS: &str = "/etc/ssl/certs:/etc/pki/tls/certs";
 
 /// The resource's Secret, if it exists. The API server is asked unless the cache has the resource's own.
-pub(super) async fn find(context: &Context, key: &DynamoAccessKey) -> Result<Option<Secret>, Trouble> {
+pub(super) async fn find(context: &Context, key: &DynamoAccessKey) -> Result<Option<Secret>, ReportedError> {
     let name = key.secret_name();
     let cached = context.caches.secrets.get(&key.namespace().unwrap_or_default(), &name);
     if let Some(cached) = cached.filter(|cached| is_owned_by(&**cached, key)) {
@@ -63,7 +63,7 @@ pub(super) async fn keep(
     (key, cluster): (&DynamoAccessKey, &DynamoCluster),
     pair: &KeyPair,
     found: &mut Option<Secret>,
-) -> Result<(), Trouble> {
+) -> Result<(), ReportedError> {
     let mut data = data(context, key, cluster, pair)?;
     if !gets_trusted_folders(key, found.as_ref()) {
         data.remove(TRUSTED_FOLDERS);
@@ -86,7 +86,7 @@ pub(super) async fn keep(
     };
     match written {
         Err(kube::Error::Api(status)) if status.code == 409 => {
-            return Err(trouble("Updating", "the Secret has changed meanwhile: the operator looks again"));
+            return Err(reported_error("Updating", "the Secret has changed meanwhile: the operator looks again"));
         }
         written => *found = Some(written?),
     }
@@ -105,11 +105,11 @@ fn data(
     key: &DynamoAccessKey,
     cluster: &DynamoCluster,
     pair: &KeyPair,
-) -> Result<BTreeMap<String, String>, Trouble> {
+) -> Result<BTreeMap<String, String>, ReportedError> {
     let (namespace, name) = id_of(cluster);
     let name = names::connection(&name);
     let connection = context.caches.secrets.get(&namespace, &name).map(|secret| secret.data()).unwrap_or_default();
-    let waits = || trouble("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
+    let waits = || reported_error("ClusterNotReady", format!("waiting until Secret {name} has the API's endpoint"));
     let endpoint = connection.get(DYNAMODB_ENDPOINT).ok_or_else(waits)?;
     let region = cluster.spec.region.as_ref().map_or("us-east-1", |region| &region.name);
     let mut data = vec![
@@ -136,7 +136,11 @@ fn data(
 
 /// The pods that refer to the Secret, and have a container that runs since `until_s` or longer. A container reads its
 /// variables only when it starts.
-pub(super) async fn old_pods(context: &Context, key: &DynamoAccessKey, until_s: u64) -> Result<Vec<String>, Trouble> {
+pub(super) async fn old_pods(
+    context: &Context,
+    key: &DynamoAccessKey,
+    until_s: u64,
+) -> Result<Vec<String>, ReportedError> {
     let (pods, name) = (api::<Pod>(context, key), key.secret_name());
     let is_old = |pod: &&Pod| {
         let statuses = pod.status.iter().flat_map(|its| [&its.container_statuses, &its.init_container_statuses]);

@@ -32,11 +32,11 @@ use crate::{
     apply::hash,
     authority::{DECLARED, Kept, wall_s},
     context::{ClusterId, Context, id_of},
-    dependent::{self, Conditions, api, cluster_of, is_mine, trouble, unless_stale, with_timeout},
+    dependent::{self, Conditions, api, cluster_of, is_mine, reported_error, unless_stale, with_timeout},
     events::Told,
     observe::is_ready,
     ring::CallError,
-    status::{Trouble, time},
+    status::{ReportedError, time},
 };
 
 /// A pod's annotation with a hash of the entries for which the operator last wrote to the pod.
@@ -86,7 +86,7 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
 }
 
 /// What the ready nodes have loaded, or why that is not known.
-type Loaded = Result<BTreeMap<PodId, Vec<AccessKeyRights>>, Trouble>;
+type Loaded = Result<BTreeMap<PodId, Vec<AccessKeyRights>>, ReportedError>;
 
 /// Returns the seconds until the next look.
 async fn look(
@@ -94,7 +94,7 @@ async fn look(
     id: &ClusterId,
     keys: &[Arc<DynamoAccessKey>],
     cluster: Option<&DynamoCluster>,
-) -> Result<u64, Trouble> {
+) -> Result<u64, ReportedError> {
     let secret = mounted(context, id);
     let before = secret.as_deref().map(entries_of).unwrap_or_default();
     let (loaded, mut after, mut looks) = (loaded(context, cluster).await, Entries::new(), Vec::new());
@@ -132,7 +132,7 @@ async fn look(
 }
 
 async fn loaded(context: &Context, cluster: Option<&DynamoCluster>) -> Loaded {
-    let cluster = cluster.ok_or_else(|| trouble("ClusterNotReady", "waiting for the cluster"))?;
+    let cluster = cluster.ok_or_else(|| reported_error("ClusterNotReady", "waiting for the cluster"))?;
     serving(cluster)?;
     let (namespace, name) = id_of(cluster);
     let mut answers = context.rings.last_seen(id_of(cluster)).access_keys().await;
@@ -143,11 +143,20 @@ async fn loaded(context: &Context, cluster: Option<&DynamoCluster>) -> Loaded {
         let answer = answers.remove(&pod).unwrap_or_else(|| Err(CallError::Unanswered(format!("{pod} is new"))));
         loaded.insert(pod, answer?);
     }
-    if loaded.is_empty() { Err(trouble("ClusterNotReady", "no pod of the cluster is ready")) } else { Ok(loaded) }
+    if loaded.is_empty() {
+        Err(reported_error("ClusterNotReady", "no pod of the cluster is ready"))
+    } else {
+        Ok(loaded)
+    }
 }
 
 /// Returns whether the Secret has these entries now.
-async fn write_entries(context: &Context, secret: &Secret, before: &Entries, after: &Entries) -> Result<bool, Trouble> {
+async fn write_entries(
+    context: &Context,
+    secret: &Secret,
+    before: &Entries,
+    after: &Entries,
+) -> Result<bool, ReportedError> {
     if before == after {
         return Ok(true);
     }
@@ -162,7 +171,7 @@ async fn write_entries(context: &Context, secret: &Secret, before: &Entries, aft
 }
 
 /// A kubelet updates a mounted Secret after a minute or two, or as soon as the pod is written to.
-async fn refresh_mounts(context: &Context, cluster: &DynamoCluster, entries: &Entries) -> Result<(), Trouble> {
+async fn refresh_mounts(context: &Context, cluster: &DynamoCluster, entries: &Entries) -> Result<(), ReportedError> {
     let (namespace, name) = id_of(cluster);
     // Readers of pods must learn nothing about the secrets.
     let is_secret = |line: &&str| line.starts_with("# ") || line.starts_with("aws_secret_access_key");
@@ -184,19 +193,19 @@ struct KeyLook<'a> {
     record: KeyRecord,
     told: Vec<Told>,
     /// What a rotation waits for.
-    rotation: Option<Trouble>,
+    rotation: Option<ReportedError>,
 }
 
 impl KeyLook<'_> {
     /// Takes all steps that are possible now. The caller stores the record afterwards.
-    async fn advance(&mut self, is_mounted: bool, loaded: &Loaded) -> Result<(), Trouble> {
+    async fn advance(&mut self, is_mounted: bool, loaded: &Loaded) -> Result<(), ReportedError> {
         let (context, key) = (self.context, self.key);
         let cluster = cluster_of(context, key, &key.spec.cluster)?;
         if cluster.spec.dynamodb.is_none() {
-            return Err(trouble("ApiIsOff", "the cluster has no DynamoDB API: set its spec.dynamodb to {}"));
+            return Err(reported_error("ApiIsOff", "the cluster has no DynamoDB API: set its spec.dynamodb to {}"));
         }
         if !is_mounted {
-            return Err(trouble("ClusterNotReady", "waiting until the cluster has started"));
+            return Err(reported_error("ClusterNotReady", "waiting until the cluster has started"));
         }
         let mut secret = key_secret::find(context, key).await?;
         let published = secret.as_ref().and_then(key_secret::pair_in);
@@ -251,7 +260,7 @@ impl KeyLook<'_> {
     }
 
     /// Checks that all ready nodes give a key the rights and limits of the spec.
-    fn check_loaded(&self, pair: &KeyPair, loaded: &Loaded) -> Result<(), Trouble> {
+    fn check_loaded(&self, pair: &KeyPair, loaded: &Loaded) -> Result<(), ReportedError> {
         let spec = self.key.spec.clone();
         let [read_units, write_units] = [spec.read_units, spec.write_units].map(|units| units.unwrap_or(0).into());
         let (id, read, write, manage) = (pair.id.clone(), spec.read, spec.write, spec.manage);
@@ -265,25 +274,25 @@ impl KeyLook<'_> {
             export_to: spec.export_to,
             import_from: spec.import_from,
         };
-        let nodes = loaded.as_ref().map_err(Trouble::clone)?.iter();
+        let nodes = loaded.as_ref().map_err(ReportedError::clone)?.iter();
         let behind: Vec<&PodId> = nodes.filter(|(_, keys)| !keys.contains(&wanted)).map(|(pod, _)| pod).collect();
         if behind.is_empty() {
             return Ok(());
         }
-        Err(trouble("Loading", format!("waiting for {} to load the key {}", listed(behind), pair.id)))
+        Err(reported_error("Loading", format!("waiting for {} to load the key {}", listed(behind), pair.id)))
     }
 
-    fn explain(&self, step: KeyStep, loaded: &Loaded) -> Option<Trouble> {
+    fn explain(&self, step: KeyStep, loaded: &Loaded) -> Option<ReportedError> {
         let until = time(self.overlap_end_s()).0;
         match step {
             KeyStep::AwaitNodes => self.check_loaded(self.record.next.as_ref()?, loaded).err(),
-            KeyStep::AwaitOverlap => Some(trouble(
+            KeyStep::AwaitOverlap => Some(reported_error(
                 "Overlap",
                 format!(
                     "the Secret has the new key: restart the applications; the previous key is valid until {until}"
                 ),
             )),
-            KeyStep::AwaitPods(pods) => Some(trouble(
+            KeyStep::AwaitPods(pods) => Some(reported_error(
                 "OldKeyInUse",
                 format!("the previous key stays valid for pods that have started with it: restart {}", listed(pods)),
             )),
@@ -296,11 +305,11 @@ impl KeyLook<'_> {
     }
 
     /// Writes the status, and returns the seconds until the next look.
-    async fn report(mut self, outcome: Result<(), Trouble>) -> Result<u64, Trouble> {
+    async fn report(mut self, outcome: Result<(), ReportedError>) -> Result<u64, ReportedError> {
         let (context, key, record) = (self.context, self.key, &self.record);
         let (generation, now_s) = (key.metadata.generation, context.clock.now_s());
         let conditions = Conditions { before: key.conditions(), generation, now_s };
-        let condition = |kind, why: Option<&Trouble>, reason, message| match why {
+        let condition = |kind, why: Option<&ReportedError>, reason, message| match why {
             Some(why) => condition_of(&conditions, kind, why),
             None => conditions.make(kind, Some(true), reason, message),
         };

@@ -37,13 +37,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use crate::{
     caches::Kind,
     context::{ClusterId, Context, id_of},
-    dependent::{Conditions, find, is_mine, trouble},
+    dependent::{Conditions, find, is_mine, reported_error},
     events::Told,
     gauges::Samples,
     old_release,
     readiness::TIMEOUT_S,
     ring::CallError,
-    status::Trouble,
+    status::ReportedError,
 };
 
 /// The pause between two passes over the caches.
@@ -194,20 +194,20 @@ async fn pass_over_tables(
 }
 
 /// Checks that a cluster can be asked. One that is being restored is not available yet.
-fn serving(cluster: &DynamoCluster) -> Result<(), Trouble> {
+fn serving(cluster: &DynamoCluster) -> Result<(), ReportedError> {
     old_release::check_status(cluster)?;
     let name = cluster.name_any();
     match cluster.status.as_ref().and_then(|status| status.condition(ConditionKind::Available)) {
         Some(available) if available.status == "True" => Ok(()),
         Some(available) if [HIBERNATING, HIBERNATED].contains(&available.reason.as_str()) => {
-            Err(trouble(HIBERNATED, format!("waiting until cluster {name} wakes")))
+            Err(reported_error(HIBERNATED, format!("waiting until cluster {name} wakes")))
         }
-        _ => Err(trouble("ClusterNotReady", format!("waiting until cluster {name} is available"))),
+        _ => Err(reported_error("ClusterNotReady", format!("waiting until cluster {name} is available"))),
     }
 }
 
 /// The condition for a problem. Its status is `Unknown` if the operator only can't look at present.
-fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &Trouble) -> Condition {
+fn condition_of(conditions: &Conditions<'_>, kind: &str, why: &ReportedError) -> Condition {
     // Nothing changes while the cluster hibernates, so what held for this spec still does.
     let held = |former: &Condition| former.status == "True" && former.observed_generation == conditions.generation;
     if why.reason == HIBERNATED && find(conditions.before, kind).is_some_and(held) {
@@ -254,12 +254,12 @@ fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) -> S
     samples
 }
 
-impl From<CallError> for Trouble {
-    fn from(error: CallError) -> Trouble {
+impl From<CallError> for ReportedError {
+    fn from(error: CallError) -> ReportedError {
         match error {
-            CallError::Api(error) if !error.may_pass => trouble("Refused", error.message),
-            CallError::Api(error) => trouble("ClusterNotReady", error.message),
-            CallError::Unanswered(why) => trouble("ClusterNotReady", format!("{why}; the operator asks again")),
+            CallError::Api(error) if !error.may_pass => reported_error("Refused", error.message),
+            CallError::Api(error) => reported_error("ClusterNotReady", error.message),
+            CallError::Unanswered(why) => reported_error("ClusterNotReady", format!("{why}; the operator asks again")),
         }
     }
 }

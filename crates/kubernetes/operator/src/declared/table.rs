@@ -22,11 +22,11 @@ use super::{
 use crate::{
     backups::restore::Record,
     context::{Context, id_of},
-    dependent::{self, Conditions, api, cluster_of, trouble, unless_stale, with_timeout},
+    dependent::{self, Conditions, api, cluster_of, reported_error, unless_stale, with_timeout},
     events::Told,
     replicated,
     ring::Nodes,
-    status::Trouble,
+    status::ReportedError,
 };
 
 /// The most calls that change a table in one look. A client that undoes each of them can't keep the operator busy.
@@ -84,7 +84,7 @@ async fn advance(
     table: &DynamoTable,
     (claimants, unchanged_s): (&Claimants, u64),
     status: &mut DynamoTableStatus,
-) -> Result<Outcome, Trouble> {
+) -> Result<Outcome, ReportedError> {
     let cluster = cluster_of(context, table, &table.spec.cluster);
     let has_finalizer = table.finalizers().iter().any(|name| name == FINALIZER);
     let is_deleted = table.metadata.deletion_timestamp.is_some();
@@ -131,7 +131,7 @@ async fn advance(
                 if let Hold::Backfilling { indexes } = &hold {
                     status.backfill = Some(backfill(&nodes, &description, indexes).await);
                 }
-                return Err(trouble(&hold.name(), hold.to_string()));
+                return Err(reported_error(&hold.name(), hold.to_string()));
             }
             Next::Make(change) => {
                 may_change(&cluster, &change)?;
@@ -146,14 +146,15 @@ async fn advance(
                     declared.ttl_held_until = None;
                 }
                 let (operation, parameters) = table_api::call(&change, table, &description);
-                let failed = |why: Trouble| Trouble { message: format!("{change}: {}", why.message), ..why };
+                let failed =
+                    |why: ReportedError| ReportedError { message: format!("{change}: {}", why.message), ..why };
                 nodes.call(operation, &parameters).await.map_err(|error| failed(error.into()))?;
                 let event = Told { warning: false, reason: "TableChanged".to_owned(), note: change.to_string() };
                 context.recorder.send(table, [event]).await;
             }
         }
     }
-    Err(trouble("Updating", "the operator is changing the table"))
+    Err(reported_error("Updating", "the operator is changing the table"))
 }
 
 fn ready_message(cluster: &DynamoCluster, declared: &Declared) -> &'static str {
@@ -181,27 +182,27 @@ fn ttl_release(context: &Context, table: &DynamoTable, cluster: &DynamoCluster) 
 }
 
 /// Asks the API server, because an old spec in the cache could delete what the present one keeps.
-async fn is_current(context: &Context, table: &DynamoTable) -> Result<bool, Trouble> {
+async fn is_current(context: &Context, table: &DynamoTable) -> Result<bool, ReportedError> {
     let read = async { Ok(api::<DynamoTable>(context, table).get_opt(&table.name_any()).await?) };
     Ok(with_timeout(read).await?.is_some_and(|now| now.uid() == table.uid() && now.spec == table.spec))
 }
 
 /// Whether no other resource declares the table. The cache may lack one that was just created.
-async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, Trouble> {
+async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, ReportedError> {
     let all = async { Ok(api::<DynamoTable>(context, table).list(&ListParams::default()).await?) };
     let is_same =
         |other: &&DynamoTable| other.spec.cluster == table.spec.cluster && other.table_name() == table.table_name();
     Ok(with_timeout(all).await?.iter().filter(is_same).all(|other| other.uid() == table.uid()))
 }
 
-fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), Trouble> {
+fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), ReportedError> {
     let (asked, name) = (&cluster.spec.maintenance, cluster.name_any());
     if asked.pause || asked.plan_only {
-        return Err(trouble("Paused", format!("the operator will {change} when cluster {name} is resumed")));
+        return Err(reported_error("Paused", format!("the operator will {change} when cluster {name} is resumed")));
     }
     match cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref()) {
         // An empty table in place of a lost one would hide the loss from applications, and hinder a restore.
-        Some(loss) if *change == Change::Create => Err(trouble(
+        Some(loss) if *change == Change::Create => Err(reported_error(
             "PossibleLoss",
             format!(
                 "the table does not exist, and the cluster reports {}: restore what you need, then run `kubectl dynamo \
@@ -213,14 +214,14 @@ fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), Trouble> {
     }
 }
 
-async fn set_finalizer(context: &Context, table: &DynamoTable, is_wanted: bool) -> Result<Outcome, Trouble> {
+async fn set_finalizer(context: &Context, table: &DynamoTable, is_wanted: bool) -> Result<Outcome, ReportedError> {
     let others = table.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
     let finalizers: Vec<&str> = others.chain(is_wanted.then_some(FINALIZER)).collect();
     patch(context, table, json!({"finalizers": finalizers})).await.map(|_| Outcome::Outdated)
 }
 
 /// Changes the resource's metadata, unless it has changed since it was read. Returns whether it was written.
-async fn patch(context: &Context, table: &DynamoTable, mut metadata: Value) -> Result<bool, Trouble> {
+async fn patch(context: &Context, table: &DynamoTable, mut metadata: Value) -> Result<bool, ReportedError> {
     metadata["resourceVersion"] = json!(table.resource_version());
     let patch = Patch::Merge(json!({"metadata": metadata}));
     let (tables, name) = (api::<DynamoTable>(context, table), table.name_any());

@@ -18,13 +18,13 @@ use crate::{
     authority::wall_s,
     context::{Context, id_of},
     dependent::{
-        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, trouble, unless_stale,
+        self, Conditions, api, cluster_of, delete, find, is_owned_by, name_is_taken, reported_error, unless_stale,
         with_timeout,
     },
     old_release,
     render::job::{CLIENT_DIR, Task},
     ring::CallError,
-    status::{Trouble, time},
+    status::{ReportedError, time},
     workloads::deployment::{self, Health, Reports},
 };
 
@@ -48,7 +48,7 @@ pub(super) async fn tend(context: &Context, trigger: &DynamoTrigger) -> u64 {
     })
 }
 
-async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), Trouble> {
+async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), ReportedError> {
     let (spec, name) = (&trigger.spec, names::trigger(&trigger.name_any()));
     let cluster = cluster_of(context, trigger, &spec.cluster)?;
     old_release::check_status(&cluster)?;
@@ -73,15 +73,17 @@ async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option
     match deployment::keep(context, &task, trigger, reports).await? {
         Health::Working => Ok(()),
         Health::Silent(advice) => {
-            Err(trouble("TriggerSilent", format!("it does not report, and records wait: {advice}")))
+            Err(reported_error("TriggerSilent", format!("it does not report, and records wait: {advice}")))
         }
-        Health::Failed(why) => Err(trouble("TriggerFailed", format!("its pod has failed, and records wait: {why}"))),
-        Health::Starting => Err(trouble("Starting", format!("waiting for the pod of Deployment {name}"))),
+        Health::Failed(why) => {
+            Err(reported_error("TriggerFailed", format!("its pod has failed, and records wait: {why}")))
+        }
+        Health::Starting => Err(reported_error("Starting", format!("waiting for the pod of Deployment {name}"))),
     }
 }
 
 /// Returns the id of the key, once the nodes accept it.
-async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, Trouble> {
+async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, ReportedError> {
     let (spec, state) = (&trigger.spec, format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table));
     let rights = json!({
         "cluster": spec.cluster, "read": [spec.table, state], "write": [state], "manage": [state],
@@ -92,7 +94,7 @@ async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Res
     let (keys, loading) = (api::<DynamoAccessKey>(context, trigger), format!("waiting for DynamoAccessKey {name}"));
     let Some(found) = context.caches.keys.get(&trigger.namespace().unwrap_or_default(), name) else {
         unless_stale(keys.create(&PostParams::default(), &wanted).await)?;
-        return Err(trouble("Loading", loading));
+        return Err(reported_error("Loading", loading));
     };
     // Tools that restore objects remove their owners.
     let is_orphan = found.owner_references().is_empty() && found.spec.mount_path == CLIENT_DIR;
@@ -101,14 +103,14 @@ async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Res
     }
     if is_orphan || found.spec.read != wanted.spec.read {
         delete(context, &*found).await?;
-        return Err(trouble("Loading", loading));
+        return Err(reported_error("Loading", loading));
     }
     match (found.status.as_ref().and_then(|status| status.access_key_id.clone()), find(found.conditions(), READY)) {
         (Some(id), Some(ready)) if ready.status == "True" => Ok(id),
         (_, Some(ready)) if ready.status == "False" => {
-            Err(trouble(&ready.reason, format!("{loading}: {}", ready.message)))
+            Err(reported_error(&ready.reason, format!("{loading}: {}", ready.message)))
         }
-        _ => Err(trouble("Loading", loading)),
+        _ => Err(reported_error("Loading", loading)),
     }
 }
 
@@ -118,7 +120,7 @@ async fn call(
     cluster: &DynamoCluster,
     operation: &str,
     call: Value,
-) -> Result<Option<Value>, Trouble> {
+) -> Result<Option<Value>, ReportedError> {
     match context.rings.last_seen(id_of(cluster)).call(operation, &call).await {
         Err(CallError::Api(error)) if error.name == "ResourceNotFoundException" => Ok(None),
         answer => Ok(Some(answer?)),
@@ -126,31 +128,31 @@ async fn call(
 }
 
 /// Without this, the pod would fail, and Kubernetes would start it again only minutes later.
-async fn check_stream(context: &Context, cluster: &DynamoCluster, table: &str) -> Result<(), Trouble> {
+async fn check_stream(context: &Context, cluster: &DynamoCluster, table: &str) -> Result<(), ReportedError> {
     match call(context, cluster, "DescribeTable", json!({"TableName": table})).await? {
         Some(found) if found["Table"]["StreamSpecification"]["StreamEnabled"] == true => Ok(()),
-        Some(_) => Err(trouble("NoStream", format!("the table {table} has no stream: switch one on"))),
-        None => Err(trouble("TableNotFound", format!("waiting for the table {table}, which does not exist"))),
+        Some(_) => Err(reported_error("NoStream", format!("the table {table} has no stream: switch one on"))),
+        None => Err(reported_error("TableNotFound", format!("waiting for the table {table}, which does not exist"))),
     }
 }
 
 /// The default state, until the command has a place in the stream.
-async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluster) -> Result<State, Trouble> {
+async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluster) -> Result<State, ReportedError> {
     let get = json!({
         "TableName": format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table), "ConsistentRead": true,
         "Key": State::key(&trigger.name_any()),
     });
     let answer = call(context, cluster, "GetItem", get).await?.unwrap_or_default();
-    let state = State::of(&answer["Item"]).map_err(|error| trouble("TriggerFailed", error.to_string()))?;
+    let state = State::of(&answer["Item"]).map_err(|error| reported_error("TriggerFailed", error.to_string()))?;
     Ok(if state.position.is_some() { state } else { State::default() })
 }
 
 async fn report(
     context: &Context,
     trigger: &DynamoTrigger,
-    outcome: Result<(), Trouble>,
+    outcome: Result<(), ReportedError>,
     stored: Option<State>,
-) -> Result<u64, Trouble> {
+) -> Result<u64, ReportedError> {
     let (generation, now_s, name) = (trigger.metadata.generation, context.clock.now_s(), trigger.name_any());
     let conditions = Conditions { before: trigger.conditions(), generation, now_s };
     let mut status =
@@ -160,12 +162,14 @@ async fn report(
             let accept =
                 format!("deploy/{} -- dynamo trigger {name} --table {}", names::trigger(&name), trigger.spec.table);
             let advice = format!("make up for them from the table, and run `kubectl exec {accept} --accept-gap`");
-            Err(trouble(MISSED, format!("the handler has missed records, because {}: {advice}", gap.why)))
+            Err(reported_error(MISSED, format!("the handler has missed records, because {}: {advice}", gap.why)))
         }
-        Some(State { problem, .. }) if outcome.is_ok() && !problem.is_empty() => Err(trouble("Retrying", problem)),
+        Some(State { problem, .. }) if outcome.is_ok() && !problem.is_empty() => {
+            Err(reported_error("Retrying", problem))
+        }
         _ => outcome.clone(),
     };
-    let condition = |kind, holds: &Result<(), Trouble>, reason, message| match holds {
+    let condition = |kind, holds: &Result<(), ReportedError>, reason, message| match holds {
         Ok(()) => conditions.make(kind, Some(true), reason, message),
         Err(why) => condition_of(&conditions, kind, why),
     };

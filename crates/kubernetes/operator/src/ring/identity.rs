@@ -91,7 +91,7 @@ impl Identities {
     }
 
     /// The message for people, if there are such nodes.
-    pub fn trouble(&self, cluster: &ClusterId) -> Option<String> {
+    pub fn error(&self, cluster: &ClusterId) -> Option<String> {
         let known = self.lock();
         let Identity { name: Some(name), strangers } = known.get(cluster)? else { return None };
         let places: Vec<String> = strangers.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();

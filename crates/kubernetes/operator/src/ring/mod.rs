@@ -129,7 +129,7 @@ impl Asker {
 
     /// The message for people, if nodes of another cluster answered when the ring was last asked for.
     pub fn strangers(&self, cluster: &ClusterId) -> Option<String> {
-        self.identities.trouble(cluster)
+        self.identities.error(cluster)
     }
 
     /// The nodes of a cluster that has these pods.

@@ -5,7 +5,7 @@ use dynamo_crd::{DynamoCluster, status::ConditionKind};
 use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, conditions as planned};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Told, Trouble, cut, time};
+use super::{ReportedError, Told, cut, time};
 
 /// The longest message that Kubernetes accepts.
 const MESSAGE_MAX: usize = 1024;
@@ -15,15 +15,15 @@ pub const STARTING: &str = "Starting";
 const STARTING_MAX_S: u64 = 300;
 
 /// Marks a cluster as degraded, and leaves its other conditions as they are.
-pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, trouble: &Trouble, wall_s: u64) {
+pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, error: &ReportedError, wall_s: u64) {
     let kind = ConditionKind::Degraded.as_str();
     let former = conditions.iter().position(|condition| condition.type_ == kind).map(|index| conditions.remove(index));
     let since = former.filter(|former| former.status == "True").map(|former| former.last_transition_time);
     conditions.push(Condition {
         type_: kind.to_owned(),
         status: "True".to_owned(),
-        reason: trouble.reason.clone(),
-        message: cut(&trouble.message, MESSAGE_MAX),
+        reason: error.reason.clone(),
+        message: cut(&error.message, MESSAGE_MAX),
         observed_generation: cluster.metadata.generation,
         last_transition_time: since.unwrap_or_else(|| time(wall_s)),
     });
@@ -45,7 +45,7 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
         } else if !told.pod_problems.is_empty() {
             condition.message = format!("{}; {}", condition.message, words(told.pod_problems));
         }
-        put_before(condition, told.troubles);
+        put_before(condition, told.errors);
     }
     let condition = |condition: dynamo_operator_planner::Condition| {
         let status = if condition.holds { "True" } else { "False" };
@@ -83,15 +83,15 @@ fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Conditio
 }
 
 /// Puts these problems before the planner's message.
-fn put_before(condition: &mut dynamo_operator_planner::Condition, troubles: &[Trouble]) {
-    let Some(trouble) = troubles.first() else { return };
-    let mut message = words(troubles);
+fn put_before(condition: &mut dynamo_operator_planner::Condition, errors: &[ReportedError]) {
+    let Some(error) = errors.first() else { return };
+    let mut message = words(errors);
     if condition.holds {
         message = format!("{message}; {}", condition.message);
     }
-    (condition.holds, condition.reason, condition.message) = (true, trouble.reason.clone(), message);
+    (condition.holds, condition.reason, condition.message) = (true, error.reason.clone(), message);
 }
 
-fn words(troubles: &[Trouble]) -> String {
-    troubles.iter().map(|trouble| trouble.message.as_str()).collect::<Vec<_>>().join("; ")
+fn words(errors: &[ReportedError]) -> String {
+    errors.iter().map(|error| error.message.as_str()).collect::<Vec<_>>().join("; ")
 }

@@ -74,16 +74,16 @@ pub struct ChangeFacts {
 /// A problem that the planner knows nothing of. Examples are a missing right, an object that belongs to something
 /// else, and a bucket with other settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct ReportedError {
     /// The reason, in one CamelCase word.
     pub reason: String,
     /// What happened and what to do.
     pub message: String,
 }
 
-impl From<&ActError> for Trouble {
-    fn from(error: &ActError) -> Trouble {
-        Trouble { reason: error.reason().to_owned(), message: error.to_string() }
+impl From<&ActError> for ReportedError {
+    fn from(error: &ActError) -> ReportedError {
+        ReportedError { reason: error.reason().to_owned(), message: error.to_string() }
     }
 }
 
@@ -109,9 +109,9 @@ pub struct Told<'a> {
     /// Facts about the ring change that is under way.
     pub change: Option<&'a ChangeFacts>,
     /// Problems that the planner knows nothing of.
-    pub troubles: &'a [Trouble],
+    pub errors: &'a [ReportedError],
     /// What hinders pods.
-    pub pod_problems: &'a [Trouble],
+    pub pod_problems: &'a [ReportedError],
     /// The buckets of the spec that exist. `None`: no node was asked.
     pub buckets: Option<&'a BTreeSet<String>>,
     /// The smallest size of the volumes in use. `None`: there are none yet.
@@ -159,12 +159,12 @@ pub fn status(told: &Told<'_>) -> DynamoClusterStatus {
 }
 
 /// The status if the cluster could not be observed: what was known before, and why nothing newer is.
-pub fn failed(cluster: &DynamoCluster, operator: &str, trouble: &Trouble, wall_s: u64) -> DynamoClusterStatus {
+pub fn failed(cluster: &DynamoCluster, operator: &str, error: &ReportedError, wall_s: u64) -> DynamoClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     status.operator = Some(operator.to_owned());
-    (status.reason, status.summary) = (Some(cut(&trouble.reason, 64)), cut(&trouble.message, 256));
+    (status.reason, status.summary) = (Some(cut(&error.reason, 64)), cut(&error.message, 256));
     status.selector = names::selector_text(&cluster.name_any());
-    conditions::degrade(cluster, &mut status.conditions, trouble, wall_s);
+    conditions::degrade(cluster, &mut status.conditions, error, wall_s);
     sum_up(cluster, &mut status, None, wall_s);
     // Tools heed `Stalled` only for the present generation. Before that, scripts must not take the rest for new.
     if status.conditions.iter().any(|condition| condition.type_ == STALLED) {
@@ -227,18 +227,18 @@ pub(crate) fn tag_of(image: &str) -> Option<String> {
 
 /// The most important thing about the cluster, as a reason and a sentence.
 fn summary(told: &Told<'_>, conditions: &[Condition]) -> (String, String) {
-    let of_trouble = |trouble: &Trouble| (trouble.reason.clone(), trouble.message.clone());
+    let of_error = |error: &ReportedError| (error.reason.clone(), error.message.clone());
     let of_why = |why: &Why| (why.name(), why.to_string());
-    let trouble = told.troubles.first().map(of_trouble);
+    let error = told.errors.first().map(of_error);
     let asks = told.plan.waits.iter().find(|why| why.wants_a_person()).map(of_why);
     let waits = told.plan.waits.iter().find(|why| !why.is_notice()).map(of_why);
     let slot = told.observed.slot.current.as_ref().map(|slot| ("InTurn".to_owned(), slot.work.in_words()));
     let change = told.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
     let change = change.map(|change| ("RingChanges".to_owned(), change.in_words()));
-    let pod_problems = told.pod_problems.first().map(of_trouble);
+    let pod_problems = told.pod_problems.first().map(of_error);
     let starts = conditions.iter().any(|condition| condition.reason == STARTING);
     let starts = starts.then(|| (STARTING.to_owned(), "waiting for the first nodes to start".to_owned()));
-    let known = trouble.or(asks).or(pod_problems).or(starts).or(waits).or(slot).or(change);
+    let known = error.or(asks).or(pod_problems).or(starts).or(waits).or(slot).or(change);
     let known = known.or_else(|| unsettled(conditions));
     let (reason, sentence) = known.unwrap_or_else(|| ("settled".to_owned(), "settled".to_owned()));
     (cut(&reason, 64), cut(&sentence, 256))

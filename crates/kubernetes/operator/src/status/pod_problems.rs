@@ -23,7 +23,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
-use super::Trouble;
+use super::ReportedError;
 use crate::{identity::delete_resource, observe::is_ready};
 
 /// How long the scheduler must have searched for a machine before this is reported. Before that it may still find
@@ -40,7 +40,7 @@ pub fn pod_problems(
     claims: &BTreeMap<PodId, Arc<PersistentVolumeClaim>>,
     classes: Option<&BTreeMap<String, Arc<StorageClass>>>,
     wall_s: u64,
-) -> Vec<Trouble> {
+) -> Vec<ReportedError> {
     let unbound = claims.iter().filter_map(|(pod, claim)| Some((pod, without_class(claim, classes?)?)));
     let waiting: Vec<(&PodId, Hindrance)> = unbound.collect();
     let without: BTreeSet<&PodId> = waiting.iter().map(|(pod, _)| *pod).collect();
@@ -65,7 +65,7 @@ enum Hindrance {
 }
 
 impl Hindrance {
-    fn of(self, cluster: &DynamoCluster, pods: &[&PodId]) -> Trouble {
+    fn of(self, cluster: &DynamoCluster, pods: &[&PodId]) -> ReportedError {
         let names = dynamo_operator_planner::listed(pods);
         let first = pods.first().expect("it is of somebody");
         let (reason, message) = match self {
@@ -104,7 +104,7 @@ impl Hindrance {
                 ),
             ),
         };
-        Trouble { reason: reason.to_owned(), message }
+        ReportedError { reason: reason.to_owned(), message }
     }
 }
 
@@ -218,8 +218,8 @@ mod tests {
         told(pod_problems(&cluster(), &pods, &BTreeMap::new(), Some(&BTreeMap::new()), NOW))
     }
 
-    fn told(troubles: Vec<Trouble>) -> Vec<(String, String)> {
-        troubles.into_iter().map(|trouble| (trouble.reason, trouble.message)).collect()
+    fn told(errors: Vec<ReportedError>) -> Vec<(String, String)> {
+        errors.into_iter().map(|error| (error.reason, error.message)).collect()
     }
 
     fn unscheduled(since: &str) -> Arc<Pod> {

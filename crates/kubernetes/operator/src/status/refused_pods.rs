@@ -9,7 +9,7 @@ use dynamo_operator_planner::{Observed, PodId, listed};
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, ResourceExt, api::ListParams};
 
-use super::Trouble;
+use super::ReportedError;
 use crate::context::Context;
 
 /// How long a pod must be missing before this is reported. A pod that restarts is missing for a moment, too.
@@ -17,7 +17,7 @@ const MISSING_S: u64 = 8;
 const FAILED: &str = "reason=FailedCreate,regarding.kind=StatefulSet";
 
 /// Reports why pods are missing for longer than it takes to create them.
-pub async fn refused_pods(context: &Context, cluster: &DynamoCluster, observed: &Observed) -> Vec<Trouble> {
+pub async fn refused_pods(context: &Context, cluster: &DynamoCluster, observed: &Observed) -> Vec<ReportedError> {
     let missing = context.memories.missing(cluster, missing(observed), context.clock.now_s());
     let late: Vec<PodId> = missing.into_iter().filter(|(_, for_s)| *for_s >= MISSING_S).map(|(pod, _)| pod).collect();
     if late.is_empty() {
@@ -36,7 +36,7 @@ fn missing(observed: &Observed) -> Vec<PodId> {
 }
 
 /// A cause that several pods share is reported once.
-fn told(late: &[PodId], events: &[Event]) -> Vec<Trouble> {
+fn told(late: &[PodId], events: &[Event]) -> Vec<ReportedError> {
     let mut causes: BTreeMap<String, Vec<&PodId>> = BTreeMap::new();
     for pod in late {
         let of_set = events.iter().filter(|event| {
@@ -46,11 +46,11 @@ fn told(late: &[PodId], events: &[Event]) -> Vec<Trouble> {
         let unknown = || format!("kubectl describe statefulset {} says why", pod.set);
         causes.entry(last.map_or_else(unknown, cause)).or_default().push(pod);
     }
-    let trouble = |(cause, pods): (String, Vec<&PodId>)| Trouble {
+    let error = |(cause, pods): (String, Vec<&PodId>)| ReportedError {
         reason: "PodNotCreated".to_owned(),
         message: format!("{} can't be created: {cause}", listed(&pods)),
     };
-    causes.into_iter().map(trouble).collect()
+    causes.into_iter().map(error).collect()
 }
 
 pub(crate) fn last_seen(event: &Event) -> Option<i64> {
@@ -92,7 +92,7 @@ mod tests {
             event("c-a", "2026-01-01T00:00:00Z", "create Pod c-a-1 in StatefulSet c-a failed error: something else"),
             event("c-b", "2026-01-01T00:00:00Z", &quota("c-b-1")),
         ];
-        let told: Vec<String> = told(&late, &events).into_iter().map(|trouble| trouble.message).collect();
+        let told: Vec<String> = told(&late, &events).into_iter().map(|error| error.message).collect();
         assert_eq!(
             told,
             [

@@ -19,8 +19,8 @@ struct Given {
     zones: Vec<PlacedZone>,
     nodes: BTreeMap<PodId, NodeFacts>,
     change: Option<ChangeFacts>,
-    troubles: Vec<Trouble>,
-    pod_problems: Vec<Trouble>,
+    errors: Vec<ReportedError>,
+    pod_problems: Vec<ReportedError>,
     buckets: Option<BTreeSet<String>>,
     wall_s: u64,
 }
@@ -76,7 +76,7 @@ fn given() -> Given {
         zones,
         nodes,
         change: None,
-        troubles: vec![],
+        errors: vec![],
         pod_problems: vec![],
         buckets: None,
         wall_s: 1000,
@@ -95,7 +95,7 @@ impl Given {
             zones: &self.zones,
             nodes: &self.nodes,
             change: self.change.as_ref(),
-            troubles: &self.troubles,
+            errors: &self.errors,
             pod_problems: &self.pod_problems,
             buckets: self.buckets.as_ref(),
             volume_bytes: Some(10 << 30),
@@ -253,7 +253,7 @@ fn what_hinders_the_operator_is_told_before_what_the_planner_asks_for() {
     let mut given = given();
     given.plan.waits = vec![Why::VolumesCannotGrow];
     let message = "the operator may not update statefulsets in namespace prod: give it the right".to_owned();
-    given.troubles = vec![Trouble { reason: "Forbidden".to_owned(), message: message.clone() }];
+    given.errors = vec![ReportedError { reason: "Forbidden".to_owned(), message: message.clone() }];
     let status = given.status();
     let degraded = status.condition(ConditionKind::Degraded).unwrap();
     assert_eq!((degraded.status.as_str(), degraded.reason.as_str()), ("True", "Forbidden"));
@@ -287,7 +287,7 @@ fn why_pods_do_not_come_is_told_before_that_they_do_not_serve_and_behind_what_is
     given.written();
     given.node("c").up = false;
     given.pod_problems =
-        vec![Trouble { reason: "PodUnschedulable".to_owned(), message: "no machine takes it".to_owned() }];
+        vec![ReportedError { reason: "PodUnschedulable".to_owned(), message: "no machine takes it".to_owned() }];
     let status = given.status();
     let degraded = status.condition(ConditionKind::Degraded).unwrap();
     assert_eq!(degraded.reason, "PodUnschedulable");
@@ -470,23 +470,23 @@ fn nodes_that_do_not_serve_yet_are_no_fault_of_a_new_cluster_for_a_while() {
 fn where_nothing_could_be_found_out_what_was_known_stays_and_why_is_told() {
     let mut given = given();
     let known = given.written();
-    let trouble = |message: &str| Trouble { reason: "Forbidden".to_owned(), message: message.to_owned() };
-    let first = failed(&given.cluster, "dynamo-system/dynamo-operator", &trouble("no right to list pods"), 1500);
+    let error = |message: &str| ReportedError { reason: "Forbidden".to_owned(), message: message.to_owned() };
+    let first = failed(&given.cluster, "dynamo-system/dynamo-operator", &error("no right to list pods"), 1500);
     assert_eq!((first.summary.as_str(), &first.nodes), ("no right to list pods", &known.nodes));
     let degraded = |status: &DynamoClusterStatus| status.condition(ConditionKind::Degraded).unwrap().clone();
     assert_eq!((degraded(&first).status.as_str(), degraded(&first).last_transition_time), ("True", time(1500)));
     let kinds: Vec<_> = first.conditions.iter().map(|condition| condition.type_.as_str()).collect();
     assert_eq!(kinds[..5], ConditionKind::ALL.map(ConditionKind::as_str), "in the same order as ever");
     given.cluster.status = Some(first.clone());
-    assert_eq!(failed(&given.cluster, "dynamo-system/dynamo-operator", &trouble("no right to list pods"), 1600), first);
+    assert_eq!(failed(&given.cluster, "dynamo-system/dynamo-operator", &error("no right to list pods"), 1600), first);
     given.cluster.metadata.generation = Some(4);
     for (wall_s, kind, generation) in [(1600, "Reconciling", 3), (1720, "Stalled", 4)] {
-        let status = failed(&given.cluster, "dynamo-system/dynamo-operator", &trouble("no right"), wall_s);
+        let status = failed(&given.cluster, "dynamo-system/dynamo-operator", &error("no right"), wall_s);
         assert_eq!((status.conditions[6].type_.as_str(), status.observed_generation), (kind, Some(generation)));
         given.cluster.status = Some(status);
     }
     assert_eq!(
-        degraded(&failed(&given.cluster, "dynamo-system/dynamo-operator", &trouble("another"), 1600))
+        degraded(&failed(&given.cluster, "dynamo-system/dynamo-operator", &error("another"), 1600))
             .last_transition_time,
         time(1500)
     );

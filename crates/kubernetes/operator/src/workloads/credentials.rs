@@ -13,12 +13,12 @@ use serde_json::json;
 use crate::{
     caches::Kind,
     context::{Context, id_of},
-    dependent::{api, delete, is_owned_by, name_is_taken, trouble, unless_stale},
+    dependent::{api, delete, is_owned_by, name_is_taken, reported_error, unless_stale},
     render::{
         CLIENT_PORT,
         job::{ANNOUNCED, LABEL_JOB, PROFILE, Task, secret_name},
     },
-    status::Trouble,
+    status::ReportedError,
 };
 
 type Data = BTreeMap<String, String>;
@@ -27,7 +27,7 @@ type Data = BTreeMap<String, String>;
 const ENDPOINTS: usize = 8;
 
 /// Writes the Secret of a Job or a Deployment if it differs.
-pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) -> Result<(), Trouble> {
+pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) -> Result<(), ReportedError> {
     let (secrets, name) = (api::<Secret>(context, job), secret_name(&task.name));
     let found = secrets.get_opt(&name).await?;
     if found.as_ref().is_some_and(|found| found.labels().get(LABEL_JOB) != Some(&task.name)) {
@@ -57,7 +57,7 @@ pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) ->
 }
 
 /// Deletes the Secret of a task that has ended.
-pub(crate) async fn remove(context: &Context, owner: &impl Kind, task: &str) -> Result<(), Trouble> {
+pub(crate) async fn remove(context: &Context, owner: &impl Kind, task: &str) -> Result<(), ReportedError> {
     match api::<Secret>(context, owner).get_opt(&secret_name(task)).await? {
         Some(secret) if is_owned_by(&secret, owner) => delete(context, &secret).await,
         _ => Ok(()),
@@ -65,14 +65,14 @@ pub(crate) async fn remove(context: &Context, owner: &impl Kind, task: &str) -> 
 }
 
 /// What the Secret should contain. A certificate in `has` stays as long as it is good.
-pub(crate) async fn wanted(context: &Context, task: &Task<'_>, has: &Data) -> Result<Data, Trouble> {
+pub(crate) async fn wanted(context: &Context, task: &Task<'_>, has: &Data) -> Result<Data, ReportedError> {
     let mut data = match task.cluster.spec.tls.mode {
         TlsMode::Plaintext => Data::new(),
         TlsMode::Secret => of_user(context, task).await?,
         TlsMode::OperatorCA => {
             let client = TlsClient { name: task.name.clone(), role: task.role };
             let signed = context.authority.certify((task.cluster, &task.called), &client, has, context.clock.now_s());
-            signed.await.map_err(|error| trouble("Certificates", error.to_string()))?
+            signed.await.map_err(|error| reported_error("Certificates", error.to_string()))?
         }
     };
     if task.announces() {
@@ -110,7 +110,7 @@ fn profile(cluster: &DynamoCluster, files: &Data) -> String {
 }
 
 /// The credentials for a cluster whose certificates the user manages.
-async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, Trouble> {
+async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, ReportedError> {
     let (cluster, tls, role) = (task.cluster, &task.cluster.spec.tls, task.role.as_str());
     let mut data = entries(context, cluster, tls.secret_name.as_deref().unwrap_or_default(), &["ca.crt"]).await?;
     if let Some(name) = &task.settings.certificate_secret_name {
@@ -119,7 +119,8 @@ async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, Trouble> {
         let tokens = entries(context, cluster, name, &[role]).await?;
         let mut lines = tokens[role].trim_start_matches('\u{feff}').lines().map(str::trim);
         let token = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
-        let missing = || trouble("SecretIncomplete", format!("the key {role} of Secret {name} has no token: add one"));
+        let missing =
+            || reported_error("SecretIncomplete", format!("the key {role} of Secret {name} has no token: add one"));
         data.insert("token".to_owned(), token.ok_or_else(missing)?.to_owned());
     } else {
         let message = format!(
@@ -127,7 +128,7 @@ async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, Trouble> {
              in the certificateSecretName of its settings",
             crate::authority::uri(&task.called, role, "job")
         );
-        return Err(trouble("NoCredentials", message));
+        return Err(reported_error("NoCredentials", message));
     }
     Ok(data)
 }
@@ -138,15 +139,15 @@ pub(crate) async fn entries(
     cluster: &DynamoCluster,
     name: &str,
     keys: &[&str],
-) -> Result<Data, Trouble> {
+) -> Result<Data, ReportedError> {
     let Some(secret) = api::<Secret>(context, cluster).get_opt(name).await? else {
         let message = format!("Secret {name} does not exist: create it with {}", keys.join(" and "));
-        return Err(trouble("SecretNotFound", message));
+        return Err(reported_error("SecretNotFound", message));
     };
     let mut data = texts(&secret);
     data.retain(|key, text| keys.contains(&key.as_str()) && !text.trim().is_empty());
     match keys.iter().find(|key| !data.contains_key(**key)) {
-        Some(key) => Err(trouble("SecretIncomplete", format!("Secret {name} lacks the key {key}: add it"))),
+        Some(key) => Err(reported_error("SecretIncomplete", format!("Secret {name} lacks the key {key}: add it"))),
         None => Ok(data),
     }
 }

@@ -10,9 +10,9 @@ use super::{is_orphan, pods};
 use crate::{
     caches::Kind,
     context::Context,
-    dependent::{api, created_s, delete, is_owned_by, name_is_taken, seconds, trouble, unless_stale},
+    dependent::{api, created_s, delete, is_owned_by, name_is_taken, reported_error, seconds, unless_stale},
     render::{deployment::ANNOTATION_POD, job::Task},
-    status::Trouble,
+    status::ReportedError,
 };
 
 /// A program that has failed counts as running again after this time.
@@ -50,7 +50,7 @@ pub(crate) async fn keep(
     task: &Task<'_>,
     owner: &impl Kind,
     reports: Reports,
-) -> Result<Health, Trouble> {
+) -> Result<Health, ReportedError> {
     let (deployments, wanted) = (api::<Deployment>(context, owner), task.deployment());
     match deployments.get_opt(&task.name).await? {
         Some(found) if is_orphan(&found) => delete(context, &found).await?,
@@ -63,7 +63,7 @@ pub(crate) async fn keep(
 }
 
 /// Deletes the Deployment, unless it belongs to something else.
-pub(crate) async fn remove(context: &Context, owner: &impl Kind, name: &str) -> Result<(), Trouble> {
+pub(crate) async fn remove(context: &Context, owner: &impl Kind, name: &str) -> Result<(), ReportedError> {
     match api::<Deployment>(context, owner).get_opt(name).await? {
         Some(found) if is_owned_by(&found, owner) || is_orphan(&found) => delete(context, &found).await,
         _ => Ok(()),
@@ -71,7 +71,11 @@ pub(crate) async fn remove(context: &Context, owner: &impl Kind, name: &str) -> 
 }
 
 /// Fails if something keeps the pods from starting.
-pub(crate) async fn health(context: &Context, deployment: &Deployment, reports: Reports) -> Result<Health, Trouble> {
+pub(crate) async fn health(
+    context: &Context,
+    deployment: &Deployment,
+    reports: Reports,
+) -> Result<Health, ReportedError> {
     let name = deployment.name_any();
     let now_s = context.clock.now_s();
     let mut pods = pods::list(context, deployment, &name).await?;
@@ -87,7 +91,9 @@ pub(crate) async fn health(context: &Context, deployment: &Deployment, reports: 
     let conditions = deployment.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
     let refused = conditions.iter().find(|it| it.type_ == "ReplicaFailure").and_then(|it| it.message.clone());
     match refused.or(pods::hindrance(context, deployment, newest).await?) {
-        Some(why) => Err(trouble("PodNotStarted", format!("the pod of Deployment {name} does not start: {why}"))),
+        Some(why) => {
+            Err(reported_error("PodNotStarted", format!("the pod of Deployment {name} does not start: {why}")))
+        }
         None => Ok(Health::Starting),
     }
 }

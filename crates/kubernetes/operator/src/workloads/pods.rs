@@ -12,13 +12,13 @@ use crate::{
     context::Context,
     dependent::api,
     render::job::{CONTAINER, LABEL_JOB},
-    status::{Trouble, refused_pods::last_seen},
+    status::{ReportedError, refused_pods::last_seen},
 };
 
 /// How long a pod may take to start before the status says what hinders it.
 pub(crate) const START_S: u64 = 20;
 
-pub(crate) async fn list(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, Trouble> {
+pub(crate) async fn list(context: &Context, beside: &impl Kind, job: &str) -> Result<Vec<Pod>, ReportedError> {
     Ok(api::<Pod>(context, beside).list(&ListParams::default().labels(&format!("{LABEL_JOB}={job}"))).await?.items)
 }
 
@@ -32,7 +32,7 @@ pub(crate) async fn hindrance(
     context: &Context,
     job: &impl Kind,
     pod: Option<&Pod>,
-) -> Result<Option<String>, Trouble> {
+) -> Result<Option<String>, ReportedError> {
     if let Some(why) = pod.and_then(stated_hindrance) {
         return Ok(Some(why));
     }

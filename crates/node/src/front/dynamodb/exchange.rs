@@ -25,7 +25,7 @@ use crate::{
         budget::{Overrun, Reservation},
     },
     system::clock::Clock,
-    telemetry::latency::Mishap,
+    telemetry::latency::CallErrorKind,
 };
 
 const JSON: &str = "application/x-amz-json-1.0";
@@ -123,8 +123,8 @@ impl Port {
             }
         };
         self.api.metrics.answered(name, &outcome, began.elapsed());
-        if let Some(mishap) = outcome.result.as_ref().err().and_then(mishap_of) {
-            self.api.node.metrics.traffic.note(mishap);
+        if let Some(error_kind) = outcome.result.as_ref().err().and_then(error_kind_of) {
+            self.api.node.metrics.traffic.note(error_kind);
         }
         match outcome.result {
             Ok(json) => self.counted(200, json, reservation),
@@ -225,12 +225,12 @@ impl Port {
 }
 
 /// `None` for a condition that does not hold, which applications expect.
-fn mishap_of(error: &ApiError) -> Option<Mishap> {
+fn error_kind_of(error: &ApiError) -> Option<CallErrorKind> {
     match error.name() {
         "ConditionalCheckFailedException" | "TransactionCanceledException" => None,
-        _ if error.status() >= 500 => Some(Mishap::Failed),
-        _ if error.may_pass() => Some(Mishap::Throttled),
-        _ => Some(Mishap::Rejected),
+        _ if error.status() >= 500 => Some(CallErrorKind::Failed),
+        _ if error.may_pass() => Some(CallErrorKind::Throttled),
+        _ => Some(CallErrorKind::Rejected),
     }
 }
 

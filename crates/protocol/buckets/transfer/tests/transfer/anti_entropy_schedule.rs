@@ -39,7 +39,7 @@ struct Cluster {
     events: VecDeque<(u64, Event)>,
     running: BTreeSet<(usize, usize, u16)>,
     /// What happens to questions and comparisons, in turn. When the list is used up, nothing goes wrong any more.
-    mishaps: VecDeque<bool>,
+    faults: VecDeque<bool>,
     asked: usize,
     asked_each: usize,
     compared: Vec<(usize, usize, u16)>,
@@ -72,7 +72,7 @@ impl Cluster {
             up: vec![true; count],
             events: VecDeque::new(),
             running: BTreeSet::new(),
-            mishaps: VecDeque::new(),
+            faults: VecDeque::new(),
             asked: 0,
             asked_each: 0,
             compared: Vec::new(),
@@ -100,7 +100,7 @@ impl Cluster {
                     assert!(self.up[to] && to != at, "asks one that is down");
                     self.asked += 1;
                     self.asked_each += usize::from(matches!(question, RootsQuestion::Each(_)));
-                    if !self.mishaps.pop_front().unwrap_or(false) {
+                    if !self.faults.pop_front().unwrap_or(false) {
                         self.later(1_000, Event::Question { from: at, to, question });
                     }
                 }
@@ -140,7 +140,7 @@ impl Cluster {
             }
             Event::Compared { by, with, partition } => {
                 self.running.remove(&(by, with, partition));
-                let ended = if self.mishaps.pop_front().unwrap_or(false) { Ended::Silent } else { COMPLETE };
+                let ended = if self.faults.pop_front().unwrap_or(false) { Ended::Silent } else { COMPLETE };
                 if ended == COMPLETE {
                     let at = usize::from(partition);
                     let joined = self.roots[by][at].max(self.roots[with][at]);
@@ -187,14 +187,14 @@ proptest! {
     #[test]
     fn after_trouble_all_that_differs_is_compared_and_everybody_knows_what_is_equal(
         roots in vec(vec(1u64..4, 5), 3),
-        mishaps in vec(any::<bool>(), 0..40),
+        faults in vec(any::<bool>(), 0..40),
         downs in vec((0usize..3, any::<bool>(), 0..3 * SECOND), 0..10),
         writes in vec((0usize..3, 0usize..5, 0..3 * SECOND), 0..10),
         takes_us in prop_oneof![Just(SECOND / 10), Just(4 * SECOND)],
     ) {
         let mut cluster = Cluster::new(roots);
         cluster.takes_us = takes_us;
-        cluster.mishaps = mishaps.into();
+        cluster.faults = faults.into();
         for (node, up, us) in downs {
             cluster.set_up(node, up);
             cluster.run(us);
@@ -206,7 +206,7 @@ proptest! {
         (0..3).for_each(|node| cluster.set_up(node, true));
         // This takes the longest pause and then some rounds with each peer. Comparisons that lost their turn get
         // another one.
-        cluster.mishaps.clear();
+        cluster.faults.clear();
         cluster.run(120 * SECOND);
         prop_assert!(
             cluster.roots[0] == cluster.roots[1] && cluster.roots[1] == cluster.roots[2],

@@ -21,7 +21,7 @@ const REFRESH_US: u64 = 3_000_000;
 const SEALING_US: u64 = 10_000;
 
 /// After this many failures in a row the trouble is reported.
-const TROUBLE: u32 = 4;
+const ERROR: u32 = 4;
 
 /// A node from which a partition is copied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct Fill {
     sources: Vec<Source>,
     sealing: bool,
     /// The source with which the last comparison failed, and how it ended.
-    trouble: Option<(NodeId, Ended)>,
+    error: Option<(NodeId, Ended)>,
     /// Failures since the last comparison that succeeded.
     failures: u32,
 }
@@ -54,13 +54,7 @@ impl Fill {
     pub fn new(partition: u16, sources: impl IntoIterator<Item = NodeId>) -> Fill {
         let source =
             |node| Source { node, caught_up: false, complete: false, drained: false, busy: false, not_before: 0 };
-        Fill {
-            partition,
-            sources: sources.into_iter().map(source).collect(),
-            sealing: false,
-            trouble: None,
-            failures: 0,
-        }
+        Fill { partition, sources: sources.into_iter().map(source).collect(), sealing: false, error: None, failures: 0 }
     }
 
     /// The sources to compare with now: the next in turn, or, once the sources seal, all that have not given
@@ -106,10 +100,10 @@ impl Fill {
             source.complete |= complete;
             source.drained |= sealed;
             source.not_before = if sealed { 0 } else { now.saturating_add(again_us) };
-            (self.trouble, self.failures) = (None, 0);
+            (self.error, self.failures) = (None, 0);
         } else {
             source.not_before = now.saturating_add(RETRY_US);
-            (self.trouble, self.failures) = (Some((node, ended)), self.failures + 1);
+            (self.error, self.failures) = (Some((node, ended)), self.failures + 1);
         }
     }
 
@@ -146,8 +140,8 @@ impl Fill {
 
     /// Why the copy makes no progress, for people: the source with which it failed, and how. Occasional failures, as
     /// when an epoch switches, are not reported.
-    pub fn trouble(&self) -> Option<(NodeId, Ended)> {
-        self.trouble.filter(|_| self.failures >= TROUBLE)
+    pub fn error(&self) -> Option<(NodeId, Ended)> {
+        self.error.filter(|_| self.failures >= ERROR)
     }
 
     fn source(&mut self, node: NodeId) -> Option<&mut Source> {

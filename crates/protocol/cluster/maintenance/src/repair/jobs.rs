@@ -401,7 +401,7 @@ impl Jobs {
 }
 
 /// Whether the way in which a comparison ended means trouble. If not, it may begin again at once.
-pub fn is_trouble(ended: Ended) -> bool {
+pub fn is_error(ended: Ended) -> bool {
     !matches!(ended, Ended::Complete { .. } | Ended::Outdated | Ended::Refused { .. })
 }
 

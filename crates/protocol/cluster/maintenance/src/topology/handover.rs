@@ -16,10 +16,10 @@ use crate::{
         jobs::{Job, Why},
     },
     topology::{
+        error,
         report::{FillReport, Report},
         step::{Affected, Step},
         surrendered::SurrenderedPartitions,
-        trouble,
     },
 };
 
@@ -184,18 +184,18 @@ impl Handover {
             bytes: self.fetched,
             surrendered: surrendered.len() as u32,
             refilling: completeness.refilling() as u32,
-            blocked: self.trouble(node),
+            blocked: self.error(node),
             tables: self.tables.clone(),
         }
     }
 
-    fn trouble(&self, node: &NodeView) -> String {
-        let trouble =
-            self.fills.values().find_map(|fill| fill.trouble().map(|(peer, ended)| (fill.partition, peer, ended)));
-        trouble.map_or_else(String::new, |(partition, peer, ended)| {
+    fn error(&self, node: &NodeView) -> String {
+        let error =
+            self.fills.values().find_map(|fill| fill.error().map(|(peer, ended)| (fill.partition, peer, ended)));
+        error.map_or_else(String::new, |(partition, peer, ended)| {
             let name =
                 node.ring_config.ring().member(peer).map_or_else(|| peer.to_string(), |member| member.name.clone());
-            let why = trouble::words(&name, ended);
+            let why = error::words(&name, ended);
             format!("partition {partition} could not be copied on the last attempt: {why}; it is tried again")
         })
     }

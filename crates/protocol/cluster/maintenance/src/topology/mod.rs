@@ -4,6 +4,7 @@
 //! and `handover` is each node's own part. Afterwards the old replicas delete what they have `surrendered`, and a node
 //! that left asks for its `release`.
 
+mod error;
 pub(crate) mod handover;
 pub(crate) mod join_leave;
 pub(crate) mod release;
@@ -11,4 +12,3 @@ pub mod report;
 pub mod step;
 pub mod step_tracker;
 pub(crate) mod surrendered;
-mod trouble;

@@ -246,14 +246,14 @@ fn a_late_node_is_named_after_a_delay_and_an_unreachable_node_at_once() {
 fn only_repeated_copy_failures_are_reported() {
     let mut fill = Fill::new(5, nodes(&[1, 2]));
     for failures in 1..=4 {
-        assert_eq!(fill.trouble(), None, "after {failures} failures");
+        assert_eq!(fill.error(), None, "after {failures} failures");
         fill.begun(NodeId(2));
         fill.ended(NodeId(2), Ended::Silent, S);
     }
-    assert_eq!(fill.trouble(), Some((NodeId(2), Ended::Silent)));
+    assert_eq!(fill.error(), Some((NodeId(2), Ended::Silent)));
     fill.begun(NodeId(1));
     fill.ended(NodeId(1), Ended::Complete { sealed: false, whole: true, equal: true }, S);
-    assert_eq!(fill.trouble(), None);
+    assert_eq!(fill.error(), None);
 }
 
 #[test]

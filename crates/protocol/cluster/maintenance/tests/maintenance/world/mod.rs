@@ -7,7 +7,7 @@ mod changes;
 mod clients;
 pub mod deletes;
 mod disk;
-mod mishaps;
+mod faults;
 mod watch;
 
 use std::{

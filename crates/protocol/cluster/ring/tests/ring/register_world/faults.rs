@@ -6,7 +6,7 @@ use super::{Broken, World, index};
 
 impl World {
     /// A node crashes, comes back, or loses its disk.
-    pub(super) fn mishap(&mut self) {
+    pub(super) fn fault(&mut self) {
         let some = if self.chance.percent(50) { self.proposers } else { self.nodes.len() };
         let node = self.chance.index(some);
         if self.chance.percent(15) {
@@ -101,7 +101,7 @@ impl World {
     /// Ends all faults. Nodes come back, old attempts are over, and every node knows the newest value. Messages under
     /// way arrive at some time.
     pub fn calm_down(&mut self) {
-        (self.loss, self.mishaps) = (0, 0);
+        (self.loss, self.faults) = (0, 0);
         let newest = self.judge.newest();
         for node in 0..self.nodes.len() {
             if !self.nodes[node].up {

@@ -68,7 +68,7 @@ pub struct World {
     /// How fast disks are, how often something goes wrong, how often that concerns a disk, how often nodes gossip, and
     /// how often proposers want something. All in percent of the possible cases.
     disks: u64,
-    mishaps: u64,
+    faults: u64,
     /// How often something goes wrong in delicate phases.
     tension: u64,
     wipes: u64,
@@ -121,7 +121,7 @@ impl World {
         World {
             loss: chance.below(15),
             disks: 10 + chance.below(90),
-            mishaps: 1 + [10, 40, 99][chance.index(3)] * chance.below(100) / 100,
+            faults: 1 + [10, 40, 99][chance.index(3)] * chance.below(100) / 100,
             tension: chance.below(15),
             wipes: chance.below(60),
             gossip: 10 + chance.below(90),
@@ -146,10 +146,10 @@ impl World {
         let proposer = self.chance.index(self.proposers);
         let node = self.chance.index(self.nodes.len());
         self.delicate = self.delicate.saturating_sub(1);
-        if self.delicate > 0 && self.mishaps > 0 && self.chance.percent(self.tension) {
+        if self.delicate > 0 && self.faults > 0 && self.chance.percent(self.tension) {
             return match self.chance.index(4) {
                 0 => self.cut(),
-                1 => self.mishap(),
+                1 => self.fault(),
                 _ => self.begin(proposer),
             };
         }
@@ -164,8 +164,8 @@ impl World {
                 self.network.push(Packet::News { from: proposer, to: node, value });
             }
             940..950 => self.quorum_read(node),
-            950..956 if self.mishaps > 0 => self.cut(),
-            956.. if self.chance.percent(self.mishaps) => self.mishap(),
+            950..956 if self.faults > 0 => self.cut(),
+            956.. if self.chance.percent(self.faults) => self.fault(),
             _ => {}
         }
     }

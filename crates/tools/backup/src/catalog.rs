@@ -8,7 +8,7 @@ use crate::{
     Repository, Summary,
     error::{Result, refuse},
     format::{
-        Flaw,
+        Corruption,
         manifest::{Header, Manifest},
         names,
     },
@@ -66,7 +66,7 @@ pub(crate) struct Entry {
     pub object: String,
     pub id: String,
     pub run: String,
-    pub summary: Result<Summary, Flaw>,
+    pub summary: Result<Summary, Corruption>,
 }
 
 impl Entry {
@@ -97,7 +97,7 @@ impl Repository {
     pub(crate) async fn assess(&self, entry: &Entry, inventory: &Inventory) -> Result<Listed> {
         let (state, problem) = match self.read_manifest(&entry.object).await? {
             Ok(manifest) => state_of(&manifest, inventory),
-            Err(flaw) => (State::Unreadable, Some(format!("{} {flaw}", entry.object))),
+            Err(corruption) => (State::Unreadable, Some(format!("{} {corruption}", entry.object))),
         };
         Ok(Listed { id: entry.id.clone(), state, summary: entry.summary.clone().ok(), problem })
     }
@@ -112,7 +112,7 @@ impl Repository {
     pub(crate) async fn catalog(&self) -> Result<Vec<Entry>> {
         let objects = self.manifest_objects().await?;
         let mut entries = concurrently(SMALL, objects.iter().map(|object| self.entry(object))).await?;
-        entries.retain(|entry| entry.summary != Err(Flaw::Missing));
+        entries.retain(|entry| entry.summary != Err(Corruption::Missing));
         entries.sort_by_cached_key(|entry| (entry.summary.as_ref().ok().map(Summary::order), entry.object.clone()));
         entries.reverse();
         Ok(entries)
@@ -125,18 +125,18 @@ impl Repository {
     }
 
     /// Reads only the start of a manifest or checkpoint.
-    pub(crate) async fn read_summary(&self, object: &Object) -> Result<Result<Summary, Flaw>> {
+    pub(crate) async fn read_summary(&self, object: &Object) -> Result<Result<Summary, Corruption>> {
         let mut start = self.get_range(&object.name, 0..object.bytes.min(FIRST_READ_BYTES)).await?;
         let end = Header::locate(start.as_deref().unwrap_or_default()).map_or(0, |(range, _)| range.end as u64);
         if end > FIRST_READ_BYTES {
             start = self.get_range(&object.name, 0..object.bytes.min(end)).await?;
         }
-        Ok(start.ok_or(Flaw::Missing).and_then(|start| Ok(Header::decode(&start)?.0.backup)))
+        Ok(start.ok_or(Corruption::Missing).and_then(|start| Ok(Header::decode(&start)?.0.backup)))
     }
 
-    pub(crate) async fn read_manifest(&self, object: &str) -> Result<Result<Manifest, Flaw>> {
+    pub(crate) async fn read_manifest(&self, object: &str) -> Result<Result<Manifest, Corruption>> {
         let content = self.get(object).await?;
-        Ok(compute(move || Manifest::decode(&content.ok_or(Flaw::Missing)?)).await)
+        Ok(compute(move || Manifest::decode(&content.ok_or(Corruption::Missing)?)).await)
     }
 
     /// Whether `prune` has removed a backup since it was listed.

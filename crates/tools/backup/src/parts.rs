@@ -10,7 +10,7 @@ use crate::{
     Repository,
     error::Result,
     format::{
-        Flaw,
+        Corruption,
         manifest::Manifest,
         names,
         part::{Digests, Index, Part, Values, check_size},
@@ -33,12 +33,12 @@ impl Inventory {
     /// What is known to be wrong with a part.
     pub fn problem(&self, part: &Part) -> Option<String> {
         part.objects().into_iter().find_map(|(object, expected)| {
-            let flaw = match self.objects.get(&object) {
-                None => Flaw::Missing,
-                Some(_) if self.is_marked(&object) => Flaw::Checksum,
+            let corruption = match self.objects.get(&object) {
+                None => Corruption::Missing,
+                Some(_) if self.is_marked(&object) => Corruption::Checksum,
                 Some(found) => check_size(*found, expected).err()?,
             };
-            Some(format!("{object} {flaw}"))
+            Some(format!("{object} {corruption}"))
         })
     }
 
@@ -56,25 +56,25 @@ impl Repository {
         Ok(Inventory { objects: listed.into_iter().map(|object| (object.name, object.bytes)).collect() })
     }
 
-    pub(crate) async fn read_values(&self, part: &Part) -> Result<Result<Values, Flaw>> {
+    pub(crate) async fn read_values(&self, part: &Part) -> Result<Result<Values, Corruption>> {
         let content = self.get(&names::values(&part.name)).await?;
         Ok(unpack(part, content, Part::unpack_values).await)
     }
 
-    pub(crate) async fn read_index(&self, part: &Part) -> Result<Result<Index, Flaw>> {
+    pub(crate) async fn read_index(&self, part: &Part) -> Result<Result<Index, Corruption>> {
         let content = self.get(&names::index(&part.name)).await?;
         Ok(unpack(part, content, Part::unpack_index).await)
     }
 
-    pub(crate) async fn read_digests(&self, part: &Part) -> Result<Result<Digests, Flaw>> {
+    pub(crate) async fn read_digests(&self, part: &Part) -> Result<Result<Digests, Corruption>> {
         let content = self.get_range(&names::index(&part.name), 0..part.digests.bytes).await?;
         Ok(unpack(part, content, Part::unpack_digests).await)
     }
 
-    /// Records damage that a listing does not show. Returns whether later commands will know of the flaw.
-    pub(crate) async fn mark(&self, object: &str, flaw: Flaw) -> bool {
-        let note = format!("{object} {flaw}\n");
-        matches!(flaw, Flaw::Missing | Flaw::Size { .. })
+    /// Records damage that a listing does not show. Returns whether later commands will know of the corruption.
+    pub(crate) async fn mark(&self, object: &str, corruption: Corruption) -> bool {
+        let note = format!("{object} {corruption}\n");
+        matches!(corruption, Corruption::Missing | Corruption::Size { .. })
             || optional(self.put(&names::mark(object), note.into())).await.is_some()
     }
 }
@@ -82,8 +82,8 @@ impl Repository {
 async fn unpack<T: Send + 'static>(
     part: &Part,
     content: Option<Bytes>,
-    decode: fn(&Part, &[u8]) -> Result<T, Flaw>,
-) -> Result<T, Flaw> {
-    let (part, content) = (part.clone(), content.ok_or(Flaw::Missing)?);
+    decode: fn(&Part, &[u8]) -> Result<T, Corruption>,
+) -> Result<T, Corruption> {
+    let (part, content) = (part.clone(), content.ok_or(Corruption::Missing)?);
     compute(move || decode(&part, &content)).await
 }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::{
     Error, Progress, Refusal,
     error::{Result, refuse},
-    format::{Flaw, MAGIC, VERSION, first_line, names},
+    format::{Corruption, MAGIC, VERSION, first_line, names},
     location::Location,
     progress::Listener,
     tasks::{LARGE, SMALL, concurrently},
@@ -150,7 +150,7 @@ impl Repository {
 
     pub(crate) async fn has_marker(&self) -> Result<bool> {
         match first_line(&self.get(names::MARKER).await?.unwrap_or_default()) {
-            Err(flaw @ Flaw::Newer(_)) => Err(self.unusable(names::MARKER, flaw, "")),
+            Err(corruption @ Corruption::Newer(_)) => Err(self.unusable(names::MARKER, corruption, "")),
             line => Ok(line.is_ok()),
         }
     }
@@ -160,10 +160,10 @@ impl Repository {
     }
 
     /// The error for an object that a command can't do without. `advice` applies unless the format is newer.
-    pub(crate) fn unusable(&self, object: &str, flaw: Flaw, advice: &str) -> Error {
-        let problem = format!("{} {flaw}", self.url(object));
-        match flaw {
-            Flaw::Newer(_) => {
+    pub(crate) fn unusable(&self, object: &str, corruption: Corruption, advice: &str) -> Error {
+        let problem = format!("{} {corruption}", self.url(object));
+        match corruption {
+            Corruption::Newer(_) => {
                 Error::Refused(Refusal::NewerFormat, problem + ": nothing was changed; upgrade this program")
             }
             _ => Error::Damaged(format!("{problem}: {advice}")),

@@ -13,7 +13,7 @@ use crate::{
     dataset::{item_format, show_key},
     error::Result,
     format::{
-        Flaw,
+        Corruption,
         manifest::{Group, Manifest},
         names,
         part::{Hashing, Index, Part},
@@ -83,8 +83,8 @@ pub struct Verified {
 
 /// What is wrong with a part.
 struct Finding {
-    values: Option<Flaw>,
-    index: Option<Flaw>,
+    values: Option<Corruption>,
+    index: Option<Corruption>,
     /// Whether later commands will know it.
     is_recorded: bool,
 }
@@ -133,7 +133,7 @@ impl Repository {
         for entry in entries {
             let manifest = match self.read_manifest(&entry.object).await? {
                 Ok(manifest) => manifest,
-                Err(flaw @ Flaw::Newer(_)) => return Err(self.unusable(&entry.object, flaw, "")),
+                Err(corruption @ Corruption::Newer(_)) => return Err(self.unusable(&entry.object, corruption, "")),
                 Err(_) => continue,
             };
             for group in &manifest.groups {
@@ -153,13 +153,13 @@ impl Repository {
         meter: &Meter,
     ) -> Result<Option<(String, Finding)>> {
         let (values, index) = match (self.rebuild_index(part, hashing).await?, self.read_index(part).await?) {
-            (Ok(rebuilt), Ok(index)) => (None, (rebuilt != index).then_some(Flaw::Malformed)),
+            (Ok(rebuilt), Ok(index)) => (None, (rebuilt != index).then_some(Corruption::Malformed)),
             (rebuilt, index) => (rebuilt.err(), index.err()),
         };
         let mut is_recorded = true;
-        for ((object, _), flaw) in part.objects().into_iter().zip([values, index]) {
-            match (flaw, inventory.is_marked(&object)) {
-                (Some(flaw), false) => is_recorded &= self.mark(&object, flaw).await,
+        for ((object, _), corruption) in part.objects().into_iter().zip([values, index]) {
+            match (corruption, inventory.is_marked(&object)) {
+                (Some(corruption), false) => is_recorded &= self.mark(&object, corruption).await,
                 // The object was put back from a copy.
                 (None, true) => _ = optional(self.delete(&names::mark(&object))).await,
                 _ => {}
@@ -170,7 +170,7 @@ impl Repository {
     }
 
     /// Computes a part's index from its values.
-    pub(crate) async fn rebuild_index(&self, part: &Part, hashing: Hashing) -> Result<Result<Index, Flaw>> {
+    pub(crate) async fn rebuild_index(&self, part: &Part, hashing: Hashing) -> Result<Result<Index, Corruption>> {
         let values = self.read_values(part).await?;
         Ok(compute(move || Ok(values?.index(hashing))).await)
     }
@@ -185,13 +185,13 @@ impl Repository {
     ) -> Result<()> {
         let id = &entry.id;
         match self.read_manifest(&entry.object).await? {
-            Err(Flaw::Missing) => {
+            Err(Corruption::Missing) => {
                 verified.warnings.push(format!("the backup {id} was removed while it was verified"));
                 return Ok(());
             }
-            Err(flaw) => {
+            Err(corruption) => {
                 let keys = entry.summary.as_ref().map_or(0, |summary| summary.keys());
-                verified.damage.push(Damage::unnamed(id, entry.object.clone(), flaw, keys));
+                verified.damage.push(Damage::unnamed(id, entry.object.clone(), corruption, keys));
             }
             Ok(manifest) => {
                 if manifest.summary.partial {
@@ -220,9 +220,10 @@ impl Repository {
         let (part, backup, lost) = (&layers[0].part, &manifest.summary.id, finding.values.is_some());
         let intact =
             if lost { self.read_index(part).await? } else { self.rebuild_index(part, manifest.hashing(group)).await? };
-        let flaws = part.objects().into_iter().zip([finding.values, finding.index]);
-        let mut damage =
-            Vec::from_iter(flaws.filter_map(|((object, _), flaw)| Some(Damage::unnamed(backup, object, flaw?, 0))));
+        let corruptions = part.objects().into_iter().zip([finding.values, finding.index]);
+        let mut damage = Vec::from_iter(
+            corruptions.filter_map(|((object, _), corruption)| Some(Damage::unnamed(backup, object, corruption?, 0))),
+        );
         let first = &mut damage[0];
         let Ok(Index { digests, keys }) = intact else {
             first.keys = layers.iter().map(|layer| u64::from(layer.records)).sum();
@@ -244,8 +245,8 @@ impl Repository {
 }
 
 impl Damage {
-    fn unnamed(backup: &str, object: String, flaw: Flaw, keys: u64) -> Self {
-        Self { backup: backup.to_owned(), object, problem: flaw.to_string(), keys, named: false, lost: true }
+    fn unnamed(backup: &str, object: String, corruption: Corruption, keys: u64) -> Self {
+        Self { backup: backup.to_owned(), object, problem: corruption.to_string(), keys, named: false, lost: true }
     }
 }
 

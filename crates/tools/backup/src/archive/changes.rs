@@ -80,7 +80,7 @@ impl Pass<'_> {
         let Some((name, piece)) = self.reader.next().await? else {
             return Err(Error::Damaged(format!("the pieces in {} end before the time: {advice}", inner.location)));
         };
-        let piece = piece.map_err(|flaw| inner.unusable(&name.object(), flaw, advice))?;
+        let piece = piece.map_err(|corruption| inner.unusable(&name.object(), corruption, advice))?;
         let begun = self.replays.iter_mut().zip(self.sources).enumerate();
         for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_piece) {
             let changes = replay.take(&piece).map_err(|why| {

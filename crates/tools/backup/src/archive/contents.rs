@@ -21,7 +21,7 @@ use super::{
 use crate::{
     Listed, State,
     error::Result,
-    format::Flaw,
+    format::Corruption,
     tasks::{SMALL, concurrently},
 };
 
@@ -30,7 +30,7 @@ pub(super) struct Contents {
     /// In the order in which they began.
     pub spans: Vec<Span>,
     /// The objects of those that can't be read.
-    pub unreadable: Vec<(String, Flaw)>,
+    pub unreadable: Vec<(String, Corruption)>,
     /// The ids of those whose objects do not name their history.
     pub unnumbered: Vec<u64>,
     pub pieces: Listing,
@@ -113,7 +113,8 @@ impl Archive {
     /// An empty listing if the location has no archive.
     pub async fn list(&self) -> Result<ArchiveListing> {
         let contents = self.contents().await?.judged_at(Timestamp::now());
-        let unreadable = contents.unreadable.iter().map(|(object, flaw)| format!("{} {flaw}", self.inner.url(object)));
+        let unreadable =
+            contents.unreadable.iter().map(|(object, corruption)| format!("{} {corruption}", self.inner.url(object)));
         let damaged = contents.backups.iter().filter_map(|its| Some(format!("{}: {}", its.id, its.problem.as_ref()?)));
         let missing = if contents.spans.is_empty() { Vec::new() } else { self.inner.missing().await? };
         let missing = missing.iter().map(|its| format!("{} is missing", self.inner.url(&its.object)));
@@ -142,7 +143,7 @@ impl Archive {
     }
 
     /// As in [`Contents`]: the spans, and the objects that can't be read.
-    pub(super) async fn spans(&self) -> Result<(Vec<Span>, Vec<(String, Flaw)>)> {
+    pub(super) async fn spans(&self) -> Result<(Vec<Span>, Vec<(String, Corruption)>)> {
         let objects = self.inner.location.list(SPANS).await?;
         let objects =
             Vec::from_iter(objects.into_iter().map(|object| object.name).filter(|name| Span::is_object(name)));
@@ -151,7 +152,7 @@ impl Archive {
         for (content, name) in concurrently(SMALL, objects.into_iter().map(read)).await? {
             match content.as_deref().map(Span::decode) {
                 Some(Ok(span)) => spans.push(span),
-                Some(Err(flaw)) => unreadable.push((name, flaw)),
+                Some(Err(corruption)) => unreadable.push((name, corruption)),
                 None => {}
             }
         }

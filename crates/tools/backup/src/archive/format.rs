@@ -16,7 +16,7 @@ use crate::{
     Summary,
     cluster::ClusterIdentity,
     format::{
-        Flaw, MAGIC, VERSION, VERSION_WITH_HISTORIES, first_line_up_to,
+        Corruption, MAGIC, VERSION, VERSION_WITH_HISTORIES, first_line_up_to,
         frame::{compress, decompress, sha256},
     },
 };
@@ -151,10 +151,10 @@ fn seal(version: u32, body: &[u8]) -> Bytes {
     [format!("{MAGIC} {version} {} {}\n", body.len(), sha256(body)).as_bytes(), body].concat().into()
 }
 
-fn unseal(object: &[u8]) -> Result<&[u8], Flaw> {
+fn unseal(object: &[u8]) -> Result<&[u8], Corruption> {
     let (words, offset) = first_line_up_to(object, VERSION_WITH_HISTORIES)?;
-    let [_, checksum] = words[..] else { return Err(Flaw::Malformed) };
-    object.get(offset..).filter(|body| sha256(body) == checksum).ok_or(Flaw::Checksum)
+    let [_, checksum] = words[..] else { return Err(Corruption::Malformed) };
+    object.get(offset..).filter(|body| sha256(body) == checksum).ok_or(Corruption::Checksum)
 }
 
 impl Span {
@@ -178,8 +178,8 @@ impl Span {
         seal(version, (serde_json::to_string(self).expect("a span is JSON") + "\n").as_bytes())
     }
 
-    pub fn decode(object: &[u8]) -> Result<Self, Flaw> {
-        serde_json::from_slice(unseal(object)?).map_err(|_| Flaw::Malformed)
+    pub fn decode(object: &[u8]) -> Result<Self, Corruption> {
+        serde_json::from_slice(unseal(object)?).map_err(|_| Corruption::Malformed)
     }
 
     /// The first piece that does not have it.
@@ -263,10 +263,10 @@ impl PieceName {
         seal(VERSION, &[&(self.number, plain.len() as u32).encode()[..], &compress(&plain)].concat())
     }
 
-    pub fn unpack(self, object: &[u8]) -> Result<Piece, Flaw> {
-        let (head, packed) = unseal(object)?.split_at_checked(12).ok_or(Flaw::Malformed)?;
-        let (number, plain_bytes) = <(u64, u32)>::decode(Bytes::copy_from_slice(head)).ok_or(Flaw::Malformed)?;
+    pub fn unpack(self, object: &[u8]) -> Result<Piece, Corruption> {
+        let (head, packed) = unseal(object)?.split_at_checked(12).ok_or(Corruption::Malformed)?;
+        let (number, plain_bytes) = <(u64, u32)>::decode(Bytes::copy_from_slice(head)).ok_or(Corruption::Malformed)?;
         let piece = Piece::decode(decompress(packed, plain_bytes as usize)?.into());
-        piece.filter(|piece| (number, piece.until_us) == (self.number, self.until_us)).ok_or(Flaw::Malformed)
+        piece.filter(|piece| (number, piece.until_us) == (self.number, self.until_us)).ok_or(Corruption::Malformed)
     }
 }

@@ -119,7 +119,7 @@ impl Archive {
         }
         let mut reader = Reader::new(self, ready.pieces.clone());
         while let Some((name, piece)) = reader.next().await? {
-            let piece = piece.map_err(|flaw| self.inner.unusable(&name.object(), flaw, ADVICE))?;
+            let piece = piece.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
             let runs = piece.spans.iter().filter(|its| its.span.0 == span.id).flat_map(|its| &its.runs);
             if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
                 return Ok(true);

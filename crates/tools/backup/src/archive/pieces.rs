@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     error::Result,
-    format::Flaw,
+    format::Corruption,
     tasks::{SMALL, compute},
 };
 
@@ -42,7 +42,7 @@ pub(super) struct Listing {
     pub bytes: u64,
 }
 
-type Read = (PieceName, Result<Result<Piece, Flaw>>);
+type Read = (PieceName, Result<Result<Piece, Corruption>>);
 
 /// Goes on in a bundle when that has replaced the next piece.
 pub(super) struct Reader<'a> {
@@ -57,11 +57,11 @@ impl<'a> Reader<'a> {
         Self { archive, reads: archive.read_all(wanted.clone()), wanted }
     }
 
-    pub async fn next(&mut self) -> Result<Option<(PieceName, Result<Piece, Flaw>)>> {
+    pub async fn next(&mut self) -> Result<Option<(PieceName, Result<Piece, Corruption>)>> {
         loop {
             let Some((name, piece)) = self.reads.next().await else { return Ok(None) };
             let piece = piece?;
-            if piece != Err(Flaw::Missing) {
+            if piece != Err(Corruption::Missing) {
                 return Ok(Some((name, piece)));
             }
             let mut names = self.archive.list_pieces().await?.names;
@@ -83,7 +83,7 @@ impl Archive {
         let read = move |name: PieceName| async move {
             let piece = async {
                 let content = self.inner.get(&name.object()).await?;
-                Ok(compute(move || name.unpack(&content.ok_or(Flaw::Missing)?)).await)
+                Ok(compute(move || name.unpack(&content.ok_or(Corruption::Missing)?)).await)
             };
             (name, piece.await)
         };

@@ -109,10 +109,10 @@ impl Archive {
     /// Chooses the bases, reads all that the restore needs, and compares it with the cluster. Writes nothing there.
     pub async fn plan_recovery(&self, cluster: &dyn Cluster, options: &RecoverOptions) -> Result<Recovery> {
         let contents = self.contents_reaching(options).await?.judged_at(Timestamp::now());
-        if let Some((object, flaw)) = contents.unreadable.first() {
+        if let Some((object, corruption)) = contents.unreadable.first() {
             let advice =
                 format!("{UNTOUCHED}, because it may be the history of a chosen table; put it back, or delete it");
-            return Err(self.inner.unusable(object, *flaw, &advice));
+            return Err(self.inner.unusable(object, *corruption, &advice));
         }
         let location = self.outer.location.to_string();
         let choice = choose(&contents, options, &location)?;

@@ -16,7 +16,7 @@ use super::{
     timestamp,
 };
 use crate::{
-    AffectedKey, Damage, Phase, PruneOptions, Pruned, State, Summary, Verified, error::Result, format::Flaw,
+    AffectedKey, Damage, Phase, PruneOptions, Pruned, State, Summary, Verified, error::Result, format::Corruption,
     progress::Meter,
 };
 
@@ -48,7 +48,7 @@ impl Archive {
             let (backup, object) = ("archive".to_owned(), format!("archive/{object}"));
             verified.damage.push(Damage { backup, object, problem, keys: 0, named: false, lost: true });
         };
-        contents.unreadable.iter().for_each(|(object, flaw)| note(object, flaw.to_string()));
+        contents.unreadable.iter().for_each(|(object, corruption)| note(object, corruption.to_string()));
         for reach in contents.spans.iter().flat_map(|span| contents.joined(span)) {
             if reach.ending == Some(Ending::Damage) {
                 note(
@@ -90,8 +90,8 @@ impl Archive {
             next = name.last + 1;
             match piece {
                 // `prune` has deleted it since the listing.
-                Ok(_) | Err(Flaw::Missing) => {}
-                Err(flaw) => note(&name.object(), flaw.to_string()),
+                Ok(_) | Err(Corruption::Missing) => {}
+                Err(corruption) => note(&name.object(), corruption.to_string()),
             }
         }
         Ok(())
@@ -110,9 +110,9 @@ impl Archive {
         unwanted: &[String],
     ) -> Result<ArchivePruned> {
         let contents = self.contents().await?;
-        if let Some((object, flaw)) = contents.unreadable.first() {
+        if let Some((object, corruption)) = contents.unreadable.first() {
             let advice = "nothing of the archive was deleted; put the object back from a copy, or delete it";
-            return Err(self.inner.unusable(object, *flaw, advice));
+            return Err(self.inner.unusable(object, *corruption, advice));
         }
         let now_us = microseconds(now).min(contents.lived_until_us());
         let needed = BTreeSet::from_iter(contents.spans.iter().flat_map(|span| needed_bases(&contents, span, now_us)));

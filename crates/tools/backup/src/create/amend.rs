@@ -57,7 +57,7 @@ impl Repository {
     ) -> Result<(Summary, DatasetSummary, Group)> {
         let object = &self.find(Some(backup)).await?[0].object;
         let Manifest { summary, groups } =
-            self.read_manifest(object).await?.map_err(|flaw| self.unusable(object, flaw, advice))?;
+            self.read_manifest(object).await?.map_err(|corruption| self.unusable(object, corruption, advice))?;
         let is_it = |its: &&DatasetSummary| matches!(its.settings, Settings::DynamoDb { id, .. } if id == table_id);
         let dataset = summary.datasets.iter().find(is_it).cloned();
         let group = dataset.as_ref().and_then(|dataset| groups.into_iter().find(|its| its.name == dataset.group()));
@@ -84,7 +84,7 @@ impl Repository {
         group.generation = group.generation.wrapping_add(1);
         // Without a cluster, it can't store the keys of a damaged part again.
         if let Some(finding) = self.recheck(std::slice::from_ref(&group)).await?.first() {
-            return Err(self.unusable(&finding.object, finding.flaw, ADVICE));
+            return Err(self.unusable(&finding.object, finding.corruption, ADVICE));
         }
         let (id, datasets, sequence) = (id.to_owned(), vec![dataset], self.next_sequence(&catalog, started).await?);
         let mut summary =
@@ -120,7 +120,8 @@ async fn amend_group(writer: &Writer<'_>, group: &mut Group, summary: &Summary, 
         }
         for layer in std::mem::take(&mut segment.layers) {
             let index = repository.read_index(&layer.part).await?;
-            let index = index.map_err(|flaw| repository.unusable(&names::index(&layer.part.name), flaw, ADVICE))?;
+            let index =
+                index.map_err(|corruption| repository.unusable(&names::index(&layer.part.name), corruption, ADVICE))?;
             let mut live = layer.live();
             live.retain(|row| !changed.contains(&(index.keys.keys[*row].clone(), index.keys.sort_keys[*row].clone())));
             let bytes = live.iter().map(|row| u64::from(index.digests.bytes[*row])).sum();

@@ -80,7 +80,7 @@ impl Base {
         for segment in self.groups.iter_mut().flat_map(|group| &mut group.segments) {
             segment.layers.retain(|layer| !damaged.contains(&layer.part.name));
         }
-        self.problems.extend(findings.iter().map(|finding| format!("{} {}", finding.object, finding.flaw)));
+        self.problems.extend(findings.iter().map(|finding| format!("{} {}", finding.object, finding.corruption)));
         Ok(())
     }
 

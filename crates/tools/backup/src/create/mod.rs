@@ -27,7 +27,7 @@ use crate::{
     dataset::enumerate,
     error::{Result, refuse},
     format::{
-        Flaw,
+        Corruption,
         manifest::{Group, Manifest},
         names,
         segment::Segment,
@@ -188,7 +188,7 @@ impl Repository {
         for entry in catalog {
             match &entry.summary {
                 Ok(summary) => clusters.push(summary.identity()),
-                Err(flaw @ Flaw::Newer(_)) => return Err(self.unusable(&entry.object, *flaw, "")),
+                Err(corruption @ Corruption::Newer(_)) => return Err(self.unusable(&entry.object, *corruption, "")),
                 Err(_) => {}
             }
         }

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::{
     Phase, Repository,
     error::Result,
-    format::{Flaw, manifest::Group, part::Part},
+    format::{Corruption, manifest::Group, part::Part},
     progress::Meter,
     tasks::{LARGE, concurrently},
 };
@@ -22,7 +22,7 @@ const CYCLE: u64 = 7;
 pub(super) struct Finding {
     pub part: String,
     pub object: String,
-    pub flaw: Flaw,
+    pub corruption: Corruption,
 }
 
 impl Repository {
@@ -38,12 +38,12 @@ impl Repository {
     }
 
     async fn recheck_part(&self, part: &Part, meter: &Meter) -> Result<Vec<Finding>> {
-        let flaws = [self.read_values(part).await?.err(), self.read_index(part).await?.err()];
+        let corruptions = [self.read_values(part).await?.err(), self.read_index(part).await?.err()];
         let mut findings = Vec::new();
-        for ((object, _), flaw) in part.objects().into_iter().zip(flaws) {
-            if let Some(flaw) = flaw {
+        for ((object, _), corruption) in part.objects().into_iter().zip(corruptions) {
+            if let Some(flaw) = corruption {
                 self.mark(&object, flaw).await;
-                findings.push(Finding { part: part.name.clone(), object, flaw });
+                findings.push(Finding { part: part.name.clone(), object, corruption: flaw });
             }
         }
         meter.add(part.bytes, part.records.into(), part.bytes);

@@ -93,9 +93,9 @@ impl<'a> Writer<'a> {
     /// The digests of an old part, unless they are damaged.
     pub async fn read_digests(&self, part: &Part) -> Result<Option<Digests>> {
         let (object, digests) = (names::index(&part.name), self.repository.read_digests(part).await?);
-        if let Err(flaw) = digests {
-            self.repository.mark(&object, flaw).await;
-            self.state.lock().problems.insert(format!("{object} {flaw}"));
+        if let Err(corruption) = digests {
+            self.repository.mark(&object, corruption).await;
+            self.state.lock().problems.insert(format!("{object} {corruption}"));
         }
         Ok(digests.ok())
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::{Flaw, require};
+use super::{Corruption, require};
 
 const LEVEL: i32 = 3;
 /// Bounds what a reader allocates. No message from a node is larger.
@@ -33,12 +33,12 @@ impl Frame {
         self.plain_bytes <= PLAIN_BYTES_MAX && (1..=2 * PLAIN_BYTES_MAX).contains(&self.bytes)
     }
 
-    pub fn unpack<M: Message + Default>(&self, packed: &[u8]) -> Result<M, Flaw> {
+    pub fn unpack<M: Message + Default>(&self, packed: &[u8]) -> Result<M, Corruption> {
         require(self.is_valid())?;
         if sha256(packed) != self.sha256 {
-            return Err(Flaw::Checksum);
+            return Err(Corruption::Checksum);
         }
-        M::decode(Bytes::from(decompress(packed, self.plain_bytes as usize)?)).map_err(|_| Flaw::Malformed)
+        M::decode(Bytes::from(decompress(packed, self.plain_bytes as usize)?)).map_err(|_| Corruption::Malformed)
     }
 }
 
@@ -48,8 +48,11 @@ pub fn compress(plain: &[u8]) -> Vec<u8> {
     packed
 }
 
-pub fn decompress(packed: &[u8], plain_bytes: usize) -> Result<Vec<u8>, Flaw> {
-    zstd::bulk::decompress(packed, plain_bytes).ok().filter(|plain| plain.len() == plain_bytes).ok_or(Flaw::Malformed)
+pub fn decompress(packed: &[u8], plain_bytes: usize) -> Result<Vec<u8>, Corruption> {
+    zstd::bulk::decompress(packed, plain_bytes)
+        .ok()
+        .filter(|plain| plain.len() == plain_bytes)
+        .ok_or(Corruption::Malformed)
 }
 
 /// In hex, as `sha256sum` prints it.

@@ -12,7 +12,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Flaw, MAGIC, VERSION, VERSION_WITH_TYPES, first_line,
+    Corruption, MAGIC, VERSION, VERSION_WITH_TYPES, first_line,
     frame::{Frame, sha256},
     part::{Hashing, Part},
     require,
@@ -67,18 +67,18 @@ impl Group {
 
 impl Header {
     /// Where the header is, and its checksum. The manifest's first line is enough for this.
-    pub fn locate(start: &[u8]) -> Result<(Range<usize>, &str), Flaw> {
+    pub fn locate(start: &[u8]) -> Result<(Range<usize>, &str), Corruption> {
         let (words, offset) = first_line(start)?;
-        let [length, checksum] = words[..] else { return Err(Flaw::Malformed) };
-        let length: u32 = length.parse().map_err(|_| Flaw::Malformed)?;
+        let [length, checksum] = words[..] else { return Err(Corruption::Malformed) };
+        let length: u32 = length.parse().map_err(|_| Corruption::Malformed)?;
         Ok((offset..offset + length as usize, checksum))
     }
 
     /// The header, and the bytes behind it.
-    pub fn decode(start: &[u8]) -> Result<(Self, &[u8]), Flaw> {
+    pub fn decode(start: &[u8]) -> Result<(Self, &[u8]), Corruption> {
         let (range, checksum) = Self::locate(start)?;
-        let json = start.get(range.clone()).filter(|json| sha256(json) == checksum).ok_or(Flaw::Checksum)?;
-        let header: Self = serde_json::from_slice(json).map_err(|_| Flaw::Malformed)?;
+        let json = start.get(range.clone()).filter(|json| sha256(json) == checksum).ok_or(Corruption::Checksum)?;
+        let header: Self = serde_json::from_slice(json).map_err(|_| Corruption::Malformed)?;
         require(PartitionCount::try_from(header.backup.partitions).is_ok())?;
         Ok((header, &start[range.end..]))
     }
@@ -95,7 +95,7 @@ impl Manifest {
     }
 
     /// Decodes a checkpoint, which may have any segments.
-    pub fn decode_checkpoint(object: &[u8]) -> Result<Self, Flaw> {
+    pub fn decode_checkpoint(object: &[u8]) -> Result<Self, Corruption> {
         let (Header { backup: summary, body }, packed) = Header::decode(object)?;
         let Body { groups } = body.unpack(packed)?;
         require(groups.iter().flat_map(|group| &group.segments).all(|segment| segment.is_valid(summary.partitions)))?;
@@ -103,7 +103,7 @@ impl Manifest {
     }
 
     /// Decodes a manifest, which has to cover all keys of all its datasets.
-    pub fn decode(object: &[u8]) -> Result<Self, Flaw> {
+    pub fn decode(object: &[u8]) -> Result<Self, Corruption> {
         let manifest = Self::decode_checkpoint(object)?;
         let needed = BTreeSet::from_iter(manifest.summary.datasets.iter().map(|dataset| dataset.group()));
         require(manifest.groups.iter().map(|group| &group.name).eq(&needed))?;

@@ -19,7 +19,7 @@ pub const VERSION_WITH_HISTORIES: u32 = 3;
 
 /// Why an object can't be used. The text follows the object's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Flaw {
+pub enum Corruption {
     #[error("is missing")]
     Missing,
     #[error("has {found} bytes instead of {expected}")]
@@ -33,21 +33,21 @@ pub enum Flaw {
 }
 
 /// The words of the first line that follow the version, and the length of this line with its end.
-pub fn first_line(bytes: &[u8]) -> Result<(Vec<&str>, usize), Flaw> {
+pub fn first_line(bytes: &[u8]) -> Result<(Vec<&str>, usize), Corruption> {
     first_line_up_to(bytes, VERSION_WITH_TYPES)
 }
 
 /// The same for an object whose newest version is another one.
-pub fn first_line_up_to(bytes: &[u8], newest: u32) -> Result<(Vec<&str>, usize), Flaw> {
+pub fn first_line_up_to(bytes: &[u8], newest: u32) -> Result<(Vec<&str>, usize), Corruption> {
     let line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let mut words = str::from_utf8(line).map_err(|_| Flaw::Malformed)?.trim_end_matches('\r').split(' ');
+    let mut words = str::from_utf8(line).map_err(|_| Corruption::Malformed)?.trim_end_matches('\r').split(' ');
     match (words.next(), words.next().and_then(|version| version.parse().ok())) {
         (Some(MAGIC), Some(version)) if (VERSION..=newest).contains(&version) => Ok((words.collect(), line.len() + 1)),
-        (Some(MAGIC), Some(version)) if version > newest => Err(Flaw::Newer(version)),
-        _ => Err(Flaw::Malformed),
+        (Some(MAGIC), Some(version)) if version > newest => Err(Corruption::Newer(version)),
+        _ => Err(Corruption::Malformed),
     }
 }
 
-fn require(is_valid: bool) -> Result<(), Flaw> {
-    if is_valid { Ok(()) } else { Err(Flaw::Malformed) }
+fn require(is_valid: bool) -> Result<(), Corruption> {
+    if is_valid { Ok(()) } else { Err(Corruption::Malformed) }
 }

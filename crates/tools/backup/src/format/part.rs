@@ -10,7 +10,7 @@ use dynamo_wire::v1::Record;
 use prost::Message;
 
 use super::{
-    Flaw,
+    Corruption,
     frame::Frame,
     names, require,
     segment::{position_of, width},
@@ -162,7 +162,7 @@ impl Part {
         has_frames && fits && names::run_of(&self.name).is_some()
     }
 
-    pub fn unpack_values(&self, object: &[u8]) -> Result<Values, Flaw> {
+    pub fn unpack_values(&self, object: &[u8]) -> Result<Values, Corruption> {
         check_size(object.len() as u64, self.values.bytes)?;
         let values: Values = self.values.unpack(object)?;
         require(values.rows.len() == self.records as usize)?;
@@ -170,7 +170,7 @@ impl Part {
         Ok(values)
     }
 
-    pub fn unpack_digests(&self, frame: &[u8]) -> Result<Digests, Flaw> {
+    pub fn unpack_digests(&self, frame: &[u8]) -> Result<Digests, Corruption> {
         let columns: Digests = self.digests.unpack(frame)?;
         let Digests { names, datasets, partitions, digests, bytes } = &columns;
         require([datasets.len(), partitions.len(), digests.len(), bytes.len()] == [self.records as usize; 4])?;
@@ -178,7 +178,7 @@ impl Part {
         Ok(columns)
     }
 
-    pub fn unpack_index(&self, object: &[u8]) -> Result<Index, Flaw> {
+    pub fn unpack_index(&self, object: &[u8]) -> Result<Index, Corruption> {
         check_size(object.len() as u64, self.index_bytes())?;
         let (digests, keys) = object.split_at(self.digests.bytes as usize);
         let keys: Keys = self.keys.unpack(keys)?;
@@ -187,6 +187,6 @@ impl Part {
     }
 }
 
-pub fn check_size(found: u64, expected: u64) -> Result<(), Flaw> {
-    if found == expected { Ok(()) } else { Err(Flaw::Size { found, expected }) }
+pub fn check_size(found: u64, expected: u64) -> Result<(), Corruption> {
+    if found == expected { Ok(()) } else { Err(Corruption::Size { found, expected }) }
 }

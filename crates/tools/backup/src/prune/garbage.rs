@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashSet};
 use crate::{
     Repository,
     error::Result,
-    format::{Flaw, names},
+    format::{Corruption, names},
     ledger::Release,
     lock::Purpose,
     parts::Inventory,
@@ -50,9 +50,9 @@ impl Repository {
             } else {
                 match self.read_manifest(root).await? {
                     Ok(manifest) => used.extend(manifest.parts().into_iter().map(|part| part.name.clone())),
-                    Err(Flaw::Missing) => return Ok(None),
-                    Err(flaw) => {
-                        return Err(self.unusable(root, flaw, "no part was deleted; put it back, or delete it"));
+                    Err(Corruption::Missing) => return Ok(None),
+                    Err(corruption) => {
+                        return Err(self.unusable(root, corruption, "no part was deleted; put it back, or delete it"));
                     }
                 }
             }

@@ -17,7 +17,7 @@ use crate::{
     Error, Repository, State, Summary,
     catalog::{Entry, state_of},
     error::Result,
-    format::{Flaw, names},
+    format::{Corruption, names},
     ledger::Release,
     location::Object,
     lock::{Found, Purpose, age},
@@ -201,8 +201,8 @@ impl Repository {
                     states.push((manifest.summary, state));
                     entries.push(entry);
                 }
-                Err(Flaw::Missing) => {}
-                Err(flaw) => return Err(self.unusable(&entry.object, flaw, advice)),
+                Err(Corruption::Missing) => {}
+                Err(corruption) => return Err(self.unusable(&entry.object, corruption, advice)),
             }
         }
         Ok((entries, states))

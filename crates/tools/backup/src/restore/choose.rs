@@ -27,14 +27,15 @@ pub(super) async fn choose<'a>(
     let mut candidates = Vec::new();
     for entry in entries {
         // A backup without a readable summary may be the newest.
-        let summary = entry.summary.as_ref().map_err(|flaw| repository.unusable(&entry.object, *flaw, advice))?;
+        let summary =
+            entry.summary.as_ref().map_err(|corruption| repository.unusable(&entry.object, *corruption, advice))?;
         if options.selection.missing_in(&summary.labels()).is_none() {
             candidates.push((entry, summary));
         }
     }
     let entry = candidates.first().map_or(&entries[0], |(entry, _)| *entry);
     let manifest = repository.read_manifest(&entry.object).await?;
-    let manifest = manifest.map_err(|flaw| repository.unusable(&entry.object, flaw, advice))?;
+    let manifest = manifest.map_err(|corruption| repository.unusable(&entry.object, corruption, advice))?;
     let backup = &manifest.summary;
     let labels = backup.labels();
     if let Some(missing) = options.selection.missing_in(&labels) {

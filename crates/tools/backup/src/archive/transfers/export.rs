@@ -200,7 +200,7 @@ impl Plan {
         let values = archive
             .read_values(&layer.part)
             .await?
-            .map_err(|flaw| archive.unusable(&names::values(&layer.part.name), flaw, ADVICE))?;
+            .map_err(|corruption| archive.unusable(&names::values(&layer.part.name), corruption, ADVICE))?;
         for row in layer.live() {
             let record = values.rows[row].to_record();
             let key = Key { partition_key: record.key, sort_key: record.sort_key };

@@ -24,7 +24,7 @@ use crate::{
     dataset::{item_format, show_key},
     error::Result,
     format::{
-        Flaw,
+        Corruption,
         manifest::Group,
         names,
         part::{Index, Part},
@@ -71,7 +71,7 @@ pub(super) struct Tally {
     pub failures: u64,
     pub first_failure: Option<String>,
     /// The damaged objects that the pass has met.
-    pub flaws: BTreeMap<String, Flaw>,
+    pub corruptions: BTreeMap<String, Corruption>,
     /// The parts that have lost both objects, with the number of their live keys.
     pub unknown: BTreeMap<String, u64>,
 }
@@ -231,11 +231,11 @@ impl<'a> Pass<'a> {
         let Restore { repository, manifest, .. } = self.restore;
         match repository.read_index(part).await? {
             Ok(index) => return Ok(Some(index)),
-            Err(flaw) => self.note(names::index(&part.name), flaw).await,
+            Err(corruption) => self.note(names::index(&part.name), corruption).await,
         }
         let rebuilt = repository.rebuild_index(part, manifest.hashing(group)).await?;
-        if let Err(flaw) = rebuilt {
-            self.skip(part, flaw).await?;
+        if let Err(corruption) = rebuilt {
+            self.skip(part, corruption).await?;
             let layers = group.layers().into_iter().filter(|layer| layer.part.name == part.name);
             self.tally.lock().unknown.insert(part.name.clone(), layers.map(|layer| u64::from(layer.records)).sum());
         }
@@ -293,24 +293,24 @@ impl<'a> Pass<'a> {
             Ok(values) => Ok(Vec::from_iter(differences.into_iter().map(|Difference { number, target, context }| {
                 (target, Record { context, ..values.rows[number].to_record() })
             }))),
-            Err(flaw) => {
-                self.skip(part, flaw).await?;
+            Err(corruption) => {
+                self.skip(part, corruption).await?;
                 self.tally.lock().restored.lost += differences.len() as u64;
                 Ok(Vec::new())
             }
         }
     }
 
-    async fn note(&self, object: String, flaw: Flaw) {
-        if self.tally.lock().flaws.insert(object.clone(), flaw).is_none() {
-            self.restore.repository.mark(&object, flaw).await;
+    async fn note(&self, object: String, corruption: Corruption) {
+        if self.tally.lock().corruptions.insert(object.clone(), corruption).is_none() {
+            self.restore.repository.mark(&object, corruption).await;
         }
     }
 
     /// Fails unless the restore may go on without a part's values.
-    async fn skip(&self, part: &Part, flaw: Flaw) -> Result<()> {
+    async fn skip(&self, part: &Part, corruption: Corruption) -> Result<()> {
         let (object, id) = (names::values(&part.name), &self.restore.plan.backup.id);
-        self.note(object.clone(), flaw).await;
+        self.note(object.clone(), corruption).await;
         if self.restore.skip_damaged {
             return Ok(());
         }
@@ -321,7 +321,7 @@ impl<'a> Pass<'a> {
             }
         };
         let advice = format!("{}; `dynamo backup verify` names the affected keys. {choice}", self.action.outcome());
-        Err(self.restore.repository.unusable(&object, flaw, &advice))
+        Err(self.restore.repository.unusable(&object, corruption, &advice))
     }
 
     /// A DynamoDB table is alone in its group, so all these keys belong to one target.
@@ -395,11 +395,13 @@ impl Tally {
     }
 
     pub fn damage_warning(&self) -> Option<String> {
-        let (object, flaw) = self.flaws.first_key_value()?;
+        let (object, corruption) = self.corruptions.first_key_value()?;
         let outcome = match self.restored.lost {
             0 => "the restore can do without it".to_owned(),
             lost => format!("the restore leaves out {lost} of its keys"),
         };
-        Some(format!("the backup is damaged ({object} {flaw}): {outcome}; `dynamo backup verify` shows all damage"))
+        Some(format!(
+            "the backup is damaged ({object} {corruption}): {outcome}; `dynamo backup verify` shows all damage"
+        ))
     }
 }

@@ -13,7 +13,7 @@ enum Generator {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Flaw {
+enum KnownBad {
     ListsEachClient,
     BelievesTheCounter,
 }
@@ -31,13 +31,13 @@ enum Wrong {
 }
 
 /// What the leader makes of the attempts that reach it in this order.
-fn judge(arrived: &[Attempt], generator: Generator, flaw: Option<Flaw>) -> Result<(), Wrong> {
-    let has_id = generator == Generator::System || flaw == Some(Flaw::ListsEachClient);
+fn judge(arrived: &[Attempt], generator: Generator, known_bad: Option<KnownBad>) -> Result<(), Wrong> {
+    let has_id = generator == Generator::System || known_bad == Some(KnownBad::ListsEachClient);
     let mut receipts = Vec::new();
     let mut writes = [0; 2];
     for &Attempt { call, is_retry } in arrived {
         let id = if generator == Generator::System { call } else { 0 };
-        let may_use_receipt = has_id && (is_retry || flaw != Some(Flaw::BelievesTheCounter));
+        let may_use_receipt = has_id && (is_retry || known_bad != Some(KnownBad::BelievesTheCounter));
         if !(may_use_receipt && receipts.contains(&id)) {
             writes[call] += 1;
             receipts.push(id);
@@ -54,26 +54,31 @@ fn judge(arrived: &[Attempt], generator: Generator, flaw: Option<Flaw>) -> Resul
 }
 
 /// Tries `arrived`, and each way in which some of the other attempts can follow.
-fn explore(arrived: &[Attempt], others: &[Attempt], generator: Generator, flaw: Option<Flaw>) -> Result<(), Wrong> {
-    judge(arrived, generator, flaw)?;
+fn explore(
+    arrived: &[Attempt],
+    others: &[Attempt],
+    generator: Generator,
+    known_bad: Option<KnownBad>,
+) -> Result<(), Wrong> {
+    judge(arrived, generator, known_bad)?;
     for next in 0..others.len() {
         let mut rest = others.to_vec();
         let arrived = [arrived, &[rest.remove(next)]].concat();
-        explore(&arrived, &rest, generator, flaw)?;
+        explore(&arrived, &rest, generator, known_bad)?;
     }
     Ok(())
 }
 
-fn check(flaw: Option<Flaw>) -> Result<(), Wrong> {
+fn check(known_bad: Option<KnownBad>) -> Result<(), Wrong> {
     let attempts = [0, 1].map(|call| [false, false, true].map(|is_retry| Attempt { call, is_retry })).concat();
     [Generator::System, Generator::Seeded]
         .into_iter()
-        .try_for_each(|generator| explore(&[], &attempts, generator, flaw))
+        .try_for_each(|generator| explore(&[], &attempts, generator, known_bad))
 }
 
 #[test]
 fn no_call_is_lost_and_that_of_a_listed_client_writes_once() {
     assert_eq!(check(None), Ok(()));
-    assert_eq!(check(Some(Flaw::ListsEachClient)), Err(Wrong::AcknowledgedWriteIsLost));
-    assert_eq!(check(Some(Flaw::BelievesTheCounter)), Err(Wrong::ListedClientWritesTwice));
+    assert_eq!(check(Some(KnownBad::ListsEachClient)), Err(Wrong::AcknowledgedWriteIsLost));
+    assert_eq!(check(Some(KnownBad::BelievesTheCounter)), Err(Wrong::ListedClientWritesTwice));
 }

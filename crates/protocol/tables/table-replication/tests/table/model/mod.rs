@@ -17,7 +17,7 @@ mod traces;
 use std::collections::{HashSet, VecDeque};
 
 use dynamo_test_long::long;
-use state::{Bounds, Flaw, State};
+use state::{Bounds, KnownBad, State};
 use steps::Step;
 
 const ELECTIONS: Bounds = Bounds {
@@ -29,7 +29,7 @@ const ELECTIONS: Bounds = Bounds {
     reads: 0,
     wipes: 0,
     replaced: 0,
-    flaw: None,
+    known_bad: None,
 };
 const TWO_ITEMS: Bounds = Bounds { items: 2, elections: 1, writes: 2, ..ELECTIONS };
 const PAIRS: Bounds = Bounds { pairs: true, ..TWO_ITEMS };
@@ -77,27 +77,27 @@ fn no_order_of_events_gives_a_client_a_wrong_answer() {
 #[long]
 #[test]
 fn each_rule_is_needed() {
-    for (flaw, bounds) in [
-        (Flaw::CountsReplicasThatHaveMore, ELECTIONS),
-        (Flaw::AppendsDespitePromise, ELECTIONS),
-        (Flaw::CopiesOverNewerWrite, ELECTIONS),
-        (Flaw::KeepsOwnNewerRecord, READS),
-        (Flaw::ServesAtOnce, ELECTIONS),
-        (Flaw::SkipsGaps, TWO_ITEMS),
-        (Flaw::CountsUnsyncedWrite, ELECTIONS),
-        (Flaw::ReadsWithoutRound, READS),
-        (Flaw::BlankDiskFollowsAtOnce, WIPE),
-        (Flaw::SealsBeforeLearnersHaveAll, RING_CHANGE),
-        (Flaw::SwitchesWithoutSeals, TWO_NEW_REPLICAS),
-        (Flaw::LeadsWithoutUndoing, PAIRS),
-        (Flaw::DiscardsUndoOfEarlierCatchUp, PAIRS),
-        (Flaw::CopiesFromTheFuture, PAIRS),
-        (Flaw::DropsUndoForUnchosenWrite, PAIRS),
-        (Flaw::TrustsEachReceipt, ELECTIONS),
-        (Flaw::TrustsAllReceiptsOfParentBallot, ELECTIONS),
-        (Flaw::ForgetsParent, ELECTIONS),
-        (Flaw::RepeatsUnchosenWrite, ELECTIONS),
+    for (known_bad, bounds) in [
+        (KnownBad::CountsReplicasThatHaveMore, ELECTIONS),
+        (KnownBad::AppendsDespitePromise, ELECTIONS),
+        (KnownBad::CopiesOverNewerWrite, ELECTIONS),
+        (KnownBad::KeepsOwnNewerRecord, READS),
+        (KnownBad::ServesAtOnce, ELECTIONS),
+        (KnownBad::SkipsGaps, TWO_ITEMS),
+        (KnownBad::CountsUnsyncedWrite, ELECTIONS),
+        (KnownBad::ReadsWithoutRound, READS),
+        (KnownBad::BlankDiskFollowsAtOnce, WIPE),
+        (KnownBad::SealsBeforeLearnersHaveAll, RING_CHANGE),
+        (KnownBad::SwitchesWithoutSeals, TWO_NEW_REPLICAS),
+        (KnownBad::LeadsWithoutUndoing, PAIRS),
+        (KnownBad::DiscardsUndoOfEarlierCatchUp, PAIRS),
+        (KnownBad::CopiesFromTheFuture, PAIRS),
+        (KnownBad::DropsUndoForUnchosenWrite, PAIRS),
+        (KnownBad::TrustsEachReceipt, ELECTIONS),
+        (KnownBad::TrustsAllReceiptsOfParentBallot, ELECTIONS),
+        (KnownBad::ForgetsParent, ELECTIONS),
+        (KnownBad::RepeatsUnchosenWrite, ELECTIONS),
     ] {
-        assert!(check(Bounds { flaw: Some(flaw), ..bounds }).is_err(), "{flaw:?} does no harm");
+        assert!(check(Bounds { known_bad: Some(known_bad), ..bounds }).is_err(), "{known_bad:?} does no harm");
     }
 }

@@ -27,12 +27,12 @@ pub struct Bounds {
     pub wipes: u8,
     /// A ring change replaces so many replicas by spares.
     pub replaced: u8,
-    pub flaw: Option<Flaw>,
+    pub known_bad: Option<KnownBad>,
 }
 
 /// A rule that is switched off.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Flaw {
+pub enum KnownBad {
     CountsReplicasThatHaveMore,
     AppendsDespitePromise,
     CopiesOverNewerWrite,
@@ -136,8 +136,8 @@ pub struct Read {
 }
 
 impl Bounds {
-    pub fn has(self, flaw: Flaw) -> bool {
-        self.flaw == Some(flaw)
+    pub fn has(self, known_bad: KnownBad) -> bool {
+        self.known_bad == Some(known_bad)
     }
 
     pub fn nodes(self) -> u8 {

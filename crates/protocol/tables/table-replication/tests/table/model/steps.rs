@@ -1,6 +1,6 @@
 //! What can happen next in the model. A step returns `None` if the rules do not allow it.
 
-use super::state::{Bounds, Disk, Flaw, LogPosition, Owner, Read, SEAL, State, Term, Votes};
+use super::state::{Bounds, Disk, KnownBad, LogPosition, Owner, Read, SEAL, State, Term, Votes};
 
 /// Something that a node does under a ballot.
 #[derive(Debug, Clone, Copy)]
@@ -132,7 +132,7 @@ impl Place<'_> {
     fn chosen(&mut self) -> Option<u8> {
         let (owner, last) = (*self.owner()?, self.term().last?);
         let chosen = (0..=last).rfind(|write| self.bounds.is_majority(owner.having(*write), self.ballot));
-        chosen.or(self.bounds.has(Flaw::ServesAtOnce).then_some(0))
+        chosen.or(self.bounds.has(KnownBad::ServesAtOnce).then_some(0))
     }
 
     fn resign(&mut self) {
@@ -179,7 +179,7 @@ impl Place<'_> {
         self.promise(self.ballot);
         if let Term { last: None, owner: Some(candidate), .. } = *self.term() {
             let theirs = self.state.disks[usize::from(candidate.node)].complete;
-            if self.disk().complete <= theirs || self.bounds.has(Flaw::CountsReplicasThatHaveMore) {
+            if self.disk().complete <= theirs || self.bounds.has(KnownBad::CountsReplicasThatHaveMore) {
                 self.give_vote();
             }
         }
@@ -195,7 +195,7 @@ impl Place<'_> {
 
     fn lead(&mut self) -> Option<()> {
         self.take_quorum()?;
-        let undo = self.disk().undo.filter(|_| !self.bounds.has(Flaw::LeadsWithoutUndoing));
+        let undo = self.disk().undo.filter(|_| !self.bounds.has(KnownBad::LeadsWithoutUndoing));
         (self.term().last, self.term().values[0]) = (Some(0), undo.unwrap_or(self.disk().values));
         self.term().inherited = self.inheritance();
         self.hold(0);
@@ -214,13 +214,13 @@ impl Place<'_> {
         require(self.disk().voter || vouched || !self.is_replica())?;
         self.promise(self.ballot);
         (self.disk().applied, self.disk().to_compare) = (stamp, self.bounds.items);
-        let earlier = self.disk().undo.filter(|_| !self.bounds.has(Flaw::DiscardsUndoOfEarlierCatchUp));
+        let earlier = self.disk().undo.filter(|_| !self.bounds.has(KnownBad::DiscardsUndoOfEarlierCatchUp));
         self.disk().undo = earlier.or(self.disk().voter.then_some(self.disk().values));
         Some(())
     }
 
     fn is_following(&mut self) -> bool {
-        let ignores_promise = self.bounds.has(Flaw::AppendsDespitePromise) && !self.is_owner();
+        let ignores_promise = self.bounds.has(KnownBad::AppendsDespitePromise) && !self.is_owner();
         (self.accepts() || ignores_promise) && self.disk().applied.0 == self.ballot
     }
 
@@ -232,10 +232,10 @@ impl Place<'_> {
     /// Takes the next item as the leader had it after some write.
     fn compare(&mut self, after: u8) -> Option<()> {
         require(self.is_following() && after <= self.term().last?)?;
-        require(after >= self.disk().applied.1 || self.bounds.has(Flaw::CopiesOverNewerWrite))?;
-        require(after <= self.disk().applied.1 || self.bounds.has(Flaw::CopiesFromTheFuture))?;
+        require(after >= self.disk().applied.1 || self.bounds.has(KnownBad::CopiesOverNewerWrite))?;
+        require(after <= self.disk().applied.1 || self.bounds.has(KnownBad::CopiesFromTheFuture))?;
         let item = self.disk().to_compare.checked_sub(1)?;
-        if !(self.bounds.has(Flaw::KeepsOwnNewerRecord) && self.disk().values > self.values(after)) {
+        if !(self.bounds.has(KnownBad::KeepsOwnNewerRecord) && self.disk().values > self.values(after)) {
             self.copy(item, after);
         }
         self.disk().to_compare = item;
@@ -248,7 +248,8 @@ impl Place<'_> {
 
     /// The follower hears that a write behind its `complete` is chosen.
     fn drop_undo(&mut self) -> Option<()> {
-        let chosen = if self.bounds.has(Flaw::DropsUndoForUnchosenWrite) { self.term().last } else { self.chosen() };
+        let chosen =
+            if self.bounds.has(KnownBad::DropsUndoForUnchosenWrite) { self.term().last } else { self.chosen() };
         require(self.bounds.pairs && self.is_following() && (self.ballot, chosen?) > self.disk().complete)?;
         self.disk().undo = None;
         Some(())
@@ -275,7 +276,7 @@ impl Place<'_> {
 
     fn lose_power(&mut self) -> Option<()> {
         let node = usize::from(self.node);
-        let synced = if self.bounds.has(Flaw::CountsUnsyncedWrite) { 0 } else { self.owner()?.acked[node]? };
+        let synced = if self.bounds.has(KnownBad::CountsUnsyncedWrite) { 0 } else { self.owner()?.acked[node]? };
         self.hold(synced);
         self.resign();
         Some(())
@@ -284,7 +285,7 @@ impl Place<'_> {
     fn append(&mut self, write: u8) -> Option<()> {
         let next = self.disk().applied.1 + 1;
         require(self.is_following() && write <= self.term().last?)?;
-        require(write == next || write > next && self.bounds.has(Flaw::SkipsGaps))?;
+        require(write == next || write > next && self.bounds.has(KnownBad::SkipsGaps))?;
         let (bits, bounds) = (self.values(write) ^ self.values(write - 1), self.bounds);
         (0..bounds.items).filter(|item| bits & bounds.writes_of(*item) != 0).for_each(|item| self.copy(item, write));
         let disk = self.disk();
@@ -309,7 +310,7 @@ impl Place<'_> {
         };
         require(read.ballot == ballot)?;
         let (after, read) = (*read.after.get_or_insert(last), *read);
-        let confirmed = self.bounds.is_majority(read.confirmed, ballot) || self.bounds.has(Flaw::ReadsWithoutRound);
+        let confirmed = self.bounds.is_majority(read.confirmed, ballot) || self.bounds.has(KnownBad::ReadsWithoutRound);
         if after <= chosen && confirmed {
             clients.answer(read, values[usize::from(after)]);
         }
@@ -348,7 +349,7 @@ impl Place<'_> {
 
     fn begin_sealing(&mut self, last: u8) -> Option<()> {
         require(self.bounds.replaced > 0 && self.ballot < SEAL)?;
-        let needed = if self.bounds.has(Flaw::SealsBeforeLearnersHaveAll) { 0 } else { last };
+        let needed = if self.bounds.has(KnownBad::SealsBeforeLearnersHaveAll) { 0 } else { last };
         let having = self.owner()?.having(needed);
         require(
             (having >> self.bounds.replicas).count_ones() == self.bounds.replaced.into()
@@ -366,7 +367,7 @@ impl Place<'_> {
     }
 
     fn switch_epoch(&mut self) -> Option<()> {
-        require(self.take_quorum().is_some() || self.bounds.has(Flaw::SwitchesWithoutSeals))?;
+        require(self.take_quorum().is_some() || self.bounds.has(KnownBad::SwitchesWithoutSeals))?;
         self.state.switched = true;
         self.resign();
         Some(())
@@ -382,20 +383,20 @@ impl Place<'_> {
 
     fn inheritance(&mut self) -> u8 {
         let (parent, write) = self.disk().complete;
-        match self.bounds.flaw {
-            Some(Flaw::TrustsEachReceipt) => self.bounds.bits_of(self.state.clients.writes),
-            Some(Flaw::TrustsAllReceiptsOfParentBallot) => {
+        match self.bounds.known_bad {
+            Some(KnownBad::TrustsEachReceipt) => self.bounds.bits_of(self.state.clients.writes),
+            Some(KnownBad::TrustsAllReceiptsOfParentBallot) => {
                 self.lineage((parent, self.state.terms[usize::from(parent)].last.unwrap_or(0)))
             }
-            Some(Flaw::ForgetsParent) => 0,
+            Some(KnownBad::ForgetsParent) => 0,
             None => self.lineage((parent, write)),
-            // The other flaws have to do their harm without retries.
+            // The other known-bad variants have to do their harm without retries.
             Some(_) => self.values(0),
         }
     }
 
     fn answered_from_receipts(&mut self, chosen: u8) -> u8 {
-        let last = self.term().last.filter(|_| self.bounds.has(Flaw::RepeatsUnchosenWrite));
+        let last = self.term().last.filter(|_| self.bounds.has(KnownBad::RepeatsUnchosenWrite));
         self.lineage((self.ballot, last.unwrap_or(chosen)))
     }
 
@@ -408,7 +409,7 @@ impl Place<'_> {
             (OwnersAct::GoOnReading, Some(last), false) => self.go_on_reading(last)?,
             (OwnersAct::Vouch, Some(last), false) => {
                 require(self.waiting_blank_disks() != 0)?;
-                require(self.take_quorum().is_some() || self.bounds.has(Flaw::BlankDiskFollowsAtOnce))?;
+                require(self.take_quorum().is_some() || self.bounds.has(KnownBad::BlankDiskFollowsAtOnce))?;
                 self.term().vouched_from = last;
                 self.term().vouched |= self.waiting_blank_disks();
             }

@@ -223,7 +223,7 @@ impl ApiError {
         }
     }
 
-    /// Whether the caller was turned away for its credentials, or for its origin.
+    /// Whether the caller was turned away for its credentials, or for its write timestamp.
     pub fn is_denial(&self) -> bool {
         use ErrorKind::{AccessDenied, Forbidden, IncompleteSignature, InvalidSignature, MissingToken, UnknownKey};
         matches!(

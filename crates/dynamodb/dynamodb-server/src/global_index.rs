@@ -10,7 +10,7 @@ use dynamo_item::{Key, struct_codec};
 use crate::{
     error::Result,
     expression::Projection,
-    schema::{KeyAttribute, Origin, PARTITION_KEY_MAX, SORT_KEY_MAX, Schema, push_escaped},
+    schema::{ItemSource, KeyAttribute, PARTITION_KEY_MAX, SORT_KEY_MAX, Schema, push_escaped},
     value::Document,
 };
 
@@ -71,12 +71,17 @@ impl GlobalIndex {
     }
 
     /// Refuses a write that gives the index a key that it can't take. An update answers only for what it changes.
-    pub fn check(&self, item: &Document, origin: Origin, is_changed: impl Fn(&[u8]) -> bool) -> Result<()> {
+    pub fn check(
+        &self,
+        item: &Document,
+        write_timestamp: ItemSource,
+        is_changed: impl Fn(&[u8]) -> bool,
+    ) -> Result<()> {
         for (attributes, bytes_max) in [(&self.partition, PARTITION_KEY_MAX), (&self.sort, SORT_KEY_MAX)] {
             let values = attributes.iter().filter_map(|its| Some((its, item.root().get(&its.name)?)));
             let bytes = values.clone().map(|(_, value)| value.payload.len()).sum();
             for (attribute, value) in values.filter(|(attribute, _)| is_changed(&attribute.name)) {
-                attribute.check_in_index(&self.name, value, origin)?;
+                attribute.check_in_index(&self.name, value, write_timestamp)?;
                 attribute.check_size_in_index(&self.name, bytes, bytes_max)?;
             }
         }

@@ -13,7 +13,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure},
     expression::{Condition, Update},
     global_index::GlobalIndex,
-    schema::{Index, Origin, index_keys},
+    schema::{Index, ItemSource, index_keys},
     value::{Document, text},
 };
 
@@ -203,9 +203,9 @@ impl Program {
             Change::Update { update, .. } if old.is_none() && update.only_removes() => Decision::Keep,
             Change::Update { key, sort_key, update } => {
                 let new = update.apply(&old.cloned().map_or_else(|| Document::open(key.clone()), Ok)?)?;
-                let index_keys = index_keys(&self.indexes, &new, sort_key, Origin::Update)?;
+                let index_keys = index_keys(&self.indexes, &new, sort_key, ItemSource::Update)?;
                 let is_changed = |name: &[u8]| old.is_none_or(|old| old.root().get(name) != new.root().get(name));
-                globals.iter().try_for_each(|index| index.check(&new, Origin::Update, is_changed))?;
+                globals.iter().try_for_each(|index| index.check(&new, ItemSource::Update, is_changed))?;
                 Decision::Put { value: new.bytes().clone(), index_keys }
             }
         })

@@ -30,7 +30,7 @@ pub struct Schema {
 
 /// How an item came about. DynamoDB's messages differ.
 #[derive(Clone, Copy)]
-pub(crate) enum Origin {
+pub(crate) enum ItemSource {
     Put,
     Update,
 }
@@ -90,22 +90,22 @@ impl KeyAttribute {
     }
 
     /// Checks the attribute's value as a key of the named index.
-    pub fn check_in_index(&self, index: &[u8], value: Value<'_>, origin: Origin) -> Result<()> {
+    pub fn check_in_index(&self, index: &[u8], value: Value<'_>, source: ItemSource) -> Result<()> {
         let (expected, actual) = (self.kind, value.kind);
         if actual == expected && !value.payload.is_empty() {
             return Ok(());
         }
         let (name, index, empty) = (text(&self.name), text(index), self.cannot_be_empty());
-        match origin {
+        match source {
             _ if actual != expected => {
                 let types = format!("Expected: {expected} Actual: {actual}");
                 refuse!("{INVALID} Type mismatch for Index Key {name} {types} IndexName: {index}")
             }
-            Origin::Put => Err(ApiError::never_valid(format!(
+            ItemSource::Put => Err(ApiError::never_valid(format!(
                 "{NOT_VALID} A value specified for a secondary index key is not supported. {empty} IndexName: {index}, \
                  IndexKey: {name}"
             ))),
-            Origin::Update => refuse!(
+            ItemSource::Update => refuse!(
                 "{NOT_VALID} The update expression attempted to update a secondary index key to a value that is not \
                  supported. {empty}"
             ),
@@ -168,11 +168,16 @@ impl Index {
 }
 
 /// The item's places in those indexes whose attribute it has.
-pub(crate) fn index_keys(indexes: &[Index], item: &Document, sort_key: &[u8], origin: Origin) -> Result<Vec<IndexKey>> {
+pub(crate) fn index_keys(
+    indexes: &[Index],
+    item: &Document,
+    sort_key: &[u8],
+    source: ItemSource,
+) -> Result<Vec<IndexKey>> {
     let mut keys = Vec::new();
     for (index, Index { name, sort, .. }) in (0..=u8::MAX).zip(indexes) {
         let Some(value) = item.root().get(&sort.name) else { continue };
-        sort.check_in_index(name, value, origin)?;
+        sort.check_in_index(name, value, source)?;
         sort.check_size_in_index(name, value.payload.len(), SORT_KEY_MAX)?;
         keys.push(IndexKey { index, order: index_order(value.payload, sort_key) });
     }

@@ -22,7 +22,7 @@ use crate::{
     limits::Need,
     parameters::{all, one_of, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
-    schema::{Origin, Schema, index_keys},
+    schema::{ItemSource, Schema, index_keys},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
 };
 
@@ -198,9 +198,9 @@ impl<'a> Write<'a> {
                 if subject.size() > ITEM_SIZE_MAX {
                     return Err(ApiError::never_valid(TOO_LARGE));
                 }
-                let index_keys = index_keys(&schema.indexes, subject, &key.sort_key, Origin::Put)?;
+                let index_keys = index_keys(&schema.indexes, subject, &key.sort_key, ItemSource::Put)?;
                 if matches!(kind, WriteKind::Put) {
-                    schema.globals.iter().try_for_each(|index| index.check(subject, Origin::Put, |_| true))?;
+                    schema.globals.iter().try_for_each(|index| index.check(subject, ItemSource::Put, |_| true))?;
                 }
                 Change::Put { value: subject.bytes().clone(), index_keys }
             }

@@ -14,7 +14,7 @@ use crate::{
     expression::{Condition, Operand, Operator, Path, Step},
     parameters::parse,
     program::{Change, Program, Wanted, Written},
-    schema::{KeyAttribute, Origin, Schema, index_keys},
+    schema::{ItemSource, KeyAttribute, Schema, index_keys},
     tables::{self, template},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, Type, Value, number::Number, text},
 };
@@ -91,14 +91,14 @@ impl ItemFormat {
     fn check(&self, item: &Document) -> Result<(Key, Vec<IndexKey>)> {
         let key = self.schema.key_of_item(item)?;
         ensure!(item.size() <= ITEM_SIZE_MAX, "{TOO_LARGE} of 400 KB");
-        let index_keys = index_keys(&self.schema.indexes, item, &key.sort_key, Origin::Put)?;
+        let index_keys = index_keys(&self.schema.indexes, item, &key.sort_key, ItemSource::Put)?;
         Ok((key, index_keys))
     }
 
     /// Why a global index leaves out a stored item that has attributes of its key.
     pub fn misfit(&self, value: &Bytes) -> Option<ApiError> {
         let item = self.schema.globals.first().and_then(|_| Document::open(value.clone()).ok())?;
-        self.schema.globals.iter().find_map(|index| index.check(&item, Origin::Put, |_| true).err())
+        self.schema.globals.iter().find_map(|index| index.check(&item, ItemSource::Put, |_| true).err())
     }
 
     /// A key for a message, such as `user="ann", order=7`.

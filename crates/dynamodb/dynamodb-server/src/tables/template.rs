@@ -61,7 +61,7 @@ pub(crate) fn write(definition: &Definition) -> String {
         former_stream_ms: _,
         recovery_days: _,
         restore: _,
-        // A copy has no origins, so it is a table of one region.
+        // A copy has no write timestamps, so it is a table of one region.
         global: _,
     } = definition;
     let mut template = json!({

@@ -146,7 +146,8 @@ fn the_records_of_a_log_have_these_bytes() {
     let cursor = |copying| Cursor { consumer, position: 2, copying };
     let list = vec![cursor(Copying::After(Some(key()))), cursor(Copying::Ended(3))];
     let (id, key_hex) = ("0000000000000007", "00000001 70 00000001 73");
-    let change = Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true, origin: None };
+    let change =
+        Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true, write_timestamp: None };
     let without_time = Entry::decode(bytes(&format!("01 {key_hex} 00 01 00000001 76")));
     assert_eq!(without_time, Some(Entry::Changed(Change { time_us: 0, is_expiry: false, ..change.clone() })));
     assert_eq!(Head::decode(bytes("0000000000000005 01")), Some(Head { last: 5, is_on: true, clock_us: 0 }));

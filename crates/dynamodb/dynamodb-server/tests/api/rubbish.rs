@@ -102,7 +102,7 @@ proptest! {
 fn the_leader_survives_any_wrong_byte_in_a_program_or_an_item() {
     let node = node_with_sample();
     let Decision::Put { value, index_keys } = evaluate(&last_program(&node).1, None).decision else { panic!() };
-    let item = Item { version: LogPosition::default(), value, index_keys, origin_us: 0 };
+    let item = Item { version: LogPosition::default(), value, index_keys, write_timestamp_us: 0 };
     node.ok("UpdateItem", update());
     let program = last_program(&node).1;
     let changed = |bytes: &Bytes, at: usize, byte: u8| Bytes::from([&bytes[..at], &[byte], &bytes[at + 1..]].concat());

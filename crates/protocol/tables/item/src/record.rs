@@ -9,7 +9,7 @@
 //! | --- | --- |
 //! | 1 | the value |
 //! | 2 | a key in a local index: the index's number, then the key |
-//! | 3 | the [origin](crate::region), if the item has one |
+//! | 3 | the [write timestamp](crate::region), if the item has one |
 //! | 4, 5 | reserved |
 //!
 //! A node refuses requests for an item with a part that it does not know, or without a value. Otherwise an older node
@@ -21,9 +21,9 @@ use crate::{Error, LogPosition, codec::Codec, struct_codec};
 
 const VALUE: u8 = 1;
 const INDEX_KEY: u8 = 2;
-const ORIGIN: u8 = 3;
-/// Between nodes, the origin travels as a last key in the index with this number, which no table has.
-const ORIGIN_INDEX: u8 = u8::MAX;
+const WRITE_TIMESTAMP: u8 = 3;
+/// Between nodes, the write timestamp travels as a last key in the index with this number, which no table has.
+const WRITE_TIMESTAMP_INDEX: u8 = u8::MAX;
 
 /// An item that exists. A deleted item has no record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +34,8 @@ pub struct Item {
     pub value: Bytes,
     /// Where it stands in its table's local indexes.
     pub index_keys: Vec<IndexKey>,
-    /// Its [origin](crate::region). 0 if its table had no regions when it was written.
-    pub origin_us: u64,
+    /// Its [write timestamp](crate::region). 0 if its table had no regions when it was written.
+    pub write_timestamp_us: u64,
 }
 
 /// An item's place in a local index, which is a second order of the items of one partition key.
@@ -51,25 +51,27 @@ struct_codec!(IndexKey { index, order });
 
 impl Codec for Item {
     fn put(&self, out: &mut Vec<u8>) {
-        let origin = (self.origin_us > 0).then(|| IndexKey { index: ORIGIN_INDEX, order: self.origin_us.encode() });
+        let write_timestamp = (self.write_timestamp_us > 0)
+            .then(|| IndexKey { index: WRITE_TIMESTAMP_INDEX, order: self.write_timestamp_us.encode() });
         self.version.put(out);
         self.value.put(out);
-        (self.index_keys.len() as u32 + u32::from(origin.is_some())).put(out);
-        self.index_keys.iter().chain(&origin).for_each(|key| key.put(out));
+        (self.index_keys.len() as u32 + u32::from(write_timestamp.is_some())).put(out);
+        self.index_keys.iter().chain(&write_timestamp).for_each(|key| key.put(out));
     }
 
     fn take(input: &mut Bytes) -> Option<Self> {
         let ((version, value), mut index_keys): (_, Vec<IndexKey>) = Codec::take(input)?;
-        let origin_us =
-            index_keys.pop_if(|key| key.index == ORIGIN_INDEX).map_or(Some(0), |key| u64::decode(key.order))?;
-        Some(Item { version, value, index_keys, origin_us })
+        let write_timestamp_us = index_keys
+            .pop_if(|key| key.index == WRITE_TIMESTAMP_INDEX)
+            .map_or(Some(0), |key| u64::decode(key.order))?;
+        Some(Item { version, value, index_keys, write_timestamp_us })
     }
 }
 
 impl Item {
-    /// An item without index keys, and without an origin.
+    /// An item without index keys, and without a write timestamp.
     pub fn new(version: LogPosition, value: Bytes) -> Item {
-        Item { version, value, index_keys: Vec::new(), origin_us: 0 }
+        Item { version, value, index_keys: Vec::new(), write_timestamp_us: 0 }
     }
 
     /// The item's record.
@@ -83,8 +85,8 @@ impl Item {
             out.push(*index);
             out.extend_from_slice(order);
         }
-        if self.origin_us > 0 {
-            ((ORIGIN, 8u32), self.origin_us).put(&mut out);
+        if self.write_timestamp_us > 0 {
+            ((WRITE_TIMESTAMP, 8u32), self.write_timestamp_us).put(&mut out);
         }
         out.into()
     }
@@ -95,16 +97,16 @@ impl Item {
     /// [`Error::NewerFormat`].
     pub fn from_record(mut record: Bytes) -> Result<Item, Error> {
         let version = LogPosition::take(&mut record).ok_or(Error::NewerFormat)?;
-        let (mut value, mut index_keys, mut origin_us) = (None, Vec::new(), 0);
+        let (mut value, mut index_keys, mut write_timestamp_us) = (None, Vec::new(), 0);
         while !record.is_empty() {
             match Codec::take(&mut record) {
                 Some((VALUE, part)) => value = Some(part),
                 Some((INDEX_KEY, part)) => index_keys.extend(IndexKey::from_part(part)),
-                Some((ORIGIN, part)) => origin_us = u64::decode(part).ok_or(Error::NewerFormat)?,
+                Some((WRITE_TIMESTAMP, part)) => write_timestamp_us = u64::decode(part).ok_or(Error::NewerFormat)?,
                 _ => return Err(Error::NewerFormat),
             }
         }
-        Ok(Item { version, value: value.ok_or(Error::NewerFormat)?, index_keys, origin_us })
+        Ok(Item { version, value: value.ok_or(Error::NewerFormat)?, index_keys, write_timestamp_us })
     }
 }
 

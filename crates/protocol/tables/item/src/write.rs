@@ -5,7 +5,7 @@ use crate::{
     Action, Condition, Count, Decision, Error, Evaluate, Evaluated, Item, Key, LogPosition, Mutation, PAGE_BYTES_MAX,
     Reader, Response, TableId, WallClock,
     log::{self, Change, write::Appender},
-    region::{self, Origin},
+    region::{self, WriteTimestamp},
     stream,
     transaction::{self, write::lock_on},
 };
@@ -111,7 +111,7 @@ fn mutate<D: Draft>(
         }
         Decision::Delete => None,
         Decision::Put { value, index_keys } => {
-            Some(Item { version: draft.position(), value, index_keys, origin_us: 0 })
+            Some(Item { version: draft.position(), value, index_keys, write_timestamp_us: 0 })
         }
     };
     let version = new.as_ref().map(|item| item.version);
@@ -125,10 +125,10 @@ fn mutate<D: Draft>(
 pub(crate) enum Cause {
     Write,
     Expiry,
-    /// The item stays as it is, and the links send it again with the origin of this expiry.
-    Revival(Origin),
+    /// The item stays as it is, and the links send it again with the write timestamp of this expiry.
+    Revival(WriteTimestamp),
     /// Another region has made the change.
-    Received(Origin),
+    Received(WriteTimestamp),
     /// An unlock. Its lock has had room in the log. Of a deleted table, only the log gets the change.
     Commit {
         time_us: u64,
@@ -148,8 +148,8 @@ pub(crate) fn apply_change<D: Draft>(
     let (is_dropped, mut bytes) = (matches!(cause, Cause::Commit { is_dropped: true, .. }), 0);
     if let Some(log) = log {
         let date = |fence| region::write::date(draft, (table, &fence), key, (old.as_ref(), new.as_mut()), cause);
-        let origin = log.fence.filter(|_| !is_dropped).map(date).transpose()?;
-        let origin = origin.filter(|_| !matches!(cause, Cause::Received(_)));
+        let write_timestamp = log.fence.filter(|_| !is_dropped).map(date).transpose()?;
+        let origin = write_timestamp.filter(|_| !matches!(cause, Cause::Received(_)));
         let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
         if log.is_on() && (old != new || is_dropped || origin.is_some()) {
             bytes = old.iter().chain(&new).map(|value| value.len()).sum();
@@ -158,7 +158,10 @@ pub(crate) fn apply_change<D: Draft>(
                 _ => log.check_room(draft).and_then(|()| log.next_time(draft))?,
             };
             let is_expiry = cause == Cause::Expiry;
-            log.append_change(draft, Change { key: key.clone(), old, new, time_us, is_expiry, origin })?;
+            log.append_change(
+                draft,
+                Change { key: key.clone(), old, new, time_us, is_expiry, write_timestamp: origin },
+            )?;
         }
     }
     if is_dropped { Ok(bytes) } else { draft.set(table, key, new).map(|()| bytes) }

@@ -14,7 +14,7 @@ use dynamo_ring::{NodeId, Partition, Ring};
 use crate::{
     Attempts, Effect,
     message::{Health, Question, Served},
-    node::{Asked, Node, Origin},
+    node::{Asked, Node, ReplyTo},
     replica::Replica,
 };
 
@@ -115,7 +115,7 @@ impl Coordinator {
             (pending.attempts, pending.unknown_after) = (pending.attempts + 1, request.is_write().then_some(node.now));
             // With this log position, a read shows all chosen writes even while the leader begins no requests.
             let chosen = replica.leadership().map(|its| its.chosen).unwrap_or_default();
-            replica.serve(request, chosen, None, Origin::Here(id), node);
+            replica.serve(request, chosen, None, ReplyTo::Here(id), node);
             return Ok(());
         }
 
@@ -159,7 +159,7 @@ impl Coordinator {
             }
             (Some(_), Some(replica)) => {
                 pending.unknown_after = request.is_write().then_some(node.now);
-                replica.serve(request, at_least, None, Origin::Here(id), node);
+                replica.serve(request, at_least, None, ReplyTo::Here(id), node);
             }
             _ => self.retry(id, node),
         }

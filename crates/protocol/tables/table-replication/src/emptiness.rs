@@ -14,7 +14,7 @@ use crate::{
     Effect,
     coordinator::{Coordinator, replica_for_reads},
     message::{Question, ReplicaView},
-    node::{Asked, Node, Origin, Waiter},
+    node::{Asked, Node, ReplyTo, Waiter},
 };
 
 /// A search then ends with the answers that it has.
@@ -44,7 +44,11 @@ impl Searches {
     pub fn begin(&mut self, caller: u64, request: &Request, run: PartitionRun, ring: &Ring, node: &mut Node) {
         let (id, table, me) = (node.fresh(), request.table, node.me());
         let mut awaited = 1;
-        node.read(run.first, TableRead::Emptiness { table, run }, Waiter::Emptiness { run, origin: Origin::Here(id) });
+        node.read(
+            run.first,
+            TableRead::Emptiness { table, run },
+            Waiter::Emptiness { run, reply_to: ReplyTo::Here(id) },
+        );
         for peer in nodes_to_ask(request.consistent, run, ring, me) {
             if peer != me && !node.is_absent(peer) {
                 node.call(peer, run.first, Question::Emptiness { table, run }, Asked::Emptiness { search: id });

@@ -60,7 +60,7 @@ pub struct Fitness {
 
 /// Where the result of a client's request goes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Origin {
+pub(crate) enum ReplyTo {
     /// To this node's coordinator, for its request with this number.
     Here(u64),
     /// To the peer that has forwarded it.
@@ -117,20 +117,20 @@ pub(crate) enum Waiter {
     /// The write's number and origin are taken out when it is applied.
     Write {
         ballot: Ballot,
-        unapplied: Option<(u64, Origin)>,
+        unapplied: Option<(u64, ReplyTo)>,
     },
     LeaderRead {
         ballot: Ballot,
-        origin: Origin,
+        reply_to: ReplyTo,
         round: u64,
     },
     FollowerRead {
         session: u64,
-        origin: Origin,
+        reply_to: ReplyTo,
     },
     Emptiness {
         run: PartitionRun,
-        origin: Origin,
+        reply_to: ReplyTo,
     },
     /// A follower waits for the leader's tree or records.
     Source {
@@ -335,10 +335,10 @@ impl Node {
         self.effects.push_back(Effect::Answer { reply_id, answer });
     }
 
-    pub fn finish(&mut self, origin: Origin, served: Served) {
-        match origin {
-            Origin::Here(request) => self.served.push_back((request, served)),
-            Origin::Peer(reply_id) => self.answer(reply_id, Answer::Served(served)),
+    pub fn finish(&mut self, reply_to: ReplyTo, served: Served) {
+        match reply_to {
+            ReplyTo::Here(request) => self.served.push_back((request, served)),
+            ReplyTo::Peer(reply_id) => self.answer(reply_id, Answer::Served(served)),
         }
     }
 

@@ -20,7 +20,7 @@ use crate::{
     coordinator::Coordinator,
     emptiness::Searches,
     message::{Answer, Health, Question, Served},
-    node::{Asked, Call, Node, Origin, PendingIo, Waiter},
+    node::{Asked, Call, Node, PendingIo, ReplyTo, Waiter},
     peers::SILENCE_US,
     replica::Replica,
     replica_group::ReplicaGroup,
@@ -235,12 +235,12 @@ impl Tables {
                     Some(replica) => {
                         // The coordinator may have heard of a write before a distant leader has told this replica.
                         replica.learn_chosen(at_least);
-                        return replica.serve(request, at_least, witness, Origin::Peer(reply_id), node);
+                        return replica.serve(request, at_least, witness, ReplyTo::Peer(reply_id), node);
                     }
                 })
             }
             Question::Emptiness { table, run } => {
-                let waiter = Waiter::Emptiness { run, origin: Origin::Peer(reply_id) };
+                let waiter = Waiter::Emptiness { run, reply_to: ReplyTo::Peer(reply_id) };
                 return node.read(run.first, TableRead::Emptiness { table, run }, waiter);
             }
             Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
@@ -348,7 +348,7 @@ impl Tables {
         let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
         match pending.waiter {
             Waiter::Scrub => self.scrubber.on_page(detail),
-            Waiter::Emptiness { run, origin } => return self.tell_emptiness(run, origin, detail),
+            Waiter::Emptiness { run, reply_to } => return self.tell_emptiness(run, reply_to, detail),
             _ => {}
         }
         let Some(replica) = self.replicas.get_mut(&pending.partition) else { return };
@@ -365,16 +365,16 @@ impl Tables {
         }
     }
 
-    fn tell_emptiness(&mut self, run: PartitionRun, origin: Origin, detail: Option<&Detail>) {
+    fn tell_emptiness(&mut self, run: PartitionRun, reply_to: ReplyTo, detail: Option<&Detail>) {
         let mut empty = if let Some(Detail::Empty(empty)) = detail { &empty[..] } else { &[] }.iter().peekable();
         let views = Vec::from_iter(self.replicas.range(run.iter()).map(|(partition, replica)| {
             while empty.next_if(|(its, _)| its < partition).is_some() {}
             replica.view(empty.next_if(|(its, _)| its == partition).map(|(_, position)| *position), &self.node)
         }));
         let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
-        match origin {
-            Origin::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
-            Origin::Peer(reply_id) => node.answer(reply_id, Answer::Emptiness { epoch, views }),
+        match reply_to {
+            ReplyTo::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
+            ReplyTo::Peer(reply_id) => node.answer(reply_id, Answer::Emptiness { epoch, views }),
         }
     }
 

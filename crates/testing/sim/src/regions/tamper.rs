@@ -43,7 +43,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         }
         (BadRegions::ExpiryObeyed, Work::Link(LinkCall::Receive(batches))) => {
             let expiries = batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|its| its.is_expiry());
-            expiries.for_each(|expiry| expiry.origin.us += 1);
+            expiries.for_each(|expiry| expiry.write_timestamp.us += 1);
         }
         (BadRegions::NoRevival, Work::Link(LinkCall::Receive(batches))) => {
             batches.iter_mut().for_each(|batch| batch.versions.retain(|version| !version.is_revival()));
@@ -79,7 +79,7 @@ pub async fn forget_floors(api: &Api, backend: &dyn Backend, batches: &[Batch]) 
             let Some(record) = request(Action::Get(FENCE)).await.item()? else { continue };
             let condition = Condition::Version(record.version);
             let fence: Fence = log::decode(record)?;
-            if version.origin.us <= fence.floor_us {
+            if version.write_timestamp.us <= fence.floor_us {
                 let value = Fence { floor_us: 0, ..fence }.encode();
                 request(Action::Write { key: FENCE, mutation: Mutation::Put { condition, value } }).await?;
             }

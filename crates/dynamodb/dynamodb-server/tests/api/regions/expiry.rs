@@ -92,7 +92,7 @@ fn a_revival_whose_tombstone_is_gone_brings_the_item_back_by_a_copy() {
         let taken = us.state().items.iter_mut().filter(|(id, _)| id.1 == table.id).find_map(|(_, all)| all.pop_first());
         let (stored_key, stored) = taken.unwrap();
         let mut revival = Version::of_item(stored_key, stored);
-        revival.origin.kept_us += 1;
+        revival.write_timestamp.kept_us += 1;
         let name = ("things".to_owned(), membership.id);
         let call = LinkCall::Receive(vec![Batch {
             table: name,

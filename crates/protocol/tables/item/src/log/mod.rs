@@ -18,7 +18,9 @@ pub(crate) mod write;
 
 use bytes::Bytes;
 
-use crate::{Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, region::Origin, struct_codec};
+use crate::{
+    Ballot, Error, Item, Key, Reader, TableId, codec::Codec, enum_codec, region::WriteTimestamp, struct_codec,
+};
 
 /// The leader refuses writes to a table while an index or a stream lacks this much of its log in the partition.
 pub const BYTES_MAX: u64 = 64 << 20;
@@ -95,7 +97,7 @@ pub struct Change {
     pub is_expiry: bool,
     /// Set for this region's own writes to a table with several regions. Links send only these. Such a write is
     /// logged even if the value stays the same.
-    pub origin: Option<Origin>,
+    pub write_timestamp: Option<WriteTimestamp>,
 }
 
 /// One step of a log.
@@ -195,7 +197,7 @@ pub struct Logged {
 }
 
 struct_codec!(Head { last, is_on; clock_us });
-struct_codec!(Change { key, old, new; time_us, is_expiry; origin });
+struct_codec!(Change { key, old, new; time_us, is_expiry; write_timestamp });
 struct_codec!(Cursors { trimmed, is_new, list });
 struct_codec!(Cursor { consumer, position, copying });
 struct_codec!(LogState { head, cursors });

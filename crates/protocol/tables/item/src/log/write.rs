@@ -25,7 +25,8 @@ pub(crate) struct Appender {
 }
 
 impl Appender {
-    /// `None` if the table's writes get neither entries nor origins. Without a log that costs one lookup in memory.
+    /// `None` if the table's writes get neither entries nor write timestamps. Without a log that costs one lookup in
+    /// memory.
     pub fn open<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Appender>, D::Failure> {
         let log = table.log();
         if !table.is_dynamodb() || !table.is_born_with_log() && draft.count(log).items == 0 {

@@ -1,7 +1,7 @@
 //! What a partition stores for a table with several regions, and the requests about it (docs/internals/REGIONS.md).
 //!
-//! Each write gets an *origin*: a time that is the same in all regions. The highest origin wins. A deletion leaves a
-//! *tombstone*, which is an item of [`TableId::tombstones`] under the same key.
+//! Each write gets a *write timestamp*: a time that is the same in all regions. The highest write timestamp wins. A
+//! deletion leaves a *tombstone*, which is an item of [`TableId::tombstones`] under the same key.
 
 pub(crate) mod write;
 
@@ -25,14 +25,15 @@ pub struct Generation {
     pub hash: u64,
 }
 
-/// A table's state in one partition. Once it exists, the leader gives each write an origin.
+/// A table's state in one partition. Once it exists, the leader gives each write a write timestamp.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Fence {
     /// The partition takes only writes that were read under this generation.
     pub generation: Generation,
     /// The log's last position when the generation began.
     pub noted: u64,
-    /// Each new write gets a later origin. Only rounds raise it, so a lower one shows that the disks are older.
+    /// Each new write gets a later write timestamp. Only rounds raise it, so a lower one shows that the disks are
+    /// older.
     pub promised_us: u64,
     /// All regions have all writes up to here. The partition ignores these, and may drop their tombstones.
     pub floor_us: u64,
@@ -44,7 +45,7 @@ pub struct Fence {
 
 /// When a write has happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Origin {
+pub struct WriteTimestamp {
     /// Decides which write wins. An expiry has that of its item, so it beats no newer write.
     pub us: u64,
     /// The time that the floor has to pass. It is later only for an expiry, and for the revival that answers it.
@@ -57,7 +58,7 @@ pub struct Version {
     /// The item's key.
     pub key: Key,
     /// When it was written.
-    pub origin: Origin,
+    pub write_timestamp: WriteTimestamp,
     /// `None` for a tombstone.
     pub value: Option<Bytes>,
 }
@@ -118,8 +119,8 @@ pub enum RegionStep {
 
 struct_codec!(Generation { size, hash });
 struct_codec!(Fence { generation, noted, promised_us, floor_us, forgotten_us, is_closed });
-struct_codec!(Origin { us, kept_us });
-struct_codec!(Version { key, origin, value });
+struct_codec!(WriteTimestamp { us, kept_us });
+struct_codec!(Version { key, write_timestamp, value });
 struct_codec!(Round { generation, links, promise_us, floor_us, closes });
 struct_codec!(LinkProgress { link, position, is_copied });
 struct_codec!(Rounded { found, state, has_locks });
@@ -133,17 +134,17 @@ impl Round {
     }
 }
 
-impl Origin {
+impl WriteTimestamp {
     /// That of a write or a deletion.
-    pub fn at(us: u64) -> Origin {
-        Origin { us, kept_us: us }
+    pub fn at(us: u64) -> WriteTimestamp {
+        WriteTimestamp { us, kept_us: us }
     }
 }
 
 impl Version {
     /// That of an item. One from before the table had regions loses against all others.
     pub fn of_item(key: Key, item: Item) -> Version {
-        Version { key, origin: Origin::at(item.origin_us.max(1)), value: Some(item.value) }
+        Version { key, write_timestamp: WriteTimestamp::at(item.write_timestamp_us.max(1)), value: Some(item.value) }
     }
 
     /// That of a tombstone's record.
@@ -151,25 +152,25 @@ impl Version {
     /// # Errors
     /// [`Error::NewerFormat`].
     pub fn of_tombstone(key: Key, record: Item) -> Result<Version, Error> {
-        Ok(Version { key, origin: decode(record)?, value: None })
+        Ok(Version { key, write_timestamp: decode(record)?, value: None })
     }
 
     /// Whether it is the tombstone of an item that has expired.
     pub fn is_expiry(&self) -> bool {
-        self.value.is_none() && self.origin.kept_us > self.origin.us
+        self.value.is_none() && self.write_timestamp.kept_us > self.write_timestamp.us
     }
 
     /// Whether it is an item that its region sends again, because another region has expired it too early.
     pub fn is_revival(&self) -> bool {
-        self.value.is_some() && self.origin.kept_us > self.origin.us
+        self.value.is_some() && self.write_timestamp.kept_us > self.write_timestamp.us
     }
 
-    /// The highest origin wins. In a tie a deletion does, then an expiry, and then the higher bytes.
+    /// The highest write timestamp wins. In a tie a deletion does, then an expiry, and then the higher bytes.
     pub fn beats(&self, other: &Version) -> bool {
         let [own, others] = [self, other].map(|its| {
-            let expired_us = its.is_expiry().then_some(its.origin.kept_us);
+            let expired_us = its.is_expiry().then_some(its.write_timestamp.kept_us);
             let is_deletion = its.value.is_none() && expired_us.is_none();
-            (its.origin.us, is_deletion, expired_us, &its.value)
+            (its.write_timestamp.us, is_deletion, expired_us, &its.value)
         });
         own > others
     }

@@ -1,6 +1,6 @@
-//! How a leader gives writes their origins, and carries out [`RegionStep`]s.
+//! How a leader gives writes their write timestamps, and carries out [`RegionStep`]s.
 
-use super::{FENCE, Fence, Generation, Origin, RegionStep, Round, Rounded, Version};
+use super::{FENCE, Fence, Generation, RegionStep, Round, Rounded, Version, WriteTimestamp};
 use crate::{
     Draft, Error, IfDamaged, IndexKey, Item, Key, Reader, Response, TableId,
     clock::AGREE_US,
@@ -23,35 +23,41 @@ pub(crate) fn fence<D: Draft>(draft: &mut D, table: TableId) -> Result<Option<Fe
     Ok(draft.get(table.fence(), &FENCE, IfDamaged::Fail)?.map(decode).transpose()?)
 }
 
-fn tombstone<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<Origin>, D::Failure> {
+fn tombstone<D: Draft>(draft: &mut D, table: TableId, key: &Key) -> Result<Option<WriteTimestamp>, D::Failure> {
     Ok(draft.get(table.tombstones(), key, IfDamaged::Fail)?.map(decode).transpose()?)
 }
 
-/// Gives a change its origin, and stores or removes the item's tombstone (rules 1, 3 and 4).
+/// Gives a change its write timestamp, and stores or removes the item's tombstone (rules 1, 3 and 4).
 pub(crate) fn date<D: Draft>(
     draft: &mut D,
     (table, fence): (TableId, &Fence),
     key: &Key,
     (old, new): (Option<&Item>, Option<&mut Item>),
     cause: Cause,
-) -> Result<Origin, D::Failure> {
+) -> Result<WriteTimestamp, D::Failure> {
     let buried = if old.is_none() { tombstone(draft, table, key)? } else { None };
-    let old_us = old.map(|item| item.origin_us).or(buried.map(|origin| origin.us)).unwrap_or(0).max(1);
+    let old_us = old
+        .map(|item| item.write_timestamp_us)
+        .or(buried.map(|write_timestamp| write_timestamp.us))
+        .unwrap_or(0)
+        .max(1);
     let lowest_us = fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1);
     let now_us = draft.clock().us.max(lowest_us);
-    let origin = match cause {
+    let write_timestamp = match cause {
         Cause::Received(origin) | Cause::Revival(origin) => origin,
-        Cause::Expiry => Origin { us: old_us, kept_us: now_us },
-        Cause::Write => Origin::at(now_us),
+        Cause::Expiry => WriteTimestamp { us: old_us, kept_us: now_us },
+        Cause::Write => WriteTimestamp::at(now_us),
         // The unlock may come long after the acknowledgement. The locks' time may be ahead, after wrong clocks.
-        Cause::Commit { time_us, .. } => Origin::at(time_us.clamp(lowest_us, now_us)),
+        Cause::Commit { time_us, .. } => WriteTimestamp::at(time_us.clamp(lowest_us, now_us)),
     };
-    let Some(item) = new else { return store(draft, table.tombstones(), key, &origin).map(|()| origin) };
-    item.origin_us = origin.us;
+    let Some(item) = new else {
+        return store(draft, table.tombstones(), key, &write_timestamp).map(|()| write_timestamp);
+    };
+    item.write_timestamp_us = write_timestamp.us;
     if buried.is_some() {
         draft.set(table.tombstones(), key, None)?;
     }
-    Ok(origin)
+    Ok(write_timestamp)
 }
 
 pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) -> Result<Response, D::Failure> {
@@ -61,7 +67,7 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) ->
         RegionStep::Forget(keys) => {
             let floor_us = fence(draft, table)?.unwrap_or_default().floor_us;
             for key in keys {
-                if tombstone(draft, table, key)?.is_some_and(|origin| origin.kept_us <= floor_us) {
+                if tombstone(draft, table, key)?.is_some_and(|write_timestamp| write_timestamp.kept_us <= floor_us) {
                     draft.set(table.tombstones(), key, None)?;
                 }
             }
@@ -129,11 +135,13 @@ enum Verdict {
 
 /// Rules 1, 3 and 4.
 fn judge(version: &Version, present: Option<&Version>, floor_us: u64, now_us: u64) -> Verdict {
-    let written_us = if version.value.is_some() { version.origin.us } else { version.origin.kept_us };
-    let of_same_write = present.filter(|present| present.origin.us == version.origin.us);
+    let written_us = if version.value.is_some() { version.write_timestamp.us } else { version.write_timestamp.kept_us };
+    let of_same_write = present.filter(|present| present.write_timestamp.us == version.write_timestamp.us);
     match of_same_write {
         // The floor does not count here: the tombstone shows that no later write has come.
-        Some(present) if present.is_expiry() && undoes_expiry(version, present.origin, now_us) => Verdict::Take,
+        Some(present) if present.is_expiry() && undoes_expiry(version, present.write_timestamp, now_us) => {
+            Verdict::Take
+        }
         _ if written_us <= floor_us => Verdict::Ignore,
         Some(present) if present.value.is_some() && version.is_expiry() => Verdict::Revive,
         _ if present.is_none_or(|present| version.beats(present)) => Verdict::Take,
@@ -142,11 +150,11 @@ fn judge(version: &Version, present: Option<&Version>, floor_us: u64, now_us: u6
 }
 
 /// Whether an item beats its own expiry: it answers that expiry, or a clock that is ahead has made the expiry.
-fn undoes_expiry(version: &Version, expiry: Origin, now_us: u64) -> bool {
-    assert_eq!(version.origin.us, expiry.us);
-    // An expiry is always later than its item, also if only the item's origin is ahead.
+fn undoes_expiry(version: &Version, expiry: WriteTimestamp, now_us: u64) -> bool {
+    assert_eq!(version.write_timestamp.us, expiry.us);
+    // An expiry is always later than its item, also if only the item's write timestamp is ahead.
     let is_early = expiry.kept_us > now_us.max(expiry.us).saturating_add(AGREE_US);
-    version.value.is_some() && (version.origin.kept_us >= expiry.kept_us || is_early)
+    version.value.is_some() && (version.write_timestamp.kept_us >= expiry.kept_us || is_early)
 }
 
 /// Rule 2.
@@ -161,7 +169,7 @@ fn receive<D: Draft>(
     let floor_us = fence.ok_or(Error::OtherGeneration)?.floor_us;
     let mut taken = 0;
     let mut bytes = 0;
-    for (version @ Version { key, origin, value }, index_keys) in versions {
+    for (version @ Version { key, write_timestamp, value }, index_keys) in versions {
         match lock_on(draft, table, key)? {
             Some(lock) if taken == 0 => return Ok(Response::Blocked { locks: vec![lock], is_all: true }),
             None if bytes < RECEIVE_BYTES => taken += 1,
@@ -170,17 +178,21 @@ fn receive<D: Draft>(
         let old = draft.get(table, key, IfDamaged::Fail)?;
         let present = match old.clone() {
             Some(item) => Some(Version::of_item(key.clone(), item)),
-            None => tombstone(draft, table, key)?.map(|origin| Version { key: key.clone(), origin, value: None }),
+            None => tombstone(draft, table, key)?.map(|write_timestamp| Version {
+                key: key.clone(),
+                write_timestamp,
+                value: None,
+            }),
         };
         let (new, cause) = match judge(version, present.as_ref(), floor_us, draft.clock().us) {
             Verdict::Ignore => continue,
             Verdict::Take => {
                 let item = |value| Item { index_keys: index_keys.clone(), ..Item::new(draft.position(), value) };
-                (value.clone().map(item), Cause::Received(*origin))
+                (value.clone().map(item), Cause::Received(*write_timestamp))
             }
             Verdict::Revive => {
                 let item = old.clone().expect("only an item is revived");
-                (Some(Item { version: draft.position(), ..item }), Cause::Revival(*origin))
+                (Some(Item { version: draft.position(), ..item }), Cause::Revival(*write_timestamp))
             }
         };
         bytes += version.bytes() + apply_change(draft, table, log.as_mut(), key, [old, new], cause)?;

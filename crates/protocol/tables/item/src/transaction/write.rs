@@ -138,7 +138,7 @@ fn unlock<D: Draft>(
             (Pending::Keep, _) | (_, None) => continue,
             (Pending::Delete, Some(us)) => (None, us),
             (Pending::Put { value, index_keys }, Some(us)) => {
-                (Some(Item { version: draft.position(), value, index_keys, origin_us: 0 }), us)
+                (Some(Item { version: draft.position(), value, index_keys, write_timestamp_us: 0 }), us)
             }
         };
         let (is_dropped, mut log) = (is_dropped(draft, *table), Appender::open(draft, *table)?);

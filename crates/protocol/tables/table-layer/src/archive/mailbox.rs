@@ -107,7 +107,7 @@ pub enum BackupStage {
     Deleted,
 }
 
-/// The origin of a table that a call of the API has restored. It is a part of the table's definition.
+/// The write timestamp of a table that a call of the API has restored. It is a part of the table's definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Restore {

@@ -50,7 +50,7 @@ impl<S: TableSchema> Packer<'_, S> {
         let shipments = match entry {
             _ if !self.consumer.id.is(Reader::Stream) => self.for_index(position, entry),
             // Only the other regions need a write that has changed nothing.
-            Entry::Changed(change) if change.origin.is_some() && change.old == change.new => [None, None],
+            Entry::Changed(change) if change.write_timestamp.is_some() && change.old == change.new => [None, None],
             Entry::Changed(change) => [Some(self.for_stream(position, change)), None],
             Entry::Copied { .. } | Entry::Listed { .. } => [None, None],
         };

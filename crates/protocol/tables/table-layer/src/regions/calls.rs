@@ -118,7 +118,7 @@ impl LinkCall {
     }
 }
 
-/// A read for a comparison. A *digest* stands for an item's value and origin.
+/// A read for a comparison. A *digest* stands for an item's value and write timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Inspection {
     /// Gets the keys and digests of a page, and where the next one begins.

@@ -138,12 +138,12 @@ fn judge(former: FormerCopy, old: Version, now: Option<Version>, promise_us: u64
     if old.value.as_ref() == now.as_ref().and_then(|now| now.value.as_ref()) {
         return None;
     }
-    let is_after_split = old.origin.us >= former.since_ms * 1000;
-    // The origin of a restored item is the time of the restore, if it has one.
+    let is_after_split = old.write_timestamp.us >= former.since_ms * 1000;
+    // The write timestamp of a restored item is the time of the restore, if it has one.
     let is_dated = is_after_split || former.cause != SplitCause::Restored;
     let is_newer = match &now {
-        Some(now) => is_dated && old.origin.us > now.origin.us,
-        None => is_after_split || is_dated && promise_us > 0 && old.origin.us > promise_us,
+        Some(now) => is_dated && old.write_timestamp.us > now.write_timestamp.us,
+        None => is_after_split || is_dated && promise_us > 0 && old.write_timestamp.us > promise_us,
     };
     let (kind, value) = match (old.value, now) {
         (Some(value), _) if is_newer => (DifferenceKind::Newer, value),

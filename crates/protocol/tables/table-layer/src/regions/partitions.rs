@@ -39,7 +39,8 @@ pub(super) fn reading(partition: u16, table: TableId, action: Action) -> Request
 
 /// Makes a round, and deletes the entries that all cursors have passed. Also returns what the round has promised.
 pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<(Rounded, u64)> {
-    // A lock's write needs the lock's time as its origin. A lock that comes after this read is newer than the promise.
+    // A lock's write needs the lock's time as its write timestamp. A lock that comes after this read is newer than the
+    // promise.
     let (oldest_us, _) = lock_times_us(backend, partition, table).await?;
     let promise_us = round.promise_us.min(oldest_us.saturating_sub(1));
     let round = Round { promise_us, ..round };
@@ -103,13 +104,16 @@ async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run>
     }
     let mut run = Run { last: entries.end, ..Run::default() };
     for (_, entry) in entries.list {
-        let Entry::Changed(Change { key, new: value, origin: Some(origin), time_us, .. }) = entry else { continue };
+        let Entry::Changed(Change { key, new: value, write_timestamp: Some(write_timestamp), time_us, .. }) = entry
+        else {
+            continue;
+        };
         if run.versions.is_empty() && time_us > 0 {
             run.age_ms = about_now_ms(backend).saturating_sub(time_us / 1000);
         }
         match is_noted {
             true => run.versions.extend(present(backend, table, partition, key).await?),
-            false => run.versions.push(Version { key, origin, value }),
+            false => run.versions.push(Version { key, write_timestamp, value }),
         }
     }
     Ok(run)
@@ -146,7 +150,7 @@ pub async fn scan(
 }
 
 fn digest(item: &Item) -> u64 {
-    xxh3_64_with_seed(&item.value, item.origin_us.max(1))
+    xxh3_64_with_seed(&item.value, item.write_timestamp_us.max(1))
 }
 
 /// See [`Inspection::List`](super::calls::Inspection::List). A page goes on through small partitions.

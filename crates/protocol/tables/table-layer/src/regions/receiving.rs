@@ -122,7 +122,7 @@ impl<S: TableSchema> Receiver<'_, S> {
         let mut wait_ms = 0;
         for ((version, _), item) in expiries.iter().zip(items) {
             assert!(version.is_expiry());
-            if let Some(item) = item.filter(|item| item.origin_us.max(1) == version.origin.us)
+            if let Some(item) = item.filter(|item| item.write_timestamp_us.max(1) == version.write_timestamp.us)
                 && let Some(left_ms) = self.lifetime_left_ms(&item.value)?.filter(|ms| *ms <= SKEW_MAX_MS)
             {
                 wait_ms = wait_ms.max(left_ms);

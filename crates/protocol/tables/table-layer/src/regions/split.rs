@@ -102,7 +102,8 @@ impl Definition {
         self.global.is_none() && self.region_names().iter().any(|name| name == region)
     }
 
-    /// Makes a restored table a split one, if it was restored into one of its regions. Its writes then get origins.
+    /// Makes a restored table a split one, if it was restored into one of its regions. Its writes then get write
+    /// timestamps.
     pub fn split_restored(&mut self, region: &str, backend: &dyn Backend) {
         if !self.is_restored_into(region) {
             return;

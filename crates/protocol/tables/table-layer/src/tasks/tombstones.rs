@@ -4,7 +4,7 @@
 
 use dynamo_item::{
     Action, Key, PageSize, Response, TableId, log,
-    region::{FENCE, Fence, Origin, RegionStep, Round},
+    region::{FENCE, Fence, RegionStep, Round, WriteTimestamp},
 };
 use futures_util::future::BoxFuture;
 
@@ -93,7 +93,7 @@ impl Tombstones {
         let leap = if end || self.has_leapt { None } else { context.leap(self.table.tombstones(), &records).await? };
         let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
         for (key, record) in records {
-            old.extend((log::decode::<Origin>(record)?.kept_us <= self.floor_us).then_some(key));
+            old.extend((log::decode::<WriteTimestamp>(record)?.kept_us <= self.floor_us).then_some(key));
         }
         let (dropped, forget) = (old.len(), Action::Region(Box::new(RegionStep::Forget(old))));
         if dropped > 0 && context.request(self.table, forget).await? != Response::Forgotten {

@@ -319,8 +319,10 @@ impl Replica {
             Waiter::Status { reply_id } if is_done(&result) => self.answer_status(reply_id, node),
             Waiter::Status { reply_id } => node.answer(reply_id, Answer::Refused),
             Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
-            Waiter::LeaderRead { ballot, origin, round } => self.on_leader_read(ballot, origin, round, result, node),
-            Waiter::FollowerRead { session, origin } => self.on_follower_read(session, origin, result, node),
+            Waiter::LeaderRead { ballot, reply_to, round } => {
+                self.on_leader_read(ballot, reply_to, round, result, node)
+            }
+            Waiter::FollowerRead { session, reply_to } => self.on_follower_read(session, reply_to, result, node),
             Waiter::Source { ballot, reply_id, sought } => {
                 let answer = self.answer_for_follower(ballot, sought, result, node);
                 node.answer(reply_id, answer);

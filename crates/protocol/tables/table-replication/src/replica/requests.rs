@@ -18,7 +18,7 @@ use crate::{
     Effect, Event,
     lineage::Lineage,
     message::{Health, ReplicaView, Served},
-    node::{Node, Origin, Waiter},
+    node::{Node, ReplyTo, Waiter},
     receipts::Receipt,
 };
 
@@ -44,13 +44,13 @@ struct QueuedRead {
     /// The writes with lower numbers have to be applied first.
     after: u64,
     request: Request,
-    origin: Origin,
+    reply_to: ReplyTo,
     round: u64,
 }
 
 /// An answer that waits for a majority.
 struct Held {
-    origin: Origin,
+    reply_to: ReplyTo,
     result: Result<Response, Error>,
     /// The last write that the result may show.
     shows: LogPosition,
@@ -64,7 +64,7 @@ struct Held {
 
 impl Held {
     fn abandon(&self, node: &mut Node) {
-        node.finish(self.origin, if self.wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+        node.finish(self.reply_to, if self.wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
     }
 }
 
@@ -75,10 +75,10 @@ impl Requests {
     }
 
     pub fn answer(&mut self, partition: u16, chosen: LogPosition, confirmed: u64, node: &mut Node) {
-        for Held { origin, result, logged, .. } in
+        for Held { reply_to, result, logged, .. } in
             self.held.extract_if(.., |held| held.shows <= chosen && held.round <= confirmed)
         {
-            node.finish(origin, Served::Done { result, chosen });
+            node.finish(reply_to, Served::Done { result, chosen });
             for (log, last) in logged {
                 node.effects.push_back(Effect::Logged(Logged { partition, ballot: chosen.ballot, log, last }));
             }
@@ -140,10 +140,10 @@ impl Leader {
     }
 
     /// Answers with the result of another attempt, as soon as that is chosen.
-    fn repeat(&mut self, receipt: &Receipt, origin: Origin, node: &mut Node) {
+    fn repeat(&mut self, receipt: &Receipt, reply_to: ReplyTo, node: &mut Node) {
         node.observe(self.partition, Event::Deduplicated);
         self.requests.held.push(Held {
-            origin,
+            reply_to,
             result: receipt.result(),
             shows: self.ballot.at(self.last),
             round: 0,
@@ -153,13 +153,13 @@ impl Leader {
         });
     }
 
-    fn begin(&mut self, request: Request, witness: Witness, origin: Origin, lineage: &Lineage, node: &mut Node) {
+    fn begin(&mut self, request: Request, witness: Witness, reply_to: ReplyTo, lineage: &Lineage, node: &mut Node) {
         let invocation =
             if let Action::WriteOnce { invocation, .. } = request.action { Some(invocation) } else { None };
         match invocation.map(|invocation| self.other_attempt(invocation, lineage, node)) {
             None | Some(OtherAttempt::None) => {}
-            Some(OtherAttempt::Undecided) => return node.finish(origin, Served::retry(Some(node.me()))),
-            Some(OtherAttempt::Wrote(receipt)) => return self.repeat(&receipt, origin, node),
+            Some(OtherAttempt::Undecided) => return node.finish(reply_to, Served::retry(Some(node.me()))),
+            Some(OtherAttempt::Wrote(receipt)) => return self.repeat(&receipt, reply_to, node),
         }
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
@@ -173,14 +173,14 @@ impl Leader {
                 let confirmed = self.has_majority(|other| Some(other.node) == witness);
                 self.round += u64::from(!confirmed);
                 let (after, round) = (node.fresh(), if confirmed { 0 } else { self.round });
-                self.requests.queued.push_back(QueuedRead { after, request, origin, round });
+                self.requests.queued.push_back(QueuedRead { after, request, reply_to, round });
                 return self.start_reads(node);
             }
             _ => {
                 return node.read(
                     self.partition,
                     TableRead::Serve(request),
-                    Waiter::LeaderRead { ballot, origin, round: 0 },
+                    Waiter::LeaderRead { ballot, reply_to, round: 0 },
                 );
             }
         };
@@ -189,21 +189,21 @@ impl Leader {
         if let Some(invocation) = invocation {
             node.receipts.add_unapplied(number, invocation);
         }
-        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, origin)) });
+        node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, reply_to)) });
     }
 
     fn start_reads(&mut self, node: &mut Node) {
         let (ballot, first) = (self.ballot, self.requests.unapplied.first().copied().unwrap_or(u64::MAX));
         while let Some(read) = self.requests.queued.pop_front_if(|read| read.after < first) {
-            let QueuedRead { request, origin, round, .. } = read;
-            node.read(self.partition, TableRead::Serve(request), Waiter::LeaderRead { ballot, origin, round });
+            let QueuedRead { request, reply_to, round, .. } = read;
+            node.read(self.partition, TableRead::Serve(request), Waiter::LeaderRead { ballot, reply_to, round });
         }
     }
 
     /// Answers all requests of a leader that steps down.
     pub fn end(&self, node: &mut Node) {
         self.requests.held.iter().for_each(|held| held.abandon(node));
-        self.requests.queued.iter().for_each(|read| node.finish(read.origin, Served::retry(None)));
+        self.requests.queued.iter().for_each(|read| node.finish(read.reply_to, Served::retry(None)));
     }
 }
 
@@ -233,13 +233,13 @@ impl Replica {
         request: Request,
         at_least: LogPosition,
         witness: Witness,
-        origin: Origin,
+        reply_to: ReplyTo,
         node: &mut Node,
     ) {
         let refused = match &mut self.role {
             Role::Leader(leader) if leader.ballot >= at_least.ballot => match leader.admit(&request, node) {
                 Ok(()) => {
-                    leader.begin(request, witness, origin, &self.lineage, node);
+                    leader.begin(request, witness, reply_to, &self.lineage, node);
                     return self.lead(node);
                 }
                 Err(refused) => refused,
@@ -250,10 +250,10 @@ impl Replica {
             node.read(
                 self.partition,
                 TableRead::Serve(request),
-                Waiter::FollowerRead { session: self.session, origin },
+                Waiter::FollowerRead { session: self.session, reply_to },
             );
         } else {
-            node.finish(origin, refused);
+            node.finish(reply_to, refused);
         }
     }
 
@@ -261,7 +261,7 @@ impl Replica {
     pub fn on_written(
         &mut self,
         ballot: Ballot,
-        (number, origin): (u64, Origin),
+        (number, reply_to): (u64, ReplyTo),
         outcome: &TableOutcome,
         node: &mut Node,
     ) {
@@ -277,7 +277,8 @@ impl Replica {
             node.receipts.keep(receipt, node.now);
         }
         let Some(leader) = self.leading(ballot) else {
-            return node.finish(origin, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
+            return node
+                .finish(reply_to, if wrote { Served::failed(Error::MayBeWritten) } else { Served::retry(None) });
         };
         assert!(leader.requests.unapplied.remove(&number), "the store applies a write once");
         leader.start_reads(node);
@@ -290,9 +291,9 @@ impl Replica {
             }
             let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
             let (result, logged) = (result.clone(), changes.iter().filter_map(Change::log_head).collect());
-            leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since: node.now });
+            leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since: node.now });
         } else {
-            node.finish(origin, refusal(Ok(outcome)));
+            node.finish(reply_to, refusal(Ok(outcome)));
         }
         if outcome.state.leading { self.lead(node) } else { self.resign(node) }
     }
@@ -301,13 +302,13 @@ impl Replica {
     pub(super) fn on_write_stored(
         &mut self,
         ballot: Ballot,
-        unapplied: Option<(u64, Origin)>,
+        unapplied: Option<(u64, ReplyTo)>,
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        if let Some((number, origin)) = unapplied {
+        if let Some((number, reply_to)) = unapplied {
             node.receipts.remove_unapplied(number);
-            node.finish(origin, refusal(result.as_ref()));
+            node.finish(reply_to, refusal(result.as_ref()));
         }
         let Some(leader) = self.leading(ballot) else { return };
         match (result, unapplied) {
@@ -327,7 +328,7 @@ impl Replica {
     pub(super) fn on_leader_read(
         &mut self,
         ballot: Ballot,
-        origin: Origin,
+        reply_to: ReplyTo,
         round: u64,
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
@@ -336,10 +337,10 @@ impl Replica {
             (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
                 let (wrote, logged, since) = (false, Vec::new(), node.now);
-                leader.requests.held.push(Held { origin, result, shows, round, wrote, logged, since });
+                leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since });
                 self.lead(node);
             }
-            (_, result) => node.finish(origin, refusal(result.as_ref())),
+            (_, result) => node.finish(reply_to, refusal(result.as_ref())),
         }
     }
 
@@ -347,7 +348,7 @@ impl Replica {
     pub(super) fn on_follower_read(
         &mut self,
         session: u64,
-        origin: Origin,
+        reply_to: ReplyTo,
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
@@ -360,6 +361,6 @@ impl Replica {
             }
             _ => Served::retry(self.leader(node)),
         };
-        node.finish(origin, served);
+        node.finish(reply_to, served);
     }
 }

@@ -9,7 +9,7 @@ use dynamo_item::{
     Action, Condition, Decision, Error, Item, Key, LogPosition, Mutation, Read, Reader, Request, Response, TableId,
     codec::Codec,
     log::{self, Change, Entry, LogAction},
-    region::Origin,
+    region::WriteTimestamp,
     stream::ShardAction,
     transaction::{Decided, Intent, Step, Verdict},
 };
@@ -166,9 +166,9 @@ impl Tamper {
             known_bad.filter(|its| matches!(its, KnownBad::Regions(_)) && self.watched.remove(&number))
         {
             match result {
-                Ok(Response::Item(Some(record))) => falsify_origin(variant, record),
+                Ok(Response::Item(Some(record))) => falsify_write_timestamp(variant, record),
                 Ok(Response::Page { items, .. }) => {
-                    items.iter_mut().for_each(|(_, record)| falsify_origin(variant, record))
+                    items.iter_mut().for_each(|(_, record)| falsify_write_timestamp(variant, record))
                 }
                 _ => {}
             }
@@ -213,11 +213,13 @@ fn drop_old_value(record: &mut Item) {
     }
 }
 
-fn falsify_origin(variant: BadRegions, record: &mut Item) {
+fn falsify_write_timestamp(variant: BadRegions, record: &mut Item) {
     let Ok(Entry::Changed(mut change)) = log::decode(record.clone()) else { return };
-    match (variant, &mut change.origin) {
-        (BadRegions::OriginByClock, Some(origin)) if !change.is_expiry => *origin = Origin::at(change.time_us),
-        (BadRegions::SameNotSent, origin) if change.old == change.new => *origin = None,
+    match (variant, &mut change.write_timestamp) {
+        (BadRegions::OriginByClock, Some(write_timestamp)) if !change.is_expiry => {
+            *write_timestamp = WriteTimestamp::at(change.time_us)
+        }
+        (BadRegions::SameNotSent, write_timestamp) if change.old == change.new => *write_timestamp = None,
         (BadRegions::ReceivedNotLogged, None) => change.old.clone_from(&change.new),
         _ => {}
     }

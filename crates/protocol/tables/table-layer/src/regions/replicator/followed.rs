@@ -246,8 +246,8 @@ impl Followed {
         self.on_grown(partition, last, now_ms);
     }
 
-    /// Takes what a round could promise now. Promises from a clock that was ahead would keep all new origins ahead.
-    /// A new generation drops these promises, and its copies bring back the items that have expired too early.
+    /// Takes what a round could promise now. Promises from a clock that was ahead would keep all new write timestamps
+    /// ahead. A new generation drops these promises, and its copies bring back the items that have expired too early.
     pub fn on_clock(&mut self, promise_us: u64) {
         if promise_us > 0 && self.parts.iter().any(|part| part.promised_us > promise_us + CORRECTION_US) {
             self.restart = Some("this region's clock has gone back");

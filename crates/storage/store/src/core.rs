@@ -95,8 +95,8 @@ pub struct Opened {
     pub commit: u64,
     /// The last commit that was known to be durable.
     pub high_water: u64,
-    /// See [`Epochs::floor`].
-    pub epoch_floor: u64,
+    /// See [`Epochs::watermark`].
+    pub epoch_watermark: u64,
     /// How many hash trees were rebuilt from the records, because their stored leaves could not be used.
     pub trees_rebuilt: usize,
 }
@@ -244,7 +244,7 @@ impl Core {
                 break;
             }
         }
-        let Planned { batch, totals, leaves, fences, floor, hinted } = planner.finish(&self.totals, &self.notes);
+        let Planned { batch, totals, leaves, fences, watermark, hinted } = planner.finish(&self.totals, &self.notes);
         if batch.is_empty() {
             return Ok(0);
         }
@@ -260,7 +260,7 @@ impl Core {
         self.live.trees.settle(&leaves);
         self.notes.settle(&leaves);
         fences.into_iter().for_each(|(partition, epoch)| self.live.fences.raise(partition, epoch));
-        self.live.fences.raise_floor(floor);
+        self.live.fences.raise_watermark(watermark);
         Ok(bytes)
     }
 
@@ -312,7 +312,7 @@ impl Core {
         self.lost_tail |= commit < self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
         if commit < committed {
             error!(committed, found = commit, "the engine lost commits while it was opened again");
-            self.epochs.raise_floor();
+            self.epochs.raise_watermark();
         }
         // If the engine has the last commit that is known here, it matches the state in memory.
         if commit != committed || self.stale {
@@ -332,7 +332,7 @@ impl Core {
         let loaded = load::load(engine, self.settings.tree_shape, self.settings.leaf_notes)?;
         // Commit numbers never go back, because each names one batch only.
         self.totals = Totals { commit: found.commit.max(self.totals.commit), ..found };
-        // A raised floor and the fences must be durable before anything relies on them.
+        // A raised watermark and the fences must be durable before anything relies on them.
         self.reserve_block(1, batch)?;
         self.take_trees(loaded).map(|_| ())
     }
@@ -507,8 +507,8 @@ fn examine(found: &Totals, facts: OpenFacts, new: bool, epochs: &mut Epochs) -> 
     let lost_tail = lost_before || found.commit < high_water || (facts == OpenFacts::Missing && !new);
     let clean = new || known.is_some_and(|known| known.clean && known.commit == found.commit);
     if !clean || lost_tail {
-        epochs.raise_floor();
+        epochs.raise_watermark();
     }
-    let (commit, epoch_floor) = (found.commit, epochs.floor());
-    Opened { new, clean, lost_tail, commit, high_water, epoch_floor, trees_rebuilt: 0 }
+    let (commit, epoch_watermark) = (found.commit, epochs.watermark());
+    Opened { new, clean, lost_tail, commit, high_water, epoch_watermark, trees_rebuilt: 0 }
 }

@@ -4,8 +4,8 @@
 //! Numbers come from a block that was reserved durably before its first number is used. So no number is ever used
 //! twice.
 //!
-//! The *floor* says which records' memories can't be trusted. A power failure may have rolled back a record after its
-//! newer dots had left the node. So the node mints nothing more under a key epoch below the floor.
+//! The *watermark* says which records' memories can't be trusted. A power failure may have rolled back a record after
+//! its newer dots had left the node. So the node mints nothing more under a key epoch below the watermark.
 
 use bytes::Bytes;
 
@@ -15,19 +15,19 @@ pub(crate) const KEY: &[u8] = b"store/epochs";
 /// Key epochs to reserve at a time. Each reservation costs one extra sync.
 pub const BLOCK: u64 = 65_536;
 
-/// The reserved block and the floor.
+/// The reserved block and the watermark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Epochs {
     next: u64,
     end: u64,
-    floor: u64,
+    watermark: u64,
 }
 
 impl Epochs {
     /// Loads the counter from the engine. Nothing is reserved yet in this run. `end_at_least` is the end of the
     /// reserved numbers according to another source.
     pub fn load(engine: &dyn Reading, end_at_least: u64) -> Result<Epochs, EngineError> {
-        let (end, floor) = match engine.get(Space::Meta, KEY)? {
+        let (end, watermark) = match engine.get(Space::Meta, KEY)? {
             None => (1, 1),
             Some(bytes) => {
                 let word = |at: usize| {
@@ -38,12 +38,12 @@ impl Epochs {
             }
         };
         let end = end.max(end_at_least);
-        Ok(Epochs { next: end, end, floor })
+        Ok(Epochs { next: end, end, watermark })
     }
 
     /// Memories under key epochs from this number on can be trusted.
-    pub fn floor(&self) -> u64 {
-        self.floor
+    pub fn watermark(&self) -> u64 {
+        self.watermark
     }
 
     /// Epochs below this are reserved.
@@ -57,8 +57,8 @@ impl Epochs {
     }
 
     /// Declares all present memories untrusted.
-    pub fn raise_floor(&mut self) {
-        self.floor = self.next;
+    pub fn raise_watermark(&mut self) {
+        self.watermark = self.next;
     }
 
     /// Takes a key epoch.
@@ -74,8 +74,8 @@ impl Epochs {
     /// Reserves another block, of at least `at_least` key epochs. Use the returned state only after `batch` was
     /// committed and synced.
     pub fn reserve(&self, at_least: u64, batch: &mut Batch) -> Epochs {
-        let next = Epochs { next: self.next, end: self.end + BLOCK.max(at_least), floor: self.floor };
-        let bytes = [next.end.to_le_bytes(), next.floor.to_le_bytes()].concat();
+        let next = Epochs { next: self.next, end: self.end + BLOCK.max(at_least), watermark: self.watermark };
+        let bytes = [next.end.to_le_bytes(), next.watermark.to_le_bytes()].concat();
         batch.put(Space::Meta, Bytes::from_static(KEY), bytes.into());
         next
     }

@@ -4,8 +4,8 @@
 //! fence is that moment. It is an operation in the same queue as the writes, so no write is checked before it and
 //! applied after it. The fence is stored in the batch that raises it, and is never lowered.
 //!
-//! The *floor* is one such epoch for everything: all partitions, and the hints that this node keeps for others. The
-//! collection of tombstones relies on it: once the floor is raised, the node accepts nothing that was sent before.
+//! The *watermark* is one such epoch for everything: all partitions, and the hints that this node keeps for others. The
+//! collection of tombstones relies on it: once the watermark is raised, the node accepts nothing that was sent before.
 
 use std::{
     collections::BTreeMap,
@@ -22,31 +22,31 @@ use crate::{
 
 const PREFIX: &[u8] = b"store/fence/";
 /// This key does not begin with the prefix of the fences.
-const FLOOR: &[u8] = b"store/floor";
+const WATERMARK: &[u8] = b"store/floor";
 
 pub(crate) struct Fences {
     of: PerPartition<AtomicU64>,
-    floor: AtomicU64,
+    watermark: AtomicU64,
 }
 
 impl Fences {
     pub fn load(engine: &dyn Reading) -> Result<Fences, EngineError> {
-        let fences = Fences { of: PerPartition::new(), floor: AtomicU64::new(stored_floor(engine)?) };
+        let fences = Fences { of: PerPartition::new(), watermark: AtomicU64::new(stored_watermark(engine)?) };
         stored(engine)?.into_iter().for_each(|(partition, epoch)| fences.raise(partition, epoch));
         Ok(fences)
     }
 
     pub fn of(&self, partition: Partition) -> u64 {
-        self.of.get(partition).map_or(0, |fence| fence.load(Ordering::Acquire)).max(self.floor())
+        self.of.get(partition).map_or(0, |fence| fence.load(Ordering::Acquire)).max(self.watermark())
     }
 
     /// The lowest epoch that this node still accepts for anything.
-    pub fn floor(&self) -> u64 {
-        self.floor.load(Ordering::Acquire)
+    pub fn watermark(&self) -> u64 {
+        self.watermark.load(Ordering::Acquire)
     }
 
-    pub fn raise_floor(&self, epoch: u64) {
-        self.floor.fetch_max(epoch, Ordering::AcqRel);
+    pub fn raise_watermark(&self, epoch: u64) {
+        self.watermark.fetch_max(epoch, Ordering::AcqRel);
     }
 
     pub fn raise(&self, partition: Partition, epoch: u64) {
@@ -65,9 +65,9 @@ impl Fences {
             }
         }
         stored.into_iter().for_each(|(partition, epoch)| self.raise(partition, epoch));
-        match stored_floor(engine)? {
-            found if found < self.floor() => batch.put(Space::Meta, floor_key(), fence_value(self.floor())),
-            found => self.raise_floor(found),
+        match stored_watermark(engine)? {
+            found if found < self.watermark() => batch.put(Space::Meta, watermark_key(), fence_value(self.watermark())),
+            found => self.raise_watermark(found),
         }
         Ok(())
     }
@@ -77,16 +77,16 @@ pub(crate) fn fence_key(partition: Partition) -> Bytes {
     [PREFIX, &partition.0.to_be_bytes()].concat().into()
 }
 
-pub(crate) fn floor_key() -> Bytes {
-    Bytes::from_static(FLOOR)
+pub(crate) fn watermark_key() -> Bytes {
+    Bytes::from_static(WATERMARK)
 }
 
 pub(crate) fn fence_value(epoch: u64) -> Bytes {
     Bytes::copy_from_slice(&epoch.to_le_bytes())
 }
 
-fn stored_floor(engine: &dyn Reading) -> Result<u64, EngineError> {
-    let Some(value) = engine.get(Space::Meta, FLOOR)? else { return Ok(0) };
+fn stored_watermark(engine: &dyn Reading) -> Result<u64, EngineError> {
+    let Some(value) = engine.get(Space::Meta, WATERMARK)? else { return Ok(0) };
     let epoch = value[..].try_into().map_err(|_| EngineError::Damaged("the stored floor has a wrong length".into()))?;
     Ok(u64::from_le_bytes(epoch))
 }

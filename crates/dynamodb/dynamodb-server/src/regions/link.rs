@@ -8,7 +8,7 @@ use dynamo_table_layer::{
     definition::{Definition, Encryption},
     mailbox,
     regions::{
-        Event, Global, Stage, StoredFloors,
+        Event, Global, Stage, StoredLowWatermarks,
         calls::{Batch, Found, Greeting, Inspection, Json, LinkCall, Reply, Shared},
         partitions,
         receiving::{LinkAdmission, Receiver, Reception},
@@ -161,14 +161,15 @@ fn have_removed_each_other(global: &Global, from: &str, shared: &Shared) -> bool
     is_added_again && !global.listens_to(from, &shared.membership)
 }
 
-/// Puts a member's report into its record. The reply has the report before it, and all floors that this region knows.
+/// Puts a member's report into its record. The reply has the report before it, and all low watermarks that this region
+/// knows.
 fn take_report(peer: &mut Peer, peers: &[Peer], global: &Global, shared: &Shared, now_us: u64) -> Found {
     let membership = &global.membership;
     peer.note_departures(membership, &global.region);
     let held = peer.tables.entry(membership.id).or_default();
-    let before = Progress { floors: StoredFloors::heard(peers, membership), ..held.clone() };
+    let before = Progress { low_watermarks: StoredLowWatermarks::heard(peers, membership), ..held.clone() };
     if global.listens_to(&peer.region, &shared.membership) {
-        held.floors.unite(&shared.progress.floors, membership);
+        held.low_watermarks.unite(&shared.progress.low_watermarks, membership);
         if shared.progress.generation == membership.generation().hash {
             held.raise(&shared.progress, now_us);
         }

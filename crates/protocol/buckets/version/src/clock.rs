@@ -18,12 +18,12 @@ const LOGICAL_BITS: u32 = 16;
 const MS_MAX: u64 = (1 << 48) - 1;
 
 impl Timestamp {
-    /// The first moment of a wall-clock millisecond (since the Unix epoch), or the moment right after `floor` if that
-    /// is later. So a version never has an earlier timestamp than what it replaces, whatever the clocks say. A floor
-    /// that is the last possible moment stays as it is.
-    pub fn after(wall_ms: u64, floor: Timestamp) -> Timestamp {
+    /// The first moment of a wall-clock millisecond (since the Unix epoch), or the moment right after `watermark` if
+    /// that is later. So a version never has an earlier timestamp than what it replaces, whatever the clocks say. A
+    /// watermark that is the last possible moment stays as it is.
+    pub fn after(wall_ms: u64, watermark: Timestamp) -> Timestamp {
         let wall = Timestamp(wall_ms.min(MS_MAX) << LOGICAL_BITS);
-        if wall > floor { wall } else { Timestamp(floor.0.saturating_add(1)) }
+        if wall > watermark { wall } else { Timestamp(watermark.0.saturating_add(1)) }
     }
 
     /// Milliseconds since the Unix epoch, less than 2^48. They may run ahead of the clock, by one for each 65,536

@@ -21,7 +21,7 @@ pub struct Minter {
     pub incarnation: u64,
     /// The lowest key epoch that may be continued. A record with a lower one may lack writes that were sent to other
     /// nodes before a crash.
-    pub epoch_floor: u64,
+    pub epoch_watermark: u64,
 }
 
 /// Picks the dot of a write by `me` over `set` with `context`. Also returns the key epoch to store with the record.
@@ -43,7 +43,7 @@ pub struct Minter {
 /// // With unbroken memory it counts on.
 /// let (dot, epoch) = mint(&set, &nothing, &me, Some(41), || unreachable!());
 /// assert_eq!((dot.counter, epoch), (2, 41));
-/// // After a crash the floor has risen above that memory.
+/// // After a crash the watermark has risen above that memory.
 /// let (dot, epoch) = mint(&set, &nothing, &Minter { epoch_floor: 60, ..me }, Some(41), || 60);
 /// assert_eq!((dot.counter, epoch), (1, 60));
 /// ```
@@ -55,7 +55,7 @@ pub fn mint(
     fresh: impl FnOnce() -> u64,
 ) -> (Dot, u64) {
     let actor = |key_epoch| Actor { node: me.node, incarnation: me.incarnation, key_epoch };
-    if let Some(epoch) = own_epoch.filter(|epoch| *epoch >= me.epoch_floor) {
+    if let Some(epoch) = own_epoch.filter(|epoch| *epoch >= me.epoch_watermark) {
         let actor = actor(epoch);
         let counter = set.causality().counter(&actor);
         // If the context or a detached dot knows more of this actor than the record does, the memory has a gap.

@@ -90,14 +90,14 @@ pub enum StoreAsk {
         value: Bytes,
     },
     /// From now on accept no request of an older epoch for these partitions, and nothing at all that is older than the
-    /// floor, including hints. This must be durable, with everything that was applied before.
+    /// watermark, including hints. This must be durable, with everything that was applied before.
     Fence {
         /// The partitions.
         partitions: Vec<u16>,
         /// The epoch.
         epoch: u64,
-        /// The floor. 0 means that it stays the same.
-        floor: u64,
+        /// The watermark. 0 means that it stays the same.
+        watermark: u64,
     },
     /// Merge states, durably.
     Merge {

@@ -116,7 +116,7 @@ fn a_silent_node_costs_one_timeout_and_is_asked_again_when_it_is_needed() {
 fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
     let mut scene = Scene::new();
     let (question, epoch) = (fetch(&scene), scene.cluster.ring().epoch() + 1);
-    let seal = Op::Fence { partitions: vec![PARTITION], epoch, floor: 0 };
+    let seal = Op::Fence { partitions: vec![PARTITION], epoch, watermark: 0 };
     let (answer, _) = scene.ask(1, question.clone(), |scene| scene.apply(1, seal));
     assert!(matches!(answer, Answer::Found(found) if !found.complete));
     assert_eq!(scene.ask(2, question, pass_barrier).0, Answer::OtherEpoch(epoch));

@@ -26,7 +26,7 @@ use crate::{
     engine::{Batch, Space},
     epochs::Epochs,
     error::StoreError,
-    fences::{fence_key, fence_value, floor_key},
+    fences::{fence_key, fence_value, watermark_key},
     key::{RecordKey, hint_key, partition_of_hint},
     live::Live,
     record::{HEAD_BYTES, Record, RecordError},
@@ -63,8 +63,8 @@ pub struct Planner<'a> {
     leaves: PlannedLeaves,
     /// The fences that this batch raises.
     fences: BTreeMap<Partition, u64>,
-    /// The floor that this batch sets, or 0.
-    floor: u64,
+    /// The watermark that this batch sets, or 0.
+    watermark: u64,
     /// The new values of keys that this batch changes. `None` means removed.
     overlay: BTreeMap<(Space, Bytes), Option<Bytes>>,
     bounds: Bounds<'a>,
@@ -85,8 +85,8 @@ pub struct Planned {
     pub leaves: PlannedLeaves,
     /// The raised fences.
     pub fences: BTreeMap<Partition, u64>,
-    /// The floor is at least this high after the commit.
-    pub floor: u64,
+    /// The watermark is at least this high after the commit.
+    pub watermark: u64,
     /// The partitions for whose keys hints were stored.
     pub hinted: BTreeSet<Partition>,
 }
@@ -101,7 +101,7 @@ impl<'a> Planner<'a> {
         sweeps: &'a mut Sweeps,
         bounds: Bounds<'a>,
     ) -> Planner<'a> {
-        let (totals, (leaves, fences, floor, overlay, added, results_bytes, has_others)) =
+        let (totals, (leaves, fences, watermark, overlay, added, results_bytes, has_others)) =
             (totals.clone(), Default::default());
         Planner {
             live,
@@ -111,7 +111,7 @@ impl<'a> Planner<'a> {
             sweeps,
             leaves,
             fences,
-            floor,
+            watermark,
             overlay,
             bounds,
             added,
@@ -154,7 +154,7 @@ impl<'a> Planner<'a> {
             }
             Op::KeepHint { target, key } => self.keep_hint(target, &key),
             Op::DropHint { target, key, digest } => self.drop_hint(target, &key, digest),
-            Op::Fence { partitions, epoch, floor } => Ok(self.raise_fences(&partitions, epoch, floor)),
+            Op::Fence { partitions, epoch, watermark } => Ok(self.raise_fences(&partitions, epoch, watermark)),
             Op::Forget { partition, epoch, limit } => self.forget(partition, epoch, limit),
             Op::Collect { key, digest } => self.collect(&key, digest),
             Op::Prune { key, digest, actors } => self.prune(&key, digest, &actors),
@@ -193,7 +193,14 @@ impl<'a> Planner<'a> {
             self.totals.commit += 1;
             self.totals.store(before, &mut batch);
         }
-        Planned { batch, totals: self.totals, leaves: self.leaves, fences: self.fences, floor: self.floor, hinted }
+        Planned {
+            batch,
+            totals: self.totals,
+            leaves: self.leaves,
+            fences: self.fences,
+            watermark: self.watermark,
+            hinted,
+        }
     }
 
     fn raw(&self, space: Space, key: &Bytes) -> Result<Option<Bytes>, StoreError> {
@@ -219,23 +226,23 @@ impl<'a> Planner<'a> {
     }
 
     fn fence(&self, partition: Partition) -> u64 {
-        self.fences.get(&partition).copied().unwrap_or(0).max(self.live.fences.of(partition)).max(self.floor)
+        self.fences.get(&partition).copied().unwrap_or(0).max(self.live.fences.of(partition)).max(self.watermark)
     }
 
     /// A replica accepts nothing from an epoch in which it may have surrendered the partition. A hint is checked again
-    /// when it is delivered to its target, so only the floor applies to it here.
+    /// when it is delivered to its target, so only the watermark applies to it here.
     fn check_fence(&self, key: &RecordKey, hint_for: Option<NodeId>, epoch: u64) -> Result<(), StoreError> {
         let fence = match hint_for {
             None => self.fence(key.partition()),
-            Some(_) => self.floor.max(self.live.fences.floor()),
+            Some(_) => self.watermark.max(self.live.fences.watermark()),
         };
         if epoch < fence { Err(StoreError::Sealed { fence }) } else { Ok(()) }
     }
 
-    fn raise_fences(&mut self, partitions: &[Partition], epoch: u64, floor: u64) -> Outcome {
-        if floor > self.floor.max(self.live.fences.floor()) {
-            self.floor = floor;
-            self.overlay.insert((Space::Meta, floor_key()), Some(fence_value(floor)));
+    fn raise_fences(&mut self, partitions: &[Partition], epoch: u64, watermark: u64) -> Outcome {
+        if watermark > self.watermark.max(self.live.fences.watermark()) {
+            self.watermark = watermark;
+            self.overlay.insert((Space::Meta, watermark_key()), Some(fence_value(watermark)));
         }
         for &partition in partitions {
             if self.fence(partition) < epoch {
@@ -247,7 +254,11 @@ impl<'a> Planner<'a> {
     }
 
     fn minter(&self) -> Minter {
-        Minter { node: self.settings.node, incarnation: self.settings.incarnation, epoch_floor: self.epochs.floor() }
+        Minter {
+            node: self.settings.node,
+            incarnation: self.settings.incarnation,
+            epoch_watermark: self.epochs.watermark(),
+        }
     }
 
     fn write(

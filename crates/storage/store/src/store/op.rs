@@ -39,7 +39,7 @@ pub enum Op {
         /// `Some`: this node is no replica of the key, and stores the write as a hint for that replica.
         hint_for: Option<NodeId>,
         /// The epoch of the ring that says that this node is a replica. If it is below the partition's fence, the write
-        /// is refused with [`StoreError::Sealed`]. Hints are only refused below the floor.
+        /// is refused with [`StoreError::Sealed`]. Hints are only refused below the watermark.
         epoch: u64,
         /// With [`Durability::OneFsync`](super::Durability): this replica's copy must be durable before it is
         /// acknowledged.
@@ -105,7 +105,7 @@ pub enum Op {
         /// The lowest epoch that is still accepted.
         epoch: u64,
         /// The lowest epoch that is still accepted for anything: all partitions, and hints. 0 leaves it unchanged.
-        floor: u64,
+        watermark: u64,
     },
     /// Deletes records of a partition that this node has surrendered (§4.9). Notes that refer to them become copies.
     ///

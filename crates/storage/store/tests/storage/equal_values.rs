@@ -70,7 +70,7 @@ impl World {
             *epochs += 1;
             *epochs
         };
-        let minter = |replica| Minter { node: replica as u128, incarnation: 1, epoch_floor: 0 };
+        let minter = |replica| Minter { node: replica as u128, incarnation: 1, epoch_watermark: 0 };
         let input = |context, value: Option<u8>| {
             let payload = value.map_or(Payload::Tombstone, |value| Payload::Value(Bytes::from(vec![value])));
             WriteInput { context, context_ts: Timestamp::default(), payload, mode: Mode::Siblings, wall_ms: 1 }

@@ -153,7 +153,7 @@ fn at_epoch(op: Op, at: u64) -> Op {
 }
 
 #[test]
-fn nothing_older_than_the_floor_is_taken_for_any_partition_nor_as_a_hint() {
+fn nothing_older_than_the_watermark_is_taken_for_any_partition_nor_as_a_hint() {
     let dir = tempfile::tempdir().unwrap();
     for start in 0..2 {
         let (store, _) = open(dir.path(), small());
@@ -161,8 +161,8 @@ fn nothing_older_than_the_floor_is_taken_for_any_partition_nor_as_a_hint() {
         if start == 0 {
             applied(&store, put(in_partition(1), "before"));
             applied(&store, hinted(put(in_partition(2), "before"), OTHER));
-            run(&store, Op::Fence { partitions: vec![], epoch: 0, floor: 4 }).unwrap();
-            run(&store, Op::Fence { partitions: vec![], epoch: 0, floor: 3 }).unwrap();
+            run(&store, Op::Fence { partitions: vec![], epoch: 0, watermark: 4 }).unwrap();
+            run(&store, Op::Fence { partitions: vec![], epoch: 0, watermark: 3 }).unwrap();
         }
         for op in
             [put(in_partition(10 + start), "v"), put(fresh("elsewhere"), "v"), hinted(put(fresh("h"), "v"), OTHER)]

@@ -376,7 +376,7 @@ fn after_a_power_cut_no_dot_is_minted_again() {
     engine.lose_power();
     // A store in memory has no high-water file, so it never counts as closed in order.
     let (store, opened) = in_memory(&engine, settings);
-    assert!(opened.epoch_floor > sent.iter().map(|dot| dot.actor.key_epoch).max().unwrap());
+    assert!(opened.epoch_watermark > sent.iter().map(|dot| dot.actor.key_epoch).max().unwrap());
     for _ in 0..5 {
         assert!(!sent.contains(&applied(&store, put(key("a"), "y")).dot.unwrap()));
     }

@@ -25,7 +25,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     let Some(KnownBad::Regions(variant)) = known_bad else { return true };
     match (variant, &mut *work) {
         (BadRegions::FloorByAge, Work::Local(LocalCall::Round { table, partition, round })) => {
-            let round = Round { floor_us: round.promise_us, ..round.clone() };
+            let round = Round { low_watermark_us: round.promise_us, ..round.clone() };
             let by_age = Work::Local(LocalCall::Round { table: *table, partition: *partition, round });
             *work = Work::Both(Box::new([work.clone(), by_age]));
         }
@@ -39,7 +39,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
             cursor.of_tombstones = true
         }
         (BadRegions::FloorIgnored, Work::Link(LinkCall::Receive(batches))) => {
-            *work = Work::ReceiveWithoutFloor(std::mem::take(batches));
+            *work = Work::ReceiveWithoutLowWatermark(std::mem::take(batches));
         }
         (BadRegions::ExpiryObeyed, Work::Link(LinkCall::Receive(batches))) => {
             let expiries = batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|its| its.is_expiry());
@@ -68,8 +68,8 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     true
 }
 
-/// Sets each floor to 0 that would hide one of these writes. The next round raises it again.
-pub async fn forget_floors(api: &Api, backend: &dyn Backend, batches: &[Batch]) -> Result<(), DatabaseError> {
+/// Sets each low watermark to 0 that would hide one of these writes. The next round raises it again.
+pub async fn forget_low_watermarks(api: &Api, backend: &dyn Backend, batches: &[Batch]) -> Result<(), DatabaseError> {
     for batch in batches {
         let Some(table) = api.database.catalog.read(backend, &batch.table.0).await? else { continue };
         for version in &batch.versions {
@@ -79,8 +79,8 @@ pub async fn forget_floors(api: &Api, backend: &dyn Backend, batches: &[Batch]) 
             let Some(record) = request(Action::Get(FENCE)).await.item()? else { continue };
             let condition = Condition::Version(record.version);
             let fence: Fence = log::decode(record)?;
-            if version.write_timestamp.us <= fence.floor_us {
-                let value = Fence { floor_us: 0, ..fence }.encode();
+            if version.write_timestamp.us <= fence.low_watermark_us {
+                let value = Fence { low_watermark_us: 0, ..fence }.encode();
                 request(Action::Write { key: FENCE, mutation: Mutation::Put { condition, value } }).await?;
             }
         }

@@ -51,8 +51,8 @@ pub enum Work {
     NameRegions(Vec<String>),
     /// Of a known-bad variant: the caller gets the answer to the first, and does not know of the second.
     Both(Box<[Work; 2]>),
-    /// Of a known-bad variant: the partitions forget their floors, and then take the batches.
-    ReceiveWithoutFloor(Vec<Batch>),
+    /// Of a known-bad variant: the partitions forget their low watermarks, and then take the batches.
+    ReceiveWithoutLowWatermark(Vec<Batch>),
     /// Only for a known-bad variant.
     SurveyWithoutAgeRule(LocalCall),
     /// What the task `LogLimit` does in a partition.
@@ -100,8 +100,8 @@ impl Work {
             Work::SurveyWithoutAgeRule(call) => {
                 regions::serve_local(&api.database, backend, call).await.map(tamper::without_age_rule)
             }
-            Work::ReceiveWithoutFloor(batches) => {
-                tamper::forget_floors(api, backend, &batches).await?;
+            Work::ReceiveWithoutLowWatermark(batches) => {
+                tamper::forget_low_watermarks(api, backend, &batches).await?;
                 regions::serve_link(api, backend, LinkCall::Receive(batches), &AdmitAll, &drop).await
             }
             Work::StalePut(line) => {

@@ -108,7 +108,7 @@ impl Cluster {
     /// Makes a replica refuse the present epoch.
     fn seal(&mut self, node: usize) {
         let (partitions, epoch) = (vec![self.record(STRICT).partition()], self.ring().epoch() + 1);
-        let fence = Op::Fence { partitions, epoch, floor: Default::default() };
+        let fence = Op::Fence { partitions, epoch, watermark: Default::default() };
         self.nodes[node].store.apply(vec![fence]).pop().unwrap().unwrap();
     }
 

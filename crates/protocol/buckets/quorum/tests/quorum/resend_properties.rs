@@ -42,7 +42,7 @@ impl Replicas {
     fn write(&mut self, node: usize, blind: bool, value: Option<u8>) -> Dot {
         let set = &mut self.sets[node];
         let context = if blind { Causality::new() } else { set.causality().clone() };
-        let minter = Minter { node: node as u128, incarnation: 1, epoch_floor: 1 };
+        let minter = Minter { node: node as u128, incarnation: 1, epoch_watermark: 1 };
         self.epochs += 1;
         let (dot, _) = mint(set, &context, &minter, None, || self.epochs);
         let payload = value.map_or(Payload::Tombstone, |value| Payload::Value(Bytes::from(vec![value])));

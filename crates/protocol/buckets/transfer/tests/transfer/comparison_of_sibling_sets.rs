@@ -21,7 +21,7 @@ fn join(one: &[u8], other: &[u8]) -> Bytes {
 fn write(store: &mut Store, node: u128, number: usize, seen: bool, delete: bool) {
     let mut set = store.states.get(&key(number)).map_or_else(SiblingSet::new, |set| decode(set));
     let context = if seen { set.causality().clone() } else { Causality::new() };
-    let minter = Minter { node, incarnation: 1, epoch_floor: 1 };
+    let minter = Minter { node, incarnation: 1, epoch_watermark: 1 };
     let (dot, _epoch) = mint(&set, &context, &minter, None, || 1);
     let stamp = set.stamp(1_700_000_000_000, set.max_timestamp());
     let payload = if delete { Payload::Tombstone } else { Payload::Value(Bytes::from(vec![node as u8; 20])) };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_version::{Actor, Causality, Dot, Minter, Mode, Payload, SiblingSet, Timestamp, mint};
 
-const ME: Minter = Minter { node: 7, incarnation: 3, epoch_floor: 10 };
+const ME: Minter = Minter { node: 7, incarnation: 3, epoch_watermark: 10 };
 
 fn dot(key_epoch: u64, counter: u64) -> Dot {
     Dot { actor: Actor { node: 7, incarnation: 3, key_epoch }, counter }

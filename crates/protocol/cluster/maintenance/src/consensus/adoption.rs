@@ -116,14 +116,14 @@ impl Adoption {
     /// Fences, then stores the value.
     pub(crate) fn begin(&mut self, node: &NodeView, value: Value, ring_config: &RingConfig, out: &mut Outbox) {
         let partitions = changed(node.ring_config.ring(), ring_config.ring(), node.me);
-        let floor = floor(&node.ring_config, ring_config, node.me);
+        let watermark = new_watermark(&node.ring_config, ring_config, node.me);
         self.learning = Some(Learning { value, next: None });
-        if partitions.is_empty() && floor == 0 {
+        if partitions.is_empty() && watermark == 0 {
             return self.store_value(out);
         }
         let epoch = ring_config.ring().epoch();
         self.fenced_to = self.fenced_to.max(epoch);
-        out.store(PendingIo::LearntFence, StoreAsk::Fence { partitions, epoch, floor });
+        out.store(PendingIo::LearntFence, StoreAsk::Fence { partitions, epoch, watermark });
     }
 
     /// The write of the fence has ended.
@@ -180,7 +180,7 @@ impl Adoption {
 /// The epoch below which the node accepts nothing at all any more, or 0 if that stays the same. A node that has left
 /// accepts nothing older than the ring that it is not in. So when it says that it holds nothing for others, that
 /// remains true.
-fn floor(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
+fn new_watermark(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
     let epoch = after.ring().epoch();
     let outside = after.ring().member(me).is_none() && epoch > before.ring().epoch();
     let barrier = after.last_barrier().epoch;

@@ -205,7 +205,7 @@ impl LossWatch {
         {
             self.forgotten = Some(forgotten);
             let epoch = node.ring_config.ring().epoch() + 1;
-            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, floor: epoch });
+            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, watermark: epoch });
         }
     }
 

@@ -170,8 +170,8 @@ fn keys_of(partition: u16, keys: &[Bytes]) -> Option<Vec<RecordKey>> {
 fn simple(ask: StoreAsk) -> Option<Asked> {
     Some(match ask {
         StoreAsk::Put { key, value } => Asked::Op(Op::PutMeta { key: meta_key(key), value: Some(value) }),
-        StoreAsk::Fence { partitions, epoch, floor } => {
-            Asked::Op(Op::Fence { partitions: partitions.into_iter().map(Partition).collect(), epoch, floor })
+        StoreAsk::Fence { partitions, epoch, watermark } => {
+            Asked::Op(Op::Fence { partitions: partitions.into_iter().map(Partition).collect(), epoch, watermark })
         }
         StoreAsk::Forget { partition, epoch, limit } => {
             Asked::Op(Op::Forget { partition: Partition(partition), epoch, limit })

@@ -147,7 +147,7 @@ impl Participant {
         match &part.passed {
             Passed::Not => {
                 part.passed = Passed::Asked;
-                // The floor is durable by now, and what was applied before it is counted.
+                // The watermark is durable by now, and what was applied before it is counted.
                 out.store(PendingIo::Round(RoundIo::Passed(round)), StoreAsk::Hinted);
             }
             Passed::Asked => {}

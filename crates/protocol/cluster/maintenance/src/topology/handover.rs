@@ -111,7 +111,7 @@ impl Handover {
         let mine = step.of_replica(node.me).map(|affected| affected.partition);
         let partitions: Vec<u16> = mine.filter(|partition| !self.sealed.contains(partition)).collect();
         if !partitions.is_empty() && !out.is_sealing() && disk_ready {
-            let ask = StoreAsk::Fence { partitions: partitions.clone(), epoch: epoch + 1, floor: 0 };
+            let ask = StoreAsk::Fence { partitions: partitions.clone(), epoch: epoch + 1, watermark: 0 };
             out.store(PendingIo::Sealed(epoch, partitions), ask);
         }
     }

@@ -185,7 +185,7 @@ impl SurrenderedPartitions {
         let fenced = std::mem::replace(&mut entry.fenced, epoch) == epoch;
 
         if !fenced {
-            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, floor: 0 });
+            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, watermark: 0 });
         }
         out.store(PendingIo::Forgot(partition), StoreAsk::Forget { partition, epoch, limit });
         Some(partition)

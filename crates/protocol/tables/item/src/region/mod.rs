@@ -36,8 +36,8 @@ pub struct Fence {
     /// older.
     pub promised_us: u64,
     /// All regions have all writes up to here. The partition ignores these, and may drop their tombstones.
-    pub floor_us: u64,
-    /// The highest floor of all generations. A new write has to beat the tombstones that were dropped.
+    pub low_watermark_us: u64,
+    /// The highest low watermark of all generations. A new write has to beat the tombstones that were dropped.
     pub forgotten_us: u64,
     /// Whether clients can't write any more, because the region leaves.
     pub is_closed: bool,
@@ -48,7 +48,8 @@ pub struct Fence {
 pub struct WriteTimestamp {
     /// Decides which write wins. An expiry has that of its item, so it beats no newer write.
     pub us: u64,
-    /// The time that the floor has to pass. It is later only for an expiry, and for the revival that answers it.
+    /// The time that the low watermark has to pass. It is later only for an expiry, and for the revival that answers
+    /// it.
     pub kept_us: u64,
 }
 
@@ -72,8 +73,8 @@ pub struct Round {
     pub links: Vec<LinkProgress>,
     /// Raises [`Fence::promised_us`].
     pub promise_us: u64,
-    /// Raises [`Fence::floor_us`].
-    pub floor_us: u64,
+    /// Raises [`Fence::low_watermark_us`].
+    pub low_watermark_us: u64,
     /// Sets [`Fence::is_closed`].
     pub closes: bool,
 }
@@ -113,24 +114,26 @@ pub enum RegionStep {
         /// Each with its places in local indexes.
         versions: Vec<(Version, Vec<IndexKey>)>,
     },
-    /// Drops those of these tombstones that the floor has passed: [`Response::Forgotten`](crate::Response::Forgotten).
+    /// Drops those of these tombstones that the low watermark has passed:
+    /// [`Response::Forgotten`](crate::Response::Forgotten).
     Forget(Vec<Key>),
 }
 
 struct_codec!(Generation { size, hash });
-struct_codec!(Fence { generation, noted, promised_us, floor_us, forgotten_us, is_closed });
+struct_codec!(Fence { generation, noted, promised_us, low_watermark_us, forgotten_us, is_closed });
 struct_codec!(WriteTimestamp { us, kept_us });
 struct_codec!(Version { key, write_timestamp, value });
-struct_codec!(Round { generation, links, promise_us, floor_us, closes });
+struct_codec!(Round { generation, links, promise_us, low_watermark_us, closes });
 struct_codec!(LinkProgress { link, position, is_copied });
 struct_codec!(Rounded { found, state, has_locks });
 enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions }, 3 => Forget(keys) });
 
 impl Round {
-    /// Whether it changes a partition with this fence. The floor of links lies below the promises of all partitions. So
-    /// a lower promise shows older disks, and a higher floor would hide how old they are (rule 9).
+    /// Whether it changes a partition with this fence. The low watermark of links lies below the promises of all
+    /// partitions. So a lower promise shows older disks, and a higher low watermark would hide how old they are (rule
+    /// 9).
     pub fn applies_to(&self, found: &Fence) -> bool {
-        found.generation == self.generation && (self.links.is_empty() || self.floor_us <= found.promised_us)
+        found.generation == self.generation && (self.links.is_empty() || self.low_watermark_us <= found.promised_us)
     }
 }
 

@@ -65,9 +65,11 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) ->
         RegionStep::Round(request) => Ok(Response::Rounded(Box::new(round(draft, table, request)?))),
         RegionStep::Receive { generation, versions } => receive(draft, table, *generation, versions),
         RegionStep::Forget(keys) => {
-            let floor_us = fence(draft, table)?.unwrap_or_default().floor_us;
+            let low_watermark_us = fence(draft, table)?.unwrap_or_default().low_watermark_us;
             for key in keys {
-                if tombstone(draft, table, key)?.is_some_and(|write_timestamp| write_timestamp.kept_us <= floor_us) {
+                if tombstone(draft, table, key)?
+                    .is_some_and(|write_timestamp| write_timestamp.kept_us <= low_watermark_us)
+                {
                     draft.set(table.tombstones(), key, None)?;
                 }
             }
@@ -91,10 +93,10 @@ fn round<D: Draft>(draft: &mut D, table: TableId, request: &Round) -> Result<Rou
         return Ok(Rounded { found, state: before, has_locks });
     }
     let promised_us = found.promised_us.max(request.promise_us);
-    let floor_us = found.floor_us.max(request.floor_us);
-    let forgotten_us = found.forgotten_us.max(floor_us);
+    let low_watermark_us = found.low_watermark_us.max(request.low_watermark_us);
+    let forgotten_us = found.forgotten_us.max(low_watermark_us);
     let is_closed = found.is_closed || request.closes;
-    let fence = Fence { promised_us, floor_us, forgotten_us, is_closed, ..found };
+    let fence = Fence { promised_us, low_watermark_us, forgotten_us, is_closed, ..found };
     for cursor in &mut state.cursors.list {
         if request.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
             cursor.copying = Copying::Ended(found.noted);
@@ -134,15 +136,15 @@ enum Verdict {
 }
 
 /// Rules 1, 3 and 4.
-fn judge(version: &Version, present: Option<&Version>, floor_us: u64, now_us: u64) -> Verdict {
+fn judge(version: &Version, present: Option<&Version>, low_watermark_us: u64, now_us: u64) -> Verdict {
     let written_us = if version.value.is_some() { version.write_timestamp.us } else { version.write_timestamp.kept_us };
     let of_same_write = present.filter(|present| present.write_timestamp.us == version.write_timestamp.us);
     match of_same_write {
-        // The floor does not count here: the tombstone shows that no later write has come.
+        // The low watermark does not count here: the tombstone shows that no later write has come.
         Some(present) if present.is_expiry() && undoes_expiry(version, present.write_timestamp, now_us) => {
             Verdict::Take
         }
-        _ if written_us <= floor_us => Verdict::Ignore,
+        _ if written_us <= low_watermark_us => Verdict::Ignore,
         Some(present) if present.value.is_some() && version.is_expiry() => Verdict::Revive,
         _ if present.is_none_or(|present| version.beats(present)) => Verdict::Take,
         _ => Verdict::Ignore,
@@ -166,7 +168,7 @@ fn receive<D: Draft>(
 ) -> Result<Response, D::Failure> {
     let mut log = Appender::open(draft, table)?;
     let fence = log.as_ref().and_then(|log| log.fence).filter(|fence| fence.generation == generation);
-    let floor_us = fence.ok_or(Error::OtherGeneration)?.floor_us;
+    let low_watermark_us = fence.ok_or(Error::OtherGeneration)?.low_watermark_us;
     let mut taken = 0;
     let mut bytes = 0;
     for (version @ Version { key, write_timestamp, value }, index_keys) in versions {
@@ -184,7 +186,7 @@ fn receive<D: Draft>(
                 value: None,
             }),
         };
-        let (new, cause) = match judge(version, present.as_ref(), floor_us, draft.clock().us) {
+        let (new, cause) = match judge(version, present.as_ref(), low_watermark_us, draft.clock().us) {
             Verdict::Ignore => continue,
             Verdict::Take => {
                 let item = |value| Item { index_keys: index_keys.clone(), ..Item::new(draft.position(), value) };

@@ -303,7 +303,7 @@ pub struct Reply {
 
 impl Reply {
     /// Reads a reply, and refuses each table that a node before release 0.5 has reported. Such a node
-    /// shows itself by a report without floors.
+    /// shows itself by a report without low watermarks.
     pub fn read(json: &Value) -> Option<Self> {
         let mut reply = Self::deserialize(json).ok()?;
         for (at, found) in reply.tables.iter_mut().flatten().enumerate() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dynamo_item::TableId;
 use serde::{Deserialize, Serialize};
 
-use super::{Member, Membership, Stage, StoredFloors, Watermark};
+use super::{Member, Membership, Stage, StoredLowWatermarks, Watermark};
 use crate::mailbox::MailboxRecord;
 
 /// A replicator that has not reported for this long counts as gone.
@@ -178,7 +178,8 @@ pub struct Progress {
     pub is_partial: bool,
     /// They count under all generations.
     #[serde(default)]
-    pub floors: StoredFloors,
+    #[serde(rename = "floors")]
+    pub low_watermarks: StoredLowWatermarks,
 }
 
 /// A call of the API that is meant for another region. It waits here for the replicator, and then for its caller.
@@ -290,8 +291,8 @@ impl Progress {
     /// Takes a report of the present generation. A replicator that has just started reports less than it has done.
     pub fn raise(&mut self, newer: &Progress, now_us: u64) {
         if self.generation != newer.generation {
-            let floors = std::mem::take(&mut self.floors);
-            *self = Progress { generation: newer.generation, is_partial: true, floors, ..Progress::default() };
+            let low_watermarks = std::mem::take(&mut self.low_watermarks);
+            *self = Progress { generation: newer.generation, is_partial: true, low_watermarks, ..Progress::default() };
         }
         self.is_partial &= newer.is_partial;
         self.copied_percent = newer.copied_percent;

@@ -131,7 +131,7 @@ impl Definition {
     pub fn apply_event(&mut self, event: &Event, backend: &dyn Backend) {
         let Some(global) = &mut self.global else { return };
         let before = global.own();
-        // Floors can't show that if all the members that it remembers have gone back with it, or were emptied.
+        // Low watermarks can't show that if all the members that it remembers have gone back with it, or were emptied.
         let has_gone_back = matches!(event, Event::Hear(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
         self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();

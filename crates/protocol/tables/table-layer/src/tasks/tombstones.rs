@@ -14,7 +14,7 @@ use crate::{
     backend::ResponseExt,
     error::Result,
     mailbox,
-    regions::{Global, StoredFloors, records::Peer},
+    regions::{Global, StoredLowWatermarks, records::Peer},
 };
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
@@ -30,7 +30,7 @@ pub(super) struct Tombstones {
     /// A split table keeps all its tombstones. They tell a rejoin what this region has deleted.
     is_split: bool,
     /// Of the pass under way, or else of the last one.
-    floor_us: u64,
+    low_watermark_us: u64,
     after: Option<Key>,
     has_begun: bool,
     has_leapt: bool,
@@ -46,7 +46,7 @@ impl Tombstones {
             table,
             global,
             is_split,
-            floor_us: 0,
+            low_watermark_us: 0,
             after: None,
             has_begun: false,
             has_leapt: false,
@@ -56,44 +56,44 @@ impl Tombstones {
         }
     }
 
-    async fn floor_us<S>(&self, context: &StepContext<'_, S>) -> Result<u64> {
+    async fn low_watermark_us<S>(&self, context: &StepContext<'_, S>) -> Result<u64> {
         let record = context.request(self.table.fence(), Action::Get(FENCE)).await.item()?;
         let fence = record.map(log::decode::<Fence>).transpose()?.unwrap_or_default();
         if !self.global.is_alone() {
             let peers =
                 Vec::from_iter(mailbox::list::<Peer>(context.backend, "").await?.into_iter().map(|(peer, _)| peer));
-            return Ok(fence.floor_us.min(StoredFloors::tombstone_limit_us(&peers, &self.global)));
+            return Ok(fence.low_watermark_us.min(StoredLowWatermarks::tombstone_limit_us(&peers, &self.global)));
         }
         let generation = self.global.membership.generation();
         if fence.generation >= generation && (context.items == 0 || self.is_split) {
-            return Ok(fence.floor_us);
+            return Ok(fence.low_watermark_us);
         }
-        let floor_us = if self.is_split { 0 } else { context.backend.promise_us() };
-        let round = RegionStep::Round(Round { generation, floor_us, ..Round::default() });
+        let low_watermark_us = if self.is_split { 0 } else { context.backend.promise_us() };
+        let round = RegionStep::Round(Round { generation, low_watermark_us, ..Round::default() });
         context.request(self.table, Action::Region(Box::new(round))).await?;
-        Ok(floor_us)
+        Ok(low_watermark_us)
     }
 
     async fn drop_some<S>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let least_ms = context.backend.tombstone_ms().min(60_000);
         if self.after.is_none() {
-            let (floor_us, rest) =
-                (self.floor_us(context).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
-            if floor_us <= self.floor_us && !self.is_partial {
+            let (low_watermark_us, rest) =
+                (self.low_watermark_us(context).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
+            if low_watermark_us <= self.low_watermark_us && !self.is_partial {
                 return Ok(rest);
             }
             if !std::mem::replace(&mut self.has_begun, true) {
                 self.after = context.first_place();
             }
             self.is_partial = self.after.is_some();
-            (self.floor_us, self.kept) = (floor_us, 0);
+            (self.low_watermark_us, self.kept) = (low_watermark_us, 0);
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
         let (records, end) = context.request(self.table.tombstones(), scan).await.page()?;
         let leap = if end || self.has_leapt { None } else { context.leap(self.table.tombstones(), &records).await? };
         let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
         for (key, record) in records {
-            old.extend((log::decode::<WriteTimestamp>(record)?.kept_us <= self.floor_us).then_some(key));
+            old.extend((log::decode::<WriteTimestamp>(record)?.kept_us <= self.low_watermark_us).then_some(key));
         }
         let (dropped, forget) = (old.len(), Action::Region(Box::new(RegionStep::Forget(old))));
         if dropped > 0 && context.request(self.table, forget).await? != Response::Forgotten {

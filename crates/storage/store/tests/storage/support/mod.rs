@@ -149,7 +149,7 @@ pub fn merge(key: RecordKey, state: &(Bytes, u64)) -> Op {
 }
 
 pub fn fence(partitions: &[Partition], epoch: u64) -> Op {
-    Op::Fence { partitions: partitions.to_vec(), epoch, floor: 0 }
+    Op::Fence { partitions: partitions.to_vec(), epoch, watermark: 0 }
 }
 
 pub fn question(key: RecordKey, hints: &[NodeId]) -> Read {

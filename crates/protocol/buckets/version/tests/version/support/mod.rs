@@ -2,8 +2,8 @@
 //! really seen. The tests generate steps. After each step the real sets have to agree with the oracle.
 //!
 //! The model has one key. Nodes forget the key (a fallback that handed its hint off), crash back to what was durable
-//! (with a raised epoch floor), lose their disks, and get states late and in any order. The model has no disk format
-//! and no quorums.
+//! (with a raised epoch watermark), lose their disks, and get states late and in any order. The model has no disk
+//! format and no quorums.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +91,7 @@ impl World {
         let node = |id| Node {
             record: Record::default(),
             durable: Record::default(),
-            minter: Minter { node: id as u128, incarnation: 1, epoch_floor: 1 },
+            minter: Minter { node: id as u128, incarnation: 1, epoch_watermark: 1 },
             next_epoch: 1,
         };
         World {
@@ -149,7 +149,7 @@ impl World {
             Step::Crash { node } => {
                 let node = &mut self.nodes[node];
                 node.record = node.durable.clone();
-                node.minter.epoch_floor = node.next_epoch;
+                node.minter.epoch_watermark = node.next_epoch;
             }
             Step::LoseDisk { node, to } => {
                 if node != to {
@@ -159,7 +159,7 @@ impl World {
                     let node = &mut self.nodes[node];
                     (node.record, node.durable) = Default::default();
                     let incarnation = node.minter.incarnation + 1;
-                    node.minter = Minter { incarnation, epoch_floor: 1, ..node.minter };
+                    node.minter = Minter { incarnation, epoch_watermark: 1, ..node.minter };
                     node.next_epoch = 1;
                 }
             }

@@ -263,7 +263,8 @@ impl World {
             |replica| disk.hints.get(&(replica, partition, key.clone())).copied().unwrap_or_default(),
         );
         let deletes = self.chance.percent(self.deletes.delete_percent);
-        if epoch < disk.floor || (hint_for.is_none() && epoch < disk.fence(partition)) || (deletes && old.live == 0) {
+        if epoch < disk.watermark || (hint_for.is_none() && epoch < disk.fence(partition)) || (deletes && old.live == 0)
+        {
             return;
         }
         *next += 1;
@@ -308,11 +309,11 @@ impl World {
             None => self.serves(to, epoch, partition),
             Some(_) => {
                 let newer = epoch > entry.ring_config.ring().epoch();
-                entry.maintenance.is_some() && epoch >= entry.disk.floor && !(newer && self.is_quarantined(to))
+                entry.maintenance.is_some() && epoch >= entry.disk.watermark && !(newer && self.is_quarantined(to))
             }
         };
         if !known || !taken {
-            self.deletes.sealed += usize::from(epoch < entry.disk.floor);
+            self.deletes.sealed += usize::from(epoch < entry.disk.watermark);
             return;
         }
         match hint_for {

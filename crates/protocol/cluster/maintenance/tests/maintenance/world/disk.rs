@@ -43,7 +43,7 @@ pub(super) fn digest(state: State) -> u64 {
 pub struct Disk {
     pub(super) meta: BTreeMap<&'static str, Bytes>,
     pub(super) fences: Vec<u64>,
-    pub(super) floor: u64,
+    pub(super) watermark: u64,
     pub(super) records: BTreeMap<u16, BTreeMap<Vec<u8>, State>>,
     pub(super) hints: BTreeMap<(NodeId, u16, Vec<u8>), State>,
     pub(super) trees: BTreeMap<u16, Tree>,
@@ -89,7 +89,7 @@ impl Disk {
     }
 
     pub(super) fn fence(&self, partition: u16) -> u64 {
-        self.fences[usize::from(partition)].max(self.floor)
+        self.fences[usize::from(partition)].max(self.watermark)
     }
 }
 
@@ -107,9 +107,9 @@ impl World {
                 self.fences_refused += 1;
                 StoreDone::Failed
             }
-            StoreAsk::Fence { partitions, epoch, floor } => {
-                self.log.push(format!("{} node {} fences {partitions:?} {epoch}, floor {floor}", self.now, node.0));
-                disk.floor = floor.max(disk.floor);
+            StoreAsk::Fence { partitions, epoch, watermark } => {
+                self.log.push(format!("{} node {} fences {partitions:?} {epoch}, floor {watermark}", self.now, node.0));
+                disk.watermark = watermark.max(disk.watermark);
                 for partition in partitions {
                     let fence = &mut disk.fences[usize::from(partition)];
                     *fence = epoch.max(*fence);

@@ -18,7 +18,7 @@ impl World {
 
     /// The state after a crash between fencing for a ring configuration and storing it.
     pub fn fence_ahead(&mut self, number: u128, epoch: u64) {
-        self.nodes.get_mut(&id(number)).unwrap().disk.floor = epoch;
+        self.nodes.get_mut(&id(number)).unwrap().disk.watermark = epoch;
     }
 
     /// Crashes the node for good.

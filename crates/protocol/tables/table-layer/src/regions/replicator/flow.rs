@@ -16,7 +16,7 @@ impl Since {
     }
 }
 
-/// A report for the floor, which waits until the link has sent the entries from before it (rule 3).
+/// A report for the low watermark, which waits until the link has sent the entries from before it (rule 3).
 pub(super) struct PendingReport {
     pub promised_us: u64,
     /// One for each partition.
@@ -38,7 +38,7 @@ pub(super) struct Flow {
     pub parts: Vec<Sent>,
     /// Whether the other region has this generation.
     pub is_agreed: bool,
-    /// Whether it has told the floors that it remembers.
+    /// Whether it has told the low watermarks that it remembers.
     pub has_replied: bool,
     /// Whether it has a separate table.
     pub is_split: bool,

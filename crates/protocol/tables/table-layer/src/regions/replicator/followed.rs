@@ -13,7 +13,7 @@ use super::{
     flow::{CopyState, Flow, LogEnd, PendingReport, Sent, Since},
 };
 use crate::regions::{
-    Event, Stage, StoredFloors,
+    Event, Stage, StoredLowWatermarks,
     calls::{GlobalName, Surveyed},
     records::{Peer, Site},
 };
@@ -28,9 +28,9 @@ pub(super) struct Followed {
     pub flows: BTreeMap<String, Flow>,
     pub began_ms: u64,
     pub disk_age: DiskAge,
-    /// What the other regions remember, and this region's own floor among that.
-    pub floors: StoredFloors,
-    pub own_floor_us: u64,
+    /// What the other regions remember, and this region's own low watermark among that.
+    pub low_watermarks: StoredLowWatermarks,
+    pub own_low_watermark_us: u64,
     /// Why all regions have to copy again.
     pub restart: Option<&'static str>,
     /// When all partitions last had a round, and when those did whose cursors could move.
@@ -66,8 +66,8 @@ impl Followed {
         let parts = vec![Part::default(); partitions as usize];
         Self {
             disk_age: DiskAge::new(table.age_rule, partitions),
-            floors: StoredFloors::default(),
-            own_floor_us: 0,
+            low_watermarks: StoredLowWatermarks::default(),
+            own_low_watermark_us: 0,
             table,
             generation,
             parts,
@@ -109,7 +109,7 @@ impl Followed {
         peers.iter().find(|peer| peer.region == from).map_or(0, |peer| peer.delivered_us(under, to))
     }
 
-    /// The reports of all links between all regions. The lowest one is the floor (rule 3).
+    /// The reports of all links between all regions. The lowest one is the low watermark (rule 3).
     pub fn reports_us(&self, peers: &[Peer]) -> Vec<u64> {
         let regions = || self.table.global.membership.present().map(|(region, _)| region);
         let from_other =
@@ -133,7 +133,7 @@ impl Followed {
         let take = |at_ms: &mut u64, pause_ms| (now_ms >= *at_ms + pause_ms).then(|| *at_ms = now_ms).is_some();
         let is_full = take(&mut self.round_ms, every_ms);
         let confirms = take(&mut self.confirmed_ms, confirm_ms);
-        let floor_us = self.reports_us(peers).into_iter().min().unwrap_or(0);
+        let low_watermark_us = self.reports_us(peers).into_iter().min().unwrap_or(0);
         let mut rounds = Vec::new();
         for (partition, part) in (0..=u16::MAX).zip(&self.parts) {
             let has_moved = |flow: &Flow| {
@@ -141,15 +141,15 @@ impl Followed {
                 !flow.is_broken && sent.stored != (sent.position, sent.copy == CopyState::Done)
             };
             let has_news = confirms && self.flows.values().any(has_moved);
-            let is_unknown = part.promised_us == 0 || !self.disk_age.has_shown(partition, self.own_floor_us);
+            let is_unknown = part.promised_us == 0 || !self.disk_age.has_shown(partition, self.own_low_watermark_us);
             if !(is_full || has_news || is_unknown || self.is_leaving() && !part.is_sealed) {
                 continue;
             }
             let mut round = self.probe(partition);
             // The first round raises nothing. So it shows what the partition had, even if it is repeated.
             round.promise_us = part.found_us.map_or(0, |_| promise_us.max(part.promised_us + 1));
-            if self.disk_age.may_raise(partition, floor_us, self.own_floor_us) {
-                round.floor_us = floor_us;
+            if self.disk_age.may_raise(partition, low_watermark_us, self.own_low_watermark_us) {
+                round.low_watermark_us = low_watermark_us;
             }
             rounds.push((partition, round));
         }
@@ -164,7 +164,7 @@ impl Followed {
         passed.saturating_sub(stored)
     }
 
-    /// A round that raises neither the promise nor the floor.
+    /// A round that raises neither the promise nor the low watermark.
     pub fn probe(&self, partition: u16) -> Round {
         let link = |flow: &Flow| {
             let sent = &flow.parts[usize::from(partition)];
@@ -174,19 +174,20 @@ impl Followed {
         Round { generation: self.generation, links, closes: self.table.global.is_deleting(), ..Round::default() }
     }
 
-    pub fn hear_floors(&mut self, floors: &StoredFloors) {
+    pub fn hear_low_watermarks(&mut self, low_watermarks: &StoredLowWatermarks) {
         let global = &self.table.global;
-        self.floors.unite(floors, &global.membership);
-        self.own_floor_us = self.floors.of(&global.region, global.own());
+        self.low_watermarks.unite(low_watermarks, &global.membership);
+        self.own_low_watermark_us = self.low_watermarks.of(&global.region, global.own());
     }
 
     /// Whether a partition has this generation, and has shown that its disks are recent.
     pub fn may_send(&self, partition: u16) -> bool {
-        self.parts[usize::from(partition)].found_us.is_some() && self.disk_age.may_send(partition, self.own_floor_us)
+        self.parts[usize::from(partition)].found_us.is_some()
+            && self.disk_age.may_send(partition, self.own_low_watermark_us)
     }
 
-    /// An empty region remembers no floor, and would pass on the items of old disks. So its copy and its entries
-    /// wait until all regions have told theirs. It could not open without them anyway.
+    /// An empty region remembers no low watermark, and would pass on the items of old disks. So its copy and its
+    /// entries wait until all regions have told theirs. It could not open without them anyway.
     pub fn may_send_to(&self, region: &str, peers: &[Peer]) -> bool {
         let under = (self.table.global.membership.id, self.generation.hash);
         let is_filled = peers.iter().any(|peer| peer.region == region && peer.is_filled(under));

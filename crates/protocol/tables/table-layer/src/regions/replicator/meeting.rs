@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Replicator, Route, Settings, State, SurveyedClock, UNREADABLE, followed::Followed};
 use crate::regions::{
-    Event, StoredFloors,
+    Event, StoredLowWatermarks,
     calls::{Found, GlobalName, Greeting, Json, LinkCall, LocalCall, Reply, Survey},
     records::{FlowReport, LinkReport, Relay, Site},
 };
@@ -120,7 +120,7 @@ impl Replicator<'_> {
                     followed
                 }
             };
-            followed.hear_floors(&StoredFloors::heard(&state.peers, &followed.table.global.membership));
+            followed.hear_low_watermarks(&StoredLowWatermarks::heard(&state.peers, &followed.table.global.membership));
             state.tables.insert(id, followed);
         }
         let mut known = std::mem::take(&mut state.relays);

@@ -12,8 +12,8 @@ impl Followed {
     pub fn shared_with(&self, region: &str, round_ms: u64) -> Option<Shared> {
         let Surveyed { name, global, template, setting_times, view, wants_encryption, .. } = &self.table;
         let flow = self.flows.get(region)?;
-        let mut floors = self.floors.clone();
-        floors.raise(&global.region, global.own(), self.disk_age.stored_us());
+        let mut low_watermarks = self.low_watermarks.clone();
+        low_watermarks.raise(&global.region, global.own(), self.disk_age.stored_us());
         let progress = Progress {
             generation: self.generation.hash,
             promised_us: flow.held_us.map_or(0, |_| self.promised_us()),
@@ -22,7 +22,7 @@ impl Followed {
             watermark: Some(Watermark { us: flow.complete_us().filter(|_| self.restart.is_none()), round_ms }),
             copied_percent: Some(flow.copied_percent()),
             is_partial: !global.is_filled,
-            floors,
+            low_watermarks,
         };
         Some(Shared {
             name: name.clone(),
@@ -39,7 +39,7 @@ impl Followed {
     /// Takes a region's reply. `None` says that the link has failed.
     pub fn on_found(&mut self, region: &str, found: Option<Found>) -> Option<Event> {
         if let Some(Found::Member(_, held)) = &found {
-            self.hear_floors(&held.floors);
+            self.hear_low_watermarks(&held.low_watermarks);
         }
         let global = &self.table.global;
         let flow = self.flows.get_mut(region)?;

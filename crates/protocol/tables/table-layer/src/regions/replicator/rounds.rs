@@ -1,5 +1,5 @@
-//! The loop that makes rounds. A round writes to one partition: it moves the cursors and the floor, and finds the end
-//! of the log. It also deletes the entries that the cursors have passed.
+//! The loop that makes rounds. A round writes to one partition: it moves the cursors and the low watermark, and finds
+//! the end of the log. It also deletes the entries that the cursors have passed.
 
 use std::collections::BTreeMap;
 
@@ -85,11 +85,11 @@ impl Replicator<'_> {
 
     /// Also returns what the round has promised.
     async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(Rounded, u64), String> {
-        let reported_us = self.with(id, |table| table.own_floor_us).ok_or(ENDED)?;
+        let reported_us = self.with(id, |table| table.own_low_watermark_us).ok_or(ENDED)?;
         let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
         let (rounded, promise_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
         let found_us = rounded.found.forgotten_us;
-        let left_us = if round.applies_to(&rounded.found) { found_us.max(round.floor_us) } else { found_us };
+        let left_us = if round.applies_to(&rounded.found) { found_us.max(round.low_watermark_us) } else { found_us };
         self.with(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
         Ok((rounded, promise_us))
     }

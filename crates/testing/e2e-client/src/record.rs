@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, anyhow, bail};
 use bytes::Bytes;
 use dynamo_history::{
-    Bucket, Ending, History, Minted, Promise, ReadRecord, Terms, WriteId, WriteOutcome, WriteRecord, value_of,
+    Bucket, Ending, Guarantee, History, Minted, ReadRecord, Terms, WriteId, WriteOutcome, WriteRecord, value_of,
 };
 use dynamo_version::{Actor, Dot, Timestamp};
 use parking_lot::Mutex;
@@ -233,7 +233,7 @@ impl Past {
                     ended_us: None,
                     outcome: WriteOutcome::Unknown,
                     minted: None,
-                    promise: Promise::None,
+                    guarantee: Guarantee::None,
                     refused: None,
                 });
             }

@@ -45,7 +45,7 @@ pub struct WriteRecord {
     /// The version that was minted for it.
     pub minted: Option<Minted>,
     /// What the client could expect when the write began. See `check/availability.rs`.
-    pub promise: Promise,
+    pub guarantee: Guarantee,
     /// The error that the client got.
     pub refused: Option<String>,
 }
@@ -80,7 +80,7 @@ pub struct Collected {
 
 /// What a client can expect of a write, given which nodes it can reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Promise {
+pub enum Guarantee {
     /// Nothing, because the network or the nodes are changing, or have just changed.
     None,
     /// The write succeeds: W nodes can be reached, and have been for a while.
@@ -285,7 +285,7 @@ pub mod tests {
             ended_us: None,
             outcome: WriteOutcome::Unknown,
             minted: None,
-            promise: Promise::None,
+            guarantee: Guarantee::None,
             refused: None,
         }
     }

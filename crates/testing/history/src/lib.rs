@@ -16,9 +16,9 @@ pub mod tables;
 mod terms;
 pub mod transactions;
 
-pub use check::{Ending, Evidence, Violation, check, lost, violations, void_promises};
+pub use check::{Ending, Evidence, Violation, check, lost, violations, void_guarantees};
 pub use history::{
-    BackedUp, Collected, History, Minted, Promise, ReadRecord, Restored, Seen, WriteId, WriteOutcome, WriteRecord,
+    BackedUp, Collected, Guarantee, History, Minted, ReadRecord, Restored, Seen, WriteId, WriteOutcome, WriteRecord,
     value_of,
 };
 pub use terms::{Bucket, Terms};

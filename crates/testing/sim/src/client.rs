@@ -13,11 +13,11 @@ use dynamo_wire::{
 use crate::{
     check::types::Sighting,
     coverage::cover,
-    history::{Promise, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
+    guarantee::guarantee_of,
+    history::{Guarantee, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
     message::{About, Answer, ClientRequest},
     network::Fate,
     plan::{OpKind, PlannedOp},
-    promise::promise_of,
     type_client,
     world::{Event, Kernel, Power, say},
 };
@@ -142,7 +142,7 @@ impl Client {
         }
         // An impatient client may give up before the promised answer.
         let patient = self.timeout() == TIMEOUT_US[0];
-        let promise = if patient { promise_of(kernel, self.index, node, key) } else { Promise::None };
+        let guarantee = if patient { guarantee_of(kernel, self.index, node, key) } else { Guarantee::None };
         let write = kernel.history.begin_write(WriteRecord {
             client: self.index,
             key,
@@ -152,7 +152,7 @@ impl Client {
             ended_us: None,
             outcome: WriteOutcome::Unknown,
             minted: None,
-            promise,
+            guarantee,
             refused: None,
         });
         if is_typed {
@@ -251,7 +251,7 @@ impl Client {
             record.refused = Some(format!("{refused:?}"));
             if is_full {
                 // The limit applies to the key on every node, until a client writes with a context that it has read.
-                record.promise = Promise::None;
+                record.guarantee = Guarantee::None;
             }
             if says_not_written(refused) {
                 record.outcome = WriteOutcome::NotWritten;

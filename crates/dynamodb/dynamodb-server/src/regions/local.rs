@@ -131,7 +131,7 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
         site,
         partitions: backend.partitions().get(),
         now_us: backend.wall_clock().us,
-        promise_us: backend.promise_us(),
+        closed_timestamp_us: backend.closed_timestamp_us(),
         tables: surveyed,
         peers,
         relays,

@@ -64,7 +64,7 @@ pub trait Backend: Send + Sync {
         24 * 3600 * 1000
     }
     /// The time below which this region needs no more write timestamps. 0 while the node has not heard most clocks.
-    fn promise_us(&self) -> u64 {
+    fn closed_timestamp_us(&self) -> u64 {
         self.cluster_ms().map_or(0, |now_ms| now_ms.saturating_sub(self.tombstone_ms()) * 1000)
     }
     /// How long shards stay open, and how long records stay.

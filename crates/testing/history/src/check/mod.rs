@@ -15,7 +15,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::{acknowledged::lost, availability::void_promises};
+pub use self::{acknowledged::lost, availability::void_guarantees};
 use crate::{
     history::{History, WriteId},
     terms::{Bucket, Terms},

@@ -6,12 +6,12 @@ use crate::history::{Restored, WriteId};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
-    let promises = |restored: &&Restored| {
+    let guarantees = |restored: &&Restored| {
         let (bucket, n) = (evidence.bucket(restored.key), evidence.terms.replication);
         let (r, w) = bucket.quorums(n);
         bucket.strict && r + w > n && !evidence.terms.may_lose
     };
-    history.restored.iter().filter(promises).find_map(|&Restored { key, began_us, ended_us }| {
+    history.restored.iter().filter(guarantees).find_map(|&Restored { key, began_us, ended_us }| {
         let later_reads = history.reads.iter().filter(|read| read.key == key && read.began_us > ended_us);
         let mut shown = later_reads.flat_map(|read| read.found.iter()).chain(&evidence.ending(key).standing);
         let is_old = |write: &&WriteId| {

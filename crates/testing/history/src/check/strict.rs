@@ -10,12 +10,12 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
         return None;
     }
     let history = evidence.history;
-    let promises = |key: u16| {
+    let guarantees = |key: u16| {
         let (bucket, n) = (evidence.bucket(key), evidence.terms.replication);
         let (r, w) = bucket.quorums(n);
         bucket.strict && !bucket.last_write_wins && r + w > n
     };
-    history.reads.iter().filter(|read| promises(read.key)).find_map(|read| {
+    history.reads.iter().filter(|read| guarantees(read.key)).find_map(|read| {
         let before = |id: &&u32| {
             let write = history.write(**id);
             !write.delete

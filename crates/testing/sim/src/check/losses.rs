@@ -17,7 +17,7 @@ use dynamo_ring::Partition;
 
 use crate::{
     coverage::cover,
-    history::{Ending, Evidence, Promise, WriteOutcome, lost},
+    history::{Ending, Evidence, Guarantee, WriteOutcome, lost},
     table_client::partition_of,
     world::{EPOCH_MS, Kernel, View},
 };
@@ -206,7 +206,7 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
     for write in &mut kernel.history.writes {
         if write.outcome == WriteOutcome::Acknowledged && Some(write.began_us) < excused(write.key) {
-            (write.outcome, write.promise) = (WriteOutcome::Unknown, Promise::None);
+            (write.outcome, write.guarantee) = (WriteOutcome::Unknown, Guarantee::None);
         }
     }
 }

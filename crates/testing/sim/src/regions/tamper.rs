@@ -25,7 +25,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
     let Some(KnownBad::Regions(variant)) = known_bad else { return true };
     match (variant, &mut *work) {
         (BadRegions::FloorByAge, Work::Local(LocalCall::Round { table, partition, round })) => {
-            let round = Round { low_watermark_us: round.promise_us, ..round.clone() };
+            let round = Round { low_watermark_us: round.closed_timestamp_us, ..round.clone() };
             let by_age = Work::Local(LocalCall::Round { table: *table, partition: *partition, round });
             *work = Work::Both(Box::new([work.clone(), by_age]));
         }
@@ -55,7 +55,7 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         }
         (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Greet(Json(greeting)))) => {
             for progress in greeting.tables.iter_mut().flatten().map(|table| &mut table.progress) {
-                progress.watermark.iter_mut().for_each(|watermark| watermark.us = Some(progress.promised_us));
+                progress.watermark.iter_mut().for_each(|watermark| watermark.us = Some(progress.closed_us));
             }
         }
         (BadRegions::NoCopy, Work::Local(LocalCall::Round { round, .. })) if round.generation.size > 5 => {

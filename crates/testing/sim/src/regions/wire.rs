@@ -79,10 +79,12 @@ impl Work {
                 Box::pin(second.run(api, backend)).await.and(answer)
             }
             Work::Local(call) => {
-                let wanted_us = if let LocalCall::Round { round, .. } = &call { Some(round.promise_us) } else { None };
+                let wanted_us =
+                    if let LocalCall::Round { round, .. } = &call { Some(round.closed_timestamp_us) } else { None };
                 let answer = regions::serve_local(&api.database, backend, call).await?;
                 if let Some(wanted_us) = wanted_us
-                    && <(Rounded, u64)>::decode(answer.clone()).is_some_and(|(_, promise_us)| promise_us < wanted_us)
+                    && <(Rounded, u64)>::decode(answer.clone())
+                        .is_some_and(|(_, closed_timestamp_us)| closed_timestamp_us < wanted_us)
                 {
                     cover!("region.promise_held_by_lock");
                 }

@@ -23,7 +23,7 @@ use crate::{
     check::{Buckets, Distance, Losses, Seals, types::TypedKey},
     coverage::cover,
     fault::Fault,
-    history::{History, Violation, WriteId, void_promises},
+    history::{History, Violation, WriteId, void_guarantees},
     known_bad::KnownBad,
     network::Network,
     operator::News,
@@ -394,7 +394,7 @@ impl Kernel {
     /// Something changes on which answers depend. Earlier promises are void.
     pub fn changed(&mut self) {
         self.network.changed_us = self.now;
-        void_promises(&mut self.history.writes);
+        void_guarantees(&mut self.history.writes);
     }
 
     /// Notes that a fault begins or ends.

@@ -34,7 +34,7 @@ pub struct Fence {
     pub noted: u64,
     /// Each new write gets a later write timestamp. Only rounds raise it, so a lower one shows that the disks are
     /// older.
-    pub promised_us: u64,
+    pub closed_us: u64,
     /// All regions have all writes up to here. The partition ignores these, and may drop their tombstones.
     pub low_watermark_us: u64,
     /// The highest low watermark of all generations. A new write has to beat the tombstones that were dropped.
@@ -71,8 +71,8 @@ pub struct Round {
     pub generation: Generation,
     /// One for each other region.
     pub links: Vec<LinkProgress>,
-    /// Raises [`Fence::promised_us`].
-    pub promise_us: u64,
+    /// Raises [`Fence::closed_us`].
+    pub closed_timestamp_us: u64,
     /// Raises [`Fence::low_watermark_us`].
     pub low_watermark_us: u64,
     /// Sets [`Fence::is_closed`].
@@ -120,20 +120,20 @@ pub enum RegionStep {
 }
 
 struct_codec!(Generation { size, hash });
-struct_codec!(Fence { generation, noted, promised_us, low_watermark_us, forgotten_us, is_closed });
+struct_codec!(Fence { generation, noted, closed_us, low_watermark_us, forgotten_us, is_closed });
 struct_codec!(WriteTimestamp { us, kept_us });
 struct_codec!(Version { key, write_timestamp, value });
-struct_codec!(Round { generation, links, promise_us, low_watermark_us, closes });
+struct_codec!(Round { generation, links, closed_timestamp_us, low_watermark_us, closes });
 struct_codec!(LinkProgress { link, position, is_copied });
 struct_codec!(Rounded { found, state, has_locks });
 enum_codec!(RegionStep { 1 => Round(round), 2 => Receive { generation, versions }, 3 => Forget(keys) });
 
 impl Round {
-    /// Whether it changes a partition with this fence. The low watermark of links lies below the promises of all
-    /// partitions. So a lower promise shows older disks, and a higher low watermark would hide how old they are (rule
-    /// 9).
+    /// Whether it changes a partition with this fence. The low watermark of links lies below the closed timestamps of
+    /// all partitions. So a lower closed timestamp shows older disks, and a higher low watermark would hide how old
+    /// they are (rule 9).
     pub fn applies_to(&self, found: &Fence) -> bool {
-        found.generation == self.generation && (self.links.is_empty() || self.low_watermark_us <= found.promised_us)
+        found.generation == self.generation && (self.links.is_empty() || self.low_watermark_us <= found.closed_us)
     }
 }
 

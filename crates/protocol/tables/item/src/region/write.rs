@@ -41,7 +41,7 @@ pub(crate) fn date<D: Draft>(
         .or(buried.map(|write_timestamp| write_timestamp.us))
         .unwrap_or(0)
         .max(1);
-    let lowest_us = fence.promised_us.max(fence.forgotten_us).max(old_us).saturating_add(1);
+    let lowest_us = fence.closed_us.max(fence.forgotten_us).max(old_us).saturating_add(1);
     let now_us = draft.clock().us.max(lowest_us);
     let write_timestamp = match cause {
         Cause::Received(origin) | Cause::Revival(origin) => origin,
@@ -92,11 +92,11 @@ fn round<D: Draft>(draft: &mut D, table: TableId, request: &Round) -> Result<Rou
     if !request.applies_to(&found) {
         return Ok(Rounded { found, state: before, has_locks });
     }
-    let promised_us = found.promised_us.max(request.promise_us);
+    let closed_us = found.closed_us.max(request.closed_timestamp_us);
     let low_watermark_us = found.low_watermark_us.max(request.low_watermark_us);
     let forgotten_us = found.forgotten_us.max(low_watermark_us);
     let is_closed = found.is_closed || request.closes;
-    let fence = Fence { promised_us, low_watermark_us, forgotten_us, is_closed, ..found };
+    let fence = Fence { closed_us, low_watermark_us, forgotten_us, is_closed, ..found };
     for cursor in &mut state.cursors.list {
         if request.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
             cursor.copying = Copying::Ended(found.noted);

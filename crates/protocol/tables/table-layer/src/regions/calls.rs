@@ -54,7 +54,8 @@ pub enum LocalCall {
     },
     /// Stores the answer of a relayed call.
     Answer(Json<Relay>),
-    /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the promise that was made. An old lock lowers that.
+    /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the closed timestamp that was made. An old lock lowers
+    /// that.
     Round {
         /// The table.
         table: TableId,
@@ -210,8 +211,9 @@ pub struct Survey {
     pub partitions: u32,
     /// The cluster's time.
     pub now_us: u64,
-    /// What a round may promise.
-    pub promise_us: u64,
+    /// What a round may closed timestamp.
+    #[serde(rename = "promise_us")]
+    pub closed_timestamp_us: u64,
     /// The tables that have other regions.
     pub tables: Vec<Surveyed>,
     /// What these have reported.

@@ -118,7 +118,7 @@ pub async fn differences(
         page.read += 1;
         page.read_bytes += old.bytes() as u64;
         last = Some(old.key.clone());
-        if let Some(difference) = judge(former, old, now, backend.promise_us()) {
+        if let Some(difference) = judge(former, old, now, backend.closed_timestamp_us()) {
             bytes += difference.value.len();
             page.list.push(difference);
         }
@@ -133,8 +133,8 @@ pub async fn differences(
     Ok(page)
 }
 
-/// All regions still have the tombstones after `promise_us`. It is 0 while the node does not know the time.
-fn judge(former: FormerCopy, old: Version, now: Option<Version>, promise_us: u64) -> Option<Difference> {
+/// All regions still have the tombstones after `closed_timestamp_us`. It is 0 while the node does not know the time.
+fn judge(former: FormerCopy, old: Version, now: Option<Version>, closed_timestamp_us: u64) -> Option<Difference> {
     if old.value.as_ref() == now.as_ref().and_then(|now| now.value.as_ref()) {
         return None;
     }
@@ -143,7 +143,7 @@ fn judge(former: FormerCopy, old: Version, now: Option<Version>, promise_us: u64
     let is_dated = is_after_split || former.cause != SplitCause::Restored;
     let is_newer = match &now {
         Some(now) => is_dated && old.write_timestamp.us > now.write_timestamp.us,
-        None => is_after_split || is_dated && promise_us > 0 && old.write_timestamp.us > promise_us,
+        None => is_after_split || is_dated && closed_timestamp_us > 0 && old.write_timestamp.us > closed_timestamp_us,
     };
     let (kind, value) = match (old.value, now) {
         (Some(value), _) if is_newer => (DifferenceKind::Newer, value),

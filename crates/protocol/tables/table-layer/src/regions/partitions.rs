@@ -40,16 +40,16 @@ pub(super) fn reading(partition: u16, table: TableId, action: Action) -> Request
 /// Makes a round, and deletes the entries that all cursors have passed. Also returns what the round has promised.
 pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<(Rounded, u64)> {
     // A lock's write needs the lock's time as its write timestamp. A lock that comes after this read is newer than the
-    // promise.
+    // closed timestamp.
     let (oldest_us, _) = lock_times_us(backend, partition, table).await?;
-    let promise_us = round.promise_us.min(oldest_us.saturating_sub(1));
-    let round = Round { promise_us, ..round };
+    let closed_timestamp_us = round.closed_timestamp_us.min(oldest_us.saturating_sub(1));
+    let round = Round { closed_timestamp_us, ..round };
     let Response::Rounded(rounded) = backend.request(step(partition, table, RegionStep::Round(round))).await? else {
         return Err(DatabaseError::StrangeResponse);
     };
     // A failure only leaves the entries for the next time.
     LogAccess { way: Way::Asking(backend), partition, table }.trim(rounded.state.clone()).await.ok();
-    Ok((*rounded, promise_us))
+    Ok((*rounded, closed_timestamp_us))
 }
 
 /// See [`LocalCall::OutlastLocks`](super::calls::LocalCall::OutlastLocks).

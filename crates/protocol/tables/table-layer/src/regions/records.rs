@@ -163,7 +163,8 @@ pub struct Progress {
     /// The hash of the generation. The times count only under it.
     pub generation: u64,
     /// All partitions have promised this much.
-    pub promised_us: u64,
+    #[serde(rename = "promised_us")]
+    pub closed_us: u64,
     /// For each other region: it has the copy, and all writes up to this time.
     pub delivered_us: BTreeMap<String, u64>,
     /// The receiver counts the greetings that name its present count. A lower count shows that its disks are older.
@@ -296,7 +297,7 @@ impl Progress {
         }
         self.is_partial &= newer.is_partial;
         self.copied_percent = newer.copied_percent;
-        self.promised_us = self.promised_us.max(newer.promised_us);
+        self.closed_us = self.closed_us.max(newer.closed_us);
         let known_us = self.watermark.and_then(|known| known.believed_us(now_us));
         // With older disks, this region lacks writes that the sender counts as delivered.
         let has_gone_back = self.greetings < newer.greetings;

@@ -68,7 +68,7 @@ impl Tombstones {
         if fence.generation >= generation && (context.items == 0 || self.is_split) {
             return Ok(fence.low_watermark_us);
         }
-        let low_watermark_us = if self.is_split { 0 } else { context.backend.promise_us() };
+        let low_watermark_us = if self.is_split { 0 } else { context.backend.closed_timestamp_us() };
         let round = RegionStep::Round(Round { generation, low_watermark_us, ..Round::default() });
         context.request(self.table, Action::Region(Box::new(round))).await?;
         Ok(low_watermark_us)

@@ -14,7 +14,7 @@ use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::ASK_US};
 use crate::{
     backup_plan::Winner,
     coverage::cover,
-    history::{Promise, Restored, WriteId, WriteOutcome, WriteRecord, value_of},
+    history::{Guarantee, Restored, WriteId, WriteOutcome, WriteRecord, value_of},
     known_bad::{BadBackup, KnownBad},
     message::{self, About},
     node::SimHost,
@@ -153,7 +153,7 @@ impl World {
             ended_us: None,
             outcome: WriteOutcome::Unknown,
             minted: None,
-            promise: Promise::None,
+            guarantee: Guarantee::None,
             refused: None,
         });
         *storing.about.write.insert(write)

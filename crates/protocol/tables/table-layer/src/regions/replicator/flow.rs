@@ -18,7 +18,7 @@ impl Since {
 
 /// A report for the low watermark, which waits until the link has sent the entries from before it (rule 3).
 pub(super) struct PendingReport {
-    pub promised_us: u64,
+    pub closed_us: u64,
     /// One for each partition.
     pub positions: Vec<u64>,
     /// Whether these are behind all writes that have to arrive before this region leaves.
@@ -52,7 +52,7 @@ pub(super) struct Flow {
     pub retry_ms: u64,
     pub copied_items: u64,
     pub checking: Option<u64>,
-    /// The promise that the other region held before this replicator made any.
+    /// The closed timestamp that the other region held before this replicator made any.
     pub held_us: Option<u64>,
     /// The highest [`Progress::greetings`] that the other region has shown.
     pub greetings: u64,

@@ -50,8 +50,8 @@ pub(super) struct Part {
     /// The last position that its log is known to have, and the node that has said so.
     pub last: u64,
     pub node: Option<usize>,
-    /// Its last round: the promise, and the log's position then.
-    promised_us: u64,
+    /// Its last round: the closed timestamp, and the log's position then.
+    closed_us: u64,
     marked: u64,
     /// Whether that position is behind all writes that have to arrive before this region leaves.
     is_sealed: bool,
@@ -123,7 +123,7 @@ impl Followed {
         &mut self,
         now_ms: u64,
         [every_ms, confirm_ms]: [u64; 2],
-        promise_us: u64,
+        closed_timestamp_us: u64,
         peers: &[Peer],
     ) -> Vec<(u16, Round)> {
         // The partitions stay closed under the generation before.
@@ -141,13 +141,13 @@ impl Followed {
                 !flow.is_broken && sent.stored != (sent.position, sent.copy == CopyState::Done)
             };
             let has_news = confirms && self.flows.values().any(has_moved);
-            let is_unknown = part.promised_us == 0 || !self.disk_age.has_shown(partition, self.own_low_watermark_us);
+            let is_unknown = part.closed_us == 0 || !self.disk_age.has_shown(partition, self.own_low_watermark_us);
             if !(is_full || has_news || is_unknown || self.is_leaving() && !part.is_sealed) {
                 continue;
             }
             let mut round = self.probe(partition);
             // The first round raises nothing. So it shows what the partition had, even if it is repeated.
-            round.promise_us = part.found_us.map_or(0, |_| promise_us.max(part.promised_us + 1));
+            round.closed_timestamp_us = part.found_us.map_or(0, |_| closed_timestamp_us.max(part.closed_us + 1));
             if self.disk_age.may_raise(partition, low_watermark_us, self.own_low_watermark_us) {
                 round.low_watermark_us = low_watermark_us;
             }
@@ -164,7 +164,7 @@ impl Followed {
         passed.saturating_sub(stored)
     }
 
-    /// A round that raises neither the promise nor the low watermark.
+    /// A round that raises neither the closed timestamp nor the low watermark.
     pub fn probe(&self, partition: u16) -> Round {
         let link = |flow: &Flow| {
             let sent = &flow.parts[usize::from(partition)];
@@ -206,16 +206,16 @@ impl Followed {
         if found.generation != self.generation {
             return self.restart = Some("a partition knows events that the catalog has lost");
         }
-        if found.promised_us < part.promised_us {
+        if found.closed_us < part.closed_us {
             return self.restart = Some("a partition has gone back to older disks");
         }
         let is_first = part.found_us.is_none();
-        part.found_us.get_or_insert(found.promised_us);
+        part.found_us.get_or_insert(found.closed_us);
         part.noted = found.noted;
         part.marked = state.head.last;
         self.logged_us = self.logged_us.max(state.head.clock_us);
-        part.promised_us = found.promised_us.max(round.promise_us);
-        part.is_sealed = seals && round.promise_us > 0 && !(round.closes && *has_locks);
+        part.closed_us = found.closed_us.max(round.closed_timestamp_us);
+        part.is_sealed = seals && round.closed_timestamp_us > 0 && !(round.closes && *has_locks);
         for flow in self.flows.values_mut() {
             if is_first {
                 flow.parts[at].since = flow.inherited;
@@ -247,10 +247,12 @@ impl Followed {
         self.on_grown(partition, last, now_ms);
     }
 
-    /// Takes what a round could promise now. Promises from a clock that was ahead would keep all new write timestamps
-    /// ahead. A new generation drops these promises, and its copies bring back the items that have expired too early.
-    pub fn on_clock(&mut self, promise_us: u64) {
-        if promise_us > 0 && self.parts.iter().any(|part| part.promised_us > promise_us + CORRECTION_US) {
+    /// Takes what a round could closed timestamp now. Promises from a clock that was ahead would keep all new write
+    /// timestamps ahead. A new generation drops these promises, and its copies bring back the items that have expired
+    /// too early.
+    pub fn on_clock(&mut self, closed_timestamp_us: u64) {
+        if closed_timestamp_us > 0 && self.parts.iter().any(|part| part.closed_us > closed_timestamp_us + CORRECTION_US)
+        {
             self.restart = Some("this region's clock has gone back");
         }
     }
@@ -263,13 +265,14 @@ impl Followed {
         }
     }
 
-    pub fn promised_us(&self) -> u64 {
-        self.parts.iter().map(|part| part.promised_us).min().unwrap_or(0)
+    pub fn closed_us(&self) -> u64 {
+        self.parts.iter().map(|part| part.closed_us).min().unwrap_or(0)
     }
 
-    /// A link reports a promise once it has copied, and has sent the entries from before that promise (rule 5).
+    /// A link reports a closed timestamp once it has copied, and has sent the entries from before that closed timestamp
+    /// (rule 5).
     pub fn review(&mut self) {
-        let promised_us = self.promised_us();
+        let closed_us = self.closed_us();
         for flow in self.flows.values_mut().filter(|flow| !flow.is_broken) {
             assert_eq!(flow.parts.len(), self.parts.len());
             for sent in &mut flow.parts {
@@ -277,16 +280,16 @@ impl Followed {
                     sent.complete_us = Some(end.us);
                 }
             }
-            if flow.pending.is_none() && promised_us > flow.delivered_us {
+            if flow.pending.is_none() && closed_us > flow.delivered_us {
                 let positions = self.parts.iter().map(|part| part.marked).collect();
                 let is_sealed = self.parts.iter().all(|part| part.is_sealed);
-                flow.pending = Some(PendingReport { promised_us, positions, is_sealed });
+                flow.pending = Some(PendingReport { closed_us, positions, is_sealed });
             }
             let has_copied = flow.has_copied();
             let has = |marks: &[u64]| flow.parts.iter().zip(marks).all(|(sent, mark)| sent.position >= *mark);
             if let Some(report) = flow.pending.take_if(|report| has_copied && has(&report.positions)) {
-                assert!(report.promised_us > flow.delivered_us, "a link's reports rise");
-                flow.delivered_us = report.promised_us;
+                assert!(report.closed_us > flow.delivered_us, "a link's reports rise");
+                flow.delivered_us = report.closed_us;
                 flow.is_drained = report.is_sealed;
             }
         }

@@ -87,7 +87,8 @@ impl Replicator<'_> {
             peer.certificates.iter().for_each(|pem| self.around.on_certificates(&peer.region, pem));
         }
         let at_ms = self.around.now_ms();
-        self.state.lock().clock = SurveyedClock { cluster_us: survey.now_us, promise_us: survey.promise_us, at_ms };
+        self.state.lock().clock =
+            SurveyedClock { cluster_us: survey.now_us, closed_timestamp_us: survey.closed_timestamp_us, at_ms };
     }
 
     fn stand_by(&self, survey: &Survey) {
@@ -111,7 +112,7 @@ impl Replicator<'_> {
                 Some(mut followed) => {
                     followed.disk_age.rule = table.age_rule;
                     followed.table = table;
-                    followed.on_clock(survey.promise_us);
+                    followed.on_clock(survey.closed_timestamp_us);
                     followed
                 }
                 None => {

@@ -12,7 +12,7 @@
 //! | `checking` | compares the regions |
 //!
 //! It stores nothing of its own, and may be killed at any time. Two at once send everything twice, and do no harm.
-//! So the rule by which all but one stand by only saves work, and no promise relies on it.
+//! So the rule by which all but one stand by only saves work, and no closed timestamp relies on it.
 
 mod checking;
 mod disk_age;
@@ -110,8 +110,8 @@ type FollowedId = (u64, Generation);
 #[derive(Default)]
 struct SurveyedClock {
     cluster_us: u64,
-    /// What rounds could promise.
-    promise_us: u64,
+    /// What rounds could closed timestamp.
+    closed_timestamp_us: u64,
     /// By the replicator's own clock.
     at_ms: u64,
 }

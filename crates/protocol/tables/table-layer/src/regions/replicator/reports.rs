@@ -16,7 +16,7 @@ impl Followed {
         low_watermarks.raise(&global.region, global.own(), self.disk_age.stored_us());
         let progress = Progress {
             generation: self.generation.hash,
-            promised_us: flow.held_us.map_or(0, |_| self.promised_us()),
+            closed_us: flow.held_us.map_or(0, |_| self.closed_us()),
             delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
             greetings: flow.greetings,
             watermark: Some(Watermark { us: flow.complete_us().filter(|_| self.restart.is_none()), round_ms }),
@@ -68,7 +68,7 @@ impl Followed {
                 if flow.is_agreed {
                     flow.confirms_leaving = theirs.stage_of(&global.region) > Stage::Open;
                     let held = if held.generation == self.generation.hash { held } else { Progress::default() };
-                    flow.held_us.get_or_insert(held.promised_us);
+                    flow.held_us.get_or_insert(held.closed_us);
                     if held.greetings < flow.greetings {
                         self.restart = Some("another region has forgotten what this one has sent");
                     }

@@ -75,7 +75,7 @@ impl Replicator<'_> {
         let mut due = Vec::new();
         for (id, table) in &mut state.tables {
             table.review();
-            for (partition, round) in table.rounds(now_ms, periods, state.clock.promise_us, &state.peers) {
+            for (partition, round) in table.rounds(now_ms, periods, state.clock.closed_timestamp_us, &state.peers) {
                 let entries = table.passed_entries(partition).saturating_sub(FREE_ENTRIES);
                 due.push(DueRound { id: *id, partition, round, seals: table.is_leaving(), entries });
             }
@@ -87,11 +87,11 @@ impl Replicator<'_> {
     async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(Rounded, u64), String> {
         let reported_us = self.with(id, |table| table.own_low_watermark_us).ok_or(ENDED)?;
         let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
-        let (rounded, promise_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
+        let (rounded, closed_timestamp_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
         let found_us = rounded.found.forgotten_us;
         let left_us = if round.applies_to(&rounded.found) { found_us.max(round.low_watermark_us) } else { found_us };
         self.with(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
-        Ok((rounded, promise_us))
+        Ok((rounded, closed_timestamp_us))
     }
 
     /// Fails if a page that was just read may come from old disks. They can appear between two rounds.
@@ -108,8 +108,8 @@ impl Replicator<'_> {
         let route = Route::Partition(partition);
         // The other clocks have shown these times before the round, so the round sees each write from before them.
         let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
-        let Ok((rounded, promise_us)) = self.call_round(id, partition, &round).await else { return };
-        let round = Round { promise_us, ..round };
+        let Ok((rounded, closed_timestamp_us)) = self.call_round(id, partition, &round).await else { return };
+        let round = Round { closed_timestamp_us, ..round };
         self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
 
         // A transaction may be acknowledged before its locks end, and only their end logs its writes.

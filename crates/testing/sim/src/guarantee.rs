@@ -1,11 +1,11 @@
 //! Determines what a client can expect of a write (§2.3, 4.6), from which nodes reach each other when the write
 //! begins.
 //!
-//! There is only a promise if the answer is clear. Nothing may have changed for so long that every node should know
+//! There is only a guarantee if the answer is clear. Nothing may have changed for so long that every node should know
 //! the situation. The nodes that reach each other must form a group in which each reaches each, and no node outside
 //! may reach any of them in even one direction.
 
-use dynamo_history::Promise;
+use dynamo_history::Guarantee;
 
 use crate::world::Kernel;
 
@@ -13,22 +13,22 @@ use crate::world::Kernel;
 const CALM_US: u64 = 30_000_000;
 
 /// What a client can expect of a write that begins now at this node.
-pub fn promise_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Promise {
+pub fn guarantee_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Guarantee {
     let shape = &kernel.shape;
     let endpoint = shape.nodes() + client;
     if !kernel.calm_for(CALM_US) || !kernel.is_on(node) || !kernel.network.connected(endpoint, node) {
-        return Promise::None;
+        return Guarantee::None;
     }
-    let Some(clique) = clique_of(kernel, node) else { return Promise::None };
+    let Some(clique) = clique_of(kernel, node) else { return Guarantee::None };
     let (bucket, view, partition) = (shape.bucket_of(key), kernel.newest(), shape.partition(key));
     let (walk, replicas) = (view.walk(partition), view.replicas(partition));
     let reached = |nodes: &[u8]| nodes.iter().filter(|one| clique.contains(*one)).count();
     let (w, outsider) = (usize::from(bucket.w), !walk.contains(&node));
     match (bucket.strict, reached(replicas) >= w) {
-        (true, true) => Promise::Succeeds,
-        (true, false) => Promise::FailsAtOnce,
-        (false, _) if reached(walk) + usize::from(outsider) >= w => Promise::Succeeds,
-        (false, _) => Promise::None,
+        (true, true) => Guarantee::Succeeds,
+        (true, false) => Guarantee::FailsAtOnce,
+        (false, _) if reached(walk) + usize::from(outsider) >= w => Guarantee::Succeeds,
+        (false, _) => Guarantee::None,
     }
 }
 

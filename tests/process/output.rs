@@ -22,7 +22,7 @@ use dynamo_test_support::{
 use serde_json::{Value, json};
 
 /// The time between two checks.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A cluster of one node. The test decides where its log goes.
 pub struct One {
@@ -80,7 +80,7 @@ impl One {
         while !holds(self) {
             assert!(self.process.try_wait().unwrap().is_none(), "{what}: the node has ended");
             assert!(Instant::now() < until, "{what}: not in time");
-            sleep(LOOK);
+            sleep(POLL_INTERVAL);
         }
     }
 
@@ -225,7 +225,7 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
             while !holds() {
                 assert!(cluster.try_wait().unwrap().is_none(), "{what}: the cluster has ended");
                 assert!(Instant::now() < until, "{what}: not in time");
-                sleep(LOOK);
+                sleep(POLL_INTERVAL);
             }
         };
         let local = |what: &str| {

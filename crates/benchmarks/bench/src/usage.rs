@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 /// The time between two checks whether the machine is quiet.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How many checks are made at most while other processes are busy.
 const LOOKS_MAX: u32 = 60;
 /// How many checks are made while the servers are busy. A compaction that lasts longer is part of the store's work.
@@ -183,7 +183,7 @@ pub fn take_peak_mib(servers: &[u32]) -> Result<f64> {
 pub async fn until_quiet(servers: &[u32], percent: f64, waiting: impl Fn(String)) {
     for look in 0..LOOKS_MAX {
         let before = Snapshot::take(servers);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let usage = Snapshot::take(servers).since(&before, 1);
         if usage.other_percent < percent && (usage.server_percent < SETTLED_PERCENT || look >= LOOKS_FOR_SERVERS) {
             return;
@@ -201,7 +201,7 @@ pub async fn until_settled(servers: &[u32], within: Duration) -> bool {
     let until = Instant::now() + within;
     while Instant::now() < until {
         let before = Snapshot::take(servers);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if Snapshot::take(servers).since(&before, 1).server_percent < IDLE_PERCENT {
             return true;
         }

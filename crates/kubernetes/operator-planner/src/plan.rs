@@ -102,7 +102,7 @@ impl<'a> All<'a> {
             plan.wait(Why::DiskRefuses { pods: refuses });
         }
         if ring.confirmed {
-            self.needs(shape, ring).tend(plan);
+            self.needs(shape, ring).reconcile(plan);
         }
     }
 

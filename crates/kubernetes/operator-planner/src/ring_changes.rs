@@ -38,7 +38,7 @@ pub struct Needs<'a> {
 impl Needs<'_> {
     /// Looks after the ring change that is under way. The change is cancelled if nothing of it is wanted any more, or
     /// if it is stuck and a part of it is not wanted.
-    pub fn tend(&self, plan: &mut Plan) {
+    pub fn reconcile(&self, plan: &mut Plan) {
         let Some(change) = &self.ring.change else { return };
         for reason in &change.blocked_by {
             plan.wait(Why::ChangeBlocked { id: change.id, reason: reason.clone() });

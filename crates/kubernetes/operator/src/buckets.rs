@@ -68,7 +68,7 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
                     Ok(Err(status)) if status.code() == tonic::Code::AlreadyExists => {
                         kept.errors.push(conflict(&wanted, None));
                     }
-                    // There may be no majority, or a node may not be upgraded yet. The next look tries again.
+                    // There may be no majority, or a node may not be upgraded yet. The next reconcile tries again.
                     Ok(Err(status)) => {
                         tracing::warn!(bucket = bucket.name, "a bucket was not created: {}", status.message())
                     }

@@ -325,7 +325,7 @@ impl Watches {
         let stores: Vec<_> = clusters.scopes.iter().map(|scope| scope.store.clone()).collect();
         let known = Mutex::new(BTreeMap::new());
         self.cluster_wide(Box::new(move |machine: &Node| {
-            // Cordons, other taints and labels wake no cluster. They are seen at its next look.
+            // Cordons, other taints and labels wake no cluster. They are seen at its next reconcile.
             let view = (host_view(machine, &PodOverrides::default(), 0), machine.meta().deletion_timestamp.is_some());
             let before = known.lock().unwrap_or_else(PoisonError::into_inner).insert(machine.name_any(), view.clone());
             let all = || stores.iter().flat_map(|store| store.state()).map(|cluster| ObjectRef::from_obj(&*cluster));

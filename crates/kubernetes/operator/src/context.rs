@@ -101,7 +101,7 @@ impl Context {
     }
 
     /// Finds out which optional kinds the API server knows.
-    pub async fn look_for_kinds(&self) {
+    pub async fn discover_kinds(&self) {
         if let Ok(version) = self.client.apiserver_version().await {
             let minor = version.minor.trim_end_matches('+').parse::<u32>();
             self.traffic_distribution.store(minor.is_ok_and(|minor| minor >= 31), Ordering::Relaxed);
@@ -193,7 +193,7 @@ impl Memories {
         self.kept(cluster, |kept| what(&mut kept.memory))
     }
 
-    /// Runs `look` on what is known of other installations that tend this cluster.
+    /// Runs `look` on what is known of other installations that reconcile this cluster.
     pub fn rivals<T>(&self, cluster: &DynamoCluster, look: impl FnOnce(&mut Rivals) -> T) -> T {
         self.kept(cluster, |kept| look(&mut kept.rivals))
     }
@@ -223,7 +223,7 @@ impl Memories {
         })
     }
 
-    /// Notes a look that succeeded.
+    /// Notes a reconcile that succeeded.
     pub fn succeeded(&self, cluster: &DynamoCluster) {
         self.kept(cluster, |kept| kept.failures = 0);
     }

@@ -1,5 +1,5 @@
 //! The control loop. It observes each cluster that has changed, plans, acts, and reports in the status. The code calls
-//! one such reconciliation a *look*. Two looks at the same cluster never overlap.
+//! one such reconciliation a *look*. Two reconciles of the same cluster never overlap.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -39,14 +39,14 @@ use crate::{
     undecided,
 };
 
-/// How long a look waits after the event that causes it, so that a burst of events leads to one look. Later events do
-/// not extend this time. Otherwise a large cluster whose pods change all the time would never be looked at.
+/// How long a reconcile waits after the event that causes it, so that a burst of events leads to one reconcile. Later
+/// events do not extend this time. Otherwise a large cluster whose pods change all the time would never be looked at.
 const GATHER: Duration = Duration::from_millis(300);
 /// How many clusters are looked at at once.
 const AT_ONCE: u16 = 32;
 /// If an observation is older than this, the operator observes again before it decides.
 const FRESH: Duration = Duration::from_secs(2);
-/// How long to wait for the next look, depending on what is under way.
+/// How long to wait for the next reconcile, depending on what is under way.
 const AGAIN: Duration = Duration::from_secs(1);
 const IN_SLOT: Duration = Duration::from_secs(2);
 const WAITING: Duration = Duration::from_secs(10);
@@ -56,9 +56,9 @@ const KINDS: Duration = Duration::from_secs(600);
 /// The longest pause after failures. Each failure doubles the pause.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
 
-/// Why a look at a cluster failed.
+/// Why a reconcile of a cluster failed.
 #[derive(Debug, thiserror::Error)]
-pub enum TendError {
+pub enum ReconcileError {
     /// The state of the cluster could not be observed.
     #[error(transparent)]
     Observe(#[from] ObserveError),
@@ -82,16 +82,16 @@ pub enum TendError {
     Status(kube::Error),
 }
 
-/// Tends all clusters until it is dropped.
+/// Reconciles all clusters until it is dropped.
 pub async fn run(context: Arc<Context>, mut watches: Watches) {
     // Otherwise each start would take a field from the Services, and give it back.
-    timeout(WAITING, context.look_for_kinds()).await.ok();
-    let queues = watches.queues().into_iter().map(|queue| tend_all(&context, queue).boxed());
+    timeout(WAITING, context.discover_kinds()).await.ok();
+    let queues = watches.queues().into_iter().map(|queue| reconcile_all(&context, queue).boxed());
     let mut outcomes = stream::select_all(queues);
     let kinds = async {
         loop {
             sleep(KINDS).await;
-            context.look_for_kinds().await;
+            context.discover_kinds().await;
         }
     };
     tokio::select! {
@@ -105,7 +105,7 @@ pub async fn run(context: Arc<Context>, mut watches: Watches) {
     drop(watches);
 }
 
-fn tend_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<Item = ()> + Send + 'static {
+fn reconcile_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<Item = ()> + Send + 'static {
     let Queue { store, wakes } = queue;
     let wakes = stream::unfold(wakes, async |mut wakes| {
         let cluster: ObjectRef<DynamoCluster> = wakes.recv().await?;
@@ -129,19 +129,19 @@ fn tend_all(context: &Arc<Context>, queue: Queue) -> impl stream::Stream<Item = 
     })
 }
 
-fn spawned(cluster: Arc<DynamoCluster>, context: Arc<Context>) -> BoxFuture<'static, Result<Action, TendError>> {
+fn spawned(cluster: Arc<DynamoCluster>, context: Arc<Context>) -> BoxFuture<'static, Result<Action, ReconcileError>> {
     async move {
         sleep(GATHER).await;
         let (namespace, name) = id_of(&cluster);
         match context.caches.clusters.get(&namespace, &name) {
-            Some(cluster) => tend(&context, &cluster).await,
+            Some(cluster) => reconcile(&context, &cluster).await,
             None => Ok(Action::await_change()),
         }
     }
     .boxed()
 }
 
-fn failed(cluster: &DynamoCluster, error: &TendError, context: &Context) -> Action {
+fn failed(cluster: &DynamoCluster, error: &ReconcileError, context: &Context) -> Action {
     let failures = context.memories.failed(cluster);
     let (namespace, name) = id_of(cluster);
     let pause = context.clock.pause(back_off(failures));
@@ -156,21 +156,21 @@ fn back_off(failures: u32) -> Duration {
 /// Looks at a cluster once, and does what can be done now.
 ///
 /// # Errors
-/// A look failed, and looking again at once would not help. The status says why.
-pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, TendError> {
+/// A reconcile failed, and looking again at once would not help. The status says why.
+pub async fn reconcile(context: &Context, cluster: &DynamoCluster) -> Result<Action, ReconcileError> {
     if cluster.meta().deletion_timestamp.is_some() {
         // Its objects are deleted through their owner references.
         context.forget(&id_of(cluster));
         return Ok(Action::await_change());
     }
     let rival = match stands(context, cluster) {
-        Verdict::Tends(rival) => rival,
+        Verdict::Reconciles(rival) => rival,
         Verdict::Waits(for_s) => return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s)))),
         Verdict::Claims(for_s) => {
             if let Err(error) = report::claims(context, cluster).await {
                 // The other installation's signature is still there, and does not tell whether that operator is gone.
                 context.memories.rivals(cluster, |rivals| *rivals = Rivals::default());
-                return Err(TendError::Status(error));
+                return Err(ReconcileError::Status(error));
             }
             return Ok(Action::requeue(context.clock.pause(Duration::from_secs(for_s))));
         }
@@ -184,7 +184,7 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
     let cluster = without_upgrade.as_ref().unwrap_or(cluster);
     let mut outcome = match fill_in_size(context, cluster).await {
         Ok(true) => return Ok(Action::requeue(AGAIN)),
-        Ok(false) => look_and_act(context, cluster, rival).await,
+        Ok(false) => observe_and_act(context, cluster, rival).await,
         Err(error) => Err(error),
     };
     if let Ok(looked) = &mut outcome
@@ -193,13 +193,13 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
         looked.errors.push(undecided::upgrade_waits());
     }
     metrics::reconciled(ended(&outcome), began.elapsed());
-    if let Err(TendError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
+    if let Err(ReconcileError::Observe(ObserveError::Missing(Missing::Unheard(kind)))) = &outcome {
         tracing::debug!(kind, "nothing is done until the API server answers");
         return Ok(Action::requeue(AGAIN));
     }
     let told = match &outcome {
         Ok(looked) => {
-            let Looked { seen, plan, done, errors } = looked;
+            let Reconciled { seen, plan, done, errors } = looked;
             report::looked(context, cluster, (seen, plan), done, errors).await
         }
         Err(error) => {
@@ -209,12 +209,12 @@ pub async fn tend(context: &Context, cluster: &DynamoCluster) -> Result<Action, 
         }
     };
     let looked = outcome?;
-    told.map_err(TendError::Status)?;
+    told.map_err(ReconcileError::Status)?;
     context.memories.succeeded(cluster);
-    Ok(Action::requeue(context.clock.pause(next_look(cluster, &looked))))
+    Ok(Action::requeue(context.clock.pause(next_reconcile(cluster, &looked))))
 }
 
-fn ended(outcome: &Result<Looked, TendError>) -> Ended {
+fn ended(outcome: &Result<Reconciled, ReconcileError>) -> Ended {
     match outcome {
         Err(_) => Ended::Failed,
         Ok(looked) if looked.done.refused > 0 || !looked.errors.is_empty() => Ended::Failed,
@@ -224,7 +224,7 @@ fn ended(outcome: &Result<Looked, TendError>) -> Ended {
     }
 }
 
-struct Looked {
+struct Reconciled {
     seen: Seen,
     plan: Plan,
     done: Done,
@@ -232,7 +232,7 @@ struct Looked {
     errors: Vec<ReportedError>,
 }
 
-/// Whether this operator or another installation tends the cluster.
+/// Whether this operator or another installation reconciles the cluster.
 fn stands(context: &Context, cluster: &DynamoCluster) -> Verdict {
     let me = context.settings.installation();
     let signed = match cluster.status.as_ref().and_then(|status| status.operator.as_deref()) {
@@ -244,16 +244,20 @@ fn stands(context: &Context, cluster: &DynamoCluster) -> Verdict {
         // The other operator may be the one that takes this cluster to 0.5.
         return Verdict::Waits(SETTLED.as_secs());
     }
-    context.memories.rivals(cluster, |rivals| rivals.look(&me, signed, context.clock.now_s()))
+    context.memories.rivals(cluster, |rivals| rivals.reconcile_once(&me, signed, context.clock.now_s()))
 }
 
 /// Returns whether the resource had to be edited.
-async fn fill_in_size(context: &Context, cluster: &DynamoCluster) -> Result<bool, TendError> {
+async fn fill_in_size(context: &Context, cluster: &DynamoCluster) -> Result<bool, ReconcileError> {
     context.caches.are_known(&id_of(cluster).0).map_err(ObserveError::Missing)?;
-    size::fill_in(context, cluster).await.map_err(TendError::Size)
+    size::fill_in(context, cluster).await.map_err(ReconcileError::Size)
 }
 
-async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<String>) -> Result<Looked, TendError> {
+async fn observe_and_act(
+    context: &Context,
+    cluster: &DynamoCluster,
+    rival: Option<String>,
+) -> Result<Reconciled, ReconcileError> {
     let id = id_of(cluster);
     context.rings.set_name(&id, founded_as(context, cluster));
     let mut seen = observe::observe(context, cluster).await?;
@@ -274,7 +278,7 @@ async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<
     let now_s = context.clock.now_s();
     context.memories.with(cluster, |memory| memory.tell_refusals(&mut plan, now_s));
     let sets = seen.objects.sets.iter().map(|(name, set)| (name, &**set));
-    plan.waits.extend(context.memories.edited(cluster, |edited| edited.look(sets, now_s)));
+    plan.waits.extend(context.memories.edited(cluster, |edited| edited.reconcile(sets, now_s)));
     let problems = errors.iter().map(|error| {
         metrics::failed(reason(error));
         ReportedError { reason: reason(error).to_owned(), message: error.to_string() }
@@ -284,7 +288,7 @@ async fn look_and_act(context: &Context, cluster: &DynamoCluster, rival: Option<
     let strangers = context.rings.strangers(&id);
     let strangers = strangers.map(|message| ReportedError { reason: "AnotherCluster".to_owned(), message });
     let errors = problems.chain(strangers).collect();
-    Ok(Looked { seen, plan, done, errors })
+    Ok(Reconciled { seen, plan, done, errors })
 }
 
 /// The nodes' name for their cluster, as it was recorded when the cluster was founded.
@@ -296,7 +300,7 @@ fn founded_as(context: &Context, cluster: &DynamoCluster) -> Option<String> {
 
 /// Applies the objects that need no decision, once the founders are recorded. A refusal is reported, and does not
 /// stop anything else, except that no pods are created which would refer to a missing object.
-async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (bool, Vec<TendError>) {
+async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (bool, Vec<ReconcileError>) {
     if cluster.spec.maintenance.plan_only || seen.observed.founders.is_none() {
         return (true, Vec::new());
     }
@@ -308,17 +312,18 @@ async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (boo
     };
     let applied = apply::beside(&context.client, &context.caches, &basis).await;
     tracing::trace!(changed = ?applied.changed, "applied");
-    let adopted = losses::record_earlier_founding(context, cluster, seen).await.map_err(TendError::Founding);
+    let adopted = losses::record_earlier_founding(context, cluster, seen).await.map_err(ReconcileError::Founding);
     let pods_may_come = applied.pods_may_come && mended.is_ok() && adopted.is_ok();
     // The Secrets that applications connect with.
     let now_s = context.clock.now_s();
     let connected = context.authority.connect((cluster, basis.name), &seen.authority, now_s).await;
-    let errors = [mended.err(), connected.err()].into_iter().flatten().map(TendError::Authority).chain(adopted.err());
-    (pods_may_come, errors.chain(applied.failed.into_iter().map(TendError::Apply)).collect())
+    let errors =
+        [mended.err(), connected.err()].into_iter().flatten().map(ReconcileError::Authority).chain(adopted.err());
+    (pods_may_come, errors.chain(applied.failed.into_iter().map(ReconcileError::Apply)).collect())
 }
 
-fn next_look(cluster: &DynamoCluster, looked: &Looked) -> Duration {
-    let Looked { seen, plan, done, errors } = looked;
+fn next_reconcile(cluster: &DynamoCluster, looked: &Reconciled) -> Duration {
+    let Reconciled { seen, plan, done, errors } = looked;
     if done.dropped.is_some() {
         return AGAIN;
     }
@@ -344,26 +349,26 @@ pub(crate) fn is_well(observed: &Observed, plan: &Plan) -> bool {
     conditions(observed, plan).iter().all(|condition| condition.holds || !good(condition.kind))
 }
 
-fn reason(error: &TendError) -> &'static str {
+fn reason(error: &ReconcileError) -> &'static str {
     match error {
-        TendError::Observe(ObserveError::Missing(Missing::Forbidden(_))) => "Forbidden",
-        TendError::Observe(ObserveError::Missing(_)) => "NotHeardYet",
-        TendError::Observe(ObserveError::Record { .. }) => "RecordUnreadable",
-        TendError::Observe(ObserveError::Stranger(_)) => "StrangerInRing",
-        TendError::Observe(ObserveError::Size(_)) => "SizeUnreadable",
-        TendError::Observe(ObserveError::Clash(_)) => "NameIsTaken",
-        TendError::Observe(ObserveError::TooOld(_)) => old_release::REASON,
-        TendError::Act(error) => error.reason(),
-        TendError::Apply(error) => error.reason(),
-        TendError::Authority(error) | TendError::Observe(ObserveError::Authority(error)) => match error {
+        ReconcileError::Observe(ObserveError::Missing(Missing::Forbidden(_))) => "Forbidden",
+        ReconcileError::Observe(ObserveError::Missing(_)) => "NotHeardYet",
+        ReconcileError::Observe(ObserveError::Record { .. }) => "RecordUnreadable",
+        ReconcileError::Observe(ObserveError::Stranger(_)) => "StrangerInRing",
+        ReconcileError::Observe(ObserveError::Size(_)) => "SizeUnreadable",
+        ReconcileError::Observe(ObserveError::Clash(_)) => "NameIsTaken",
+        ReconcileError::Observe(ObserveError::TooOld(_)) => old_release::REASON,
+        ReconcileError::Act(error) => error.reason(),
+        ReconcileError::Apply(error) => error.reason(),
+        ReconcileError::Authority(error) | ReconcileError::Observe(ObserveError::Authority(error)) => match error {
             AuthorityError::Api { source, .. } if right_that_lacks(source).is_some() => "Forbidden",
             AuthorityError::NotOurs { .. } => "NotOurs",
             _ => "Certificates",
         },
-        TendError::Size(error) if right_that_lacks(error).is_some() => "Forbidden",
-        TendError::Size(_) => "NotApplied",
-        TendError::Founding(_) => "FoundingNotRecorded",
-        TendError::Status(_) => "StatusNotWritten",
+        ReconcileError::Size(error) if right_that_lacks(error).is_some() => "Forbidden",
+        ReconcileError::Size(_) => "NotApplied",
+        ReconcileError::Founding(_) => "FoundingNotRecorded",
+        ReconcileError::Status(_) => "StatusNotWritten",
     }
 }
 

@@ -30,7 +30,7 @@ pub async fn with_timeout<T>(work: impl Future<Output = Result<T, ReportedError>
     timeout(TIMEOUT, work).await.unwrap_or_else(late)
 }
 
-/// Whether this operator now tends the resources that name a cluster: no other installation manages that cluster.
+/// Whether this operator now reconciles the resources that name a cluster: no other installation manages that cluster.
 pub fn is_mine(context: &Context, namespace: &str, cluster: &str) -> bool {
     let caches = &context.caches;
     let is_known = caches.clusters.is_known(namespace).and(caches.are_known(namespace)).is_ok();

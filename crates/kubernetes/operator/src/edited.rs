@@ -21,7 +21,7 @@ pub struct Edited(BTreeMap<String, (bool, u64)>);
 
 impl Edited {
     /// Notes the present edits, and returns what to report.
-    pub fn look<'a>(&mut self, sets: impl Iterator<Item = (&'a String, &'a StatefulSet)>, now_s: u64) -> Vec<Why> {
+    pub fn reconcile<'a>(&mut self, sets: impl Iterator<Item = (&'a String, &'a StatefulSet)>, now_s: u64) -> Vec<Why> {
         for (name, set) in sets {
             if set.metadata.managed_fields.iter().flatten().any(owns_template) {
                 self.0.insert(name.clone(), (is_restart(set), now_s));
@@ -57,17 +57,17 @@ mod tests {
         let restarted = json!({"f:metadata": {"f:annotations": {format!("f:{RESTARTED}"): {}}}});
         let (name, mut edited) = ("c-a".to_owned(), Edited::default());
         let ours = set("dynamo-operator", &json!({}));
-        assert_eq!(edited.look([(&name, &ours)].into_iter(), 1), []);
+        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 1), []);
         let theirs = set("kubectl-rollout", &restarted);
         let why = Why::SetEdited { set: name.clone(), restart: true };
-        assert_eq!(edited.look([(&name, &theirs)].into_iter(), 1), std::slice::from_ref(&why));
+        assert_eq!(edited.reconcile([(&name, &theirs)].into_iter(), 1), std::slice::from_ref(&why));
         assert!(why.to_string().contains("`kubectl dynamo restart`") && why.is_notice(), "{why}");
         // The operator undid the edit.
-        assert_eq!(edited.look([(&name, &ours)].into_iter(), 500), [why]);
-        assert_eq!(edited.look([(&name, &ours)].into_iter(), 601), []);
+        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 500), [why]);
+        assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 601), []);
         let image = set("kubectl-set", &json!({"f:spec": {}}));
         assert_eq!(
-            edited.look([(&name, &image)].into_iter(), 601),
+            edited.reconcile([(&name, &image)].into_iter(), 601),
             [Why::SetEdited { set: name.clone(), restart: false }]
         );
     }

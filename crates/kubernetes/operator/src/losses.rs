@@ -33,7 +33,7 @@ pub fn founded_key(cluster_name: &str) -> String {
 ///
 /// # Errors
 /// The record can't be written.
-pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Result<(), ReportedError> {
+pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> Result<(), ReportedError> {
     let Some(ring) = seen.observed.ring.as_ref().filter(|_| !cluster.spec.maintenance.plan_only) else { return Ok(()) };
     if let Some(loss) =
         ring.loss.as_ref().filter(|loss| cluster.spec.maintenance.accept_loss.as_ref() == Some(&loss.id))

@@ -33,7 +33,7 @@ use tower::{Layer, Service};
 
 use crate::gauges::{Samples, without_withdrawn};
 
-/// How long a gauge is shown after it was last set. This is longer than the time between two looks at a settled
+/// How long a gauge is shown after it was last set. This is longer than the time between two reconciles of a settled
 /// cluster.
 const SHOWN: Duration = Duration::from_secs(300);
 const SECONDS: [f64; 10] = [0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0];
@@ -84,7 +84,7 @@ fn describe() {
     crate::backups::gauges::describe();
 }
 
-/// How a look at a cluster ended.
+/// How a reconcile of a cluster ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
     /// There was nothing to do.
@@ -114,7 +114,7 @@ pub fn failed(kind: &'static str) {
     counter!("dynamo_operator_errors_total", "kind" => kind).increment(1);
 }
 
-/// The gauges of a cluster after a look.
+/// The gauges of a cluster after a reconcile.
 pub fn seen(cluster: &DynamoCluster, observed: &Observed, plan: &Plan) -> Samples {
     let mut samples = Samples::default();
     if crate::backups::is_drill(cluster) {

@@ -117,7 +117,7 @@ async fn ports(client: Client, settings: Settings) -> anyhow::Result<()> {
     }
 }
 
-/// Tends the clusters until it is dropped. Nothing of it goes on after that.
+/// Reconciles the clusters until it is dropped. Nothing of it goes on after that.
 pub async fn work(client: Client, settings: Settings, clock: Clock) {
     let (caches, watches) = Caches::start(&client, &settings);
     let context = Arc::new(Context::new(client, caches, settings, clock));

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Returns `status.region`, and what needs a person. `regions` is `None` if the nodes have not answered.
-pub(crate) async fn tend(
+pub(crate) async fn reconcile(
     context: &Context,
     cluster: &DynamoCluster,
     seen: &Seen,
@@ -34,11 +34,11 @@ pub(crate) async fn tend(
     }
     let is_silent = |regions: &RegionStatus| regions.site.as_ref().is_none_or(|site| !site.is_alive(regions.now_ms));
     let reports = if regions.is_some_and(is_silent) { Reports::Nothing } else { Reports::Progress };
-    let tended = match wanted.filter(|_| !asked.hibernate && seen.restore != Record::Pending) {
+    let reconciled = match wanted.filter(|_| !asked.hibernate && seen.restore != Record::Pending) {
         Some(region) => run(context, cluster, &seen.name, region, reports).await,
         None => stop(context, cluster).await,
     };
-    (wanted.map(|region| region.name.clone()).or(before.filter(|_| tended.is_err())), tended.err())
+    (wanted.map(|region| region.name.clone()).or(before.filter(|_| reconciled.is_err())), reconciled.err())
 }
 
 async fn stop(context: &Context, cluster: &DynamoCluster) -> Result<(), ReportedError> {

@@ -40,11 +40,11 @@ pub async fn looked(
     let stops = done.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
     told.extend((stops && seen.observed.archiver == Archiver::Runs).then(events::of_undrained_archive));
     let mut there: Option<BTreeSet<String>> = None;
-    problems.extend(losses::tend(context, cluster, seen).boxed().await.err());
-    let restore = restore::tend(context, cluster, seen, plan).boxed().await;
+    problems.extend(losses::reconcile(context, cluster, seen).boxed().await.err());
+    let restore = restore::reconcile(context, cluster, seen, plan).boxed().await;
     problems.extend(restore.as_ref().and_then(State::error));
     let regions = crate::replicated::ask(context, cluster, seen).boxed().await;
-    let (region, hindrance) = crate::replicator::tend(context, cluster, seen, regions.as_ref()).boxed().await;
+    let (region, hindrance) = crate::replicator::reconcile(context, cluster, seen, regions.as_ref()).boxed().await;
     problems.extend(hindrance);
     // The backup's buckets come first. A bucket of the spec with another mode would make the restore fail.
     if cluster.spec.buckets.is_empty() {
@@ -122,7 +122,7 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: &str)
     context.recorder.send(cluster, [events::Told { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
 }
 
-/// The problem if another operator also wants to tend this cluster.
+/// The problem if another operator also wants to reconcile this cluster.
 pub fn another_operator(other: &str) -> ReportedError {
     let message = format!(
         "operator {other} watches this namespace as well and has stepped back: let one of the two watch other \

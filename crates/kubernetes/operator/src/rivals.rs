@@ -42,23 +42,23 @@ pub enum Signed<'a> {
 /// What this operator should do for a cluster now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Tend it. The name is that of another operator that also wants to, if there is one.
-    Tends(Option<String>),
+    /// Reconcile it. The name is that of another operator that also wants to, if there is one.
+    Reconciles(Option<String>),
     /// Sign the status, and look again after so many seconds.
     Claims(u64),
     /// Do nothing for so many seconds: its claim is not decided yet, or it has stepped back.
     Waits(u64),
-    /// Step back now. The name is that of the operator that tends the cluster.
+    /// Step back now. The name is that of the operator that reconciles the cluster.
     StepsBack(String),
 }
 
-/// What this operator knows of others that want to tend one cluster.
+/// What this operator knows of others that want to reconcile one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rivals {
     state: State,
     /// When writes of this operator were undone.
     undone: Vec<u64>,
-    /// The other operator that wanted to tend the cluster, and when it last did.
+    /// The other operator that wanted to reconcile the cluster, and when it last did.
     rival: Option<(String, u64)>,
 }
 
@@ -70,15 +70,15 @@ enum State {
         since: u64,
         is_repeated: bool,
     },
-    Tends,
+    Reconciles,
     Rests {
         until: u64,
     },
 }
 
 impl Rivals {
-    /// Decides at each look.
-    pub fn look(&mut self, me: &str, signed: Signed<'_>, now_s: u64) -> Verdict {
+    /// Decides at each reconcile.
+    pub fn reconcile_once(&mut self, me: &str, signed: Signed<'_>, now_s: u64) -> Verdict {
         match self.state {
             State::Rests { until } if now_s < until => return Verdict::Waits(until - now_s),
             State::Comes | State::Rests { .. } => {
@@ -86,7 +86,7 @@ impl Rivals {
                     self.state = State::Claims { since: now_s, is_repeated: false };
                     return Verdict::Claims(STALE_S);
                 }
-                self.state = State::Tends;
+                self.state = State::Reconciles;
             }
             State::Claims { since, is_repeated } => match signed {
                 Signed::By(_) if now_s < since + STALE_S => return Verdict::Waits(1),
@@ -98,14 +98,14 @@ impl Rivals {
                 Signed::Mine | Signed::Not if now_s < since + CLAIM_S => {
                     return Verdict::Waits((since + CLAIM_S - now_s).min(STALE_S));
                 }
-                Signed::Mine | Signed::Not => self.state = State::Tends,
+                Signed::Mine | Signed::Not => self.state = State::Reconciles,
             },
-            State::Tends => {}
+            State::Reconciles => {}
         }
-        self.tend(me, signed, now_s)
+        self.reconcile(me, signed, now_s)
     }
 
-    fn tend(&mut self, me: &str, signed: Signed<'_>, now_s: u64) -> Verdict {
+    fn reconcile(&mut self, me: &str, signed: Signed<'_>, now_s: u64) -> Verdict {
         self.undone.retain(|at| now_s < at + FIGHT_S);
         if let Signed::By(other) = signed {
             self.rival = Some((other.to_owned(), now_s));
@@ -115,7 +115,7 @@ impl Rivals {
             }
         }
         let rival = self.rival.as_ref().filter(|(_, at)| now_s < at + TOLD_S);
-        Verdict::Tends(rival.map(|(name, _)| name.clone()))
+        Verdict::Reconciles(rival.map(|(name, _)| name.clone()))
     }
 
     fn step_back(&mut self, other: &str, now_s: u64) -> Verdict {
@@ -135,38 +135,38 @@ mod tests {
     }
 
     impl Cluster {
-        fn look(&mut self, me: &str, rivals: &mut Rivals) -> Verdict {
+        fn reconcile(&mut self, me: &str, rivals: &mut Rivals) -> Verdict {
             let signed = match self.signed.as_deref() {
                 None => Signed::Not,
                 Some(name) if name == me => Signed::Mine,
                 Some(name) => Signed::By(name),
             };
-            let verdict = rivals.look(me, signed, self.now_s);
-            if matches!(verdict, Verdict::Tends(_) | Verdict::Claims(_)) {
+            let verdict = rivals.reconcile_once(me, signed, self.now_s);
+            if matches!(verdict, Verdict::Reconciles(_) | Verdict::Claims(_)) {
                 self.signed = Some(me.to_owned());
             }
             verdict
         }
     }
 
-    fn tends(verdict: &Verdict) -> bool {
-        matches!(verdict, Verdict::Tends(_))
+    fn reconciles(verdict: &Verdict) -> bool {
+        matches!(verdict, Verdict::Reconciles(_))
     }
 
     #[test]
     fn one_that_comes_later_steps_back_and_the_first_tells_of_it() {
         let (mut cluster, mut first, mut second) =
             (Cluster { signed: None, now_s: 1 }, Rivals::default(), Rivals::default());
-        assert_eq!(cluster.look("a/x", &mut first), Verdict::Tends(None));
+        assert_eq!(cluster.reconcile("a/x", &mut first), Verdict::Reconciles(None));
         let (mut changes, mut stepped_back) = (0, 0);
         for _ in 0..3600 {
             cluster.now_s += 1;
             let before = cluster.signed.clone();
-            let verdict = cluster.look("b/x", &mut second);
-            assert!(!tends(&verdict), "two tend it");
+            let verdict = cluster.reconcile("b/x", &mut second);
+            assert!(!reconciles(&verdict), "two tend it");
             stepped_back += usize::from(verdict == Verdict::StepsBack("a/x".to_owned()));
             changes += usize::from(cluster.signed != before);
-            assert_eq!(cluster.look("a/x", &mut first), Verdict::Tends(Some("b/x".to_owned())));
+            assert_eq!(cluster.reconcile("a/x", &mut first), Verdict::Reconciles(Some("b/x".to_owned())));
         }
         assert!((5..=7).contains(&stepped_back) && changes == 2 * stepped_back, "{stepped_back} {changes}");
     }
@@ -175,11 +175,11 @@ mod tests {
     fn the_first_reports_another_whose_claim_it_has_overwritten_unseen() {
         let mut cluster = Cluster { signed: None, now_s: 1 };
         let (mut first, mut second) = (Rivals::default(), Rivals::default());
-        cluster.look("a/x", &mut first);
-        cluster.look("b/x", &mut second);
+        cluster.reconcile("a/x", &mut first);
+        cluster.reconcile("b/x", &mut second);
         (cluster.signed, cluster.now_s) = (Some("a/x".to_owned()), 1 + STALE_S);
-        cluster.look("b/x", &mut second);
-        assert_eq!(cluster.look("a/x", &mut first), Verdict::Tends(Some("b/x".to_owned())));
+        cluster.reconcile("b/x", &mut second);
+        assert_eq!(cluster.reconcile("a/x", &mut first), Verdict::Reconciles(Some("b/x".to_owned())));
     }
 
     #[test]
@@ -187,12 +187,12 @@ mod tests {
         let mut cluster = Cluster { signed: Some("gone/x".to_owned()), now_s: 1 };
         let mut rivals = Rivals::default();
         let mut waited = 0;
-        while !tends(&cluster.look("a/x", &mut rivals)) {
+        while !reconciles(&cluster.reconcile("a/x", &mut rivals)) {
             (cluster.now_s, waited) = (cluster.now_s + 1, waited + 1);
         }
         assert_eq!(waited, CLAIM_S);
         // The next process of the same installation begins at once.
-        assert_eq!(cluster.look("a/x", &mut Rivals::default()), Verdict::Tends(None));
+        assert_eq!(cluster.reconcile("a/x", &mut Rivals::default()), Verdict::Reconciles(None));
     }
 
     #[test]
@@ -200,14 +200,14 @@ mod tests {
         let mut cluster = Cluster { signed: None, now_s: 1 };
         let (mut first, mut second) = (Rivals::default(), Rivals::default());
         for rivals in [&mut first, &mut second] {
-            assert_eq!(rivals.look("either", Signed::Not, 1), Verdict::Tends(None));
+            assert_eq!(rivals.reconcile_once("either", Signed::Not, 1), Verdict::Reconciles(None));
         }
         for _ in 0..60 {
             cluster.now_s += 1;
-            cluster.look("b/x", &mut second);
-            cluster.look("a/x", &mut first);
+            cluster.reconcile("b/x", &mut second);
+            cluster.reconcile("a/x", &mut first);
         }
-        assert!(tends(&cluster.look("a/x", &mut first)));
-        assert!(matches!(cluster.look("b/x", &mut second), Verdict::Waits(_)));
+        assert!(reconciles(&cluster.reconcile("a/x", &mut first)));
+        assert!(matches!(cluster.reconcile("b/x", &mut second), Verdict::Waits(_)));
     }
 }

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn without_namespaces_all_are_tended_and_machines_are_seen() {
+    fn without_namespaces_all_are_reconciled_and_machines_are_seen() {
         assert_eq!((of(&[]).scopes(), of(&[]).sees_machines()), (vec![None], true));
         let named = of(&["--namespaces", "b,a,b"]);
         assert_eq!(named.scopes(), [Some("a".to_owned()), Some("b".to_owned())]);

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// How often the links are checked.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The number of gossip messages that may be under way. Further ones are dropped, because the next round repeats them.
 const TELLS: usize = 128;
 const BUCKETS_KEY: &[u8] = b"buckets";
@@ -78,7 +78,7 @@ impl Membership {
 
     /// Runs gossip rounds until `stop` turns true.
     pub async fn run(self: Arc<Self>, interval: Duration, mut stop: watch::Receiver<bool>) {
-        let mut look = tokio::time::interval(LOOK);
+        let mut look = tokio::time::interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut next_round = tokio::time::Instant::now();
         loop {
@@ -245,7 +245,7 @@ impl Membership {
             let Some(links) = &peer.links else { continue };
             if links.foreground.silent_us(now) > timeout {
                 self.failed(peer.id, Lost::Timeout);
-            } else if now.saturating_sub(links.foreground.heard_us()) < LOOK.as_micros() as u64 {
+            } else if now.saturating_sub(links.foreground.heard_us()) < POLL_INTERVAL.as_micros() as u64 {
                 self.heard_from(peer.id);
             }
         }

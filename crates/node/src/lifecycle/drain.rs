@@ -18,7 +18,7 @@ use super::probes::Readiness;
 use crate::{cluster::membership::Membership, front::dynamodb::Port, local_node::LocalNode};
 
 /// How often the node checks whether it is done.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The time limit for telling all peers.
 const TELL: Duration = Duration::from_secs(1);
 /// The node must have no requests for this long. A short pause between requests does not count.
@@ -47,7 +47,7 @@ impl Drain {
         let _ = timeout(TELL.min(time_limit), self.membership.announce(Phase::Draining)).await;
         self.node.tables.hand_over(until).await;
         while self.deliverable() > 0 && Instant::now() < until {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         // SDKs know only a load balancer, which goes on to send them here for a while.
         if let Some(port) = &self.dynamodb {
@@ -55,7 +55,7 @@ impl Drain {
         }
         let mut quiet_since = Instant::now();
         while quiet_since.elapsed() < QUIET && Instant::now() < until {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             if self.node.in_flight() > 0 {
                 quiet_since = Instant::now();
             }

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// How often the node checks which peers are connected.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The version of the ring configuration that `cluster.members` makes.
 pub const FIRST_VERSION: u64 = 1;
 /// How long a member of the first ring waits for gossip, if a node has answered it. Each round tries another seed.
@@ -53,7 +53,7 @@ impl StartupPeers<'_> {
         tracing::info!(target: "dynamo_node::meeting", "no peer answers this node yet: it takes requests once a peer \
             answers, or after a short wait");
         while self.is_alone() {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         // Where one peer has answered, others are usually up as well.
         let told = verdict.wait_for(|verdict| *verdict != Verdict::Pending);
@@ -83,7 +83,7 @@ impl StartupPeers<'_> {
                 tracing::warn!(target: "dynamo_node::meeting", "this node has not learnt the cluster's ring yet, and \
                     takes no requests before it has: check that cluster.seeds names members that are up");
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         if status.load().version > FIRST_VERSION {
             let _ = timeout(self.timeout, self.until(|peer| self.is_settled(peer))).await;
@@ -111,7 +111,7 @@ impl StartupPeers<'_> {
 
     async fn until(&self, holds: impl Fn(&Peer) -> bool) {
         while !self.node.cluster.view().peers().iter().all(|peer| holds(peer)) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -34,7 +34,7 @@ const SAVED_KEY: &str = "losses-saved";
 /// Looks after the items that are set aside, until `stop` turns true.
 pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
     loop {
-        if let Err(error) = tend(&node, &api).await {
+        if let Err(error) = reconcile(&node, &api).await {
             let what = "items that this node has given up can't be saved yet: they stay in its store";
             tracing::warn!(target: "dynamo_node::losses", %error, "{what}");
         }
@@ -45,7 +45,7 @@ pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: wa
     }
 }
 
-async fn tend(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
+async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
     // Read before the items, so that they are all that these losses have made this node give up.
     let (accepted, trusted_all) = {
         let known = node.losses.known.lock();

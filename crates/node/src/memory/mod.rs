@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// How often a task looks for free memory.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The pools of a node.
 pub struct NodeMemory {
@@ -76,7 +76,7 @@ impl NodeMemory {
             loop {
                 match self.take(pool, bytes) {
                     Some(reservation) => return reservation,
-                    None => sleep(LOOK).await,
+                    None => sleep(POLL_INTERVAL).await,
                 }
             }
         };
@@ -121,9 +121,9 @@ mod tests {
     async fn large_requests_keep_out_neither_small_ones_nor_peers() {
         let memory = of_16_mib();
         let full = [memory.for_request(1 << 30).unwrap(), memory.for_request(3 << 19).unwrap()];
-        assert_eq!(memory.wait_for_request(1 << 20, LOOK * 100).await.err(), Some(Refused::no_memory()));
+        assert_eq!(memory.wait_for_request(1 << 20, POLL_INTERVAL * 100).await.err(), Some(Refused::no_memory()));
         assert!(memory.for_request(BUFFERED_BYTES).is_some() && memory.hold_reply(&mut vec![0; 1 << 20].into()));
-        let (granted, ()) = tokio::join!(memory.wait_for_request(1 << 30, LOOK * 100), async { drop(full) });
+        let (granted, ()) = tokio::join!(memory.wait_for_request(1 << 30, POLL_INTERVAL * 100), async { drop(full) });
         drop(granted.unwrap());
         assert_eq!(memory.reserved_bytes(), 0);
     }

@@ -17,7 +17,7 @@ use crate::config::BackgroundConfig;
 /// No page waits longer, so no client runs into its timeout.
 const DELAY_MAX: Duration = Duration::from_secs(10);
 /// How often the first waiting page checks the allowance.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A node has no clients if it has answered at most one request in this time. A page may make that one itself.
 /// The controller of the background rate needs up to twelve seconds to notice such a silence.
 const QUIET: Duration = Duration::from_secs(1);
@@ -93,7 +93,7 @@ impl Throttle {
                 check()?;
                 match self.allows() {
                     Some(yields) => return Ok(yields.then_some(first)),
-                    None => sleep(LOOK).await,
+                    None => sleep(POLL_INTERVAL).await,
                 }
             }
         };

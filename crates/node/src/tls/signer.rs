@@ -47,7 +47,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(300);
 /// How often the clock is checked. It may be set in the meantime.
-const LOOK: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// No chain of certificates is nearly as large.
 const ANSWER_BYTES_MAX: usize = 256 << 10;
 
@@ -131,7 +131,7 @@ impl Signer {
         loop {
             let wait = match self.due_in_s(&tls, lot) {
                 0 => pause + pause.mul_f64(f64::from(lot) / f64::from(u16::MAX)),
-                seconds => LOOK.min(Duration::from_secs(seconds)),
+                seconds => POLL_INTERVAL.min(Duration::from_secs(seconds)),
             };
             tokio::select! {
                 _ = stop.wait_for(|stop| *stop) => return,

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The files are checked at most this often. A check happens when a connection is opened or a token is sent.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The files with a client's credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +104,7 @@ impl Caller {
     /// can't be used, the loaded credentials stay. The next check may find the files complete.
     fn look<T>(&self, take: impl FnOnce(&Loaded) -> T) -> T {
         let mut loaded = self.loaded.lock();
-        if loaded.looked.elapsed() >= LOOK {
+        if loaded.looked.elapsed() >= POLL_INTERVAL {
             loaded.looked = Instant::now();
             let next = loaded.number + 1;
             if let Ok(newer) = load(&self.files, &loaded.renewal, next)

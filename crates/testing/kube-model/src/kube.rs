@@ -127,7 +127,7 @@ impl Kube {
         let sets: Vec<String> = self.sets.keys().cloned().collect();
         for set in sets {
             if chance.percent(80) {
-                self.tend_set(&set, now, chance, &mut done);
+                self.reconcile_set(&set, now, chance, &mut done);
             }
         }
         self.collect(now, &mut done);

@@ -166,7 +166,7 @@ impl<S: Store> World<S> {
         let observed_at = match self.leaders[at].looking_since {
             Some(since) => since,
             None => {
-                self.nodes.look(at, self.now);
+                self.nodes.reconcile(at, self.now);
                 self.now
             }
         };

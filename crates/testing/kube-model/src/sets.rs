@@ -122,8 +122,8 @@ impl Kube {
         ours.map(|(pod, view)| (pod.clone(), view.clone())).collect()
     }
 
-    /// Runs one look of the controller at one StatefulSet.
-    pub(crate) fn tend_set(&mut self, name: &str, now: u64, chance: &mut Chance, done: &mut Done) {
+    /// Runs one reconcile of the controller at one StatefulSet.
+    pub(crate) fn reconcile_set(&mut self, name: &str, now: u64, chance: &mut Chance, done: &mut Done) {
         let set = self.sets[name].clone();
         self.adopt(name, &set.uid);
         let found = self.owned(&set.uid);
@@ -213,7 +213,8 @@ impl Kube {
         }
     }
 
-    /// Updates the status from the pods that were found. The controller sees its own changes only at the next look.
+    /// Updates the status from the pods that were found. The controller sees its own changes only at the next
+    /// reconcile.
     fn tell(&mut self, name: &str, set: &Set, found: &BTreeMap<PodId, Pod>, present: String) {
         let count = |holds: &dyn Fn(&Pod) -> bool| found.values().filter(|pod| holds(pod)).count() as u32;
         let replicas = count(&|_| true);

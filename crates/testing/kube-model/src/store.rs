@@ -57,9 +57,9 @@ pub trait Store {
     fn stop(&mut self, pod: &PodId, now: u64);
 
     /// Begins an operator's look at the ring.
-    fn look(&mut self, _operator: usize, _now: u64) {}
+    fn reconcile(&mut self, _operator: usize, _now: u64) {}
 
-    /// The result of the operator's last look. `None`: there is no answer yet.
+    /// The result of the operator's last reconcile. `None`: there is no answer yet.
     fn told(&self, operator: usize, now: u64) -> Option<Told>;
 
     /// Requests a ring change, like `RingAdmin.Apply`.

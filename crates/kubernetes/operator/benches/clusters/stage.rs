@@ -26,7 +26,7 @@ use crate::support::{
 
 /// How many clusters are created or edited at once.
 const AT_ONCE: usize = 16;
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const RECONCILE_EVERY: Duration = Duration::from_millis(250);
 const TELL_EVERY: Duration = Duration::from_secs(15);
 /// The operator is at rest once it has written nothing for this long.
 const REST: Duration = Duration::from_secs(15);
@@ -90,7 +90,7 @@ impl Stage {
         let mut took: BTreeMap<usize, Duration> = BTreeMap::new();
         loop {
             alive();
-            let why = self.look(nodes, &mut took, began);
+            let why = self.reconcile(nodes, &mut took, began);
             let Some(why) = why else { return took.into_values().collect() };
             assert!(began.elapsed() < timeout, "{} of {} are settled: {why}", took.len(), self.clusters.len());
             if told.elapsed() >= TELL_EVERY {
@@ -101,12 +101,12 @@ impl Stage {
                     self.clusters.len()
                 );
             }
-            sleep(LOOK_EVERY).await;
+            sleep(RECONCILE_EVERY).await;
         }
     }
 
     /// Why one of the clusters has not settled yet.
-    fn look(&self, nodes: usize, took: &mut BTreeMap<usize, Duration>, began: Instant) -> Option<String> {
+    fn reconcile(&self, nodes: usize, took: &mut BTreeMap<usize, Duration>, began: Instant) -> Option<String> {
         let heard = &self.heard;
         let (pods, claims) = (by_namespace(&heard.pods), by_namespace(&heard.claims));
         let mut first = None;
@@ -136,7 +136,7 @@ impl Stage {
         let mut last = Instant::now();
         while last.elapsed() < REST {
             let mark = self.plane.mark();
-            sleep(LOOK_EVERY * 4).await;
+            sleep(RECONCILE_EVERY * 4).await;
             if !self.written_since(mark).is_empty() {
                 last = Instant::now();
             }

@@ -75,7 +75,7 @@ impl Writer<'_> {
     ) -> Result<(), ActError> {
         match once(TIMEOUT, mending).await {
             Ok(mended) => done.written += mended,
-            // The object has changed. The next look sees it as it is then.
+            // The object has changed. The next reconcile sees it as it is then.
             Err(Failure::Dropped(dropped)) => {
                 tracing::debug!(target: "dynamo_operator::act::tend", %dropped, "an edit could not be undone");
                 done.written += 1;

@@ -104,7 +104,7 @@ impl Authority {
     ///
     /// # Errors
     /// The API server refuses, or an object of this name belongs to something else.
-    pub async fn look(&self, cluster: &DynamoCluster) -> Result<Seen, AuthorityError> {
+    pub async fn reconcile(&self, cluster: &DynamoCluster) -> Result<Seen, AuthorityError> {
         if cluster.spec.tls.mode != TlsMode::OperatorCA {
             return Ok(Seen { state: None });
         }
@@ -148,13 +148,13 @@ impl Authority {
         Ok(true)
     }
 
-    /// Calls [`Authority::look`] and [`Authority::mend`] until there is nothing left to repair.
+    /// Calls [`Authority::reconcile`] and [`Authority::mend`] until there is nothing left to repair.
     ///
     /// # Errors
     /// As these two.
     pub async fn keep(&self, cluster: &DynamoCluster) -> Result<Seen, AuthorityError> {
         loop {
-            let seen = self.look(cluster).await?;
+            let seen = self.reconcile(cluster).await?;
             if !self.mend(cluster, &seen).await? {
                 return Ok(seen);
             }
@@ -170,7 +170,7 @@ impl Authority {
     ///
     /// # Errors
     /// The API server refuses, or the objects have changed since they were observed. Start again from
-    /// [`Authority::look`].
+    /// [`Authority::reconcile`].
     pub async fn step(
         &self,
         cluster: &DynamoCluster,
@@ -271,7 +271,7 @@ impl Authority {
         wall_s: u64,
     ) -> Result<BTreeMap<String, String>, AuthorityError> {
         let unsigned = || Unusable("waiting until the cluster has a certificate authority that signs".to_owned());
-        let state = self.look(cluster).await?.state.ok_or_else(unsigned)?;
+        let state = self.reconcile(cluster).await?.state.ok_or_else(unsigned)?;
         let signer = state.signer().filter(|ca| ca.anchor.lifetime.until_s > wall_s);
         let given = connection::Given { cluster, called, trust: None, signer, access_key: None, wall_s };
         let (certificate, key) = given.pair(client, has)?.ok_or_else(unsigned)?;

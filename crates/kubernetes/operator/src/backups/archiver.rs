@@ -37,7 +37,7 @@ pub(super) enum State {
     Waiting(ReportedError),
 }
 
-pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, ReportedError> {
+pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, ReportedError> {
     let (spec, name) = (&schedule.spec, names::archiver(&schedule.name_any()));
     let had_one = schedule.status.as_ref().is_some_and(|status| status::find(&status.conditions, ARCHIVING).is_some());
     if spec.archive.is_none() && !had_one {
@@ -167,8 +167,8 @@ async fn end(context: &Context, schedule: &DynamoBackupSchedule, task: &Task<'_>
 }
 
 /// The condition `Archiving`. `None`: the schedule has no archiver.
-pub(super) fn condition(tended: &Result<State, ReportedError>, conditions: &Conditions<'_>) -> Option<Condition> {
-    match tended {
+pub(super) fn condition(reconciled: &Result<State, ReportedError>, conditions: &Conditions<'_>) -> Option<Condition> {
+    match reconciled {
         Ok(State::Off) => None,
         Ok(State::Running) => Some(conditions.make(ARCHIVING, Some(true), "Running", "the archiver runs")),
         Ok(State::Waiting(why)) => Some(conditions.make(ARCHIVING, None, &why.reason, &why.message)),

@@ -53,7 +53,7 @@ fn scheduled_s(cluster: &DynamoCluster, schedule: &DynamoBackupSchedule) -> Opti
     (is_owned_by(cluster, schedule) && found == name(schedule, scheduled_s)).then_some(scheduled_s)
 }
 
-pub(super) async fn tend(
+pub(super) async fn reconcile(
     context: &Context,
     schedule: &DynamoBackupSchedule,
     status: &mut Status,
@@ -239,10 +239,10 @@ fn storage(drill: &Drill, like: &DynamoClusterSpec) -> Storage {
 pub(super) fn condition(
     schedule: &DynamoBackupSchedule,
     status: &Status,
-    tended: &Result<(), ReportedError>,
+    reconciled: &Result<(), ReportedError>,
     conditions: &Conditions<'_>,
 ) -> Option<Condition> {
-    if let Err(why) = tended {
+    if let Err(why) = reconciled {
         return Some(conditions.failing(DRILL_PASSED, why));
     }
     schedule.spec.drill.as_ref()?;

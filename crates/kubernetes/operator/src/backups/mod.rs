@@ -2,7 +2,7 @@
 //! reads, writes or deletes backup data itself.
 //!
 //! Backups and schedules have a loop of their own, because they outlive their cluster. The clusters' loop does not
-//! depend on it, so clusters are tended while these kinds or their rights are not installed.
+//! depend on it, so clusters are reconciled while these kinds or their rights are not installed.
 //!
 //! - `single`, `schedule`, `archiver`, `drill`, `restore`: one reconciliation of each.
 //! - [`calendar`]: cron expressions and time zones.
@@ -44,13 +44,13 @@ const PASS: Duration = Duration::from_secs(3);
 /// How long an object that needs a person is left alone, unless its spec is edited.
 const BLOCKED_S: u64 = 15;
 
-/// Tends all backups and schedules until it is dropped. It takes one at a time, so two backups never both find their
-/// destination free.
+/// Reconciles all backups and schedules until it is dropped. It takes one at a time, so two backups never both find
+/// their destination free.
 pub async fn run(context: &Context) {
     let mut pace = Pace::default();
     loop {
         let mut backups = context.caches.backups.everywhere();
-        backups.retain(|backup| is_tended(context, &**backup, &backup.spec.cluster));
+        backups.retain(|backup| is_reconciled(context, &**backup, &backup.spec.cluster));
         backups.sort_by_key(|backup| backup.creation_timestamp());
         gauges::of_single_backups(&backups);
         let is_done = |backup: &DynamoBackup| {
@@ -58,12 +58,12 @@ pub async fn run(context: &Context) {
             backup.phase().is_final() && observed == backup.metadata.generation
         };
         for backup in backups.iter().filter(|backup| !is_done(backup)) {
-            pace.look(context, &**backup, single::tend(context, backup)).await;
+            pace.reconcile(context, &**backup, single::reconcile(context, backup)).await;
         }
         for schedule in context.caches.schedules.everywhere() {
-            if is_tended(context, &*schedule, &schedule.spec.cluster) {
+            if is_reconciled(context, &*schedule, &schedule.spec.cluster) {
                 context.gauges.show(&*schedule, gauges::of_schedule(&schedule));
-                pace.look(context, &*schedule, schedule::tend(context, &schedule)).await;
+                pace.reconcile(context, &*schedule, schedule::reconcile(context, &schedule)).await;
             }
         }
         sleep(context.clock.pause(PASS)).await;
@@ -75,18 +75,18 @@ pub async fn run(context: &Context) {
 struct Pace(BTreeMap<(Option<String>, Option<i64>), u64>);
 
 impl Pace {
-    async fn look<K: Kind>(
+    async fn reconcile<K: Kind>(
         &mut self,
         context: &Context,
         object: &K,
-        tend: impl Future<Output = Result<(), ReportedError>>,
+        reconcile: impl Future<Output = Result<(), ReportedError>>,
     ) {
         let key = (object.uid(), object.meta().generation);
         self.0.retain(|_, until_s| *until_s > context.clock.now_s());
         if self.0.contains_key(&key) {
             return;
         }
-        if let Err(ReportedError { reason, message }) = with_timeout(tend).await {
+        if let Err(ReportedError { reason, message }) = with_timeout(reconcile).await {
             let (namespace, kind, name) = (object.namespace(), K::kind(&()), object.name_any());
             tracing::warn!(namespace, %kind, name, reason, "{message}");
             self.0.insert(key, context.clock.now_s() + BLOCKED_S);
@@ -94,7 +94,7 @@ impl Pace {
     }
 }
 
-fn is_tended(context: &Context, object: &impl Kind, cluster: &str) -> bool {
+fn is_reconciled(context: &Context, object: &impl Kind, cluster: &str) -> bool {
     object.meta().deletion_timestamp.is_none() && is_mine(context, &object.namespace().unwrap_or_default(), cluster)
 }
 

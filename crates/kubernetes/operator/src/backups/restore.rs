@@ -137,7 +137,7 @@ pub enum State {
 }
 
 /// Takes the restore's next step. `None`: the cluster has nothing to do with a restore, or is not founded.
-pub async fn tend(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<State> {
+pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Option<State> {
     seen.observed.founders.as_ref()?;
     match &seen.restore {
         Record::Done(done) => Some(State::Restored(done.result.clone())),
@@ -219,7 +219,7 @@ async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> R
 fn state_of(task: &Task<'_>, progress: Progress) -> State {
     match progress {
         Progress::Waiting(ReportedError { message, .. }) | Progress::Running(message) => State::Restoring(message),
-        // The next look finds the record. It opens the Service before it reports the cluster as available.
+        // The next reconcile finds the record. It opens the Service before it reports the cluster as available.
         Progress::Succeeded(_) => State::Restoring("the data is restored, and the cluster opens".to_owned()),
         Progress::Failed(why) if is_drill(task.cluster) => State::Blocked(reported_error(FAILED, why.message)),
         Progress::Failed(why) => {

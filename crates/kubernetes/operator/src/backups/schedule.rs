@@ -27,7 +27,7 @@ use crate::{
     status::{ReportedError, time},
 };
 
-pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), ReportedError> {
+pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule) -> Result<(), ReportedError> {
     let known = match context.caches.backups.is_known(&schedule.namespace().unwrap_or_default()) {
         Err(Missing::Unheard(_)) => return Ok(()),
         known => known.map_err(|missing| reported_error("Forbidden", missing.to_string())),
@@ -41,8 +41,8 @@ pub(super) async fn tend(context: &Context, schedule: &DynamoBackupSchedule) -> 
         Ok(()) => run(context, schedule, &backups, &mut status).await,
         unknown => unknown,
     };
-    let drilled = drill::tend(context, schedule, &mut status).await;
-    let archived = archiver::tend(context, schedule).await;
+    let drilled = drill::reconcile(context, schedule, &mut status).await;
+    let archived = archiver::reconcile(context, schedule).await;
     let (generation, now_s) = (schedule.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];

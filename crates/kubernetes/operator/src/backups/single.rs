@@ -31,7 +31,7 @@ use crate::{
 /// The reasons of waits that need no person.
 pub(super) const PASSING: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
 
-pub(super) async fn tend(context: &Context, backup: &DynamoBackup) -> Result<(), ReportedError> {
+pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Result<(), ReportedError> {
     let before = backup.status.clone().unwrap_or_default();
     let (generation, now_s) = (backup.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };

@@ -76,7 +76,7 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
     let state = cluster.as_ref().map(|cluster| (cluster.metadata.generation, serving(cluster).is_ok()));
     let inputs = format!("{:?}", (specs, secrets, state));
     if has_keys && (inputs != due.inputs || due.at_s <= context.clock.now_s()) {
-        let pause_s = look(context, id, &keys, cluster.as_deref()).await.unwrap_or_else(|why| {
+        let pause_s = reconcile(context, id, &keys, cluster.as_deref()).await.unwrap_or_else(|why| {
             tracing::warn!(namespace, cluster = name, reason = why.reason, "access keys: {}", why.message);
             BLOCKED_S
         });
@@ -88,8 +88,8 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
 /// What the ready nodes have loaded, or why that is not known.
 type Loaded = Result<BTreeMap<PodId, Vec<AccessKeyRights>>, ReportedError>;
 
-/// Returns the seconds until the next look.
-async fn look(
+/// Returns the seconds until the next reconcile.
+async fn reconcile(
     context: &Context,
     id: &ClusterId,
     keys: &[Arc<DynamoAccessKey>],
@@ -101,7 +101,7 @@ async fn look(
     for key in keys {
         let entry = format!("{DECLARED}{}", key.uid().unwrap_or_default());
         let record = before.get(&entry).and_then(|entry| KeyRecord::parse(entry)).unwrap_or_default();
-        let mut look = KeyLook { context, key, record, told: Vec::new(), rotation: None };
+        let mut look = KeyReconciler { context, key, record, told: Vec::new(), rotation: None };
         let outcome = with_timeout(look.advance(secret.is_some(), &loaded)).await;
         if look.record != KeyRecord::default() {
             after.insert(entry, look.record.entry(key));
@@ -110,7 +110,7 @@ async fn look(
     }
     if let (Some(secret), Some(cluster)) = (&secret, cluster) {
         let written = match with_timeout(write_entries(context, secret, &before, &after)).await {
-            // The Secret has changed, and that causes the next look.
+            // The Secret has changed, and that causes the next reconcile.
             Ok(false) => return Ok(0),
             Ok(true) => with_timeout(refresh_mounts(context, cluster, &after)).await,
             Err(why) => {
@@ -186,8 +186,8 @@ async fn refresh_mounts(context: &Context, cluster: &DynamoCluster, entries: &En
     Ok(())
 }
 
-/// One look at one resource.
-struct KeyLook<'a> {
+/// One reconcile of one resource.
+struct KeyReconciler<'a> {
     context: &'a Context,
     key: &'a DynamoAccessKey,
     record: KeyRecord,
@@ -196,7 +196,7 @@ struct KeyLook<'a> {
     rotation: Option<ReportedError>,
 }
 
-impl KeyLook<'_> {
+impl KeyReconciler<'_> {
     /// Takes all steps that are possible now. The caller stores the record afterwards.
     async fn advance(&mut self, is_mounted: bool, loaded: &Loaded) -> Result<(), ReportedError> {
         let (context, key) = (self.context, self.key);
@@ -304,7 +304,7 @@ impl KeyLook<'_> {
         self.told.push(Told { warning: false, reason: reason.to_owned(), note });
     }
 
-    /// Writes the status, and returns the seconds until the next look.
+    /// Writes the status, and returns the seconds until the next reconcile.
     async fn report(mut self, outcome: Result<(), ReportedError>) -> Result<u64, ReportedError> {
         let (context, key, record) = (self.context, self.key, &self.record);
         let (generation, now_s) = (key.metadata.generation, context.clock.now_s());

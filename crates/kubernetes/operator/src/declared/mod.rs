@@ -55,7 +55,7 @@ const SETTLED_S: u64 = 60;
 /// The most unchanged tables that a pass looks at. Describing a table asks every partition for its count.
 const TABLES_A_PASS: usize = 4;
 
-/// Tends all tables, keys and triggers until it is dropped.
+/// Reconciles all tables, keys and triggers until it is dropped.
 pub async fn run(context: &Context) {
     let caches = &context.caches;
     let named = |namespace: Option<String>, cluster: &String| (namespace.unwrap_or_default(), cluster.clone());
@@ -70,17 +70,17 @@ pub async fn run(context: &Context) {
     let with_triggers =
         || caches.triggers.everywhere().iter().map(|its| named(its.namespace(), &its.spec.cluster)).collect();
     tokio::join!(
-        for_each_cluster(context, with_triggers, |id| tend_triggers(context, id).boxed()),
-        for_each_cluster(context, with_tables, |id| tend_tables(context, id).boxed()),
-        for_each_cluster(context, with_keys, |id| tend_keys(context, id).boxed()),
+        for_each_cluster(context, with_triggers, |id| reconcile_triggers(context, id).boxed()),
+        for_each_cluster(context, with_tables, |id| reconcile_tables(context, id).boxed()),
+        for_each_cluster(context, with_keys, |id| reconcile_keys(context, id).boxed()),
     );
 }
 
-/// Keeps one loop running for each of the clusters. A loop ends when its cluster has nothing to tend.
+/// Keeps one loop running for each of the clusters. A loop ends when its cluster has nothing to reconcile.
 async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
     context: &Context,
     clusters: impl Fn() -> BTreeSet<ClusterId>,
-    tend: impl Fn(ClusterId) -> Loop,
+    reconcile: impl Fn(ClusterId) -> Loop,
 ) {
     let (mut loops, mut running) = (FuturesUnordered::new(), BTreeSet::new());
     let mut passes = interval(context.clock.pause(PASS));
@@ -89,13 +89,13 @@ async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
         tokio::select! {
             Some(id) = loops.next() => drop(running.remove(&id)),
             _ = passes.tick() => {
-                loops.extend(clusters().into_iter().filter(|id| running.insert(id.clone())).map(&tend));
+                loops.extend(clusters().into_iter().filter(|id| running.insert(id.clone())).map(&reconcile));
             }
         }
     }
 }
 
-async fn tend_keys(context: &Context, id: ClusterId) -> ClusterId {
+async fn reconcile_keys(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = Due::default();
     while keys::pass(context, &id, &mut due).await {
         sleep(context.clock.pause(PASS)).await;
@@ -103,7 +103,7 @@ async fn tend_keys(context: &Context, id: ClusterId) -> ClusterId {
     id
 }
 
-async fn tend_triggers(context: &Context, id: ClusterId) -> ClusterId {
+async fn reconcile_triggers(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = BTreeMap::new();
     loop {
         let mut triggers = context.caches.triggers.within(&id.0);
@@ -114,14 +114,14 @@ async fn tend_triggers(context: &Context, id: ClusterId) -> ClusterId {
         due.retain(|_, at_s| *at_s > context.clock.now_s());
         for trigger in triggers {
             if let Entry::Vacant(entry) = due.entry((trigger.uid(), trigger.metadata.generation)) {
-                entry.insert(trigger::tend(context, &trigger).await + context.clock.now_s());
+                entry.insert(trigger::reconcile(context, &trigger).await + context.clock.now_s());
             }
         }
         sleep(context.clock.pause(PASS)).await;
     }
 }
 
-async fn tend_tables(context: &Context, id: ClusterId) -> ClusterId {
+async fn reconcile_tables(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = BTreeMap::new();
     loop {
         let mut tables = context.caches.tables.within(&id.0);
@@ -188,7 +188,7 @@ async fn pass_over_tables(
     for (_, table) in chosen.into_iter().take(edited + TABLES_A_PASS) {
         let inputs = inputs(table);
         let since_s = due.get(&table.uid()).filter(|due| due.inputs == inputs).map_or(now_s, |due| due.since_s);
-        let pause_s = table::tend(context, table, &claimants[&table.table_name()], now_s - since_s).await;
+        let pause_s = table::reconcile(context, table, &claimants[&table.table_name()], now_s - since_s).await;
         due.insert(table.uid(), Due { inputs, since_s, at_s: context.clock.now_s() + pause_s });
     }
 }

@@ -29,11 +29,11 @@ use crate::{
     status::ReportedError,
 };
 
-/// The most calls that change a table in one look. A client that undoes each of them can't keep the operator busy.
+/// The most calls that change a table in one reconcile. A client that undoes each of them can't keep the operator busy.
 const CHANGES_MAX: usize = 16;
 
-/// Returns the seconds until the next look. The resource and the `claimants` have been so for `unchanged_s`.
-pub(super) async fn tend(context: &Context, table: &DynamoTable, claimants: &Claimants, unchanged_s: u64) -> u64 {
+/// Returns the seconds until the next reconcile. The resource and the `claimants` have been so for `unchanged_s`.
+pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants: &Claimants, unchanged_s: u64) -> u64 {
     let before = table.status.clone().unwrap_or_default();
     let mut status = DynamoTableStatus {
         observed_generation: table.metadata.generation,

@@ -28,9 +28,9 @@ use crate::{
     workloads::deployment::{self, Health, Reports},
 };
 
-/// The longest pause between two looks.
-const LOOK_S: u64 = 10;
-/// A record that has waited for less would change the status at each look.
+/// The longest pause between two reconciles.
+const RECONCILE_S: u64 = 10;
+/// A record that has waited for less would change the status at each reconcile.
 const SHOWN_S: u64 = 10;
 /// A trigger reports every two seconds, and its standby takes over after ten.
 const SILENCE_MS: u64 = 20_000;
@@ -38,13 +38,13 @@ const SILENCE_MS: u64 = 20_000;
 const ANNOTATION_KEY: &str = "dynamo-k8s.io/access-key";
 const MISSED: &str = "RecordsMissed";
 
-/// Returns the seconds until the next look.
-pub(super) async fn tend(context: &Context, trigger: &DynamoTrigger) -> u64 {
+/// Returns the seconds until the next reconcile.
+pub(super) async fn reconcile(context: &Context, trigger: &DynamoTrigger) -> u64 {
     let mut stored = None;
     let outcome = with_timeout(advance(context, trigger, &mut stored)).await;
     with_timeout(report(context, trigger, outcome, stored)).await.unwrap_or_else(|why| {
         tracing::warn!(namespace = trigger.namespace(), trigger = trigger.name_any(), "{}", why.message);
-        LOOK_S
+        RECONCILE_S
     })
 }
 
@@ -199,7 +199,7 @@ async fn report(
         context.recorder.send(trigger, told).await;
     }
     // A table or a stream that is declared with the trigger comes within seconds.
-    Ok(pause_s(&status.conditions).min(LOOK_S))
+    Ok(pause_s(&status.conditions).min(RECONCILE_S))
 }
 
 #[cfg(test)]

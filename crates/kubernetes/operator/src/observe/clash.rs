@@ -6,7 +6,7 @@ use kube::ResourceExt;
 
 use crate::render::PlacedZone;
 
-/// Returns the clash with an older cluster, if there is one. This cluster is then not tended, and the older one is
+/// Returns the clash with an older cluster, if there is one. This cluster is then not reconciled, and the older one is
 /// not affected.
 pub fn with_an_older(
     cluster: &DynamoCluster,

@@ -189,7 +189,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
     let (name, release) = decided_once(context, cluster, objects.founders.as_deref().filter(|_| is_founded));
     old_release::check_wanted(&release.image(&cluster.spec))?;
     let founders = observed.founders.clone().unwrap_or_default();
-    let authority = context.authority.look(cluster).await?;
+    let authority = context.authority.reconcile(cluster).await?;
     let wall_s = context.clock.now_s();
     observed.authorities = context.authority.observed(cluster, &authority, wall_s);
     let called = is_founded.then_some(name.as_str());

@@ -79,7 +79,7 @@ impl Identities {
     }
 
     /// Forgets earlier strangers. Call it before asking for the ring.
-    pub fn look_again(&self, cluster: &ClusterId) {
+    pub fn observe_again(&self, cluster: &ClusterId) {
         if let Some(identity) = self.lock().get_mut(cluster) {
             identity.strangers.clear();
         }

@@ -60,7 +60,7 @@ pub struct Asker {
     port: u16,
     links: Links,
     identities: Identities,
-    /// The pods of each cluster, and how to connect to them, as of its last look.
+    /// The pods of each cluster, and how to connect to them, as of its last reconcile.
     last: Mutex<BTreeMap<ClusterId, (Vec<Target>, Security)>>,
     /// Rotates which node is asked first.
     next_node: AtomicUsize,
@@ -104,7 +104,7 @@ pub enum ChangeError {
     /// The nodes refused it, and nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// The change may have been made. The next look at the ring shows whether it was.
+    /// The change may have been made. The next reconcile of the ring shows whether it was.
     #[error("{0}: the change may or may not have begun, which the operator checks next")]
     Lost(String),
 }
@@ -139,7 +139,7 @@ impl Asker {
         self.last_seen(cluster)
     }
 
-    /// The nodes of a cluster as of its last look. There are none before the first one.
+    /// The nodes of a cluster as of its last reconcile. There are none before the first one.
     pub fn last_seen(&self, cluster: ClusterId) -> Nodes<'_> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).get(&cluster).cloned();
         let ((targets, security), name) = (last.unwrap_or_default(), self.identities.name(&cluster));
@@ -172,7 +172,7 @@ impl Nodes<'_> {
 
     /// The ring as a majority of its members confirms it, or else the newest answer. `None`: no node answers.
     pub async fn view(&self) -> Option<Heard> {
-        self.asker.identities.look_again(&self.cluster);
+        self.asker.identities.observe_again(&self.cluster);
         let began = Instant::now();
         let (until, mut next_wave) = (began + VIEW, began + NEXT_WAVE);
         let mut waiting = self.order().into_iter().take(ASKED_MAX);

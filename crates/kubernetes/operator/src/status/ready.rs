@@ -16,7 +16,7 @@ use crate::{dependent::Conditions, readiness::TIMEOUT_S};
 /// How long a pod may lack a machine, which an autoscaler may be about to add.
 const MACHINE_TIMEOUT_S: u64 = 600;
 
-/// Replaces the three conditions. Call it when all others are there. `plan` is `None` if the look has failed.
+/// Replaces the three conditions. Call it when all others are there. `plan` is `None` if the reconcile has failed.
 pub fn sum_up(cluster: &DynamoCluster, status: &mut DynamoClusterStatus, plan: Option<&Plan>, now_s: u64) {
     let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };

@@ -88,7 +88,7 @@ impl<'a> Led<'a> {
         Led { world, context, memory: Memory::default(), met: BTreeSet::new(), _watches: watches }
     }
 
-    async fn look(&mut self) -> (DynamoCluster, Seen, Plan) {
+    async fn reconcile(&mut self) -> (DynamoCluster, Seen, Plan) {
         loop {
             let cluster = self.world.resource().await;
             let Ok(seen) = observe::observe(&self.context, &cluster).await else {
@@ -114,7 +114,7 @@ impl<'a> Led<'a> {
     async fn runs_through(&mut self, kinds: &[&'static str]) {
         let began = tokio::time::Instant::now();
         loop {
-            let (cluster, mut seen, plan) = self.look().await;
+            let (cluster, mut seen, plan) = self.reconcile().await;
             let rests = plan.actions.is_empty() && seen.observed.slot.current.is_none();
             if rests && kinds.iter().all(|kind| self.met.contains(kind)) {
                 return;

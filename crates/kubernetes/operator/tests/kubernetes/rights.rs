@@ -89,7 +89,7 @@ async fn lacks(resource: &str, verb: &str) {
     is_no_longer_told(&world).await;
 }
 
-/// Waits for the operator's next look, because the status is only as new as the last one.
+/// Waits for the operator's next reconcile, because the status is only as new as the last one.
 async fn is_no_longer_told(world: &World) {
     eventually("it is no longer told", async || {
         world.condition(ConditionKind::Degraded).await.is_some_and(|(holds, ..)| !holds)

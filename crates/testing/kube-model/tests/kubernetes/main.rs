@@ -7,19 +7,19 @@
 //! The tests do not compare how long anything takes, nor states in between. The scheduler is played by the tests.
 
 mod acts;
-mod looks;
 mod model;
 mod newest;
 mod real;
+mod snapshots;
 mod written;
 
 use acts::{Act, draw, fits};
 use dynamo_kube_model::Chance;
 use dynamo_test_apiserver::{ControlPlane, Controllers};
 use kube::Client;
-use looks::Look;
 use model::Model;
 use real::Real;
+use snapshots::Snapshot;
 use tokio::task::JoinSet;
 
 /// The seeds of the random cases, and the number of acts in each.
@@ -44,7 +44,7 @@ struct Case {
     model: Model,
     real: Real,
     /// The state of both at the last comparison.
-    before: (Look, Look),
+    before: (Snapshot, Snapshot),
     done: Vec<Act>,
 }
 
@@ -74,7 +74,7 @@ impl Case {
         for act in &acts {
             self.model.act(act);
             if let Some(written) = self.real.act(act).await {
-                let written = Look { set: Some(written), ..Look::default() };
+                let written = Snapshot { set: Some(written), ..Snapshot::default() };
                 let (model, real) = (self.model.look().since(&self.before.0).set, written.since(&self.before.1).set);
                 assert_eq!(model, real, "{}: (the model, reality) just after the last of {:?}", self.name, self.done);
             }

@@ -5,8 +5,8 @@ use dynamo_operator_planner::{HostView, PodId};
 
 use crate::{
     acts::Act,
-    looks::{ClaimLook, Look, Owner, PodLook, SetLook},
     newest,
+    snapshots::{ClaimSnapshot, Owner, PodSnapshot, SetSnapshot, Snapshot},
 };
 
 const ZONE: &str = "a";
@@ -132,10 +132,10 @@ impl Model {
         panic!("{}: the model comes to no rest: {:#?}", self.name, self.look());
     }
 
-    pub fn look(&self) -> Look {
+    pub fn look(&self) -> Snapshot {
         let set = self.set();
         let pods = self.kube.pods.iter().map(|(id, pod)| {
-            let look = PodLook {
+            let look = PodSnapshot {
                 uid: pod.uid.clone(),
                 owner: Owner::of(pod.owner.as_ref(), set.map(|set| &set.uid)),
                 template: pod.template.clone(),
@@ -147,15 +147,15 @@ impl Model {
             (id.ordinal, look)
         });
         let claims = self.kube.claims.iter().map(|(id, claim)| {
-            let look = ClaimLook { uid: claim.uid.clone(), bytes: claim.size_bytes, is_going: claim.deleting };
+            let look = ClaimSnapshot { uid: claim.uid.clone(), bytes: claim.size_bytes, is_going: claim.deleting };
             (id.ordinal, look)
         });
-        Look { set: set.map(set_look), pods: pods.collect(), claims: claims.collect() }
+        Snapshot { set: set.map(set_snapshot), pods: pods.collect(), claims: claims.collect() }
     }
 }
 
-fn set_look(set: &Set) -> SetLook {
-    SetLook {
+fn set_snapshot(set: &Set) -> SetSnapshot {
+    SetSnapshot {
         uid: set.uid.clone(),
         generation: set.generation,
         is_seen: set.status.generation == set.generation,

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::{
     acts::Act,
-    looks::{ClaimLook, Look, Owner, PodLook, SetLook},
+    snapshots::{ClaimSnapshot, Owner, PodSnapshot, SetSnapshot, Snapshot},
 };
 
 /// The label with the template that a pod was created from.
@@ -75,7 +75,7 @@ impl Real {
 
     /// Does an act. After a write to the StatefulSet, returns its state right then, when the controller has not seen
     /// the write yet.
-    pub async fn act(&mut self, act: &Act) -> Option<SetLook> {
+    pub async fn act(&mut self, act: &Act) -> Option<SetSnapshot> {
         let written = match *act {
             Act::Create { replicas, template, bytes } => self.create(replicas, template, bytes).await,
             Act::Scale(to) => self.edit(json!({ "replicas": to })).await,
@@ -89,7 +89,7 @@ impl Real {
                 return None;
             }
         };
-        Some(self.set_look(&written).await)
+        Some(self.set_snapshot(&written).await)
     }
 
     async fn act_on_others(&mut self, act: &Act) {
@@ -184,7 +184,7 @@ impl Real {
     }
 
     /// Does what a scheduler and kubelets do at once, and returns the state before that.
-    pub async fn tend(&mut self) -> Look {
+    pub async fn tend(&mut self) -> Snapshot {
         let look = self.look().await;
         for (ordinal, pod) in &look.pods {
             let free = look.claims.get(ordinal).is_some_and(|claim| !claim.is_going);
@@ -220,27 +220,27 @@ impl Real {
         panic!("{}: the controller does not look at its StatefulSet", self.name);
     }
 
-    async fn look(&mut self) -> Look {
+    async fn look(&mut self) -> Snapshot {
         // Read the claims first: a pod gets a machine only if its claim exists.
         let claims = self.claims.list(&self.of_ours()).await.unwrap().items;
         let pods = self.pods.list(&self.of_ours()).await.unwrap().items;
         let set = self.sets.get_opt(&self.name).await.unwrap();
         let uid = set.as_ref().and_then(ResourceExt::uid);
-        Look {
+        Snapshot {
             set: match set {
-                Some(set) => Some(self.set_look(&set).await),
+                Some(set) => Some(self.set_snapshot(&set).await),
                 None => None,
             },
-            pods: pods.iter().map(|pod| (ordinal(pod), pod_look(pod, uid.as_ref()))).collect(),
-            claims: claims.iter().map(|claim| (ordinal(claim), claim_look(claim))).collect(),
+            pods: pods.iter().map(|pod| (ordinal(pod), pod_snapshot(pod, uid.as_ref()))).collect(),
+            claims: claims.iter().map(|claim| (ordinal(claim), claim_snapshot(claim))).collect(),
         }
     }
 
-    async fn set_look(&mut self, set: &StatefulSet) -> SetLook {
+    async fn set_snapshot(&mut self, set: &StatefulSet) -> SetSnapshot {
         let status = set.status.clone().unwrap_or_default();
         let generation = set.metadata.generation.unwrap_or_default();
         let [current, update] = [&status.current_revision, &status.update_revision];
-        SetLook {
+        SetSnapshot {
             uid: set.uid().unwrap_or_default(),
             generation: unsigned(generation) - self.nudges,
             is_seen: is_seen(set),
@@ -295,10 +295,10 @@ fn is_seen(set: &StatefulSet) -> bool {
     set.status.as_ref().and_then(|status| status.observed_generation) == set.metadata.generation
 }
 
-fn pod_look(pod: &Pod, set: Option<&String>) -> PodLook {
+fn pod_snapshot(pod: &Pod, set: Option<&String>) -> PodSnapshot {
     let status = pod.status.clone().unwrap_or_default();
     let owner = pod.owner_references().iter().find(|owner| owner.controller == Some(true));
-    PodLook {
+    PodSnapshot {
         uid: pod.uid().unwrap_or_default(),
         owner: Owner::of(owner.map(|owner| &owner.uid), set),
         template: pod.labels().get(TEMPLATE).cloned().unwrap_or_default(),
@@ -309,10 +309,10 @@ fn pod_look(pod: &Pod, set: Option<&String>) -> PodLook {
     }
 }
 
-fn claim_look(claim: &PersistentVolumeClaim) -> ClaimLook {
+fn claim_snapshot(claim: &PersistentVolumeClaim) -> ClaimSnapshot {
     let resources = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref());
     let size = resources.and_then(|resources| resources.requests.as_ref()?.get("storage"));
-    ClaimLook {
+    ClaimSnapshot {
         uid: claim.uid().unwrap_or_default(),
         bytes: size.unwrap().0.parse().unwrap(),
         is_going: claim.metadata.deletion_timestamp.is_some(),

@@ -22,7 +22,7 @@ use crate::{
     world::{EPOCH_MS, Kernel, Shape, View, id_of, index_of, say},
 };
 
-const LOOK_US: u64 = 100_000;
+const POLL_US: u64 = 100_000;
 const DOWN_AFTER_US: u64 = 5_000_000;
 const BUCKETS_KEY: &[u8] = b"buckets";
 
@@ -159,7 +159,7 @@ impl Node {
             let (silent, heard) = self.silence(peer, Class::Foreground, now);
             if silent > self.requests.settings.replica_us {
                 self.gossip_failed(peer, Lost::Timeout, kernel);
-            } else if now.saturating_sub(heard) < LOOK_US {
+            } else if now.saturating_sub(heard) < POLL_US {
                 self.gossip_heard(peer, kernel);
             }
         }

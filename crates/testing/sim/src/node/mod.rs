@@ -68,7 +68,7 @@ use crate::{
 };
 
 /// How often links and disk are checked, microseconds.
-const LOOK_US: u64 = 100_000;
+const POLL_US: u64 = 100_000;
 /// How long the store waits before it begins a batch.
 const APPLY_US: u64 = 30;
 /// The shortest and longest time of a read.
@@ -243,7 +243,7 @@ impl Node {
         self.announce_serving(kernel);
         self.apply_verdict(kernel);
         self.exchange_with_tables(kernel);
-        let offset = self.chance.below(LOOK_US);
+        let offset = self.chance.below(POLL_US);
         kernel.node_after(offset, self.me, self.boot, NodeEvent::Look);
         kernel.node_after(offset / 2, self.me, self.boot, NodeEvent::MaintenanceTick);
         if !self.shape.plan.calls.is_empty() || self.shape.plan.has_indexes() {
@@ -278,7 +278,7 @@ impl Node {
     }
 
     fn look(&mut self, kernel: &mut Kernel) {
-        kernel.node_after(LOOK_US, self.me, self.boot, NodeEvent::Look);
+        kernel.node_after(POLL_US, self.me, self.boot, NodeEvent::Look);
         self.store.look_after_disk(kernel.now);
         self.look_at_links(kernel);
         self.count_wait_for_peers(kernel);

@@ -92,7 +92,7 @@ impl Store for Nodes {
         }
     }
 
-    fn look(&mut self, operator: usize, _: u64) {
+    fn reconcile(&mut self, operator: usize, _: u64) {
         self.told.insert(operator, None);
         self.requests.push(AdminRequest::Look { operator });
     }

@@ -28,7 +28,7 @@ use crate::{
 const SETTLE_US: u64 = 60_000_000;
 /// They have to stay equal for this long, so that leases have ended and repeated messages have arrived.
 const STEADY_US: u64 = 5_000_000;
-const LOOK_MS: u64 = 1_000;
+const POLL_MS: u64 = 1_000;
 /// With right clocks, a write that begins this long after another one's end is later.
 pub const CLOCK_ERROR_US: u64 = 100_000;
 
@@ -119,7 +119,7 @@ impl Regions {
 
     fn pause(&mut self, first: &mut World) {
         let place = self.place(first, 0);
-        self.await_here(first, async move { place.sleep(LOOK_MS).await });
+        self.await_here(first, async move { place.sleep(POLL_MS).await });
     }
 
     pub(super) fn check(&mut self, first: &mut World) -> Option<Violation> {

@@ -25,7 +25,7 @@ use crate::{
 /// The length of one step of Kubernetes and the operators, microseconds.
 const SECOND_US: u64 = 1_000_000;
 /// The time limits for reading the ring and for registering a change, microseconds.
-const LOOK_US: u64 = 3_000_000;
+const POLL_US: u64 = 3_000_000;
 const CHANGE_US: u64 = 5_000_000;
 /// How many nodes are asked at once.
 const ASKED_MAX: usize = 3;
@@ -207,7 +207,7 @@ impl World {
             }
         }
         kubernetes.looks.retain(|operator, look| {
-            let goes_on = !look.waits.is_empty() && now < look.since + LOOK_US;
+            let goes_on = !look.waits.is_empty() && now < look.since + POLL_US;
             if !goes_on {
                 if look.newest.is_some() {
                     cover!("operator.not_confirmed");

@@ -94,9 +94,9 @@ impl World {
         }
     }
 
-    /// One look of an operator with this observation. It ends after its first write, because the operator may die
+    /// One reconcile of an operator with this observation. It ends after its first write, because the operator may die
     /// then.
-    fn look(&mut self, state: &State) -> bool {
+    fn reconcile(&mut self, state: &State) -> bool {
         let write = state.tidy(SIGNER).or_else(|| {
             let step = self.step(state)?;
             state.after(&self.cluster, &step, self.wall_s).unwrap_or_default()
@@ -151,9 +151,9 @@ impl World {
         }
     }
 
-    /// One look, after which all nodes catch up. Returns whether the operator wrote.
+    /// One reconcile, after which all nodes catch up. Returns whether the operator wrote.
     fn round(&mut self) -> bool {
-        let wrote = self.look(&self.read());
+        let wrote = self.reconcile(&self.read());
         for number in 0..self.nodes.len() {
             self.node(number, true);
             self.node(number, false);
@@ -287,7 +287,7 @@ fn a_lost_key_is_followed_although_a_disk_is_empty_and_running_nodes_keep_their_
     let first = world.is_whole();
     world.secret.delete();
     world.nodes[0] = Node::default();
-    while world.look(&world.read()) {}
+    while world.reconcile(&world.read()) {}
     assert_eq!(world.read().signing(), Some(first.clone()), "the running nodes have not loaded the new one");
     for _ in 0..10 {
         world.round();
@@ -303,7 +303,7 @@ fn one_that_ends_while_its_follower_waits_for_nodes_is_followed_all_the_same() {
     let first = world.is_whole();
     let lifetime_s = u64::from(world.cluster.spec.tls.ca_days) * DAY_S;
     world.wall_s += lifetime_s / 10 * 9;
-    while world.look(&world.read()) {}
+    while world.reconcile(&world.read()) {}
     assert_eq!(world.read().signing(), Some(first.clone()), "no node has loaded the new one yet");
     world.wall_s += lifetime_s / 5;
     world.settle();
@@ -323,12 +323,12 @@ fn no_order_of_crashes_old_views_late_nodes_and_deleted_objects_cuts_a_node_off(
                 // An observation without a bundle would say nothing about the bundle that is missing now.
                 1 if world.trust.data.is_some() => old = world.read(),
                 // An operator slept with a write in hand.
-                2 => drop(world.look(&old.clone())),
+                2 => drop(world.reconcile(&old.clone())),
                 3 if chance.below(4) == 0 && world.is_kept(|state| state.keys.keys().collect()) => world.trust.delete(),
                 4 if chance.below(8) == 0 && world.is_kept(|state| state.trusts_of().collect()) => {
                     world.secret.delete()
                 }
-                5..=9 => drop(world.look(&world.read())),
+                5..=9 => drop(world.reconcile(&world.read())),
                 _ => {
                     let (number, loads) = (chance.below(NODES.into()), chance.below(2) == 0);
                     world.node(usize::try_from(number).unwrap(), loads);

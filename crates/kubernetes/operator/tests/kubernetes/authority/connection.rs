@@ -20,10 +20,10 @@ use crate::support::plane::from;
 const DAY_S: u64 = 86_400;
 
 impl Stage {
-    /// Runs one look of an operator that has just started.
+    /// Runs one reconcile of an operator that has just started.
     async fn connect(&self, wall_s: u64) -> Result<(), AuthorityError> {
         let operator = Authority::new(self.client.clone(), self.serving.clone());
-        let seen = operator.look(&self.cluster).await?;
+        let seen = operator.reconcile(&self.cluster).await?;
         operator.connect((&self.cluster, CALLED), &seen, wall_s).await
     }
 
@@ -235,7 +235,7 @@ async fn clients_have_a_certificate_of_the_new_authority_as_soon_as_it_signs() {
 /// The newest authority.
 async fn newest(stage: &Stage) -> String {
     let operator = Authority::new(stage.client.clone(), stage.serving.clone());
-    let seen = operator.look(&stage.cluster).await.unwrap();
+    let seen = operator.reconcile(&stage.cluster).await.unwrap();
     operator.observed(&stage.cluster, &seen, NOW_S).unwrap().newest().unwrap().clone()
 }
 

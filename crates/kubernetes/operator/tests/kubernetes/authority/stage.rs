@@ -83,14 +83,14 @@ impl Stage {
     /// Lets operators look until nothing is left to do. Each one dies after one step.
     pub async fn settle(&self, wall_s: u64) {
         for _ in 0..20 {
-            if !self.look(wall_s).await {
+            if !self.reconcile_once(wall_s).await {
                 return;
             }
         }
         panic!("the authorities do not settle");
     }
 
-    async fn look(&self, wall_s: u64) -> bool {
+    async fn reconcile_once(&self, wall_s: u64) -> bool {
         let operator = Authority::new(self.client.clone(), self.serving.clone());
         let seen = operator.keep(&self.cluster).await.unwrap();
         let authorities = operator.observed(&self.cluster, &seen, wall_s).unwrap();

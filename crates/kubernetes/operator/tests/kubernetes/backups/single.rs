@@ -148,7 +148,7 @@ async fn takes_the_user_s_credentials_and_never_the_nodes(world: &World, files: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clusters_are_tended_before_the_definitions_of_backups_are_installed() {
+async fn clusters_are_reconciled_before_the_definitions_of_backups_are_installed() {
     let world = World::alone().await;
     let definitions = Api::<CustomResourceDefinition>::all(world.plane.admin());
     let new = dynamo_crd::backup_definitions().map(from::<CustomResourceDefinition>);

@@ -308,7 +308,8 @@ impl World {
         }
     }
 
-    /// Waits until no operator has written anything for longer than it pauses between two looks at a settled cluster.
+    /// Waits until no operator has written anything for longer than it pauses between two reconciles of a settled
+    /// cluster.
     pub async fn rests(&self) {
         let (mut mark, mut since) = (self.plane.mark(), tokio::time::Instant::now());
         eventually("nobody writes any more", async || {

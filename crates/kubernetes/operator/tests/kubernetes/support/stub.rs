@@ -49,7 +49,7 @@ pub struct Cluster {
     pub asked: AtomicU64,
     /// The nodes' name for their cluster.
     name: OnceLock<String>,
-    /// Whether the nodes also answer operators that look for another cluster.
+    /// Whether the nodes also answer operators that reconcile for another cluster.
     pub is_older: AtomicBool,
     /// What the nodes report until it is accepted.
     pub loss: Mutex<Option<v1::PossibleLoss>>,

@@ -14,7 +14,7 @@ use crate::{Class, Host, Observation, Standing, Surroundings};
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
 const PAUSE_US: u64 = 10_000;
 /// How often a request looks for free memory, at first and at last.
-const LOOK_US: (u64, u64) = (2_000, 20_000);
+const POLL_US: (u64, u64) = (2_000, 20_000);
 /// On a machine that is not overloaded, a broken stream is open again after this time.
 const REOPEN_US: u64 = 1_000_000;
 
@@ -33,7 +33,7 @@ pub(super) fn after_seal<H: Host>(call: &mut Call<H::Caller>, host: &mut H) -> O
 /// When to look for free memory again. `None` if the time is up.
 #[cold]
 pub(super) fn for_memory<H: Host>(call: &mut Call<H::Caller>, host: &H) -> Option<u64> {
-    without_memory(|passed_us| (passed_us / 8).clamp(LOOK_US.0, LOOK_US.1), call, host)
+    without_memory(|passed_us| (passed_us / 8).clamp(POLL_US.0, POLL_US.1), call, host)
 }
 
 /// When to read again from replicas that had no memory. Each attempt makes them read the record, so pauses are longer.

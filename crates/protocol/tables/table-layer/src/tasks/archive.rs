@@ -19,7 +19,7 @@ use crate::{
     streams::about_now_ms,
 };
 
-const LOOK_MS: u64 = 2000;
+const POLL_MS: u64 = 2000;
 /// How long a log waits for the archiver. That of a deleted table has to go before the table's marker may.
 pub(super) const WAIT_MAX_MS: u64 = MARKER_MS - 60 * 60 * 1000;
 /// However little room there is, an archiver that keeps up loses nothing.
@@ -43,7 +43,7 @@ impl<S: TableSchema> Task<S> for ArchiveAge {
             let now_ms = about_now_ms(context.backend);
             let until_ms = until_ms.unwrap_or(now_ms);
             (self.behind_ms, self.ahead_ms) = (now_ms.saturating_sub(until_ms), until_ms.saturating_sub(now_ms));
-            Ok(Step { next: Next::Rest(LOOK_MS), ..Step::default() })
+            Ok(Step { next: Next::Rest(POLL_MS), ..Step::default() })
         })
     }
 
@@ -73,7 +73,7 @@ impl LogLimit {
 impl<S: TableSchema> Task<S> for LogLimit {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let rest = Step { next: Next::Rest(if self.is_too_large { LOOK_MS } else { REST_MS }), ..Step::default() };
+            let rest = Step { next: Next::Rest(if self.is_too_large { POLL_MS } else { REST_MS }), ..Step::default() };
             let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
             let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
             let state = log.state().await?;

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// How often an open shard's age and size are checked.
-const LOOK_MS: u64 = 2000;
+const POLL_MS: u64 = 2000;
 pub(super) const TRIM_PAGE: PageSize = PageSize { items: 256, bytes: 4 << 20 };
 /// Records stay longer by up to this part of their time, so that many go in one write.
 const SLACK: u64 = 100;
@@ -52,7 +52,7 @@ impl<S: TableSchema> Shards<S> {
     }
 
     async fn look(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
-        let (table, rest) = (self.table.clone(), Step { next: Next::Rest(LOOK_MS), ..Step::default() });
+        let (table, rest) = (self.table.clone(), Step { next: Next::Rest(POLL_MS), ..Step::default() });
         // Without the catalog a closed shard would get no child. By one wrong clock, records would go too early.
         let now_ms = context.backend.cluster_ms().filter(|_| context.knows_catalog);
         let (Some(stream), Some(now_ms)) = (table.definition.stream(), now_ms) else { return Ok(rest) };
@@ -185,7 +185,7 @@ impl<S: TableSchema> Task<S> for EndedStreams {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
             let (backend, limits) = (context.backend, context.backend.stream_limits());
-            let rest = Step { next: Next::Rest(LOOK_MS), ..Step::default() };
+            let rest = Step { next: Next::Rest(POLL_MS), ..Step::default() };
             let is_quiet = self.after.is_empty() && backend.now_ms() < self.quiet_until_ms;
             if is_quiet && !backend.partitions().iter().any(|partition| backend.is_full(partition.0)) {
                 return Ok(rest);

@@ -19,7 +19,7 @@ use crate::{
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 /// A lock that two looks have found is resolved. The time between them exceeds that for which an attempt waits.
-const LOOK_MS: u64 = 6000;
+const POLL_MS: u64 = 6000;
 
 /// Its table is that of the locks.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl<S: TableSchema> Task<S> for Resolve {
             old.retain(|lock| lock.number <= self.looked_at);
             resolve(backend, leadership.partition, &old).await?;
             self.looked_at = leadership.chosen;
-            Ok(Step { bytes: old.len() * DELETION_BYTES, next: Next::Rest(LOOK_MS), ..Step::default() })
+            Ok(Step { bytes: old.len() * DELETION_BYTES, next: Next::Rest(POLL_MS), ..Step::default() })
         })
     }
 }

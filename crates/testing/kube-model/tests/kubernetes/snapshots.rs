@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 /// The whole state. Pods and claims are listed by their number.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Look {
-    pub set: Option<SetLook>,
-    pub pods: BTreeMap<u32, PodLook>,
-    pub claims: BTreeMap<u32, ClaimLook>,
+pub struct Snapshot {
+    pub set: Option<SetSnapshot>,
+    pub pods: BTreeMap<u32, PodSnapshot>,
+    pub claims: BTreeMap<u32, ClaimSnapshot>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetLook {
+pub struct SetSnapshot {
     pub uid: String,
     pub generation: u64,
     pub is_seen: bool,
@@ -24,7 +24,7 @@ pub struct SetLook {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodLook {
+pub struct PodSnapshot {
     pub uid: String,
     pub owner: Owner,
     pub template: String,
@@ -53,15 +53,15 @@ impl Owner {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClaimLook {
+pub struct ClaimSnapshot {
     pub uid: String,
     pub bytes: u64,
     pub is_going: bool,
 }
 
-impl Look {
+impl Snapshot {
     /// Replaces each uid by whether it is the same as in an earlier look.
-    pub fn since(&self, before: &Look) -> Look {
+    pub fn since(&self, before: &Snapshot) -> Snapshot {
         let mut look = self.clone();
         if let Some(set) = &mut look.set {
             set.uid = kept(&set.uid, before.set.as_ref().map(|set| &set.uid));

@@ -9,7 +9,7 @@ use dynamo_table_layer::{
     mailbox,
     regions::{
         Event, Global, Stage, StoredLowWatermarks,
-        calls::{Batch, Found, Greeting, Inspection, Json, LinkCall, Reply, Shared},
+        calls::{Batch, Found, Heartbeat, Inspection, Json, LinkCall, Reply, Shared},
         partitions,
         receiving::{LinkAdmission, Receiver, Reception},
         records::{Peer, Progress, SKEW_MAX_MS, Site},
@@ -50,7 +50,9 @@ pub fn serve_link<'a>(
     Box::pin(async move {
         let catalog = &api.database.catalog;
         Ok(match call {
-            LinkCall::Greet(Json(greeting)) => Json(greet(api, backend, greeting, note).boxed().await?).encode(),
+            LinkCall::Heartbeat(Json(heartbeat)) => {
+                Json(send_heartbeat(api, backend, heartbeat, note).boxed().await?).encode()
+            }
             LinkCall::Receive(batches) => {
                 let results =
                     join_all(batches.into_iter().map(|its| receive(catalog, backend, admission, its).boxed())).await;
@@ -63,17 +65,22 @@ pub fn serve_link<'a>(
     })
 }
 
-async fn greet(api: &Api, backend: &dyn Backend, greeting: Greeting, note: &(dyn Fn(String) + Sync)) -> Result<Reply> {
+async fn send_heartbeat(
+    api: &Api,
+    backend: &dyn Backend,
+    heartbeat: Heartbeat,
+    note: &(dyn Fn(String) + Sync),
+) -> Result<Reply> {
     let Some(site) = super::site(backend).await? else {
         return Err(ApiError::validation(
             "that cluster is no region yet: nothing was sent; give it a name and a link back, and read the log of its \
              replicator",
         ));
     };
-    let ((from, id), own) = (&greeting.from, &site.region);
+    let ((from, id), own) = (&heartbeat.from, &site.region);
     let tables = match site.link(from) {
         None => Err(format!("{own} has no link back to {from:.32}: nothing was sent; add one there")),
-        Some(link) if link.id == Some(*id) => Ok(listen(api, backend, &site, &greeting, note).await?),
+        Some(link) if link.id == Some(*id) => Ok(listen(api, backend, &site, &heartbeat, note).await?),
         Some(link) => Err(match &link.problem {
             Some(why) if link.id.is_none() => format!("the link back from {own} has not worked yet: {why}"),
             _ => format!(
@@ -89,7 +96,7 @@ async fn listen(
     api: &Api,
     backend: &dyn Backend,
     site: &Site,
-    Greeting { from: (from, _), links, tables, certificates }: &Greeting,
+    Heartbeat { from: (from, _), links, tables, certificates }: &Heartbeat,
     note: &(dyn Fn(String) + Sync),
 ) -> Result<Vec<Found>> {
     let Some(tables) = tables else { return Ok(Vec::new()) };
@@ -142,7 +149,7 @@ async fn listen(
             },
         });
     }
-    // A late greeting must not undo a newer one: the sender would take this region's disks for older.
+    // A late heartbeat must not undo a newer one: the sender would take this region's disks for older.
     let own = known.iter().filter_map(|table| Some(&table.definition.global.as_ref()?.membership));
     let own = own.filter(|membership| membership.stage_of(from) != Stage::Left);
     let ids = BTreeSet::from_iter(own.chain(tables.iter().map(|shared| &shared.membership)).map(|its| its.id));

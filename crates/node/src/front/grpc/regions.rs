@@ -28,7 +28,7 @@ use crate::{
     requests::reply::status,
 };
 
-/// Room for a batch, or for the greeting of a region with the most tables.
+/// Room for a batch, or for the heartbeat of a region with the most tables.
 pub const MESSAGE_BYTES: usize = 16 << 20;
 
 /// A write that gets no turn asks again. If it failed, the link would repeat its whole batch.

@@ -48,13 +48,13 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
         (BadRegions::NoRevival, Work::Link(LinkCall::Receive(batches))) => {
             batches.iter_mut().for_each(|batch| batch.versions.retain(|version| !version.is_revival()));
         }
-        (BadRegions::SettingsAsWhole, Work::Link(LinkCall::Greet(Json(greeting)))) => {
-            for table in greeting.tables.iter_mut().flatten() {
+        (BadRegions::SettingsAsWhole, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {
+            for table in heartbeat.tables.iter_mut().flatten() {
                 table.setting_times = Some(SettingTimes::all_at(table.settings.0));
             }
         }
-        (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Greet(Json(greeting)))) => {
-            for progress in greeting.tables.iter_mut().flatten().map(|table| &mut table.progress) {
+        (BadRegions::CompleteWhenPromised, Work::Link(LinkCall::Heartbeat(Json(heartbeat)))) => {
+            for progress in heartbeat.tables.iter_mut().flatten().map(|table| &mut table.progress) {
                 progress.watermark.iter_mut().for_each(|watermark| watermark.us = Some(progress.closed_us));
             }
         }

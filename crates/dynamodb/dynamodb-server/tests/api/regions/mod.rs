@@ -42,7 +42,7 @@ struct Faults {
     cuts: Vec<(&'static str, &'static str)>,
     /// The region whose replicator is about to restart.
     restart: Option<&'static str>,
-    /// The region whose greetings are those of a release before 0.5.
+    /// The region whose heartbeats are those of a release before 0.5.
     too_old: Option<&'static str>,
 }
 
@@ -63,10 +63,10 @@ impl Surroundings for Side<'_> {
         if self.faults.lock().cuts.contains(&(self.name, region)) {
             return async { Err("it is cut".to_owned()) }.boxed();
         }
-        if let LinkCall::Greet(greeting) = &mut call
+        if let LinkCall::Heartbeat(heartbeat) = &mut call
             && self.faults.lock().too_old == Some(self.name)
         {
-            greeting.0.tables.iter_mut().flatten().for_each(|table| table.setting_times = None);
+            heartbeat.0.tables.iter_mut().flatten().for_each(|table| table.setting_times = None);
         }
         let other = &self.all[NAMES.iter().position(|name| *name == region).unwrap()];
         let answer = regions::serve_link(&other.api, other.memory(), call, &AdmitAll, &drop);

@@ -99,7 +99,7 @@ pub enum LocalCall {
 #[derive(Debug, Clone)]
 pub enum LinkCall {
     /// Gets a [`Reply`] as JSON.
-    Greet(Json<Greeting>),
+    Heartbeat(Json<Heartbeat>),
     /// Gets for each batch whether the region has it now, or why not.
     Receive(Vec<Batch>),
     /// See there.
@@ -114,7 +114,7 @@ impl LinkCall {
         match self {
             LinkCall::Receive(batches) => batches.iter().map(|batch| batch.table.0.as_str()).collect(),
             LinkCall::Inspect(inspection) => vec![&inspection.table().0],
-            LinkCall::Greet(_) | LinkCall::Relay(_) => Vec::new(),
+            LinkCall::Heartbeat(_) | LinkCall::Relay(_) => Vec::new(),
         }
     }
 }
@@ -259,7 +259,7 @@ pub struct AgeRule {
 
 /// What a link tells the other region, about once a second.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Greeting {
+pub struct Heartbeat {
     /// The sender's region, and its [`Site::id`].
     pub from: (String, u64),
     /// The regions to which the sender has links.
@@ -292,14 +292,14 @@ pub struct Shared {
     pub progress: Progress,
 }
 
-/// The answer to a [`Greeting`].
+/// The answer to a [`Heartbeat`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reply {
     /// The region that answers, and its [`Site::id`].
     pub from: (String, u64),
     /// Its cluster's time.
     pub now_us: u64,
-    /// One for each table of the greeting, or why the region does not listen.
+    /// One for each table of the heartbeat, or why the region does not listen.
     pub tables: Result<Vec<Found>, String>,
 }
 
@@ -321,7 +321,7 @@ impl Reply {
 /// What a region has under a table's name.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Found {
-    /// The table, with this membership. Before the greeting, it held this report of the sender.
+    /// The table, with this membership. Before the heartbeat, it held this report of the sender.
     Member(Membership, Progress),
     /// No table.
     Nothing,
@@ -355,7 +355,7 @@ enum_codec!(LocalCall {
     8 => Inspect(inspection),
     9 => OutlastLocks { table, partition },
 });
-enum_codec!(LinkCall { 1 => Greet(greeting), 2 => Receive(batches), 3 => Inspect(inspection), 4 => Relay(relay) });
+enum_codec!(LinkCall { 1 => Heartbeat(heartbeat), 2 => Receive(batches), 3 => Inspect(inspection), 4 => Relay(relay) });
 enum_codec!(Inspection { 1 => List { table, from }, 2 => Lookup { table, keys }, 3 => Show { table, keys } });
 
 #[cfg(test)]

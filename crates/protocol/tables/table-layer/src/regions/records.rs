@@ -47,7 +47,7 @@ pub struct LinkReport {
     pub problem: Option<String>,
     /// When it has last worked. 0 if it never has.
     pub heard_ms: u64,
-    /// How long the last greeting took.
+    /// How long the last heartbeat took.
     pub round_trip_ms: u64,
     /// How far that region's time is ahead of this one's.
     pub skew_ms: i64,
@@ -135,7 +135,7 @@ pub struct Peer {
     pub links: Vec<String>,
     /// By [`Membership::id`].
     pub tables: BTreeMap<u64, Progress>,
-    /// See [`Greeting::certificates`](super::calls::Greeting::certificates).
+    /// See [`Heartbeat::certificates`](super::calls::Heartbeat::certificates).
     pub certificates: Option<String>,
     /// The newest one last.
     #[serde(default)]
@@ -167,9 +167,10 @@ pub struct Progress {
     pub closed_us: u64,
     /// For each other region: it has the copy, and all writes up to this time.
     pub delivered_us: BTreeMap<String, u64>,
-    /// The receiver counts the greetings that name its present count. A lower count shows that its disks are older.
+    /// The receiver counts the heartbeats that name its present count. A lower count shows that its disks are older.
     #[serde(default)]
-    pub greetings: u64,
+    #[serde(rename = "greetings")]
+    pub heartbeats: u64,
     /// For the region that gets the report. `None` until the sender has reported.
     pub watermark: Option<Watermark>,
     /// How much of its copy that region has. `None` until then, too.
@@ -300,13 +301,13 @@ impl Progress {
         self.closed_us = self.closed_us.max(newer.closed_us);
         let known_us = self.watermark.and_then(|known| known.believed_us(now_us));
         // With older disks, this region lacks writes that the sender counts as delivered.
-        let has_gone_back = self.greetings < newer.greetings;
+        let has_gone_back = self.heartbeats < newer.heartbeats;
         self.watermark = newer.watermark.map(|sent| {
             let us = known_us.max(sent.believed_us(now_us)).filter(|_| !has_gone_back);
             Watermark { us, ..sent }
         });
         // So a count that has gone back stays low until the sender has seen it, even if replies are lost.
-        self.greetings += u64::from(self.greetings == newer.greetings);
+        self.heartbeats += u64::from(self.heartbeats == newer.heartbeats);
         for (region, us) in &newer.delivered_us {
             let known = self.delivered_us.entry(region.clone()).or_default();
             *known = (*known).max(*us);

@@ -46,7 +46,7 @@ pub(super) struct Flow {
     pub is_broken: bool,
     /// The same for its predecessor.
     pub was_broken: bool,
-    /// Why the other region has refused the last greeting, and why the last sending has failed.
+    /// Why the other region has refused the last heartbeat, and why the last sending has failed.
     pub refusal: Option<String>,
     pub problem: Option<String>,
     pub retry_ms: u64,
@@ -54,8 +54,8 @@ pub(super) struct Flow {
     pub checking: Option<u64>,
     /// The closed timestamp that the other region held before this replicator made any.
     pub held_us: Option<u64>,
-    /// The highest [`Progress::greetings`] that the other region has shown.
-    pub greetings: u64,
+    /// The highest [`Progress::heartbeats`] that the other region has shown.
+    pub heartbeats: u64,
     /// The entries from before this flow have waited no longer than this, by the last report of its predecessor.
     pub inherited: Option<Since>,
     pub pending: Option<PendingReport>,

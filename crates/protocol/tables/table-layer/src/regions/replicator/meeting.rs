@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Replicator, Route, Settings, State, SurveyedClock, UNREADABLE, followed::Followed};
 use crate::regions::{
     Event, StoredLowWatermarks,
-    calls::{Found, GlobalName, Greeting, Json, LinkCall, LocalCall, Reply, Survey},
+    calls::{Found, GlobalName, Heartbeat, Json, LinkCall, LocalCall, Reply, Survey},
     records::{FlowReport, LinkReport, Relay, Site},
 };
 
@@ -81,7 +81,7 @@ impl Replicator<'_> {
         Site { region: region.clone(), id: 0, seen_ms: 0, links: links.into_values().collect(), process: *process }
     }
 
-    /// Takes what a greeting needs: the other regions' certificates, and the cluster's time.
+    /// Takes what a heartbeat needs: the other regions' certificates, and the cluster's time.
     fn prepare_links(&self, survey: &Survey) {
         for peer in &survey.peers {
             peer.certificates.iter().for_each(|pem| self.around.on_certificates(&peer.region, pem));
@@ -131,13 +131,13 @@ impl Replicator<'_> {
     }
 
     /// Tells a region this one's tables, and learns whether the link works.
-    pub(super) async fn greet(&self, region: &str) {
+    pub(super) async fn send_heartbeat(&self, region: &str) {
         // The tables go only to a cluster that has shown the right name.
         let mut is_right = false;
         loop {
-            if let Some((ids, greeting)) = self.greeting(region, is_right) {
+            if let Some((ids, heartbeat)) = self.heartbeat(region, is_right) {
                 let began_ms = self.around.now_ms();
-                let reply = self.remote(region, LinkCall::Greet(Json(greeting))).await;
+                let reply = self.remote(region, LinkCall::Heartbeat(Json(heartbeat))).await;
                 let reply = reply.and_then(|Json(json)| Reply::read(&json).ok_or_else(|| UNREADABLE.to_owned()));
                 let found = self.on_reply(region, reply, began_ms);
                 is_right = found.is_some();
@@ -155,7 +155,7 @@ impl Replicator<'_> {
         }
     }
 
-    fn greeting(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Greeting)> {
+    fn heartbeat(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Heartbeat)> {
         let certificates = self.around.certificates();
         let state = self.state.lock();
         let id = state.id.or(state.probing_as)?;
@@ -170,7 +170,7 @@ impl Replicator<'_> {
         let (ids, tables) = shared.unzip();
         let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
-        Some((ids, Greeting { from: (self.settings.region.clone(), id), links, tables, certificates }))
+        Some((ids, Heartbeat { from: (self.settings.region.clone(), id), links, tables, certificates }))
     }
 
     fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {

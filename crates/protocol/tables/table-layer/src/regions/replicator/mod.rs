@@ -65,7 +65,7 @@ pub trait Surroundings: Send + Sync {
     fn nodes(&self) -> usize;
     /// When the certificate of the link to a region expires, in milliseconds since 1970.
     fn expires_ms(&self, region: &str) -> Option<u64>;
-    /// See [`Greeting::certificates`](super::calls::Greeting::certificates).
+    /// See [`Heartbeat::certificates`](super::calls::Heartbeat::certificates).
     fn certificates(&self) -> Option<String> {
         None
     }
@@ -86,7 +86,7 @@ pub struct Settings {
     pub region: String,
     /// The other regions, each with the endpoint that reports show.
     pub links: BTreeMap<String, String>,
-    /// The pause between two reports, and between two greetings.
+    /// The pause between two reports, and between two heartbeats.
     pub tick_ms: u64,
     /// The time between two rounds of a table. It is longer with many tables.
     pub round_ms: u64,
@@ -165,7 +165,7 @@ async fn work(settings: &Settings, around: &dyn Surroundings) {
     let mut loops = vec![replicator.make_rounds().boxed(), replicator.watch().boxed()];
     for region in settings.links.keys() {
         loops.extend([
-            replicator.greet(region).boxed(),
+            replicator.send_heartbeat(region).boxed(),
             replicator.relay(region).boxed(),
             replicator.check(region).boxed(),
         ]);

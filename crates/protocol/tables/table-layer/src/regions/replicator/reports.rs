@@ -8,7 +8,7 @@ use crate::regions::{
 };
 
 impl Followed {
-    /// What a greeting says about the table. `None` if the region is no member.
+    /// What a heartbeat says about the table. `None` if the region is no member.
     pub fn shared_with(&self, region: &str, round_ms: u64) -> Option<Shared> {
         let Surveyed { name, global, template, setting_times, view, wants_encryption, .. } = &self.table;
         let flow = self.flows.get(region)?;
@@ -18,7 +18,7 @@ impl Followed {
             generation: self.generation.hash,
             closed_us: flow.held_us.map_or(0, |_| self.closed_us()),
             delivered_us: self.flows.iter().map(|(to, flow)| (to.clone(), flow.delivered_us)).collect(),
-            greetings: flow.greetings,
+            heartbeats: flow.heartbeats,
             watermark: Some(Watermark { us: flow.complete_us().filter(|_| self.restart.is_none()), round_ms }),
             copied_percent: Some(flow.copied_percent()),
             is_partial: !global.is_filled,
@@ -69,10 +69,10 @@ impl Followed {
                     flow.confirms_leaving = theirs.stage_of(&global.region) > Stage::Open;
                     let held = if held.generation == self.generation.hash { held } else { Progress::default() };
                     flow.held_us.get_or_insert(held.closed_us);
-                    if held.greetings < flow.greetings {
+                    if held.heartbeats < flow.heartbeats {
                         self.restart = Some("another region has forgotten what this one has sent");
                     }
-                    flow.greetings = flow.greetings.max(held.greetings);
+                    flow.heartbeats = flow.heartbeats.max(held.heartbeats);
                 }
                 let event = Event::Hear(region.to_owned(), theirs);
                 let mut heard = global.clone();

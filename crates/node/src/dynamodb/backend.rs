@@ -97,7 +97,7 @@ impl NodeApi {
         if operation.preview(&[]).0 == Kind::Change {
             permit.note_change(Operation::summary(&body));
         }
-        let call = Call { operation, body, rights: &permit.visitor().caller.rights, meter: permit.meter(), setting };
+        let call = Call { operation, body, rights: &permit.principal().caller.rights, meter: permit.meter(), setting };
         let (outcome, (requests, slowest)) = Trip::count(self.api.call(self, call)).await;
         permit.note_outcome(&outcome, requests);
         slowest.iter().for_each(|trip| trip.note_if_slow(permit));

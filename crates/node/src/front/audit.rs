@@ -12,7 +12,7 @@ use metrics::{Counter, counter, describe_counter};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::Visitor;
+use super::Principal;
 use crate::config::Config;
 
 const TARGET: &str = "dynamo_node::audit";
@@ -39,7 +39,7 @@ pub(super) enum Event {
 
 pub(super) struct Entry<'a> {
     pub event: Event,
-    pub visitor: &'a Visitor,
+    pub principal: &'a Principal,
     pub operation: &'a str,
     pub dataset: &'a str,
     pub detail: &'a str,
@@ -99,25 +99,25 @@ impl Audit {
     }
 
     /// A caller was turned away before it had a permit.
-    pub fn denied(&self, now_us: u64, visitor: &Visitor, intent: &Intent<'_>, result: &str) {
+    pub fn denied(&self, now_us: u64, principal: &Principal, intent: &Intent<'_>, result: &str) {
         let &Intent { operation, dataset, .. } = intent;
         self.note(
             now_us,
-            &Entry { event: Event::Denied, visitor, operation, dataset, detail: "", result, request_id: None },
+            &Entry { event: Event::Denied, principal, operation, dataset, detail: "", result, request_id: None },
         );
     }
 
     #[cold]
     pub fn note(&self, now_us: u64, entry: &Entry<'_>) {
         let Some(node) = &self.node else { return };
-        let &Entry { event, visitor, operation, dataset, result, .. } = entry;
+        let &Entry { event, principal, operation, dataset, result, .. } = entry;
         let (caller, host) =
-            (&**visitor.caller.name(), visitor.from.map(|from| from.ip().to_string()).unwrap_or_default());
+            (&**principal.caller.name(), principal.from.map(|from| from.ip().to_string()).unwrap_or_default());
         let admit = |at: usize, words: &[&str]| self.repeats[at].lock().admit(now_us, words);
         let skipped = match event {
             Event::Data => Some(0),
             Event::Change if OPEN.contains(&result) => Some(0),
-            Event::Denied if visitor.caller.rights.are_none() => admit(0, &[&host, caller]),
+            Event::Denied if principal.caller.rights.are_none() => admit(0, &[&host, caller]),
             Event::Denied | Event::Change => admit(1, &[&host, caller, operation, dataset, result]),
             Event::Bulk if admit(2, &[&host, caller, operation, dataset]).is_some() => Some(0),
             Event::Bulk => return,
@@ -132,14 +132,14 @@ impl Audit {
 }
 
 fn line(node: &str, entry: &Entry<'_>, skipped: u64) -> String {
-    let &Entry { event, visitor, operation, dataset, detail, result, request_id } = entry;
+    let &Entry { event, principal, operation, dataset, detail, result, request_id } = entry;
     let fields = Fields {
         message: "audit",
         event,
         node,
-        caller: cut(visitor.caller.name(), NAME_CHARS),
-        from: visitor.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
-        door: visitor.listener,
+        caller: cut(principal.caller.name(), NAME_CHARS),
+        from: principal.from.map(|from| std::net::SocketAddr::new(from.ip().to_canonical(), from.port()).to_string()),
+        door: principal.listener,
         operation,
         dataset: cut(dataset, NAME_CHARS),
         detail: cut(detail, DETAIL_CHARS),

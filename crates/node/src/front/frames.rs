@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{ListenerKind, Visitor, admit_then, check, cluster_check, intent_of, intent_of_write};
+use super::{ListenerKind, Principal, admit_then, check, cluster_check, intent_of, intent_of_write};
 use crate::{
     local_node::LocalNode,
     memory::Inflow,
@@ -54,7 +54,7 @@ impl SessionService {
 /// A client that has opened a session.
 pub struct Session {
     open: Open,
-    visitor: Arc<Visitor>,
+    principal: Arc<Principal>,
 }
 
 impl Framed for SessionService {
@@ -65,19 +65,19 @@ impl Framed for SessionService {
         let cluster = &self.node.cluster.name;
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
-        let visitor = self.node.front.identify(ListenerKind::Frames, speaker, headers);
-        check(&self.node, &visitor, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
+        let principal = self.node.front.identify(ListenerKind::Frames, speaker, headers);
+        check(&self.node, &principal, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));
-        Ok((Session { open: self.closing.admit()?, visitor }, ours.into_iter().collect()))
+        Ok((Session { open: self.closing.admit()?, principal }, ours.into_iter().collect()))
     }
 
     /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
     /// Requests that have begun are finished.
-    async fn serve(&self, Session { open, visitor }: Session, opened: Opened<Connection>) -> Result<(), Status> {
+    async fn serve(&self, Session { open, principal }: Session, opened: Opened<Connection>) -> Result<(), Status> {
         let (answers, queue) = mpsc::channel(self.node.limits.session_inflight);
         let inflow = Inflow::of_session(&self.node.memory);
-        let requests = Requests { node: self.node.clone(), inflow, answers: Some(answers), visitor };
+        let requests = Requests { node: self.node.clone(), inflow, answers: Some(answers), principal };
         // The queue ends once each reserved place was used.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
         let answers = Queue::new(queue).chain(stream::iter([end]));
@@ -92,7 +92,7 @@ struct Requests {
     /// Where answers go. When this is `None`, the session ends: requests that still arrive are read but not begun,
     /// until the client has read the last message and closes the connection.
     answers: Option<mpsc::Sender<SessionResponse>>,
-    visitor: Arc<Visitor>,
+    principal: Arc<Principal>,
 }
 
 impl Incoming for Requests {
@@ -113,13 +113,13 @@ impl Incoming for Requests {
 
     fn take(&mut self, request: SessionRequest) {
         let memory = self.inflow.take();
-        self.node.front.renew(&mut self.visitor);
-        if !self.visitor.caller.rights.have(Right::Read) {
+        self.node.front.renew(&mut self.principal);
+        if !self.principal.caller.rights.have(Right::Read) {
             self.answers = None;
         }
         let Some(answers) = self.answers.clone() else { return };
         let permit = answers.try_reserve_owned().expect("`poll_ready` has seen one");
-        begin(&self.node, &self.visitor, request, (permit, memory));
+        begin(&self.node, &self.principal, request, (permit, memory));
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -130,7 +130,7 @@ impl Incoming for Requests {
 
 fn begin(
     node: &Arc<LocalNode>,
-    visitor: &Arc<Visitor>,
+    principal: &Arc<Principal>,
     request: SessionRequest,
     (permit, memory): (mpsc::OwnedPermit<SessionResponse>, Option<Reservation>),
 ) {
@@ -148,7 +148,7 @@ fn begin(
         Some(session_request::Request::Delete(delete)) => ClientRequest::Delete(delete),
         Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
         Some(session_request::Request::Write(write)) => {
-            return admit_then(node, visitor, write, intent_of_write, |node, write, admitted| match admitted {
+            return admit_then(node, principal, write, intent_of_write, |node, write, admitted| match admitted {
                 Ok(permit) => requests::begin_write(node, permit, write, |answer| reply_permit.fill_write(answer)),
                 Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
             });
@@ -159,7 +159,7 @@ fn begin(
             return reply_permit.fill(Err(requests::counted(node, Refused::new(ErrorCode::InvalidArgument, why))));
         }
     };
-    admit_then(node, visitor, request, intent_of, |node, request, admitted| match admitted {
+    admit_then(node, principal, request, intent_of, |node, request, admitted| match admitted {
         Ok(permit) => requests::begin(node, request, ReplyTo::Client(permit, Destination::Session(reply_permit))),
         Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
     });

@@ -7,7 +7,7 @@
 //! | `http` | buckets over HTTP with JSON |
 //! | `dynamodb` | the DynamoDB API, on a port of its own. The other three share the clients' `port` |
 //!
-//! A listener finds out who calls (a [`Visitor`]) and what the call wants (an [`Intent`]), and asks [`admit`] for a
+//! A listener finds out who calls (a [`Principal`]) and what the call wants (an [`Intent`]), and asks [`admit`] for a
 //! [`Permit`]. The functions that begin requests, move records or change the cluster take a permit, so no listener can
 //! go around this. [`dynamo_admission`] makes the decisions.
 //!
@@ -27,11 +27,11 @@ pub mod grpc;
 mod http;
 mod permit;
 pub mod port;
+mod principal;
 mod queue;
 pub mod reports;
 mod slow_log;
 mod usage;
-mod visitor;
 
 use std::sync::Arc;
 
@@ -54,9 +54,9 @@ use self::{
 };
 pub use self::{
     permit::Permit,
+    principal::{ListenerKind, Principal},
     queue::run_queue,
     slow_log::{RequestIds, SlowPart},
-    visitor::{ListenerKind, Visitor},
 };
 use crate::{
     config::Config,
@@ -178,11 +178,11 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
 ///
 /// # Errors
 /// The caller may not make this call.
-pub fn check(node: &LocalNode, visitor: &Visitor, intent: &Intent<'_>) -> Result<(), Refusal> {
-    intent.needs.map_or(Ok(()), |needed| visitor.caller.check(needed)).map_err(|denial| {
+pub fn check(node: &LocalNode, principal: &Principal, intent: &Intent<'_>) -> Result<(), Refusal> {
+    intent.needs.map_or(Ok(()), |needed| principal.caller.check(needed)).map_err(|denial| {
         counter!("dynamo_calls_not_allowed_total").increment(1);
         let result = if denial.is_known { "PermissionDenied" } else { "Unauthenticated" };
-        node.front.audit.denied(node.clock.now_us(), visitor, intent, result);
+        node.front.audit.denied(node.clock.now_us(), principal, intent, result);
         Refusal::Denied(denial)
     })
 }
@@ -191,10 +191,10 @@ pub fn check(node: &LocalNode, visitor: &Visitor, intent: &Intent<'_>) -> Result
 ///
 /// # Errors
 /// The call may not begin.
-pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent<'_>) -> Result<Permit, Refusal> {
-    check(node, visitor, &intent)?;
+pub async fn admit(node: &Arc<LocalNode>, principal: &Arc<Principal>, intent: Intent<'_>) -> Result<Permit, Refusal> {
+    check(node, principal, &intent)?;
     let turn = {
-        let permit = Permit::new(node, visitor, &intent);
+        let permit = Permit::new(node, principal, &intent);
         let Some(place) = node.front.queue.arrive(&permit, &intent) else { return Ok(permit) };
         let (next, turn) = oneshot::channel();
         place.wait(permit, Next::Wake(next));
@@ -206,16 +206,16 @@ pub async fn admit(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: Intent
 /// The same for a listener that does not wait. `then` gets the call back with the decision, and must not block.
 fn admit_then<T: Send + 'static>(
     node: &Arc<LocalNode>,
-    visitor: &Arc<Visitor>,
+    principal: &Arc<Principal>,
     call: T,
     intent_of: impl FnOnce(&T) -> Intent<'_>,
     then: impl FnOnce(&Arc<LocalNode>, T, Result<Permit, Refusal>) + Send + 'static,
 ) {
     let intent = intent_of(&call);
-    if let Err(refusal) = check(node, visitor, &intent) {
+    if let Err(refusal) = check(node, principal, &intent) {
         return then(node, call, Err(refusal));
     }
-    let permit = Permit::new(node, visitor, &intent);
+    let permit = Permit::new(node, principal, &intent);
     match node.front.queue.arrive(&permit, &intent) {
         None => then(node, call, Ok(permit)),
         Some(place) => place.wait(permit, Next::Run(Box::new(move |node, decision| then(node, call, decision)))),
@@ -228,15 +228,15 @@ fn admit_then<T: Send + 'static>(
 /// The request may not begin.
 pub async fn admit_request(
     node: &Arc<LocalNode>,
-    visitor: &Arc<Visitor>,
+    principal: &Arc<Principal>,
     request: &ClientRequest,
 ) -> Result<Permit, Refused> {
-    admit(node, visitor, intent_of(request)).await.map_err(|refusal| requests::counted(node, refusal.into()))
+    admit(node, principal, intent_of(request)).await.map_err(|refusal| requests::counted(node, refusal.into()))
 }
 
 /// Admits a request to a bucket, and waits for its answer.
-async fn call(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, request: ClientRequest) -> Answer {
-    let permit = admit_request(node, visitor, &request).await?;
+async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: ClientRequest) -> Answer {
+    let permit = admit_request(node, principal, &request).await?;
     requests::call(node, permit, request).await
 }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use super::{
-    ListenerKind, Refusal, RequestIds, SlowPart, Visitor,
+    ListenerKind, Principal, Refusal, RequestIds, SlowPart,
     audit::{Entry, Event},
     slow_log::SlowCall,
 };
@@ -21,7 +21,7 @@ pub struct Permit(Arc<Admitted>);
 
 struct Admitted {
     node: Arc<LocalNode>,
-    visitor: Arc<Visitor>,
+    principal: Arc<Principal>,
     operation: &'static str,
     kind: Kind,
     admitted_us: u64,
@@ -52,21 +52,28 @@ impl Notes {
 }
 
 impl Permit {
-    pub(super) fn new(node: &Arc<LocalNode>, visitor: &Arc<Visitor>, intent: &Intent<'_>) -> Self {
+    pub(super) fn new(node: &Arc<LocalNode>, principal: &Arc<Principal>, intent: &Intent<'_>) -> Self {
         let (&Intent { operation, kind, cost, .. }, admitted_us) = (intent, node.clock.now_us());
         let (dataset, event) = (intent.dataset.as_bytes().into(), (kind == Kind::Change).then_some(Event::Change));
         let notes = Mutex::new(Notes { dataset, began_us: admitted_us, cost, event, ..Notes::default() });
-        Self(Arc::new(Admitted { node: node.clone(), visitor: visitor.clone(), operation, kind, admitted_us, notes }))
+        Self(Arc::new(Admitted {
+            node: node.clone(),
+            principal: principal.clone(),
+            operation,
+            kind,
+            admitted_us,
+            notes,
+        }))
     }
 
     /// For work that a listener has admitted earlier, or on another node: a forwarded write, or the rest of a deletion.
     pub fn of_node(node: &Arc<LocalNode>, operation: &'static str, kind: Kind, dataset: &str) -> Self {
-        let visitor = Visitor::new(Caller::new("node", Arc::new(Rights::all())), None, ListenerKind::Inside);
-        Self::new(node, &visitor, &Intent::new(operation, kind, dataset))
+        let principal = Principal::new(Caller::new("node", Arc::new(Rights::all())), None, ListenerKind::Inside);
+        Self::new(node, &principal, &Intent::new(operation, kind, dataset))
     }
 
-    pub fn visitor(&self) -> &Arc<Visitor> {
-        &self.0.visitor
+    pub fn principal(&self) -> &Arc<Principal> {
+        &self.0.principal
     }
 
     pub(super) fn node(&self) -> &LocalNode {
@@ -83,7 +90,7 @@ impl Permit {
 
     /// What keeps the limits of a DynamoDB call, if it can meet any.
     pub fn meter(&self) -> Option<&dyn Meter> {
-        let is_limited = self.0.visitor.caller.units != [None; 2] || self.table_limits() != TableLimits::Ignore;
+        let is_limited = self.0.principal.caller.units != [None; 2] || self.table_limits() != TableLimits::Ignore;
         is_limited.then_some(self)
     }
 
@@ -123,7 +130,7 @@ impl Permit {
 
     /// A call of the DynamoDB API has run, with so many requests to partitions.
     pub fn note_outcome(&self, Outcome { result, tables, report }: &Outcome, requests: usize) {
-        let (front, caller, mut notes) = (&self.0.node.front, &self.0.visitor.caller, self.0.notes.lock());
+        let (front, caller, mut notes) = (&self.0.node.front, &self.0.principal.caller, self.0.notes.lock());
         // The listener's preview of the name could be misled.
         match (&report.denied, &report.managed[..], &tables[..]) {
             (Some(table), ..) => notes.dataset = table.as_bytes().into(),
@@ -164,7 +171,7 @@ impl Permit {
             // Only a name that exists gets a label.
             let (name, now_ms) = (notes.dataset(), node.clock.now_us() / 1000);
             let exists = node.buckets.get(name).is_ok() || node.tables.database.catalog.cached(name, now_ms).is_some();
-            node.front.usage.throttled(&self.0.visitor.caller, if exists { name } else { "(none)" }, "overload");
+            node.front.usage.throttled(&self.0.principal.caller, if exists { name } else { "(none)" }, "overload");
         }
         // The metric counts it, so the slow log need not.
         notes.began_us = u64::MAX;
@@ -208,7 +215,7 @@ impl Meter for Permit {
     }
 
     fn key_limit(&self, direction: Direction) -> Option<Limit> {
-        let caller = &self.0.visitor.caller;
+        let caller = &self.0.principal.caller;
         caller.units[direction as usize].map(|units| Limit { id: LimitId::of_caller(caller, direction), units })
     }
 
@@ -220,11 +227,11 @@ impl Meter for Permit {
 
 impl Drop for Admitted {
     fn drop(&mut self) {
-        let (node, visitor, operation, notes) = (&self.node, &*self.visitor, self.operation, self.notes.get_mut());
+        let (node, principal, operation, notes) = (&self.node, &*self.principal, self.operation, self.notes.get_mut());
         let (now_us, (seat, waited_us)) = (node.clock.now_us(), notes.seat.take().unzip());
         seat.into_iter().for_each(|seat| node.front.queue.finish(now_us, seat, notes.cost));
         // Other calls wait by design, so only their requests can be slow.
-        let is_timed = visitor.listener == ListenerKind::DynamoDb || self.kind.is_data();
+        let is_timed = principal.listener == ListenerKind::DynamoDb || self.kind.is_data();
         let (part, ids) = (notes.slow.as_deref(), notes.ids.as_ref());
         let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
         if self.kind.is_data() && notes.began_us != u64::MAX {
@@ -232,14 +239,14 @@ impl Drop for Admitted {
         }
         let took_us = took_us.max(part.map_or(0, |part| part.took_us));
         if took_us >= node.requests.settings.slow_us {
-            let (caller, dataset, waited_us) = (visitor.caller.name(), notes.dataset(), waited_us.unwrap_or(0));
+            let (caller, dataset, waited_us) = (principal.caller.name(), notes.dataset(), waited_us.unwrap_or(0));
             node.front.slow_log.note(node, &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids });
         }
         if let Some(event) = notes.event {
             let (dataset, detail, result) =
                 (notes.dataset(), &notes.detail, notes.result.as_deref().unwrap_or("unknown"));
             let request_id = ids.and_then(|ids| ids.request.to_str().ok());
-            node.front.audit.note(now_us, &Entry { event, visitor, operation, dataset, detail, result, request_id });
+            node.front.audit.note(now_us, &Entry { event, principal, operation, dataset, detail, result, request_id });
         }
     }
 }

@@ -81,14 +81,14 @@ impl Queue {
         if intent.cost == Cost::NONE {
             return None;
         }
-        let (visitor, now_us) = (permit.visitor(), permit.admitted_us());
-        let room_bytes = match visitor.listener {
+        let (principal, now_us) = (permit.principal(), permit.admitted_us());
+        let room_bytes = match principal.listener {
             ListenerKind::Grpc => self.room_bytes[0],
             ListenerKind::Http => self.room_bytes[1],
             ListenerKind::DynamoDb => self.room_bytes[2],
             ListenerKind::Frames | ListenerKind::Tls | ListenerKind::Inside => usize::MAX,
         };
-        let mut claim = Claim::new(&visitor.caller, intent, room_bytes);
+        let mut claim = Claim::new(&principal.caller, intent, room_bytes);
         let mut queue = self.queue.lock();
         let (was_pressed, seat) = (queue.is_pressed(now_us), queue.try_begin(now_us, &mut claim));
         if !was_pressed && (seat.is_none() || queue.is_pressed(now_us)) {

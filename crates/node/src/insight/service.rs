@@ -85,12 +85,12 @@ impl InsightService {
     }
 
     async fn explain<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Response<Explanation> {
-        let (visitor, message) = visit(request);
+        let (principal, message) = visit(request);
         let request = kind(message);
         let view = Arc::clone(&self.node.cluster.view());
         let partition = partition_of(view.ring().partitions(), request.key()).into();
         let (caller, explained) = oneshot::channel();
-        match front::admit_request(&self.node, &visitor, &request).await {
+        match front::admit_request(&self.node, &principal, &request).await {
             Ok(permit) => requests::begin(&self.node, request, ReplyTo::Client(permit, Destination::Explained(caller))),
             Err(refused) => drop(caller.send((Err(refused), Vec::new()))),
         }
@@ -158,7 +158,7 @@ impl Insight for InsightService {
         let merged =
             |measure| merge(measure, rankings.iter().filter(|its| its.measure == measure), request.top as usize);
         report.rankings = MEASURES.map(merged).into();
-        let (view, rights) = (self.node.cluster.view(), &permit.visitor().caller.rights);
+        let (view, rights) = (self.node.cluster.view(), &permit.principal().caller.rights);
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
             key.homes = replica_nodes(view.ring(), key.partition);

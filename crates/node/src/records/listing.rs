@@ -64,9 +64,9 @@ impl Listing {
 
     async fn next(&mut self) -> Result<ListKeysResponse, Refused> {
         let page = self.page().await?;
-        let mut visitor = self.permit.visitor().clone();
-        self.records.node.front.renew(&mut visitor);
-        if !visitor.caller.rights.have(Right::List) {
+        let mut principal = self.permit.principal().clone();
+        self.records.node.front.renew(&mut principal);
+        if !principal.caller.rights.have(Right::List) {
             // Not `NotAllowed`: a client that has a newer token by now goes on with that one.
             let why = "the token of this listing was removed: keys are missing; go on from the last cursor with a \
                        valid token";

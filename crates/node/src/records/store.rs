@@ -161,7 +161,7 @@ impl NodeRecords {
         let numbers: Vec<_> = group.records.iter().map(|placed| placed.number).collect();
         let cost = Cost::of(group.records.len(), 0, group.records.iter().map(|placed| placed.record.bytes()).sum());
         let turn =
-            front::admit(&self.node, permit.visitor(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
+            front::admit(&self.node, permit.principal(), Intent { cost, ..Intent::new("store", Work::Bulk, name) });
         let turn = turn.await.map_err(Refused::from);
         let shared = match (turn.as_ref().map_err(Refused::clone).and(self.check_serving()), to) {
             (Err(refused), _) => Err(refused),

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::Port;
 use crate::{
     dynamodb::NodeApi,
-    front::{self, Visitor, grpc::admitted},
+    front::{self, Principal, grpc::admitted},
 };
 
 /// They need no share of the port's memory. `GetItem` reads only the state of a trigger.
@@ -46,7 +46,7 @@ pub struct DynamoDbAdminService {
 }
 
 impl DynamoDbAdminService {
-    async fn run(&self, visitor: &Arc<Visitor>, operation: Operation, json: String) -> Result<String, ApiError> {
+    async fn run(&self, principal: &Arc<Principal>, operation: Operation, json: String) -> Result<String, ApiError> {
         if !self.api.is_serving() {
             return Err(ApiError::unavailable(
                 "the node is starting or stopping: nothing was changed; ask another one",
@@ -54,7 +54,7 @@ impl DynamoDbAdminService {
         }
         let (kind, dataset) = operation.preview(json.as_bytes());
         let intent = Intent::new(operation.name(), kind, dataset);
-        let permit = front::admit(&self.api.node, visitor, intent).await?;
+        let permit = front::admit(&self.api.node, principal, intent).await?;
         let site = dynamo_dynamodb_server::regions::site(&self.api.background()).await?;
         let setting = Setting::of_region(site.as_ref().map_or("us-east-1", |site| &site.region));
         let outcome = self.api.call(&permit, operation, json.into(), &setting).await;
@@ -75,7 +75,7 @@ impl DynamoDbAdmin for DynamoDbAdminService {
         {
             return Err(Status::invalid_argument("nothing was done: GetItem reads only the tables of triggers here"));
         }
-        let result = match self.run(permit.visitor(), operation, json).await {
+        let result = match self.run(permit.principal(), operation, json).await {
             Ok(json) => dynamo_db_call_response::Result::Json(json),
             Err(error) => dynamo_db_call_response::Result::Error(DynamoDbError {
                 name: error.name().to_owned(),

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::{compression::Compression, limits::BYTES_MAX, origins, packed::Packed, port::Port};
 use crate::{
-    front::{self, ListenerKind, Permit, RequestIds, Visitor},
+    front::{self, ListenerKind, Permit, Principal, RequestIds},
     net::{
         body::{Body, SMALL_BYTES},
         budget::{Overrun, Reservation},
@@ -169,7 +169,7 @@ impl Port {
     async fn admit(&self, received: &Received, from: Option<SocketAddr>) -> Result<Permit, ApiError> {
         let Received { operation, caller, body, .. } = received;
         let intent = operation.intent(body);
-        Ok(front::admit(&self.api.node, &Visitor::new(caller.clone(), from, ListenerKind::DynamoDb), intent).await?)
+        Ok(front::admit(&self.api.node, &Principal::new(caller.clone(), from, ListenerKind::DynamoDb), intent).await?)
     }
 
     async fn run(&self, permit: &Permit, received: Received, host: &str, arrived_us: u64) -> (Outcome, Reservation) {

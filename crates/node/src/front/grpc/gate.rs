@@ -35,21 +35,21 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
         return status(refused).into_http();
     }
     let speaker = request.extensions_mut().remove::<Speaker>().unwrap_or_default();
-    let visitor = node.front.identify(ListenerKind::Grpc, &speaker, request.headers());
+    let principal = node.front.identify(ListenerKind::Grpc, &speaker, request.headers());
     let intent = intent_of(request.uri().path());
     if is_of_dynamodb_tables(&intent)
         && let Err(refused) = node.front.check_tables()
     {
-        node.front.audit.denied(node.clock.now_us(), &visitor, &intent, "PermissionDenied");
+        node.front.audit.denied(node.clock.now_us(), &principal, &intent, "PermissionDenied");
         return status(refused).into_http();
     }
     let admitted = match intent.kind.is_data() {
-        true => front::check(&node, &visitor, &intent).map(|()| None),
-        false => front::admit(&node, &visitor, intent).await.map(Some),
+        true => front::check(&node, &principal, &intent).map(|()| None),
+        false => front::admit(&node, &principal, intent).await.map(Some),
     };
     match admitted.map_err(Status::from) {
         Ok(None) => {
-            request.extensions_mut().insert(visitor);
+            request.extensions_mut().insert(principal);
             next.run(request).await
         }
         Ok(Some(permit)) => {

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::{admin::describe_ring, visit};
 use crate::{
-    front::{self, Visitor},
+    front::{self, Principal},
     requests,
     requests::reply::{failure, status},
     service::NodeService,
@@ -22,13 +22,13 @@ use crate::{
 
 impl NodeService {
     async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Answer {
-        let (visitor, message) = visit(request);
-        front::call(&self.node, &visitor, kind(message)).await
+        let (principal, message) = visit(request);
+        front::call(&self.node, &principal, kind(message)).await
     }
 
-    async fn get_in_batch(&self, visitor: &Arc<Visitor>, get: GetRequest) -> Answer {
+    async fn get_in_batch(&self, principal: &Arc<Principal>, get: GetRequest) -> Answer {
         let request = ClientRequest::Get(get);
-        let permit = front::admit_request(&self.node, visitor, &request).await?;
+        let permit = front::admit_request(&self.node, principal, &request).await?;
         requests::call_in_batch(&self.node, permit, request).await
     }
 
@@ -75,9 +75,9 @@ impl Kv for NodeService {
 
     async fn batch_get(&self, request: Request<BatchGetRequest>) -> Result<Response<BatchGetResponse>, Status> {
         use batch_get_response::{Result as Item, result::Result as Outcome};
-        let (visitor, BatchGetRequest { gets }) = visit(request);
+        let (principal, BatchGetRequest { gets }) = visit(request);
         self.batch_fits(gets.len())?;
-        let answers = gets.into_iter().map(|get| self.get_in_batch(&visitor, get));
+        let answers = gets.into_iter().map(|get| self.get_in_batch(&principal, get));
         let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
             result: Some(match found(answer) {
                 Ok(response) => Outcome::Found(response),
@@ -89,9 +89,9 @@ impl Kv for NodeService {
 
     async fn batch_put(&self, request: Request<BatchPutRequest>) -> Result<Response<BatchPutResponse>, Status> {
         use batch_put_response::{Result as Item, result::Result as Outcome};
-        let (visitor, BatchPutRequest { puts }) = visit(request);
+        let (principal, BatchPutRequest { puts }) = visit(request);
         self.batch_fits(puts.len())?;
-        let answers = puts.into_iter().map(|put| front::call(&self.node, &visitor, ClientRequest::Put(put)));
+        let answers = puts.into_iter().map(|put| front::call(&self.node, &principal, ClientRequest::Put(put)));
         let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
             result: Some(match written(answer) {
                 Ok(response) => Outcome::Written(response),

@@ -18,10 +18,10 @@ use std::sync::Arc;
 
 use tonic::Request;
 
-use super::{Permit, Visitor};
+use super::{Permit, Principal};
 
 /// The caller and the message of a call about data. Its service asks for a permit for each key.
-pub fn visit<T>(request: Request<T>) -> (Arc<Visitor>, T) {
+pub fn visit<T>(request: Request<T>) -> (Arc<Principal>, T) {
     take(request)
 }
 

@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use super::admitted;
 use crate::{
     dynamodb::NodeApi,
-    front::{self, Permit, Refusal, Visitor},
+    front::{self, Permit, Principal, Refusal},
     local_node::LocalNode,
     records::api_refusal,
     requests::reply::status,
@@ -40,14 +40,14 @@ pub struct RegionsService(pub Arc<NodeApi>);
 /// Gives another region's writes the fair share of one caller.
 struct LinkTurns<'a> {
     node: &'a Arc<LocalNode>,
-    visitor: &'a Arc<Visitor>,
+    principal: &'a Arc<Principal>,
 }
 
 impl LinkAdmission for LinkTurns<'_> {
     fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>> {
         Box::pin(async move {
             let intent = Intent { cost: Cost::of(items, 0, bytes), ..Intent::new("receive", Kind::Bulk, table) };
-            let admit = || front::admit(self.node, self.visitor, intent);
+            let admit = || front::admit(self.node, self.principal, intent);
             match admit.retry(TURN_RETRIES).when(|refusal| matches!(refusal, Refusal::Overloaded)).await {
                 Ok(permit) => Ok(Box::new(permit) as Box<dyn Send>),
                 Err(Refusal::Overloaded) => Err(Error::Overloaded),
@@ -107,7 +107,7 @@ impl Regions for RegionsService {
         let (permit, _) = admitted(request);
         let status = regions::status(self.0.database(), &self.0.background()).await;
         let reads_tables =
-            permit.visitor().caller.rights.have(Right::Backup) && self.0.node.front.check_tables().is_ok();
+            permit.principal().caller.rights.have(Right::Backup) && self.0.node.front.check_tables().is_ok();
         answer(status.map(|status| shown(status, reads_tables)))
     }
 
@@ -156,7 +156,7 @@ impl Regions for RegionsService {
             if !tables.is_empty() {
                 permit.note_bulk(&tables);
             }
-            let turns = LinkTurns { node: &self.0.node, visitor: permit.visitor() };
+            let turns = LinkTurns { node: &self.0.node, principal: permit.principal() };
             regions::serve_link(self.0.api(), &self.0.background(), call, &turns, &|change| permit.note_change(change))
                 .await
         };

@@ -21,8 +21,8 @@ impl Tables for NodeService {
     }
 
     async fn write(&self, request: Request<WriteRequest>) -> Result<Response<WriteResponse>, Status> {
-        let (visitor, write) = visit(request);
-        let permit = front::admit(&self.node, &visitor, front::intent_of_write(&write)).await;
+        let (principal, write) = visit(request);
+        let permit = front::admit(&self.node, &principal, front::intent_of_write(&write)).await;
         let call_permit = permit.map_err(|refusal| status(requests::counted(&self.node, refusal.into())))?;
         requests::write(&self.node, call_permit, write).await.map(Response::new).map_err(status)
     }

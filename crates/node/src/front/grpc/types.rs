@@ -23,16 +23,16 @@ impl Types for NodeService {
     }
 
     async fn fetch(&self, request: Request<FetchRequest>) -> Result<Response<FetchResponse>, Status> {
-        let (visitor, fetch) = visit(request);
-        match front::call(&self.node, &visitor, ClientRequest::Fetch(fetch)).await.map_err(status)? {
+        let (principal, fetch) = visit(request);
+        match front::call(&self.node, &principal, ClientRequest::Fetch(fetch)).await.map_err(status)? {
             ClientResponse::Fetched(fetched) => Ok(Response::new(fetched.into_response())),
             _ => unreachable!("a fetch is answered as a fetch"),
         }
     }
 
     async fn update(&self, request: Request<UpdateRequest>) -> Result<Response<UpdateResponse>, Status> {
-        let (visitor, update) = visit(request);
-        front::call(&self.node, &visitor, ClientRequest::Update(Box::new(update))).await.map_err(status)?;
+        let (principal, update) = visit(request);
+        front::call(&self.node, &principal, ClientRequest::Update(Box::new(update))).await.map_err(status)?;
         Ok(Response::new(UpdateResponse {}))
     }
 }

@@ -27,7 +27,7 @@ use super::{
     transport::Upload,
 };
 use crate::{
-    front::{self, RequestIds, Visitor},
+    front::{self, Principal, RequestIds},
     records::Listing,
     requests,
 };
@@ -41,7 +41,7 @@ type Served = Result<(StatusCode, Content), Problem>;
 /// The caller of a request, and the request's ids.
 #[derive(Clone, Copy)]
 struct Asker<'a> {
-    visitor: &'a Arc<Visitor>,
+    principal: &'a Arc<Principal>,
     ids: &'a RequestIds,
 }
 
@@ -59,7 +59,7 @@ pub(super) enum Content {
 impl HttpApi {
     pub(super) async fn call(&self, head: &Parts, line: &Line, body: &mut Upload, ids: &RequestIds) -> Served {
         let (operation, named) = route::parse(&head.method, &head.uri)?;
-        let asker = Asker { visitor: &self.check(head, line, operation, &named.bucket)?, ids };
+        let asker = Asker { principal: &self.check(head, line, operation, &named.bucket)?, ids };
         let context = if operation.right() == Right::Write { context_of(&head.headers)? } else { Bytes::new() };
         let document = match operation {
             Operation::DescribeApi => serde_yaml::from_str(OPENAPI).expect("a test reads it"),
@@ -68,7 +68,7 @@ impl HttpApi {
                 json!({ "buckets": Value::from_iter(buckets) })
             }
             Operation::DescribeBucket => dynamo_json::bucket(&self.node.buckets.get(&named.bucket)?.to_wire()),
-            Operation::ListKeys => Box::pin(self.list(named, asker.visitor)).await?,
+            Operation::ListKeys => Box::pin(self.list(named, asker.principal)).await?,
             Operation::GetKey => return self.get(named, asker).await,
             Operation::PutKey => self.put(named, context, body, asker).await?,
             Operation::UpdateKey => self.update(named, context, body, asker).await?,
@@ -77,9 +77,9 @@ impl HttpApi {
         Ok((StatusCode::OK, Content::Document(document)))
     }
 
-    async fn request(&self, request: ClientRequest, Asker { visitor, ids }: Asker<'_>) -> Answer {
+    async fn request(&self, request: ClientRequest, Asker { principal, ids }: Asker<'_>) -> Answer {
         let began_us = self.node.clock.now_us();
-        let permit = front::admit_request(&self.node, visitor, &request).await?;
+        let permit = front::admit_request(&self.node, principal, &request).await?;
         permit.note_arrival(began_us, ids.clone());
         requests::call(&self.node, permit, request).await
     }
@@ -169,10 +169,10 @@ impl HttpApi {
     async fn list(
         &self,
         Named { bucket, prefix, cursor, .. }: Named,
-        visitor: &Arc<Visitor>,
+        principal: &Arc<Principal>,
     ) -> Result<Value, Problem> {
         let intent = Intent::new("list", Kind::Bulk, &bucket).needing(Right::List);
-        let permit = front::admit(&self.node, visitor, intent).await?;
+        let permit = front::admit(&self.node, principal, intent).await?;
         let busy = |_| Problem::new(ErrorCode::Overloaded, "the node is busy with other listings", "try again later");
         let _place = self.listings.try_acquire().map_err(busy)?;
         permit.note_result("ok");

@@ -1,6 +1,6 @@
 //! Decides who may call: the callers of gRPC, with the same rights, but no web page.
 //!
-//! A page could use its visitor's browser to reach a cluster. Its writes have an `Origin`. Its reads have none if it
+//! A page could use its principal's browser to reach a cluster. Its writes have an `Origin`. Its reads have none if it
 //! points its own host name at the node (DNS rebinding), so a loopback address without TLS takes only loopback names.
 
 use std::{net::IpAddr, sync::Arc};
@@ -15,7 +15,7 @@ use http::{
 
 use super::{HttpApi, problem::Problem, route::Operation};
 use crate::{
-    front::{self, ListenerKind, Visitor, cluster_check},
+    front::{self, ListenerKind, Principal, cluster_check},
     tls::Speaker,
 };
 
@@ -34,7 +34,7 @@ impl HttpApi {
         line: &Line,
         operation: Operation,
         bucket: &str,
-    ) -> Result<Arc<Visitor>, Problem> {
+    ) -> Result<Arc<Principal>, Problem> {
         if head.headers.contains_key(ORIGIN) {
             let what = "the request has an Origin, and web pages may not call a node";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "call it from your server"));
@@ -43,14 +43,14 @@ impl HttpApi {
             let what = "the request has reached a loopback address under another name";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
-        let visitor = self.node.front.identify(ListenerKind::Http, &line.speaker, &head.headers);
+        let principal = self.node.front.identify(ListenerKind::Http, &line.speaker, &head.headers);
         front::check(
             &self.node,
-            &visitor,
+            &principal,
             &Intent::new(operation.name(), Kind::Look, bucket).needing(operation.right()),
         )?;
         cluster_check::check(&self.node.cluster.name, &head.headers)?;
-        Ok(visitor)
+        Ok(principal)
     }
 }
 

@@ -24,7 +24,7 @@ pub enum ListenerKind {
 }
 
 /// Who calls, from where, and through which listener.
-pub struct Visitor {
+pub struct Principal {
     pub caller: Caller,
     pub from: Option<SocketAddr>,
     pub listener: ListenerKind,
@@ -39,7 +39,7 @@ struct Shown {
     tokens_number: u64,
 }
 
-impl Visitor {
+impl Principal {
     /// For a listener that has identified the caller by itself.
     pub fn new(caller: Caller, from: Option<SocketAddr>, listener: ListenerKind) -> Arc<Self> {
         Arc::new(Self { caller, from, listener, shown: None })
@@ -56,35 +56,40 @@ impl Front {
         listener: ListenerKind,
         (operation, result): (&'static str, &str),
     ) {
-        let visitor = Visitor { caller: Caller::new(name, Arc::default()), from, listener, shown: None };
-        self.audit.denied(now_us, &visitor, &Intent::new(operation, Kind::Look, ""), result);
+        let principal = Principal { caller: Caller::new(name, Arc::default()), from, listener, shown: None };
+        self.audit.denied(now_us, &principal, &Intent::new(operation, Kind::Look, ""), result);
     }
 
     /// Identifies a caller on the clients' port, by its certificate and its token.
-    pub fn identify(&self, listener: ListenerKind, speaker: &Speaker, headers: &HeaderMap) -> Arc<Visitor> {
+    pub fn identify(&self, listener: ListenerKind, speaker: &Speaker, headers: &HeaderMap) -> Arc<Principal> {
         let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);
-        self.visitor(listener, speaker.address, speaker.names.clone(), token)
+        self.principal(listener, speaker.address, speaker.names.clone(), token)
     }
 
     /// Identifies the caller again if the tokens have changed.
-    pub fn renew(&self, visitor: &mut Arc<Visitor>) {
-        if let (Some(tls), Some(shown)) = (&self.tls, &visitor.shown)
+    pub fn renew(&self, principal: &mut Arc<Principal>) {
+        if let (Some(tls), Some(shown)) = (&self.tls, &principal.shown)
             && shown.tokens_number != tls.tokens_number()
         {
             let Shown { names, token, .. } = shown.clone();
-            *visitor = self.visitor(visitor.listener, visitor.from, Some(names), token);
+            *principal = self.principal(principal.listener, principal.from, Some(names), token);
         }
     }
 
-    fn visitor(
+    fn principal(
         &self,
         listener: ListenerKind,
         from: Option<SocketAddr>,
         names: Option<Arc<[Name]>>,
         token: Option<Token>,
-    ) -> Arc<Visitor> {
-        let Some(tls) = &self.tls else { return Visitor::new(self.anonymous.clone(), from, listener) };
+    ) -> Arc<Principal> {
+        let Some(tls) = &self.tls else { return Principal::new(self.anonymous.clone(), from, listener) };
         let shown = Shown { names: names.unwrap_or_default(), token, tokens_number: tls.tokens_number() };
-        Arc::new(Visitor { caller: tls.caller(&shown.names, shown.token.as_ref()), from, listener, shown: Some(shown) })
+        Arc::new(Principal {
+            caller: tls.caller(&shown.names, shown.token.as_ref()),
+            from,
+            listener,
+            shown: Some(shown),
+        })
     }
 }

@@ -31,7 +31,7 @@ use crate::{
     },
     requests,
     requests::reply::{Destination, ReplyPermit, ReplyTo, WriteKind, status},
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 /// A silent client is pinged after this time.
@@ -61,11 +61,11 @@ impl Framed for SessionService {
     const PATH: &'static str = SESSION_PATH;
     type Caller = Session;
 
-    fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Session, HeaderMap), Status> {
+    fn admit(&self, tls_peer: &TlsPeer, headers: &HeaderMap) -> Result<(Session, HeaderMap), Status> {
         let cluster = &self.node.cluster.name;
         cluster_check::check(cluster, headers).map_err(status)?;
         // Each request of the session is admitted by itself.
-        let principal = self.node.front.identify(ListenerKind::Frames, speaker, headers);
+        let principal = self.node.front.identify(ListenerKind::Frames, tls_peer, headers);
         check(&self.node, &principal, &Intent::new("session", Kind::Look, "").needing(Right::Read))?;
         // The client compares the names, too. The configuration allows only names that are valid header values.
         let ours = HeaderValue::from_str(cluster).ok().map(|name| (HeaderName::from_static(CLUSTER_METADATA), name));

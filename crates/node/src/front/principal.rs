@@ -7,7 +7,7 @@ use dynamo_tls::{Name, Token, bearer};
 use http::{HeaderMap, header::AUTHORIZATION};
 
 use super::Front;
-use crate::tls::Speaker;
+use crate::tls::TlsPeer;
 
 /// How a call has reached the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
@@ -61,9 +61,9 @@ impl Front {
     }
 
     /// Identifies a caller on the clients' port, by its certificate and its token.
-    pub fn identify(&self, listener: ListenerKind, speaker: &Speaker, headers: &HeaderMap) -> Arc<Principal> {
+    pub fn identify(&self, listener: ListenerKind, tls_peer: &TlsPeer, headers: &HeaderMap) -> Arc<Principal> {
         let token = headers.get(AUTHORIZATION).and_then(|header| bearer(header.as_bytes())).map(Token::of);
-        self.principal(listener, speaker.address, speaker.names.clone(), token)
+        self.principal(listener, tls_peer.address, tls_peer.names.clone(), token)
     }
 
     /// Identifies the caller again if the tokens have changed.

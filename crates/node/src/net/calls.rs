@@ -18,7 +18,7 @@ use crate::{
     local_node::LocalNode,
     peers::replica::check_peer,
     requests::NodeHost,
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 /// The connections for one kind of calls.
@@ -78,7 +78,7 @@ impl PeerCalls {
 pub fn identify_peer<T>(node: &LocalNode, request: Request<T>) -> Result<(NodeId, T), Status> {
     let (headers, extensions, message) = request.into_parts();
     let (from, _) = check_peer(&node.cluster, &headers.into_headers())?;
-    extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(&node.cluster.name, from))?;
+    extensions.get::<TlsPeer>().map_or(Ok(()), |tls_peer| tls_peer.check(&node.cluster.name, from))?;
     Ok((from, message))
 }
 

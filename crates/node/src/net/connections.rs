@@ -27,7 +27,7 @@ use tonic::{
 };
 
 use super::connection_limit::{ConnectionLimit, ConnectionPermit, is_time};
-use crate::tls::{Acceptor, NotIn, Socket, Speaker};
+use crate::tls::{Acceptor, NotIn, Socket, TlsPeer};
 
 /// TCP checks an idle connection after this time. HTTP/2 has pings of its own, but only after the client has started
 /// to speak HTTP/2.
@@ -51,7 +51,7 @@ pub trait Framed: Send + Sync + 'static {
     ///
     /// # Errors
     /// The reason for the refusal.
-    fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status>;
+    fn admit(&self, tls_peer: &TlsPeer, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status>;
 
     /// Serves a caller until the connection ends.
     fn serve(
@@ -159,10 +159,10 @@ impl<F: Framed> Entrance<F> {
     }
 
     async fn open(&self, connection: Connection) -> Result<(F::Caller, Opened<Connection>), Status> {
-        let speaker = connection.speaker.clone();
+        let tls_peer = connection.tls_peer.clone();
         let (call, pending) = Pending::read(connection).await?;
         let admitted = match call.path == F::PATH {
-            true => self.frames.admit(&speaker, &call.headers),
+            true => self.frames.admit(&tls_peer, &call.headers),
             false => Err(Status::unimplemented(format!("{:?} is not served over frames on this port", call.path))),
         };
         match admitted {
@@ -197,7 +197,7 @@ impl Handshakes {
     /// The connection after its handshake. `None` if that failed.
     pub async fn shake(&self, connection: Connection) -> Option<Connection> {
         let Some(tls) = &self.tls else { return Some(connection) };
-        let from = connection.speaker.address.map(|address| address.to_string());
+        let from = connection.tls_peer.address.map(|address| address.to_string());
         connection.shake(tls).await.map_err(|why| self.tell(from, why)).ok()
     }
 
@@ -234,8 +234,8 @@ fn is_of_the_connection(error: &io::Error) -> bool {
 }
 
 fn admit(stream: TcpStream, limit: &Arc<ConnectionLimit>) -> Option<Connection> {
-    let (permit, speaker) = (limit.take()?, Speaker { names: None, address: stream.peer_addr().ok() });
-    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), speaker, permit })
+    let (permit, tls_peer) = (limit.take()?, TlsPeer { names: None, address: stream.peer_addr().ok() });
+    Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), tls_peer, permit })
 }
 
 /// An accepted connection. When it ends, another one can take its permit.
@@ -243,7 +243,7 @@ pub struct Connection {
     /// Bytes that were read to detect the protocol. The next reader gets them first.
     ahead: Bytes,
     stream: Socket,
-    speaker: Speaker,
+    tls_peer: TlsPeer,
     /// Dropped last, after the socket is closed.
     permit: ConnectionPermit,
 }
@@ -266,16 +266,16 @@ impl Connection {
     /// The connection inside TLS.
     async fn shake(self, tls: &Acceptor) -> Result<Self, NotIn> {
         let Socket::Plain(stream) = self.stream else { return Ok(self) };
-        let (stream, speaker) = tls.accept(stream).await?;
-        Ok(Self { stream, speaker, ..self })
+        let (stream, tls_peer) = tls.accept(stream).await?;
+        Ok(Self { stream, tls_peer, ..self })
     }
 }
 
 impl Connected for Connection {
-    type ConnectInfo = Speaker;
+    type ConnectInfo = TlsPeer;
 
-    fn connect_info(&self) -> Speaker {
-        self.speaker.clone()
+    fn connect_info(&self) -> TlsPeer {
+        self.tls_peer.clone()
     }
 }
 

@@ -11,7 +11,7 @@ use tonic::{Extensions, Request, Response, Status};
 use crate::{
     cluster::{gossip_wire, membership, protocol_version::Versions},
     service::NodeService,
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 impl NodeService {
@@ -33,7 +33,7 @@ pub fn sender(ours: &str, extensions: &Extensions, cluster: &str, id: &[u8]) -> 
         )));
     }
     let from = gossip_wire::id_from_wire(id).ok_or_else(|| Status::invalid_argument("the envelope names no sender"))?;
-    extensions.get::<Speaker>().map_or(Ok(()), |speaker| speaker.check(ours, from))?;
+    extensions.get::<TlsPeer>().map_or(Ok(()), |tls_peer| tls_peer.check(ours, from))?;
     Ok(from)
 }
 

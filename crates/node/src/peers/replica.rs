@@ -30,7 +30,7 @@ use crate::{
         link::PEER_MESSAGE_BYTES,
     },
     requests::NodeHost,
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 /// The number of replies that a slow peer may leave unread. After that, its requests are no longer read.
@@ -89,9 +89,9 @@ impl Framed for ReplicaService {
     const PATH: &'static str = EXCHANGE_PATH;
     type Caller = (NodeId, Open);
 
-    fn admit(&self, speaker: &Speaker, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status> {
+    fn admit(&self, tls_peer: &TlsPeer, headers: &HeaderMap) -> Result<(Self::Caller, HeaderMap), Status> {
         let (from, common) = check_peer(&self.node.cluster, headers)?;
-        speaker.check(&self.node.cluster.name, from)?;
+        tls_peer.check(&self.node.cluster.name, from)?;
         let open = self.closing.admit()?;
         let spoken = (HeaderName::from_static(PROTOCOL_METADATA), HeaderValue::from(common));
         Ok(((from, open), HeaderMap::from_iter([spoken])))

@@ -7,8 +7,8 @@
 
 mod callers;
 mod signer;
-mod speaker;
 mod stream;
+mod tls_peer;
 mod watch;
 
 use std::{
@@ -24,8 +24,8 @@ use dynamo_ring::NodeId;
 use dynamo_tls::{ClientConfig, Connector, Dial, Files, Material, Name, Role, ServerConfig, Tokens, client, server};
 use parking_lot::Mutex;
 pub use signer::Signer;
-pub use speaker::{Acceptor, NotIn, Speaker};
 pub use stream::Socket;
+pub use tls_peer::{Acceptor, NotIn, TlsPeer};
 use tokio::sync::watch::Receiver;
 pub use watch::watch;
 

@@ -18,7 +18,7 @@ use crate::{
     local_node::LocalNode,
     requests::reply::{named, status},
     telemetry::exposition::Metrics,
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 /// Adds the check to these calls, and serves the metrics if there are any.
@@ -34,8 +34,8 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
     if let Err(refused) = cluster_check::check(&node.cluster.name, request.headers()) {
         return status(refused).into_http();
     }
-    let speaker = request.extensions_mut().remove::<Speaker>().unwrap_or_default();
-    let principal = node.front.identify(ListenerKind::Grpc, &speaker, request.headers());
+    let tls_peer = request.extensions_mut().remove::<TlsPeer>().unwrap_or_default();
+    let principal = node.front.identify(ListenerKind::Grpc, &tls_peer, request.headers());
     let intent = intent_of(request.uri().path());
     if is_of_dynamodb_tables(&intent)
         && let Err(refused) = node.front.check_tables()

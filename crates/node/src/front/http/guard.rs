@@ -16,13 +16,13 @@ use http::{
 use super::{HttpApi, problem::Problem, route::Operation};
 use crate::{
     front::{self, ListenerKind, Principal, cluster_check},
-    tls::Speaker,
+    tls::TlsPeer,
 };
 
 /// What a request's connection says about its caller.
 #[derive(Clone)]
 pub(super) struct Line {
-    pub speaker: Speaker,
+    pub tls_peer: TlsPeer,
     pub is_plain_loopback: bool,
 }
 
@@ -43,7 +43,7 @@ impl HttpApi {
             let what = "the request has reached a loopback address under another name";
             return Err(Problem::new(ErrorCode::NotAllowed, what, "send localhost or 127.0.0.1 as its Host"));
         }
-        let principal = self.node.front.identify(ListenerKind::Http, &line.speaker, &head.headers);
+        let principal = self.node.front.identify(ListenerKind::Http, &line.tls_peer, &head.headers);
         front::check(
             &self.node,
             &principal,

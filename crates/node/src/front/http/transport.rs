@@ -41,9 +41,9 @@ impl HttpApi {
     /// Adds the API to the calls of gRPC. It checks its callers itself, so add it after their checks.
     pub fn beside(self: Arc<Self>, routes: Routes) -> Routes {
         let serve = move |mut request: Request<Body>| async move {
-            let speaker = request.extensions_mut().remove().unwrap_or_default();
+            let tls_peer = request.extensions_mut().remove().unwrap_or_default();
             // A browser speaks HTTP/2 only with TLS.
-            self.exchange(request, &Line { speaker, is_plain_loopback: false }).await
+            self.exchange(request, &Line { tls_peer, is_plain_loopback: false }).await
         };
         routes.into_axum_router().route("/v1/{*rest}", any(serve)).into()
     }
@@ -54,7 +54,7 @@ impl HttpApi {
     }
 
     async fn serve(self: Arc<Self>, connection: Connection) {
-        let from = Line { speaker: connection.connect_info(), is_plain_loopback: connection.is_plain_loopback() };
+        let from = Line { tls_peer: connection.connect_info(), is_plain_loopback: connection.is_plain_loopback() };
         let service = service_fn(|request: Request<Incoming>| {
             self.exchange(request.map(Body::new), &from).map(Ok::<_, Infallible>)
         });

@@ -17,14 +17,14 @@ const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 /// The caller of a connection, by the names in its certificate.
 #[derive(Debug, Clone, Default)]
-pub struct Speaker {
+pub struct TlsPeer {
     /// The names. `None` if TLS is off.
     pub names: Option<Arc<[Name]>>,
     /// The other end of the connection.
     pub address: Option<SocketAddr>,
 }
 
-impl Speaker {
+impl TlsPeer {
     /// Checks that a peer is the node that it claims to be. In plaintext this can't be checked.
     ///
     /// # Errors
@@ -96,7 +96,7 @@ impl Acceptor {
     ///
     /// # Errors
     /// Why the connection was not accepted.
-    pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, Speaker), NotIn> {
+    pub async fn accept(&self, stream: TcpStream) -> Result<(Socket, TlsPeer), NotIn> {
         let address = stream.peer_addr().ok();
         let accepted = self.shake(stream, address).await;
         if let (Err(NotIn::Refused(_)), Some(note)) = (&accepted, &self.on_refusal) {
@@ -105,7 +105,7 @@ impl Acceptor {
         accepted
     }
 
-    async fn shake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, Speaker), NotIn> {
+    async fn shake(&self, stream: TcpStream, address: Option<SocketAddr>) -> Result<(Socket, TlsPeer), NotIn> {
         let shaking = TlsAcceptor::from((self.config)()).accept(stream).into_fallible();
         let shaken = tokio::time::timeout(TIMEOUT, shaking).await;
         let shaken = shaken.map_err(|_| NotIn::Left("no handshake in time".to_owned()))?;
@@ -126,7 +126,7 @@ impl Acceptor {
             let why = format!("a certificate for {shown:?} does not belong to a node of cluster {cluster:?}");
             return Err(NotIn::Refused(why));
         }
-        Ok((Socket::Tls(Box::new(stream.into())), Speaker { names: Some(names), address }))
+        Ok((Socket::Tls(Box::new(stream.into())), TlsPeer { names: Some(names), address }))
     }
 }
 

@@ -5,8 +5,8 @@ mod local;
 mod roles;
 mod rotation;
 mod signer;
-mod strangers;
 mod tokens;
+mod unauthenticated_callers;
 
 use std::process::Output;
 

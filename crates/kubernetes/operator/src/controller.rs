@@ -285,8 +285,8 @@ async fn observe_and_act(
     });
     let errors = problems.chain(done.not_mended.iter().map(ReportedError::from));
     let problems = errors.chain(rival.as_deref().map(report::another_operator));
-    let strangers = context.rings.strangers(&id);
-    let strangers = strangers.map(|message| ReportedError { reason: "AnotherCluster".to_owned(), message });
+    let foreign_nodes = context.rings.foreign_nodes(&id);
+    let strangers = foreign_nodes.map(|message| ReportedError { reason: "AnotherCluster".to_owned(), message });
     let errors = problems.chain(strangers).collect();
     Ok(Reconciled { seen, plan, done, errors })
 }
@@ -354,7 +354,7 @@ fn reason(error: &ReconcileError) -> &'static str {
         ReconcileError::Observe(ObserveError::Missing(Missing::Forbidden(_))) => "Forbidden",
         ReconcileError::Observe(ObserveError::Missing(_)) => "NotHeardYet",
         ReconcileError::Observe(ObserveError::Record { .. }) => "RecordUnreadable",
-        ReconcileError::Observe(ObserveError::Stranger(_)) => "StrangerInRing",
+        ReconcileError::Observe(ObserveError::ForeignNode(_)) => "StrangerInRing",
         ReconcileError::Observe(ObserveError::Size(_)) => "SizeUnreadable",
         ReconcileError::Observe(ObserveError::Clash(_)) => "NameIsTaken",
         ReconcileError::Observe(ObserveError::TooOld(_)) => old_release::REASON,

@@ -21,8 +21,8 @@ pub(crate) fn error(cluster: &DynamoCluster, seen: &Seen) -> Option<ReportedErro
     let name = &seen.name;
     let again = delete_resource(cluster);
     let has_served = cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
-    let stranger = seen.objects.pods.iter().find_map(|(pod, object)| Some((pod, name_on_disk(object)?)));
-    if let Some((pod, on_disk)) = stranger.filter(|(_, on_disk)| on_disk != name) {
+    let foreign_node = seen.objects.pods.iter().find_map(|(pod, object)| Some((pod, name_on_disk(object)?)));
+    if let Some((pod, on_disk)) = foreign_node.filter(|(_, on_disk)| on_disk != name) {
         let identity = on_disk.rsplit('/').next().unwrap_or_default();
         let fits = *on_disk == names::inner(&cluster.namespace().unwrap_or_default(), &cluster.name_any(), identity);
         let advice = match (fits, has_served) {

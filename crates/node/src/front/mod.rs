@@ -170,7 +170,7 @@ pub fn audited(node: &Arc<LocalNode>, acceptor: Acceptor) -> Acceptor {
     let node = node.clone();
     let refused = ("handshake", "Unauthenticated");
     acceptor.on_refusal(move |from| {
-        node.front.note_stranger(node.clock.now_us(), Caller::UNKNOWN, from, ListenerKind::Tls, refused)
+        node.front.note_unauthenticated_caller(node.clock.now_us(), Caller::UNKNOWN, from, ListenerKind::Tls, refused)
     })
 }
 

@@ -48,7 +48,7 @@ impl Principal {
 
 impl Front {
     /// Notes a caller whom the DynamoDB API or a TLS handshake has turned away. `name` is what it claims to be.
-    pub fn note_stranger(
+    pub fn note_unauthenticated_caller(
         &self,
         now_us: u64,
         name: &str,

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tower_service::Service;
 
-use crate::{Name, Stranger, names_of};
+use crate::{Name, WrongPeer, names_of};
 
 /// An open connection.
 pub type Stream = TokioIo<TlsStream<TcpStream>>;
@@ -65,7 +65,7 @@ impl Connector {
         if let Dial::Node(check) = &self.dial {
             let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
             let names = shown.map(names_of).unwrap_or_default();
-            check(&names).map_err(|why| io::Error::other(Stranger(why)))?;
+            check(&names).map_err(|why| io::Error::other(WrongPeer(why)))?;
         }
         Ok(stream)
     }

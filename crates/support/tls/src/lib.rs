@@ -32,7 +32,7 @@ pub use caller::{Caller, CallerFiles};
 pub use connector::{Connector, Dial, Stream};
 pub use material::{Files, LoadError, Material, Trust, fingerprint};
 pub use name::{ANY, Name, Role, names_of};
-pub use refusal::{Stranger, refusal};
+pub use refusal::{WrongPeer, refusal};
 pub use renewal::only_certificates;
 pub use rustls::{ClientConfig, ServerConfig, pki_types::CertificateDer};
 pub use tokens::{TOKEN_BYTES_MIN, Token, Tokens, TokensError, bearer};

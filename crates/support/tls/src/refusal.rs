@@ -7,22 +7,22 @@ use rustls::{AlertDescription, CertificateError, Error as Tls, InvalidMessage};
 
 /// The server's certificate is trusted, but belongs to another node than the expected one.
 #[derive(Debug)]
-pub struct Stranger(pub String);
+pub struct WrongPeer(pub String);
 
-impl fmt::Display for Stranger {
+impl fmt::Display for WrongPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl Error for Stranger {}
+impl Error for WrongPeer {}
 
 /// Why this side or the other refused TLS, as far as that is known. `None` if the error has another cause.
 pub fn refusal(error: &(dyn Error + 'static)) -> Option<String> {
     let (mut next, mut last) = (Some(error), error);
     while let Some(error) = next {
         last = error;
-        if let Some(stranger) = error.downcast_ref::<Stranger>() {
+        if let Some(stranger) = error.downcast_ref::<WrongPeer>() {
             return Some(stranger.0.clone());
         }
         if let Some(tls) = error.downcast_ref::<Tls>() {
@@ -123,7 +123,7 @@ mod tests {
         let tls = || Tls::InvalidCertificate(CertificateError::UnknownIssuer);
         let wrapped = io::Error::other(io::Error::new(io::ErrorKind::InvalidData, tls()));
         assert!(refusal(&wrapped).unwrap().contains("not trusted here"));
-        let stranger = io::Error::other(Stranger("node-2 answers for node-1".to_owned()));
+        let stranger = io::Error::other(WrongPeer("node-2 answers for node-1".to_owned()));
         assert_eq!(refusal(&stranger).as_deref(), Some("node-2 answers for node-1"));
         assert_eq!(refusal(&io::Error::from(io::ErrorKind::ConnectionRefused)), None);
         assert_eq!(refusal(&io::Error::other(Tls::DecryptError)), None, "that may come after something was done");

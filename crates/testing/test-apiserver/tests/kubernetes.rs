@@ -57,7 +57,8 @@ async fn users_and_accounts_may_what_roles_say_and_each_write_is_counted_as_thei
     });
     Api::<RoleBinding>::namespaced(admin.clone(), "default").create(&put, &from(binding)).await.unwrap();
     let account = maps(plane.service_account("default", "keeper").await);
-    let (member, stranger) = (maps(plane.user("mia", Some("writers")).await), maps(plane.user("sam", None).await));
+    let (member, unauthenticated_caller) =
+        (maps(plane.user("mia", Some("writers")).await), maps(plane.user("sam", None).await));
     wait_for("the binding to count", async || account.get("nothing").await.is_err_and(|error| is_not_found(&error)))
         .await;
 
@@ -69,7 +70,7 @@ async fn users_and_accounts_may_what_roles_say_and_each_write_is_counted_as_thei
     account.get("two").await.unwrap();
     let dry = PostParams { dry_run: true, ..PostParams::default() };
     account.create(&dry, &map("never")).await.unwrap();
-    assert_eq!(code(stranger.create(&put, &map("three")).await), 403);
+    assert_eq!(code(unauthenticated_caller.create(&put, &map("three")).await), 403);
     assert_eq!(code(account.delete("one", &DeleteParams::default()).await), 403);
 
     // All requests are answered, so they are in the log. Their answers may be logged a little later.

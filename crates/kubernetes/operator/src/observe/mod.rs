@@ -46,7 +46,7 @@ use crate::{
     identity, losses,
     old_release::{self, TooOld},
     render::{Basis, CONTAINER, PlacedZone, Release, retired},
-    ring::{Heard, Security, StrangerError, Target, by_own_word, ring_view},
+    ring::{ForeignMemberError, Heard, Security, Target, by_own_word, ring_view},
 };
 
 pub use views::{ANNOTATION_LEFT, host_view, is_ready, owns_template, pod_of_claim};
@@ -126,7 +126,7 @@ pub enum ObserveError {
     },
     /// The ring has a member that is no pod.
     #[error(transparent)]
-    Stranger(#[from] StrangerError),
+    ForeignNode(#[from] ForeignMemberError),
     /// A size in the spec is invalid.
     #[error(transparent)]
     Size(#[from] QuantityError),
@@ -508,9 +508,9 @@ async fn ask(
     let sets = observed.sets.iter().flat_map(|(set, view)| (0..view.replicas).map(|ordinal| PodId::new(set, ordinal)));
     let known = observed.pods.keys().chain(observed.claims.keys()).chain(observed.retired.keys()).cloned().chain(sets);
     let ring = ring_view(&heard.view, &known.collect())?;
-    let strangers: Vec<PodId> = observed.pods.keys().filter(|pod| !ring.concerns(pod)).cloned().collect();
-    if ring.confirmed && !strangers.is_empty() {
-        observed.receipts = nodes.receipts(&strangers).await;
+    let foreign_nodes: Vec<PodId> = observed.pods.keys().filter(|pod| !ring.concerns(pod)).cloned().collect();
+    if ring.confirmed && !foreign_nodes.is_empty() {
+        observed.receipts = nodes.receipts(&foreign_nodes).await;
     }
     observed.ring = Some(ring);
     if certificates::rests_on_nodes(observed) {

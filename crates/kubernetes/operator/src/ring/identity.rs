@@ -52,7 +52,7 @@ struct Identity {
     /// The nodes' name for their cluster.
     name: Option<String>,
     /// Pods at whose addresses a node of another cluster answered, when the ring was last asked for.
-    strangers: BTreeMap<PodId, IpAddr>,
+    foreign_nodes: BTreeMap<PodId, IpAddr>,
 }
 
 /// The identities of all clusters.
@@ -81,20 +81,20 @@ impl Identities {
     /// Forgets earlier strangers. Call it before asking for the ring.
     pub fn observe_again(&self, cluster: &ClusterId) {
         if let Some(identity) = self.lock().get_mut(cluster) {
-            identity.strangers.clear();
+            identity.foreign_nodes.clear();
         }
     }
 
     /// Notes that a node of another cluster answers at a pod's address.
-    pub fn stranger(&self, cluster: &ClusterId, target: &Target) {
-        self.lock().entry(cluster.clone()).or_default().strangers.insert(target.pod.clone(), target.address);
+    pub fn foreign_node(&self, cluster: &ClusterId, target: &Target) {
+        self.lock().entry(cluster.clone()).or_default().foreign_nodes.insert(target.pod.clone(), target.address);
     }
 
     /// The message for people, if there are such nodes.
     pub fn error(&self, cluster: &ClusterId) -> Option<String> {
         let known = self.lock();
-        let Identity { name: Some(name), strangers } = known.get(cluster)? else { return None };
-        let places: Vec<String> = strangers.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();
+        let Identity { name: Some(name), foreign_nodes } = known.get(cluster)? else { return None };
+        let places: Vec<String> = foreign_nodes.iter().map(|(pod, address)| format!("{pod} ({address})")).collect();
         let places = Some(places.join(", ")).filter(|places| !places.is_empty())?;
         Some(format!(
             "at the address of {places} answers a node that does not belong to cluster {name:?}: nothing was changed \

@@ -33,7 +33,7 @@ pub use dynamodb::CallError;
 pub use identity::Line;
 pub use link::{Security, Target};
 pub use own::{Loaded, by_own_word};
-pub use view::{StrangerError, ring_view};
+pub use view::{ForeignMemberError, ring_view};
 
 use identity::{Identities, Names, is_of_another};
 use link::Links;
@@ -128,7 +128,7 @@ impl Asker {
     }
 
     /// The message for people, if nodes of another cluster answered when the ring was last asked for.
-    pub fn strangers(&self, cluster: &ClusterId) -> Option<String> {
+    pub fn foreign_nodes(&self, cluster: &ClusterId) -> Option<String> {
         self.identities.error(cluster)
     }
 
@@ -212,13 +212,13 @@ impl Nodes<'_> {
             Ok(Ok(view)) => {
                 let heard = Heard { view: view.into_inner(), asked: target.pod.clone() };
                 if self.name.as_ref().is_some_and(|name| *name != heard.view.cluster) {
-                    self.stranger(target);
+                    self.foreign_node(target);
                     return None;
                 }
                 Some(heard)
             }
             Ok(Err(status)) if is_of_another(&status) => {
-                self.stranger(target);
+                self.foreign_node(target);
                 None
             }
             Ok(Err(status)) => {
@@ -234,8 +234,8 @@ impl Nodes<'_> {
     }
 
     /// Notes a node of another cluster, and drops the connection. A new connection may lead to the pod again.
-    fn stranger(&self, target: &Target) {
-        self.asker.identities.stranger(&self.cluster, target);
+    fn foreign_node(&self, target: &Target) {
+        self.asker.identities.foreign_node(&self.cluster, target);
         self.asker.links.drop_one(&self.cluster, &target.pod);
     }
 

@@ -12,14 +12,14 @@ use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
     "{0:?} is in the ring and is no pod of a StatefulSet: the ring is left as it is; take that node out with `dynamo \
      node leave` or `remove`"
 )]
-pub struct StrangerError(String);
+pub struct ForeignMemberError(String);
 
 /// The planner's view of an answer. `pods` are the pods that Kubernetes knows in any way. The register may have only
 /// the id of a node that is gone, and the name is then found among these pods.
 ///
 /// # Errors
 /// A member is no pod.
-pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<RingView, StrangerError> {
+pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<RingView, ForeignMemberError> {
     let names = Names::of(response, pods);
     let mut ring = RingView {
         version: response.version,
@@ -38,7 +38,7 @@ pub fn ring_view(response: &ViewResponse, pods: &BTreeSet<PodId>) -> Result<Ring
     for node in &response.nodes {
         let Some(pod) = names.pod(&node.id, &node.name) else {
             if node.member || node.leaver {
-                return Err(StrangerError(if node.name.is_empty() { node.id.clone() } else { node.name.clone() }));
+                return Err(ForeignMemberError(if node.name.is_empty() { node.id.clone() } else { node.name.clone() }));
             }
             continue;
         };
@@ -82,11 +82,11 @@ impl Names {
     }
 }
 
-fn replicas(response: &ViewResponse, indexes: &[u32], names: &Names) -> Result<Vec<PodId>, StrangerError> {
+fn replicas(response: &ViewResponse, indexes: &[u32], names: &Names) -> Result<Vec<PodId>, ForeignMemberError> {
     let replica = |index: &u32| {
         let node = response.nodes.get(*index as usize);
         let pod = node.and_then(|node| names.pod(&node.id, &node.name));
-        pod.ok_or_else(|| StrangerError(node.map_or_else(|| index.to_string(), |node| node.name.clone())))
+        pod.ok_or_else(|| ForeignMemberError(node.map_or_else(|| index.to_string(), |node| node.name.clone())))
     };
     indexes.iter().map(replica).collect()
 }
@@ -107,9 +107,9 @@ fn node_view(node: &ViewNode) -> NodeView {
     }
 }
 
-fn change_view(change: &ViewChange) -> Result<ChangeView, StrangerError> {
-    let pods = |names: &[String]| -> Result<BTreeSet<PodId>, StrangerError> {
-        names.iter().map(|name| name.parse().map_err(|_| StrangerError(name.clone()))).collect()
+fn change_view(change: &ViewChange) -> Result<ChangeView, ForeignMemberError> {
+    let pods = |names: &[String]| -> Result<BTreeSet<PodId>, ForeignMemberError> {
+        names.iter().map(|name| name.parse().map_err(|_| ForeignMemberError(name.clone()))).collect()
     };
     let told = change.change.clone().unwrap_or_default();
     Ok(ChangeView {

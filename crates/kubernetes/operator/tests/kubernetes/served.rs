@@ -104,9 +104,10 @@ async fn a_scaler_finds_the_pods_by_the_selector_and_scales_the_resource() {
     world.create(3, json!({})).await;
     world.settles_at(3).await;
     let status = world.resource().await.status.unwrap();
-    let stranger: Pod = from(json!({"metadata": {"name": "stranger", "labels": {"app.kubernetes.io/name": "dynamo"}},
+    let foreign_node: Pod =
+        from(json!({"metadata": {"name": "stranger", "labels": {"app.kubernetes.io/name": "dynamo"}},
         "spec": {"containers": [{"name": "one", "image": "one"}]}}));
-    world.api().create(&PostParams::default(), &stranger).await.unwrap();
+    world.api().create(&PostParams::default(), &foreign_node).await.unwrap();
     let selected = ListParams::default().labels(&status.selector);
     let mut selected: Vec<String> =
         world.api::<Pod>().list(&selected).await.unwrap().iter().map(ResourceExt::name_any).collect();

@@ -213,7 +213,7 @@ impl Port {
             let (node, signed) = (&self.api.node, Signed::parse(head).ok());
             let name =
                 signed.map_or(Caller::ANONYMOUS.to_owned(), |signed| self.credentials.name_for_audit(signed.key_id()));
-            node.front.note_stranger(
+            node.front.note_unauthenticated_caller(
                 node.clock.now_us(),
                 &name,
                 from,

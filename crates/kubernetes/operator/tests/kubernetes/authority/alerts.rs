@@ -26,7 +26,7 @@ async fn alerts_and_dashboards_name_metrics_that_the_operator_has() {
     let recorder = metrics::builder().build_recorder();
     let _recording = ::metrics::set_default_local_recorder(&recorder);
     stage.settle(dynamo_operator::authority::wall_s()).await;
-    signer::refuses_a_stranger(&stage).await;
+    signer::refuses_a_foreign_node(&stage).await;
     let observed = Observed { ring: Some(RingView::default()), ..Observed::default() };
     let plan = Plan { waits: vec![Why::NoNodeAnswers], ..Plan::default() };
     metrics::seen(&stage.cluster, &observed, &plan).export();

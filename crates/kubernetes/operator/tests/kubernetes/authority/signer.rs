@@ -100,7 +100,7 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 }
 
 /// Sends a request without a token.
-pub async fn refuses_a_stranger(stage: &Stage) {
+pub async fn refuses_a_foreign_node(stage: &Stage) {
     let (status, answer) = Port::open(stage).await.post(None, "").await;
     assert_eq!(status, 401, "{answer}");
 }

@@ -35,13 +35,13 @@ async fn a_node_of_another_cluster_is_not_listened_to_and_is_told() {
         cluster.is_older.store(is_older, Ordering::Relaxed);
         asker.set_name(&id, Some(THEIRS.to_owned()));
         assert!(view().await.is_none(), "older nodes: {is_older}");
-        let told = asker.strangers(&id).unwrap();
+        let told = asker.foreign_nodes(&id).unwrap();
         for says in ["c-a-0 (127.3.97.10)", THEIRS, "nothing was changed"] {
             assert!(told.contains(says), "{told}");
         }
         asker.set_name(&id, Some(OURS.to_owned()));
         assert_eq!(view().await.unwrap().view.cluster, OURS);
-        assert_eq!(asker.strangers(&id), None);
+        assert_eq!(asker.foreign_nodes(&id), None);
     }
 }
 

@@ -10,7 +10,7 @@ use dynamo_item::{
 };
 use dynamo_table_layer::{
     Backend, DatabaseError,
-    archive::{ClockReport, Collect, Collected, Collector, Mark, Piece, SpanEnd, collect},
+    archive::{ClockReport, Collect, Collected, Collector, LogSegment, Mark, SpanEnd, collect},
     backend::ResponseExt,
     catalog,
 };
@@ -71,7 +71,7 @@ impl Question {
 pub struct Base {
     pub span: TableId,
     pub mark: Mark,
-    pub first_piece: usize,
+    pub first_segment: usize,
     pub items: BTreeMap<Key, Bytes>,
     pub from_us: u64,
     /// The partitions that are scanned.
@@ -81,7 +81,7 @@ pub struct Base {
 #[derive(Default)]
 pub struct ArchiveClient {
     /// What is stored.
-    pub pieces: Vec<Piece>,
+    pub segments: Vec<LogSegment>,
     pub bases: Vec<Base>,
     /// For each round: its span, the simulated time of its beginning, and its clock.
     pub rounds: Vec<(Option<TableId>, u64, u64)>,
@@ -146,11 +146,12 @@ impl ArchiveClient {
             if let (Some(base), Some(mark)) = (&mut session.scanned, &mark)
                 && known_bad == Some(KnownBad::Table(BadTable::ArchiveMarkAfterBackup))
             {
-                (base.mark, base.first_piece) = (mark.clone(), self.pieces.len());
+                (base.mark, base.first_segment) = (mark.clone(), self.segments.len());
             }
             if let Some(mark) = mark.filter(|_| session.scanning.is_none() && now_us >= session.base_us + BASE_US) {
-                let (first_piece, from_us) = (self.pieces.len(), self.rounds.last().map_or(0, |round| round.2));
-                session.scanning = Some(Base { span, mark, first_piece, items: BTreeMap::new(), from_us, scanned: 0 });
+                let (first_segment, from_us) = (self.segments.len(), self.rounds.last().map_or(0, |round| round.2));
+                session.scanning =
+                    Some(Base { span, mark, first_segment, items: BTreeMap::new(), from_us, scanned: 0 });
                 session.base_us = now_us;
             }
             (session.round_us, session.waiting) = (now_us, (0..partitions).collect());
@@ -201,7 +202,7 @@ impl ArchiveClient {
                 if session.waiting.is_empty() {
                     self.end_round(known_bad);
                 } else if number.is_multiple_of(16) {
-                    self.pieces.push(session.collector.take_piece());
+                    self.segments.push(session.collector.take_segment());
                 }
             }
             _ => {}
@@ -223,7 +224,7 @@ impl ArchiveClient {
             (self.span, session.scanning, session.scanned) = (None, None, None);
             session.open.clear();
         }
-        self.pieces.push(round.piece);
+        self.segments.push(round.segment);
         let is_early = known_bad == Some(KnownBad::Table(BadTable::ArchiveBackupCountsAtOnce));
         let timed = |base: Base| Base { from_us: if is_early { base.from_us } else { round.clock_us }, ..base };
         self.bases.extend(session.scanned.take().map(timed));

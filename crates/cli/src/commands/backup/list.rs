@@ -55,9 +55,9 @@ impl Command {
         let missing = Vec::from_iter(repository.missing().await?.into_iter().map(|backup| backup.id));
         let documents = |backups: &[Listed]| backups.iter().map(document).collect::<Value>();
         if self.output.json() {
-            let ArchiveListing { periods, backups: own, piece_bytes, warnings } = &archive;
+            let ArchiveListing { periods, backups: own, segment_bytes, warnings } = &archive;
             let archive = json!({
-                "periods": periods, "backups": documents(own), "piece_bytes": piece_bytes, "warnings": warnings,
+                "periods": periods, "backups": documents(own), "piece_bytes": segment_bytes, "warnings": warnings,
             });
             return output::document(
                 &json!({ "backups": documents(&backups), "missing": missing, "archive": archive }),
@@ -73,7 +73,7 @@ impl Command {
         if !archive.periods.is_empty() {
             output::line(format!(
                 "\nThe archive has {} of changes. Restore with --at:",
-                bytes_for_people(archive.piece_bytes)
+                bytes_for_people(archive.segment_bytes)
             ))?;
             let header = ["TABLE", "FROM", "UNTIL", "CLUSTER", "HISTORY", "THEN"];
             output::print_table(&output::table(&header, &[], archive.periods.iter().map(period).collect()))?;

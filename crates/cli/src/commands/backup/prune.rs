@@ -100,10 +100,10 @@ impl Command {
         problem.map_or(printed, |problem| Err(Failure::not_found(problem)))
     }
 
-    fn print_archive(&self, ArchivePruned { pieces, backups }: &ArchivePruned) -> Result<(), Failure> {
-        let (pieces, backups) = (counted(*pieces, "piece"), counted(backups.removed.len() as u64, "backup"));
+    fn print_archive(&self, ArchivePruned { segments, backups }: &ArchivePruned) -> Result<(), Failure> {
+        let (log_segments, backups) = (counted(*segments, "piece"), counted(backups.removed.len() as u64, "backup"));
         let done = if self.dry_run { "Would remove" } else { "Removed" };
-        output::line(format!("{done} {pieces} and {backups} of the archive."))
+        output::line(format!("{done} {log_segments} and {backups} of the archive."))
     }
 
     fn print(&self, pruned: &Pruned) -> Result<(), Failure> {

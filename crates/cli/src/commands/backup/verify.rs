@@ -77,7 +77,7 @@ impl Command {
     }
 }
 
-/// The JSON output. It is printed piece by piece, because the affected keys may not fit into memory.
+/// The JSON output. It is printed log segment by segment, because the affected keys may not fit into memory.
 #[derive(Default)]
 struct Document {
     has_begun: AtomicBool,
@@ -112,13 +112,13 @@ fn print(verified: &Verified) {
         outln!("{whose}: {object} {problem}.{effect}");
     }
     let (backups, bytes) = (counted(verified.backups.len() as u64, "backup"), bytes_for_people(verified.read_bytes));
-    let pieces = if verified.pieces > 0 {
+    let segments = if verified.pieces > 0 {
         format!(" and {} of the archive", counted(verified.pieces, "piece"))
     } else {
         String::new()
     };
     outln!(
-        "Read {backups}{pieces}, {bytes}: {}.",
+        "Read {backups}{segments}, {bytes}: {}.",
         if verified.damage.is_empty() { "no damage" } else { "damage found" }
     );
 }

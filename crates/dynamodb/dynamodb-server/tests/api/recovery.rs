@@ -55,7 +55,7 @@ fn archived() -> (Node, Collector) {
 }
 
 fn changes(round: &Round) -> usize {
-    round.piece.spans.iter().flat_map(|span| &span.runs).map(|run| run.changes.len()).sum()
+    round.segment.spans.iter().flat_map(|span| &span.runs).map(|run| run.changes.len()).sum()
 }
 
 fn endings(round: &Round) -> Vec<SpanEnd> {
@@ -128,7 +128,7 @@ fn the_history_of_a_deleted_table_reaches_its_deletion_although_another_table_ha
     }
     let last = round(&node, &mut collector);
     assert_eq!(endings(&last), [SpanEnd::Deleted]);
-    assert!(last.piece.until_us > deleted_us);
+    assert!(last.segment.until_us > deleted_us);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_rollback_ends_a_span_however_often_the_archiver_asks() {
     let copy = node.state().items.clone();
     node.state().now_ms += 1000;
     put_large(&node, 1);
-    let archived_us = round(&node, &mut collector).piece.until_us;
+    let archived_us = round(&node, &mut collector).segment.until_us;
     node.state().items = copy;
     node.state().now_ms += 1000;
     put_large(&node, 2);
@@ -153,7 +153,7 @@ fn a_rollback_ends_a_span_however_often_the_archiver_asks() {
         let mut collector = Collector::new(PARTITIONS.into(), archived_us);
         collector.follow(TableId::of_span(1 << 8), table, 0, false);
         let round = round(&node, &mut collector);
-        assert_eq!((endings(&round), round.piece.spans.len()), (vec![SpanEnd::Rollback], 0));
+        assert_eq!((endings(&round), round.segment.spans.len()), (vec![SpanEnd::Rollback], 0));
     }
 }
 
@@ -189,7 +189,7 @@ fn logs_that_are_far_ahead_end_the_history_and_the_next_one_has_right_times() {
     put_large(&node, 2);
     let next = round(&node, &mut collector);
     assert_eq!((changes(&next), endings(&next), next.doubts.len()), (1, vec![], 0));
-    assert_eq!(next.piece.until_us, START_US + node.state().now_ms * 1000);
+    assert_eq!(next.segment.until_us, START_US + node.state().now_ms * 1000);
 }
 
 #[test]

@@ -1,20 +1,20 @@
 //! A replay tells repeated rounds of the archiver from rollbacks and gaps.
 
 use dynamo_item::{Key, TableId};
-use dynamo_table_layer::archive::{Archived, Break, Piece, Replay, Run, SpanPiece};
+use dynamo_table_layer::archive::{Archived, Break, LogSegment, Replay, Run, SpanSegment};
 
 const SPAN: TableId = TableId(1);
 
 /// A round of one log, whose changes behind a position have these times.
-fn round(until_us: u64, after: u64, times_us: &[u64]) -> Piece {
+fn round(until_us: u64, after: u64, times_us: &[u64]) -> LogSegment {
     let key = Key { partition_key: "k".into(), sort_key: "".into() };
     let change = |(position, &time_us)| Archived { position, time_us, key: key.clone(), value: None };
     let (changes, last) = ((after + 1..).zip(times_us).map(change).collect(), after + times_us.len() as u64);
     let runs = vec![Run { partition: 0, after, last, changes }];
-    Piece { until_us, spans: vec![SpanPiece { span: SPAN, positions: last, runs }] }
+    LogSegment { until_us, spans: vec![SpanSegment { span: SPAN, positions: last, runs }] }
 }
 
-fn replay(pieces: &[Piece]) -> Result<Vec<u64>, Break> {
+fn replay(pieces: &[LogSegment]) -> Result<Vec<u64>, Break> {
     let mut replay = Replay::new(SPAN, &vec![0], 1, 40);
     let taken = pieces.iter().map(|piece| replay.take(piece)).collect::<Result<Vec<_>, _>>()?;
     Ok(taken.into_iter().flatten().map(|change| change.time_us).collect())
@@ -24,7 +24,7 @@ fn replay(pieces: &[Piece]) -> Result<Vec<u64>, Break> {
 fn a_repeated_or_late_round_is_no_rollback() {
     let pieces = [round(20, 0, &[11, 12]), round(10, 0, &[]), round(50, 0, &[11, 12, 31, 41])];
     assert_eq!(replay(&pieces), Ok(vec![11, 12, 31]));
-    let joined = pieces.into_iter().reduce(Piece::join).unwrap();
+    let joined = pieces.into_iter().reduce(LogSegment::join).unwrap();
     assert_eq!(replay(&[joined]), Ok(vec![11, 12, 31]));
 }
 

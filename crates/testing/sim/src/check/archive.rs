@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range};
 
 use dynamo_dynamodb_server::portable::item_to_json;
 use dynamo_history::transactions::{Outcome, Transaction};
-use dynamo_table_layer::archive::{Piece, Replay, SpanEnd};
+use dynamo_table_layer::archive::{LogSegment, Replay, SpanEnd};
 use serde_json::Value as Json;
 
 use crate::{
@@ -32,12 +32,12 @@ pub fn check_archive(
     }
     let mut latest_us = 0;
     for (at, base) in archive.bases.iter().enumerate() {
-        let pieces = &archive.pieces[base.first_piece..];
-        let own = pieces.iter().flat_map(|piece| piece.spans.iter().map(move |span| (piece, span)));
+        let segments = &archive.segments[base.first_segment..];
+        let own = segments.iter().flat_map(|segment| segment.spans.iter().map(move |span| (segment, span)));
         let own = Vec::from_iter(own.filter(|(_, span)| span.span == base.span));
-        let until_us = own.iter().map(|(piece, _)| piece.until_us).max().unwrap_or(0);
+        let until_us = own.iter().map(|(segment, _)| segment.until_us).max().unwrap_or(0);
         let changes = own.iter().flat_map(|(_, span)| &span.runs).flat_map(|run| &run.changes).map(|its| its.time_us);
-        let times = changes.chain(own.iter().map(|(piece, _)| piece.until_us)).chain([base.from_us]);
+        let times = changes.chain(own.iter().map(|(segment, _)| segment.until_us)).chain([base.from_us]);
         let times = BTreeSet::from_iter(times.filter(|time_us| (base.from_us..=until_us).contains(time_us)));
         let count = if at + 1 == archive.bases.len() { usize::MAX } else { TIMES };
         // No change and no round has a time at which the nodes were down.
@@ -52,7 +52,7 @@ pub fn check_archive(
                 Some(error_us) => due_us.max(true_us.saturating_sub(error_us))..true_us + error_us,
                 None => due_us..u64::MAX,
             };
-            if let Err(what) = check_restore(base, pieces, time_us, &undecided, history) {
+            if let Err(what) = check_restore(base, segments, time_us, &undecided, history) {
                 return Some(format!("a restore of backup {at} to {time_us} {what}"));
             }
             latest_us = latest_us.max(due_us);
@@ -71,14 +71,14 @@ pub fn check_archive(
 /// it.
 fn check_restore(
     base: &Base,
-    pieces: &[Piece],
+    segments: &[LogSegment],
     time_us: u64,
     undecided: &Range<u64>,
     history: &[Transaction],
 ) -> Result<(), String> {
     let (mut items, mut replay) = (base.items.clone(), Replay::new(base.span, &base.mark, base.from_us, time_us));
-    for piece in pieces {
-        for change in replay.take(piece).map_err(|gap| format!("meets {gap:?}"))? {
+    for segment in segments {
+        for change in replay.take(segment).map_err(|gap| format!("meets {gap:?}"))? {
             items.insert(change.key.clone(), change.value.clone().expect("no account is deleted"));
         }
     }

@@ -167,7 +167,7 @@ impl Archiver {
     }
 
     async fn session(&mut self, archive: &Archive, stop: &mut watch::Receiver<bool>) -> Result<()> {
-        // The claim first. An earlier archiver confirms no piece that it stores from now on.
+        // The claim first. An earlier archiver confirms no log segment that it stores from now on.
         let has_claim = self.report.has_claim;
         let partitions = tokio::select! {
             orders = self.claim() => orders?.partitions,

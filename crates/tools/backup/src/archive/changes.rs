@@ -1,4 +1,4 @@
-//! Replays pieces for several tables at once, and keeps the last value of each item.
+//! Replays log segments for several tables at once, and keeps the last value of each item.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use futures_util::stream::{self, BoxStream};
 use super::{
     Archive, Ending,
     contents::{Contents, Reach},
-    format::{Base, PieceName, Span},
-    pieces::Reader,
+    format::{Base, LogSegmentName, Span},
+    segments::Reader,
 };
 use crate::{
     Error,
@@ -28,11 +28,11 @@ pub(super) struct Source {
     pub time_us: u64,
 }
 
-/// Some sources, and the pieces that they need.
+/// Some sources, and the segments that they need.
 #[derive(Clone, Default)]
 pub(super) struct Changes {
     pub sources: Vec<Source>,
-    pieces: BTreeSet<PieceName>,
+    segments: BTreeSet<LogSegmentName>,
 }
 
 /// One pass over [`Changes`].
@@ -47,22 +47,23 @@ pub(super) struct Pass<'a> {
 
 impl Changes {
     pub fn add(&mut self, contents: &Contents, &Reach { span, base, until_us, .. }: &Reach<'_>, time_us: u64) {
-        let (time_us, pieces) = (time_us.min(until_us), contents.pieces_from(span, base.first_piece));
-        self.pieces.extend(pieces);
+        let (time_us, segments) = (time_us.min(until_us), contents.segments_from(span, base.first_segment));
+        self.segments.extend(segments);
         self.sources.push(Source { span: span.clone(), base: base.clone(), time_us });
     }
 
-    /// About how many pieces a pass reads.
-    pub fn pieces(&self) -> u64 {
+    /// About how many segments a pass reads.
+    pub fn segments(&self) -> u64 {
         let time_us = self.sources.iter().map(|source| source.time_us).max().unwrap_or(0);
-        self.pieces.iter().position(|name| name.until_us >= time_us).map_or(self.pieces.len(), |last| last + 1) as u64
+        self.segments.iter().position(|name| name.until_us >= time_us).map_or(self.segments.len(), |last| last + 1)
+            as u64
     }
 
     pub fn pass<'a>(&'a self, archive: &'a Archive, advice: &str) -> Pass<'a> {
         let begin = |Source { span, base, time_us }: &Source| {
             Replay::new(TableId(span.id), &base.positions, base.from_us, *time_us)
         };
-        let reader = Reader::new(archive, self.pieces.iter().copied().collect());
+        let reader = Reader::new(archive, self.segments.iter().copied().collect());
         let replays = self.sources.iter().map(begin).collect();
         Pass { archive, sources: &self.sources, replays, reader, advice: advice.to_owned() }
     }
@@ -73,17 +74,17 @@ impl Pass<'_> {
         self.replays.iter().all(Replay::is_complete)
     }
 
-    /// Reads one piece, and shows each of its changes with the place of its source.
+    /// Reads one segment, and shows each of its changes with the place of its source.
     pub async fn step(&mut self, mut take: impl FnMut(usize, &Archived) + Send) -> Result<()> {
         let inner = &self.archive.inner;
         let advice = &self.advice;
-        let Some((name, piece)) = self.reader.next().await? else {
+        let Some((name, segment)) = self.reader.next().await? else {
             return Err(Error::Damaged(format!("the pieces in {} end before the time: {advice}", inner.location)));
         };
-        let piece = piece.map_err(|corruption| inner.unusable(&name.object(), corruption, advice))?;
+        let log_segment = segment.map_err(|corruption| inner.unusable(&name.object(), corruption, advice))?;
         let begun = self.replays.iter_mut().zip(self.sources).enumerate();
-        for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_piece) {
-            let changes = replay.take(&piece).map_err(|why| {
+        for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_segment) {
+            let changes = replay.take(&log_segment).map_err(|why| {
                 let (url, table) = (inner.url(&name.object()), &source.span.table);
                 Error::Damaged(match why {
                     Break::Gap => format!("changes of {table} are missing before {url}: {advice}"),
@@ -98,7 +99,7 @@ impl Pass<'_> {
     }
 }
 
-/// [`Changes`] as a restore reads them. Each piece gives one batch.
+/// [`Changes`] as a restore reads them. Each segment gives one batch.
 pub(super) struct Log {
     pub archive: Archive,
     pub changes: Changes,
@@ -106,7 +107,7 @@ pub(super) struct Log {
 
 impl ChangeLog for Log {
     fn batches(&self) -> u64 {
-        self.changes.pieces()
+        self.changes.segments()
     }
 
     fn read(&self, outcome: &'static str) -> BoxStream<'_, Result<Vec<Change>>> {
@@ -139,7 +140,7 @@ pub(super) struct Batch {
 
 impl Batch {
     pub fn add(&mut self, change: &Archived) {
-        // Copies, because a small change would keep its whole piece in memory.
+        // Copies, because a small change would keep its whole segment in memory.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let key = Key { partition_key: copy(&change.key.partition_key), sort_key: copy(&change.key.sort_key) };
         self.bytes += change.bytes();

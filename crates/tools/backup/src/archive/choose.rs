@@ -58,7 +58,8 @@ pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, pl
     }
     // A table that is younger than the archiver's last backup has no base yet.
     let was_there = |span: &&Span| {
-        span.table_created_ms <= time_us / 1000 && (span.end.is_none() || time_us < contents.until_us_of(span.pieces()))
+        span.table_created_ms <= time_us / 1000
+            && (span.end.is_none() || time_us < contents.until_us_of(span.segments()))
     };
     let baseless = chooser.spans(choice.history.number).filter(|span| !tables.contains_key(&span.table));
     choice.lacking.extend(baseless.filter(was_there).map(|span| span.table.clone()));
@@ -164,7 +165,7 @@ impl<'a> Chooser<'a> {
         }
     }
 
-    /// `latest` must not stop at a missing piece, because a script would lose the later writes unnoticed.
+    /// `latest` must not stop at a missing log segment, because a script would lose the later writes unnoticed.
     fn check_end_is_whole(&self, tables: &BTreeMap<&String, Vec<Reach<'_>>>, time_us: u64) -> Result<()> {
         let mut lasts = tables.values().filter_map(|reaches| reaches.last()).filter(|_| self.options.time.is_none());
         let Some(Reach { span, .. }) = lasts.find(|reach| reach.ending == Some(Ending::Damage)) else { return Ok(()) };
@@ -208,7 +209,7 @@ impl<'a> Chooser<'a> {
         }
         let before = reaches.iter().rfind(|reach| reach.until_us < time_us);
         let next = self.spans(choice.history.number).find(|span| {
-            span.table == *name && (span.end.is_none() || time_us <= self.contents.until_us_of(span.pieces()))
+            span.table == *name && (span.end.is_none() || time_us <= self.contents.until_us_of(span.segments()))
         });
         let was_absent = before.is_none_or(is_over) && next.is_none_or(|span| span.table_created_ms > time_us / 1000);
         if is_named || !was_absent && !self.options.allow_partial {
@@ -251,7 +252,7 @@ impl<'a> Chooser<'a> {
         if self.options.time.is_some() {
             return;
         }
-        let last = timestamp(self.contents.until_us_of(choice.history.pieces.clone()));
+        let last = timestamp(self.contents.until_us_of(choice.history.segments.clone()));
         let slowest = choice.reaches.iter().min_by_key(|reach| reach.until_us).filter(|reach| !is_over(reach));
         if let Some(reach) = slowest.filter(|_| last.duration_since(timestamp(choice.time_us)) > BEHIND) {
             let table = &reach.span.table;

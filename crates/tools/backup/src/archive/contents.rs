@@ -1,4 +1,4 @@
-//! What an archive holds, and to which times that lets its tables be restored. No piece is read for this.
+//! What an archive holds, and to which times that lets its tables be restored. No log segment is read for this.
 
 use std::{collections::BTreeSet, fmt, ops::Range};
 
@@ -12,10 +12,10 @@ use serde::Serialize;
 
 use super::{
     Archive, Ending,
-    format::{BASE, Base, PieceName, SPANS, Span},
+    format::{BASE, Base, LogSegmentName, SPANS, Span},
     history::{self, History},
     microseconds,
-    pieces::Listing,
+    segments::Listing,
     timestamp,
 };
 use crate::{
@@ -33,7 +33,7 @@ pub(super) struct Contents {
     pub unreadable: Vec<(String, Corruption)>,
     /// The ids of those whose objects do not name their history.
     pub unnumbered: Vec<u64>,
-    pub pieces: Listing,
+    pub segments: Listing,
     pub backups: Vec<Listed>,
     /// The IDs of those without known damage.
     pub good: BTreeSet<String>,
@@ -103,8 +103,8 @@ pub struct ArchiveListing {
     pub periods: Vec<Period>,
     /// The backups that calls of the DynamoDB API have made.
     pub backups: Vec<Listed>,
-    /// The size of all pieces.
-    pub piece_bytes: u64,
+    /// The size of all segments.
+    pub segment_bytes: u64,
     /// Sentences for the user.
     pub warnings: Vec<String>,
 }
@@ -123,7 +123,7 @@ impl Archive {
         periods
             .sort_by(|one, other| (one.history, &one.table, one.from).cmp(&(other.history, &other.table, other.from)));
         let backups = contents.backups.into_iter().filter(|backup| !backup.id.starts_with(BASE)).collect();
-        Ok(ArchiveListing { periods, backups, piece_bytes: contents.pieces.bytes, warnings })
+        Ok(ArchiveListing { periods, backups, segment_bytes: contents.segments.bytes, warnings })
     }
 
     pub(super) async fn contents(&self) -> Result<Contents> {
@@ -131,8 +131,8 @@ impl Archive {
         if !self.exists().await? {
             return Ok(contents);
         }
-        // The pieces first, because a span is written before its first piece, and before the first one without it.
-        contents.pieces = self.list_pieces().await?;
+        // The segments first, because a span is written before its first segment, and before the first one without it.
+        contents.segments = self.list_segments().await?;
         (contents.spans, contents.unreadable) = self.spans().await?;
         contents.unnumbered = history::number(&mut contents.spans);
         history::end_spans(&mut contents.spans);
@@ -156,7 +156,7 @@ impl Archive {
                 None => {}
             }
         }
-        spans.sort_by_key(|span| (span.first_piece, span.end_piece(), span.history, span.id));
+        spans.sort_by_key(|span| (span.first_segment, span.end_segment(), span.history, span.id));
         Ok((spans, unreadable))
     }
 }
@@ -166,15 +166,15 @@ impl Contents {
         history::of(&self.spans)
     }
 
-    fn pieces_in(&self, numbers: Range<u64>) -> &[PieceName] {
-        let rest = &self.pieces.names[self.pieces.names.partition_point(|name| name.last < numbers.start)..];
+    fn segments_in(&self, numbers: Range<u64>) -> &[LogSegmentName] {
+        let rest = &self.segments.names[self.segments.names.partition_point(|name| name.last < numbers.start)..];
         &rest[..rest.partition_point(|name| name.number < numbers.end)]
     }
 
-    /// The pieces of a span from a number on, up to the first one that is missing.
-    pub fn pieces_from(&self, span: &Span, first: u64) -> &[PieceName] {
-        let (rest, mut next) = (self.pieces_in(first..span.end_piece()), first);
-        let mut follows = |name: &&PieceName| {
+    /// The segments of a span from a number on, up to the first one that is missing.
+    pub fn segments_from(&self, span: &Span, first: u64) -> &[LogSegmentName] {
+        let (rest, mut next) = (self.segments_in(first..span.end_segment()), first);
+        let mut follows = |name: &&LogSegmentName| {
             let follows = name.number <= next;
             next = next.max(name.last + 1);
             follows
@@ -182,25 +182,27 @@ impl Contents {
         &rest[..rest.iter().take_while(&mut follows).count()]
     }
 
-    /// Whether no piece of a span is missing from a number on.
+    /// Whether no segment of a span is missing from a number on.
     fn is_whole_from(&self, span: &Span, first: u64) -> bool {
-        self.pieces_from(span, first).len() == self.pieces_in(first..span.end_piece()).len()
+        self.segments_from(span, first).len() == self.segments_in(first..span.end_segment()).len()
     }
 
-    /// The newest base of a span, if it is good and no later piece is missing.
+    /// The newest base of a span, if it is good and no later segment is missing.
     pub fn usable_base<'a>(&self, span: &'a Span) -> Option<&'a Base> {
-        span.bases.last().filter(|base| self.good.contains(&base.backup) && self.is_whole_from(span, base.first_piece))
+        span.bases
+            .last()
+            .filter(|base| self.good.contains(&base.backup) && self.is_whole_from(span, base.first_segment))
     }
 
-    /// These pieces have all changes of their spans up to this time. 0 if there is none.
+    /// These segments have all changes of their spans up to this time. 0 if there is none.
     pub fn until_us_of(&self, numbers: Range<u64>) -> u64 {
         // A lock may keep a round below the one before it, but not for long.
-        self.pieces_in(numbers).iter().rev().take(1000).map(|name| name.until_us).max().unwrap_or(0)
+        self.segments_in(numbers).iter().rev().take(1000).map(|name| name.until_us).max().unwrap_or(0)
     }
 
     /// The same for the newest history.
     pub fn until_us(&self) -> u64 {
-        self.histories().pop().map_or(0, |newest| self.until_us_of(newest.pieces))
+        self.histories().pop().map_or(0, |newest| self.until_us_of(newest.segments))
     }
 
     /// The time by which to prune. It stands still while no archiver runs, and for a day after a leap of more than a
@@ -208,7 +210,7 @@ impl Contents {
     pub fn lived_until_us(&self) -> u64 {
         const DAY_US: u64 = 24 * 3600 * 1_000_000;
         let (until_us, mut next_us) = (self.until_us(), self.until_us());
-        for name in self.pieces.names.iter().rev().filter(|name| name.until_us > 0) {
+        for name in self.segments.names.iter().rev().filter(|name| name.until_us > 0) {
             if next_us + DAY_US < until_us {
                 break;
             } else if name.until_us + DAY_US < next_us {
@@ -219,18 +221,18 @@ impl Contents {
         until_us
     }
 
-    /// The number of the next piece.
-    pub fn next_piece(&self) -> u64 {
-        let numbers = self.spans.iter().map(|span| span.end.map_or(span.first_piece, |end| end.piece));
-        numbers.chain(self.pieces.names.last().map(|name| name.last + 1)).max().unwrap_or(0)
+    /// The number of the next segment.
+    pub fn next_segment(&self) -> u64 {
+        let numbers = self.spans.iter().map(|span| span.end.map_or(span.first_segment, |end| end.segment));
+        numbers.chain(self.segments.names.last().map(|name| name.last + 1)).max().unwrap_or(0)
     }
 
     /// The doubt of a history whose time has come to `clock_us`, which is ahead by `ahead_us`. The clocks went wrong in
     /// a leap of at least that length. It begins with the last such leap, or else with the history.
     pub fn doubt_of_lead(&self, history: &History, clock_us: u64, ahead_us: u64) -> Doubt {
         let mut next_us = clock_us;
-        let mut rounds = self.pieces_in(history.pieces.clone()).iter().rev().filter(|name| name.until_us > 0);
-        let is_before_leap = |name: &&PieceName| {
+        let mut rounds = self.segments_in(history.segments.clone()).iter().rev().filter(|name| name.until_us > 0);
+        let is_before_leap = |name: &&LogSegmentName| {
             std::mem::replace(&mut next_us, name.first_us()) >= name.until_us + ahead_us.saturating_sub(AGREE_US)
         };
         (rounds.find(is_before_leap).map_or(0, |name| name.until_us + 1), OPEN)
@@ -239,7 +241,7 @@ impl Contents {
     /// Doubts the histories whose time is ahead of this machine's clock. The archiver may never have seen that.
     pub fn judged_at(mut self, now: Timestamp) -> Self {
         for history in self.histories().into_iter().filter(|history| history.ending != Some(Ending::Clock)) {
-            let until_us = self.until_us_of(history.pieces.clone());
+            let until_us = self.until_us_of(history.segments.clone());
             let ahead_us = until_us.saturating_sub(microseconds(now));
             if ahead_us > AHEAD_US {
                 let doubt = self.doubt_of_lead(&history, until_us, ahead_us);
@@ -253,11 +255,11 @@ impl Contents {
     /// How far each good base of a span reaches.
     pub fn reaches<'a>(&self, span: &'a Span) -> Vec<Reach<'a>> {
         let reach = |base: &'a Base| {
-            let pieces = self.pieces_from(span, base.first_piece);
-            let next = pieces.last().map_or(base.first_piece, |name| name.last + 1);
-            let is_whole = next >= span.end_piece().min(self.next_piece());
+            let segments = self.segments_from(span, base.first_segment);
+            let next = segments.last().map_or(base.first_segment, |name| name.last + 1);
+            let is_whole = next >= span.end_segment().min(self.next_segment());
             let ending = if is_whole { span.end.map(|end| end.reason) } else { Some(Ending::Damage) };
-            Reach { span, base, until_us: pieces.iter().map(|name| name.until_us).max().unwrap_or(0), ending }
+            Reach { span, base, until_us: segments.iter().map(|name| name.until_us).max().unwrap_or(0), ending }
         };
         span.bases.iter().filter(|base| self.good.contains(&base.backup)).map(reach).collect()
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use dynamo_item::{codec::Codec, log::archive::Doubt};
 use dynamo_table_layer::{
-    archive::{Mark, Piece},
+    archive::{LogSegment, Mark},
     definition::Encryption,
 };
 use serde::{Deserialize, Serialize};
@@ -22,7 +22,7 @@ use crate::{
 };
 
 pub const SPANS: &str = "spans";
-pub const PIECES: &str = "pieces";
+pub const SEGMENTS: &str = "pieces";
 /// The beginning of the IDs of the backups that the archiver makes by itself.
 pub const BASE: &str = "base-";
 
@@ -48,7 +48,8 @@ pub struct Span {
     pub definition: String,
     /// How far back it has to reach.
     pub keep_seconds: u64,
-    pub first_piece: u64,
+    #[serde(rename = "first_piece")]
+    pub first_segment: u64,
     /// The oldest first. Those whose backups are gone do not count.
     pub bases: Vec<Base>,
     pub end: Option<End>,
@@ -67,8 +68,9 @@ pub struct Span {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
     pub backup: String,
-    /// The piece that follows `positions`. Both are from before the backup began.
-    pub first_piece: u64,
+    /// The log segment that follows `positions`. Both are from before the backup began.
+    #[serde(rename = "first_piece")]
+    pub first_segment: u64,
     pub positions: Mark,
     /// The backup has no change with a later time.
     pub from_us: u64,
@@ -76,8 +78,9 @@ pub struct Base {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
-    /// The first piece without the span.
-    pub piece: u64,
+    /// The first segment without the span.
+    #[serde(rename = "piece")]
+    pub segment: u64,
     pub reason: Ending,
 }
 
@@ -99,7 +102,7 @@ pub enum Ending {
     Rollback,
     /// The cluster's time has gone back.
     Clock,
-    /// A piece or a backup is missing or damaged. No span is stored with this.
+    /// A segment or a backup is missing or damaged. No span is stored with this.
     Damage,
 }
 
@@ -125,13 +128,13 @@ impl std::fmt::Display for Ending {
     }
 }
 
-/// Two archivers may have written the same number. Then either piece continues the one before.
+/// Two archivers may have written the same number. Then either segment continues the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PieceName {
+pub struct LogSegmentName {
     pub number: u64,
-    /// The same, unless it is a bundle of the pieces up to this number.
+    /// The same, unless it is a bundle of the segments up to this number.
     pub last: u64,
-    /// See [`Piece::until_us`].
+    /// See [`LogSegment::until_us`].
     pub until_us: u64,
     /// A random number.
     pub run: u64,
@@ -182,9 +185,9 @@ impl Span {
         serde_json::from_slice(unseal(object)?).map_err(|_| Corruption::Malformed)
     }
 
-    /// The first piece that does not have it.
-    pub fn end_piece(&self) -> u64 {
-        self.end.map_or(u64::MAX, |end| end.piece)
+    /// The first segment that does not have it.
+    pub fn end_segment(&self) -> u64 {
+        self.end.map_or(u64::MAX, |end| end.segment)
     }
 
     pub fn was_deleted(&self) -> bool {
@@ -199,8 +202,8 @@ impl Span {
             && of_name.any(|dataset| dataset.table_id().is_some_and(is_other_table))
     }
 
-    pub fn pieces(&self) -> Range<u64> {
-        self.first_piece..self.end_piece()
+    pub fn segments(&self) -> Range<u64> {
+        self.first_segment..self.end_segment()
     }
 
     pub fn doubt_at(&self, time_us: u64) -> Option<Doubt> {
@@ -219,7 +222,7 @@ impl Span {
     }
 }
 
-impl PieceName {
+impl LogSegmentName {
     pub fn new(number: u64, until_us: u64) -> Self {
         Self { number, last: number, until_us, run: rand::random(), bundle: None }
     }
@@ -237,15 +240,15 @@ impl PieceName {
     pub fn object(self) -> String {
         let Self { number, last, until_us, run, bundle } = self;
         match bundle {
-            None => format!("{PIECES}/{number:012}-{until_us}-{run:016x}.piece"),
+            None => format!("{SEGMENTS}/{number:012}-{until_us}-{run:016x}.piece"),
             Some(Bundle { from_us, plain_bytes }) => {
-                format!("{PIECES}/{number:012}-{until_us}-{run:016x}-{last}-{from_us}-{plain_bytes}.bundle")
+                format!("{SEGMENTS}/{number:012}-{until_us}-{run:016x}-{last}-{from_us}-{plain_bytes}.bundle")
             }
         }
     }
 
     pub fn parse(object: &str) -> Option<Self> {
-        let (stem, _) = object.strip_prefix(PIECES)?.strip_prefix('/')?.split_once('.')?;
+        let (stem, _) = object.strip_prefix(SEGMENTS)?.strip_prefix('/')?.split_once('.')?;
         let words = Vec::from_iter(stem.split('-'));
         let (&[number, until_us, run], more) = words.split_first_chunk()?;
         let (number, until_us, run) =
@@ -257,16 +260,18 @@ impl PieceName {
         Some(Self { number, last, until_us, run, bundle }).filter(|name| name.object() == object && number <= last)
     }
 
-    /// The body is the number, the plain length as a `u32`, and the compressed piece.
-    pub fn pack(self, piece: &Piece) -> Bytes {
-        let plain = piece.encode();
+    /// The body is the number, the plain length as a `u32`, and the compressed segment.
+    pub fn pack(self, segment: &LogSegment) -> Bytes {
+        let plain = segment.encode();
         seal(VERSION, &[&(self.number, plain.len() as u32).encode()[..], &compress(&plain)].concat())
     }
 
-    pub fn unpack(self, object: &[u8]) -> Result<Piece, Corruption> {
+    pub fn unpack(self, object: &[u8]) -> Result<LogSegment, Corruption> {
         let (head, packed) = unseal(object)?.split_at_checked(12).ok_or(Corruption::Malformed)?;
         let (number, plain_bytes) = <(u64, u32)>::decode(Bytes::copy_from_slice(head)).ok_or(Corruption::Malformed)?;
-        let piece = Piece::decode(decompress(packed, plain_bytes as usize)?.into());
-        piece.filter(|piece| (number, piece.until_us) == (self.number, self.until_us)).ok_or(Corruption::Malformed)
+        let segment = LogSegment::decode(decompress(packed, plain_bytes as usize)?.into());
+        segment
+            .filter(|segment| (number, segment.until_us) == (self.number, self.until_us))
+            .ok_or(Corruption::Malformed)
     }
 }

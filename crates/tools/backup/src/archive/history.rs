@@ -18,7 +18,7 @@ pub(super) struct History {
     pub cluster: ClusterIdentity,
     pub losses: u64,
     /// Up to the first one of the next history.
-    pub pieces: Range<u64>,
+    pub segments: Range<u64>,
     /// Why it can't go on.
     pub ending: Option<Ending>,
 }
@@ -57,10 +57,10 @@ pub(super) fn number(spans: &mut [Span]) -> Vec<u64> {
 /// The oldest first.
 pub(super) fn of(spans: &[Span]) -> Vec<History> {
     let mut found = BTreeMap::new();
-    for span @ Span { history: number, losses, first_piece, end, .. } in spans {
+    for span @ Span { history: number, losses, first_segment, end, .. } in spans {
         let cluster = span.identity();
-        let pieces = *first_piece..u64::MAX;
-        let new = History { number: *number, cluster, losses: *losses, pieces, ending: None };
+        let segments = *first_segment..u64::MAX;
+        let new = History { number: *number, cluster, losses: *losses, segments, ending: None };
         let history = found.entry(*number).or_insert(new);
         history.ending = history.ending.or(end.map(|end| end.reason).filter(|reason| reason.ends_history()));
     }
@@ -68,7 +68,7 @@ pub(super) fn of(spans: &[Span]) -> Vec<History> {
     for at in 1..histories.len() {
         let next = histories[at].clone();
         let history = &mut histories[at - 1];
-        history.pieces.end = next.pieces.start.max(history.pieces.start);
+        history.segments.end = next.segments.start.max(history.segments.start);
         history.ending = match history.ending {
             _ if next.cluster != history.cluster => Some(Ending::OtherCluster),
             None if next.losses > history.losses => Some(Ending::Loss),
@@ -80,8 +80,8 @@ pub(super) fn of(spans: &[Span]) -> Vec<History> {
 
 /// Ends the spans with their histories. A replaced archiver may have stored one again before it has noticed.
 pub(super) fn end_spans(spans: &mut [Span]) {
-    for History { number, pieces, ending, .. } in of(spans) {
-        let late = spans.iter_mut().filter(|span| span.history == number && span.end_piece() > pieces.end);
-        late.for_each(|span| span.end = ending.map(|reason| End { piece: pieces.end, reason }));
+    for History { number, segments, ending, .. } in of(spans) {
+        let late = spans.iter_mut().filter(|span| span.history == number && span.end_segment() > segments.end);
+        late.for_each(|span| span.end = ending.map(|reason| End { segment: segments.end, reason }));
     }
 }

@@ -34,7 +34,7 @@ pub(super) enum Finished {
 /// A backup that waits for the round that gives it its time.
 pub(super) struct NewBase {
     pub backup: Summary,
-    pub first_piece: u64,
+    pub first_segment: u64,
     /// For each span.
     pub marks: Vec<(u64, Mark)>,
 }
@@ -78,12 +78,12 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub async fn base(self, tables: Vec<String>, first_piece: u64, marks: Vec<(u64, Mark)>) -> Result<Finished> {
+    pub async fn base(self, tables: Vec<String>, first_segment: u64, marks: Vec<(u64, Mark)>) -> Result<Finished> {
         let id = format!("{BASE}{}-{:08x}", Timestamp::now().strftime("%Y%m%d-%H%M%S"), rand::random::<u32>());
         let selection = Selection { tables, buckets: Vec::new() };
         let options = CreateOptions { selection, id: Some(id), new_cluster: true, ..CreateOptions::default() };
         let backup = Box::pin(self.archive.inner.create(&self.cluster, &options)).await?.backup;
-        Ok(Finished::Base(NewBase { backup, first_piece, marks }))
+        Ok(Finished::Base(NewBase { backup, first_segment, marks }))
     }
 
     pub async fn ordered_backup(self, ready: Ready) -> Result<Finished> {

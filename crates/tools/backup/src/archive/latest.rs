@@ -45,7 +45,7 @@ impl Archive {
         let mut spans = Vec::from_iter(spans_of(&contents, &selection.tables));
         let history = spans.iter().map(|span| span.history).max();
         spans.retain(|span| Some(span.history) == history);
-        let mut until_us = spans.iter().map(|span| contents.until_us_of(span.pieces())).max();
+        let mut until_us = spans.iter().map(|span| contents.until_us_of(span.segments())).max();
         if !contents.unreadable.is_empty() {
             until_us = Some(contents.until_us_of(0..u64::MAX));
         }
@@ -112,10 +112,10 @@ impl Archive {
             return Ok(contents);
         }
         let meter = Meter::start(&self.inner.listener, Phase::Wait, 1);
-        let known = contents.next_piece();
+        let known = contents.next_segment();
         while is_coming(until_us) {
             tokio::time::sleep(POLL).await;
-            let names = self.list_pieces().await?.names;
+            let names = self.list_segments().await?.names;
             until_us =
                 names.iter().filter(|name| name.last >= known).map(|name| name.until_us).fold(until_us, u64::max);
             meter.note_life();

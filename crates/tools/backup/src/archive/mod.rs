@@ -6,9 +6,9 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `format` | spans and pieces, without I/O |
+//! | `format` | spans and log segments, without I/O |
 //! | `contents`, `history` | what the archive holds, and the times that each history can restore |
-//! | `pieces` | reads pieces, and joins old ones |
+//! | `segments` | reads segments, and joins old ones |
 //! | `archiver`, `session`, `jobs` | the process that writes it, its rounds, and its longer work |
 //! | `ordered` | makes the backups of the DynamoDB API from it |
 //! | `transfers` | the API's exports to S3 and imports from there |
@@ -25,8 +25,8 @@ mod history;
 mod jobs;
 mod latest;
 mod ordered;
-mod pieces;
 mod recover;
+mod segments;
 mod session;
 #[cfg(test)]
 mod tests;

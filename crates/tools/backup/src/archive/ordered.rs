@@ -11,8 +11,8 @@ use super::{
     Archive,
     changes::{Batch, Changes, Source},
     contents::{Contents, Doubted},
-    format::PieceName,
-    pieces::Reader,
+    format::LogSegmentName,
+    segments::Reader,
     timestamp,
 };
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
 
 /// As on AWS, a backup has no write from so long after its call.
 const LATE_US: u64 = 60_000_000;
-/// The changes that it holds in memory. It reads the pieces once for each so many.
+/// The changes that it holds in memory. It reads the log segments once for each so many.
 pub(super) const MEMORY_BYTES: usize = 128 << 20;
 const ADVICE: &str = "no backup was made; make another one";
 
@@ -34,8 +34,8 @@ pub(super) struct Ready {
     asked_us: u64,
     /// With one source.
     changes: Changes,
-    /// The span's pieces from its beginning to the backup's time.
-    pieces: Vec<PieceName>,
+    /// The span's segments from its beginning to the backup's time.
+    segments: Vec<LogSegmentName>,
 }
 
 impl Ready {
@@ -50,8 +50,8 @@ impl Ready {
         let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > asked_us))?;
         let mut changes = Changes::default();
         changes.add(contents, reach, asked_us.max(reach.base.from_us));
-        let pieces = contents.pieces_from(reach.span, reach.span.first_piece).to_vec();
-        Some(Ready { id: order.id.clone(), asked_us, changes, pieces })
+        let segments = contents.segments_from(reach.span, reach.span.first_segment).to_vec();
+        Some(Ready { id: order.id.clone(), asked_us, changes, segments })
     }
 
     fn source(&self) -> &Source {
@@ -114,16 +114,16 @@ impl Archive {
             return Ok(false);
         }
         // The logs have no change from before the span's first round.
-        if ready.pieces.iter().map(|name| name.first_us()).find(|us| *us > 0).is_none_or(|us| us > limit_us) {
+        if ready.segments.iter().map(|name| name.first_us()).find(|us| *us > 0).is_none_or(|us| us > limit_us) {
             return Ok(true);
         }
-        let mut reader = Reader::new(self, ready.pieces.clone());
-        while let Some((name, piece)) = reader.next().await? {
-            let piece = piece.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
-            let runs = piece.spans.iter().filter(|its| its.span.0 == span.id).flat_map(|its| &its.runs);
+        let mut reader = Reader::new(self, ready.segments.clone());
+        while let Some((name, segment)) = reader.next().await? {
+            let log_segment = segment.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
+            let runs = log_segment.spans.iter().filter(|its| its.span.0 == span.id).flat_map(|its| &its.runs);
             if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
                 return Ok(true);
-            } else if piece.until_us >= *time_us {
+            } else if log_segment.until_us >= *time_us {
                 return Ok(false);
             }
         }

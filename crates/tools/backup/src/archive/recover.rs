@@ -211,7 +211,7 @@ impl Recovery {
             };
             return Ok(Some(named));
         }
-        let is_latest = options.time.is_none() && choice.history.pieces.end == u64::MAX;
+        let is_latest = options.time.is_none() && choice.history.segments.end == u64::MAX;
         match summaries.first().filter(|its| is_latest && its.started > *time) {
             Some(other @ Summary { id, .. }) if other.identity() != *cluster && options.history.is_none() => refuse!(
                 OtherCluster,
@@ -233,7 +233,7 @@ impl Recovery {
         }
         let rollback =
             contents.histories().into_iter().rfind(|its| its.number < *history && its.ending == Some(Ending::Rollback));
-        let undone = rollback.map(|its| timestamp(contents.until_us_of(its.pieces)));
+        let undone = rollback.map(|its| timestamp(contents.until_us_of(its.segments)));
         if let Some(Summary { id, .. }) = chosen.filter(|its| undone.is_some_and(|undone| its.started <= undone)) {
             warnings.push(format!("the backup {id} is from before a rollback, and may have writes that were undone"));
         }

@@ -1,4 +1,4 @@
-//! A session of the archiver: follows the tables' logs, stores a piece after each round, and starts the
+//! A session of the archiver: follows the tables' logs, stores a log segment after each round, and starts the
 //! [jobs](super::jobs). It ends with any failure.
 
 use std::{collections::VecDeque, time::Duration};
@@ -7,7 +7,7 @@ use dynamo_client::Records;
 use dynamo_dynamodb_server::recovery::{Done, OrderedTable, Orders, Report};
 use dynamo_item::{TableId, clock::AHEAD_US, codec::Codec, log::archive::OPEN};
 use dynamo_table_layer::archive::{
-    ClockReport, Collect, Collected, Collector, Piece, Round, SpanEnd,
+    ClockReport, Collect, Collected, Collector, LogSegment, Round, SpanEnd,
     mailbox::{BackupStage, OrderedBackup},
 };
 use dynamo_wire::v1::{ArchiveRequest, archive_request::Call};
@@ -21,7 +21,7 @@ use super::{
     Archive, Archiver, Ending,
     archiver::{RETRY, TICK},
     contents::{Contents, Doubted},
-    format::{Base, End, PieceName, Span},
+    format::{Base, End, LogSegmentName, Span},
     history::History,
     jobs::{Finished, Lane, NewBase, Worker, size_in},
     ordered::Ready,
@@ -42,8 +42,8 @@ const TICK_WORKING: Duration = Duration::from_millis(200);
 const PRUNE_EVERY: Duration = Duration::from_secs(3600);
 /// The partitions that it asks at once. Each answer has a few MiB at most.
 const CALLS: usize = 16;
-/// A round stores a piece as soon as it holds this much.
-const PIECE_BYTES: usize = 16 << 20;
+/// A round stores a segment as soon as it holds this much.
+const SEGMENT_BYTES: usize = 16 << 20;
 /// So many rounds follow each other without a pause while a new span can't have its base yet.
 const QUICK_ROUNDS: u32 = 5;
 
@@ -186,7 +186,7 @@ impl<'a> Session<'a> {
     async fn step(&mut self) -> Result<Instant> {
         self.reap();
         let orders = self.report().await?;
-        // All pieces are stored, and this archiver was still the cluster's afterwards.
+        // All segments are stored, and this archiver was still the cluster's afterwards.
         self.collector.confirm();
         self.follow(&orders).await?;
         self.start_jobs(&orders);
@@ -226,14 +226,14 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// The next piece will not have the span.
+    /// The next segment will not have the span.
     async fn end(&mut self, id: u64, reason: Ending) -> Result<()> {
         let Some(span) = self.live().find(|span| span.id == id).cloned() else { return Ok(()) };
         if !span.is_for_backup {
             self.tell(format!("history {} of the table {} ends here, because {reason}", span.history, span.table));
         }
         self.collector.leave(TableId(id));
-        self.save(Span { end: Some(End { piece: self.contents.next_piece(), reason }), ..span }).await
+        self.save(Span { end: Some(End { segment: self.contents.next_segment(), reason }), ..span }).await
     }
 
     /// Begins and ends spans as the tables want it. A deleted table's span ends when its logs are read.
@@ -282,14 +282,14 @@ impl<'a> Session<'a> {
             table: table.name.clone(),
             table_id: table.id,
             table_created_ms: table.created_ms,
-            first_piece: self.contents.next_piece(),
+            first_segment: self.contents.next_segment(),
             is_for_backup: true,
             ..Span::default()
         }
     }
 
     /// Another cluster's archiver ends all spans when it takes the location over. In an emptied location, no restore
-    /// could use further pieces.
+    /// could use further segments.
     async fn check_is_not_replaced(&self) -> Result<()> {
         let Some(own) = self.live().next() else { return Ok(()) };
         let Some(stored) = self.worker.archive.inner.get(&own.object()).await? else {
@@ -308,17 +308,18 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The spans must have the doubts of a round before its piece makes their times restorable.
+    /// The spans must have the doubts of a round before its segment makes their times restorable.
     async fn save_doubts(&mut self, round: &Round) -> Result<()> {
         let history = self.history().filter(|_| round.ahead_us > 0);
         let lead = history.map(|history| self.contents.doubt_of_lead(&history, round.clock_us, round.ahead_us));
         let mut newest = None;
         for mut span in Vec::from_iter(self.live().cloned()) {
             let (before, begun_us) =
-                (span.doubts.clone(), span.bases.first().map_or(round.piece.until_us, |its| its.from_us));
+                (span.doubts.clone(), span.bases.first().map_or(round.segment.until_us, |its| its.from_us));
             // The partitions report an open doubt again, or its end.
             let open = span.doubts.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
-            let has_ended = !round.piece.spans.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
+            let has_ended =
+                !round.segment.spans.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
             let open = open.map(|from_us| (from_us, if has_ended { round.clock_us } else { OPEN }));
             let doubts = round.doubts.iter().copied().chain(open).chain(lead);
             span.add_doubts(doubts.filter(|(_, until_us)| *until_us >= begun_us));
@@ -349,14 +350,14 @@ impl<'a> Session<'a> {
             if !self.collector.on_collected(partition, collected) {
                 waiting.push_back(partition);
             }
-            if self.collector.bytes() >= PIECE_BYTES {
-                let piece = self.collector.take_piece();
-                self.store(piece).await?;
+            if self.collector.bytes() >= SEGMENT_BYTES {
+                let segment = self.collector.take_segment();
+                self.store(segment).await?;
             }
         }
         let round = self.collector.end_round();
         self.save_doubts(&round).await?;
-        let Round { piece, clock_us, ended, .. } = round;
+        let Round { segment, clock_us, ended, .. } = round;
         let reason = |why| match why {
             SpanEnd::Deleted => Ending::Deleted,
             SpanEnd::Overflow => Ending::Overflow,
@@ -365,12 +366,12 @@ impl<'a> Session<'a> {
             SpanEnd::Clock => Ending::Clock,
         };
         let (inside, outside): (Vec<_>, Vec<_>) =
-            ended.into_iter().partition(|(span, _)| piece.spans.iter().any(|its| its.span == *span));
+            ended.into_iter().partition(|(span, _)| segment.spans.iter().any(|its| its.span == *span));
         for (span, why) in outside {
             self.end(span.0, reason(why)).await?;
         }
-        if !piece.spans.is_empty() {
-            self.store(piece).await?;
+        if !segment.spans.is_empty() {
+            self.store(segment).await?;
         }
         if let Some(base) = self.new_base.take() {
             self.add_base(base, clock_us).await?;
@@ -384,18 +385,18 @@ impl<'a> Session<'a> {
         Ok(clock_us)
     }
 
-    async fn store(&mut self, piece: Piece) -> Result<()> {
-        let name = PieceName::new(self.contents.next_piece(), piece.until_us);
-        self.worker.archive.inner.put(&name.object(), compute(move || name.pack(&piece)).await).await?;
+    async fn store(&mut self, segment: LogSegment) -> Result<()> {
+        let name = LogSegmentName::new(self.contents.next_segment(), segment.until_us);
+        self.worker.archive.inner.put(&name.object(), compute(move || name.pack(&segment)).await).await?;
         let until_us = self.contents.until_us();
         let opens = |base: &Base| until_us < base.from_us && base.from_us <= name.until_us;
         let opens_window = self.live().filter_map(|span| span.bases.last()).any(opens);
         self.are_windows_new |= opens_window;
-        self.contents.pieces.names.push(name);
+        self.contents.segments.names.push(name);
         Ok(())
     }
 
-    async fn add_base(&mut self, NewBase { backup, first_piece, marks }: NewBase, from_us: u64) -> Result<()> {
+    async fn add_base(&mut self, NewBase { backup, first_segment, marks }: NewBase, from_us: u64) -> Result<()> {
         self.contents.good.insert(backup.id.clone());
         for (id, positions) in marks {
             let found = self.live().find(|span| span.id == id && size_in(&backup, span.table_id).is_some());
@@ -411,7 +412,7 @@ impl<'a> Session<'a> {
                 self.contents.good.contains(&base.backup)
                     || self.contents.backups.iter().any(|its| its.id == base.backup)
             });
-            span.bases.push(Base { backup: backup.id.clone(), first_piece, positions, from_us });
+            span.bases.push(Base { backup: backup.id.clone(), first_segment, positions, from_us });
             self.save(span).await?;
         }
         // Only the next round reaches the base's time.
@@ -458,12 +459,12 @@ impl<'a> Session<'a> {
         self.tell(format!("{error}. The archiver goes on, and tries that again"));
     }
 
-    /// Forgets what is gone. The listing is older than the last pieces and spans.
+    /// Forgets what is gone. The listing is older than the last segments and spans.
     fn on_pruned(&mut self, found: Contents) {
         let whole = Vec::from_iter(self.live().filter(|span| self.contents.usable_base(span).is_some()).cloned());
-        let (own, last) = (&mut self.contents, found.pieces.names.last().map(|name| name.last));
-        let newer = std::mem::replace(&mut own.pieces, found.pieces).names.into_iter();
-        own.pieces.names.extend(newer.filter(|name| Some(name.number) > last));
+        let (own, last) = (&mut self.contents, found.segments.names.last().map(|name| name.last));
+        let newer = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
+        own.segments.names.extend(newer.filter(|name| Some(name.number) > last));
         own.spans.retain(|span| span.end.is_none() || found.spans.iter().any(|its| its.id == span.id));
         (own.backups, own.good, self.are_windows_new) = (found.backups, found.good, true);
         for span in whole.iter().filter(|span| self.contents.usable_base(span).is_none()) {
@@ -503,7 +504,7 @@ impl<'a> Session<'a> {
             self.lanes[0].start(worker.ordered_backup(ready));
         } else if !due.is_empty() {
             let (tables, marks) = due.into_iter().unzip();
-            self.lanes[0].start(worker.base(tables, self.contents.next_piece(), marks));
+            self.lanes[0].start(worker.base(tables, self.contents.next_segment(), marks));
         } else if wanted.is_empty() && (!unwanted.is_empty() || Instant::now() >= self.prune_at) {
             self.prune_at = Instant::now() + PRUNE_EVERY.min(self.archiver.options.base_every);
             let unwanted = unwanted.into_iter().map(|backup| backup.id.clone()).collect();

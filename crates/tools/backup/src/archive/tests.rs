@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dynamo_item::{Key, TableId, log::archive::OPEN};
-use dynamo_table_layer::archive::{Archived, Piece, Run, SpanPiece};
+use dynamo_table_layer::archive::{Archived, LogSegment, Run, SpanSegment};
 use object_store::memory::InMemory;
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
     changes::Changes,
     choose::choose,
     contents::Contents,
-    format::{Base, End, PieceName, Span},
+    format::{Base, End, LogSegmentName, Span},
     ordered::Ready,
     timestamp,
 };
@@ -28,43 +28,43 @@ struct Writer {
     spans: Vec<Span>,
     /// The position of each span's log.
     positions: Vec<u64>,
-    pieces: u64,
+    segments: u64,
     now_s: u64,
 }
 
 impl Writer {
     fn new() -> Self {
         let archive = Repository::new(Location::of_store(Arc::new(InMemory::new()), "memory")).archive();
-        Self { archive, spans: Vec::new(), positions: Vec::new(), pieces: 0, now_s: START_S }
+        Self { archive, spans: Vec::new(), positions: Vec::new(), segments: 0, now_s: START_S }
     }
 
     /// A span whose table is new, and has a base at once.
     fn begin(&mut self, cluster: &str, table: &str, losses: u64) {
-        let (id, first_piece, from_us) = (self.spans.len() as u64, self.pieces, self.now_s * SECOND);
-        let bases = vec![Base { backup: "base".into(), first_piece, positions: vec![0], from_us }];
+        let (id, first_segment, from_us) = (self.spans.len() as u64, self.segments, self.now_s * SECOND);
+        let bases = vec![Base { backup: "base".into(), first_segment, positions: vec![0], from_us }];
         let (cluster, table, table_created_ms) = (cluster.to_owned(), table.to_owned(), from_us / 1000);
-        self.spans.push(Span { id, cluster, losses, table, table_created_ms, first_piece, bases, ..Span::default() });
+        self.spans.push(Span { id, cluster, losses, table, table_created_ms, first_segment, bases, ..Span::default() });
         self.positions.push(0);
     }
 
     fn end_all(&mut self, reason: Ending) {
-        self.spans.iter_mut().for_each(|span| span.end = span.end.or(Some(End { piece: self.pieces, reason })));
+        self.spans.iter_mut().for_each(|span| span.end = span.end.or(Some(End { segment: self.segments, reason })));
     }
 
     /// A round after so many seconds. Each table may have one change, in the middle of them.
     async fn round(&mut self, seconds: u64, has_change: bool) {
         let (time_us, until_us) = ((self.now_s + seconds / 2) * SECOND, (self.now_s + seconds) * SECOND);
-        let mut piece = Piece { until_us, spans: Vec::new() };
+        let mut segment = LogSegment { until_us, spans: Vec::new() };
         for (span, position) in self.spans.iter().zip(&mut self.positions).filter(|(span, _)| span.end.is_none()) {
             let (after, key) = (*position, Key { partition_key: "k".into(), sort_key: "".into() });
             *position += u64::from(has_change);
             let changes = vec![Archived { position: *position, time_us, key, value: None }];
             let runs = Vec::from_iter(has_change.then_some(Run { partition: 0, after, last: *position, changes }));
-            piece.spans.push(SpanPiece { span: TableId(span.id), positions: *position, runs });
+            segment.spans.push(SpanSegment { span: TableId(span.id), positions: *position, runs });
         }
-        let name = PieceName::new(self.pieces, until_us);
-        self.archive.inner.put(&name.object(), name.pack(&piece)).await.unwrap();
-        (self.pieces, self.now_s) = (self.pieces + 1, self.now_s + seconds);
+        let name = LogSegmentName::new(self.segments, until_us);
+        self.archive.inner.put(&name.object(), name.pack(&segment)).await.unwrap();
+        (self.segments, self.now_s) = (self.segments + 1, self.now_s + seconds);
     }
 
     async fn contents(&self) -> Contents {
@@ -94,13 +94,13 @@ fn at(seconds: u64) -> RecoverOptions {
 }
 
 #[tokio::test]
-async fn latest_is_refused_if_it_would_stop_at_a_missing_piece() {
+async fn latest_is_refused_if_it_would_stop_at_a_missing_segment() {
     let mut writer = Writer::new();
     writer.begin("a", "orders", 0);
     for _ in 0..3 {
         writer.round(10, true).await;
     }
-    writer.archive.inner.delete(&writer.contents().await.pieces.names[1].object()).await.unwrap();
+    writer.archive.inner.delete(&writer.contents().await.segments.names[1].object()).await.unwrap();
     let contents = writer.contents().await;
     let refusal = writer.restore(&contents, &RecoverOptions::default()).await.unwrap_err();
     assert!(refusal.ends_with(&format!("restore to the time {}", at(10).time.unwrap())), "{refusal}");
@@ -114,7 +114,7 @@ async fn latest_is_refused_if_one_table_would_cut_the_others_off() {
     writer.round(10, true).await;
     writer.begin("a", "orders", 0);
     writer.round(10, true).await;
-    writer.spans[0].end = Some(End { piece: writer.pieces, reason: Ending::Overflow });
+    writer.spans[0].end = Some(End { segment: writer.segments, reason: Ending::Overflow });
     writer.round(3600, true).await;
     let contents = writer.contents().await;
     let refusal = writer.restore(&contents, &RecoverOptions::default()).await.unwrap_err();
@@ -188,7 +188,7 @@ async fn times_that_are_ahead_are_doubted_from_the_leap_on_and_prune_waits_a_day
 }
 
 #[tokio::test]
-async fn old_pieces_become_a_bundle_for_each_day_or_hour_and_restore_as_before() {
+async fn old_segments_become_a_bundle_for_each_day_or_hour_and_restore_as_before() {
     let mut writer = Writer::new();
     writer.now_s += DAY_S - 2 * 3600;
     writer.begin("a", "orders", 0);
@@ -198,13 +198,13 @@ async fn old_pieces_become_a_bundle_for_each_day_or_hour_and_restore_as_before()
     let before = writer.contents().await;
     writer.archive.bundle(&before).await.unwrap();
     let after = writer.contents().await;
-    let bundles = Vec::from_iter(after.pieces.names.iter().filter(|name| name.bundle.is_some()));
+    let bundles = Vec::from_iter(after.segments.names.iter().filter(|name| name.bundle.is_some()));
     assert_eq!(Vec::from_iter(bundles.iter().map(|name| (name.number, name.last))), [(0, 358), (359, 538), (539, 718)]);
-    assert_eq!((after.pieces.names.len(), after.pieces.bundled.len()), (3 + 181, 0));
+    assert_eq!((after.segments.names.len(), after.segments.bundled.len()), (3 + 181, 0));
     let periods = |contents: &Contents| format!("{:?}", contents.periods(&contents.spans[0]));
     assert_eq!(periods(&before), periods(&after));
     for (seconds, changes) in [(9, 0), (10, 1), (210, 2), (2 * 3600 + 10, 37), (5 * 3600, 90)] {
-        // The first listing is that of a restore which has begun before the pieces were joined.
+        // The first listing is that of a restore which has begun before the log segments were joined.
         for contents in [&before, &after] {
             assert_eq!(
                 writer.restore(contents, &at(DAY_S - 2 * 3600 + seconds)).await,
@@ -216,24 +216,24 @@ async fn old_pieces_become_a_bundle_for_each_day_or_hour_and_restore_as_before()
     writer.now_s += DAY_S;
     writer.round(20, true).await;
     writer.archive.bundle(&writer.contents().await).await.unwrap();
-    let names = writer.contents().await.pieces.names;
+    let names = writer.contents().await.segments.names;
     assert_eq!(Vec::from_iter(names.iter().map(|name| (name.number, name.last))), [(0, 358), (359, 899), (900, 900)]);
 }
 
 #[tokio::test]
-async fn no_bundle_hides_a_missing_or_damaged_piece() {
+async fn no_bundle_hides_a_missing_or_damaged_segment() {
     let mut writer = Writer::new();
     writer.begin("a", "orders", 0);
     for _ in 0..9 {
         writer.round(10, true).await;
     }
     writer.round(2 * 3600, true).await;
-    let names = writer.contents().await.pieces.names;
+    let names = writer.contents().await.segments.names;
     writer.archive.inner.put(&names[2].object(), "damaged".into()).await.unwrap();
     writer.archive.inner.delete(&names[6].object()).await.unwrap();
     writer.archive.bundle(&writer.contents().await).await.unwrap();
     let contents = writer.contents().await;
-    let ranges = Vec::from_iter(contents.pieces.names.iter().map(|name| (name.number, name.last)));
+    let ranges = Vec::from_iter(contents.segments.names.iter().map(|name| (name.number, name.last)));
     assert_eq!(ranges, [(0, 1), (2, 2), (3, 5), (7, 8), (9, 9)]);
     assert_eq!(writer.restore(&contents, &at(20)).await, Ok((1, "orders".into(), 2)));
     assert!(writer.restore(&contents, &at(40)).await.unwrap_err().contains("is damaged"));

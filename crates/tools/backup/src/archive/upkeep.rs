@@ -12,7 +12,7 @@ use super::{
     contents::Contents,
     format::{BASE, Span},
     microseconds,
-    pieces::Reader,
+    segments::Reader,
     timestamp,
 };
 use crate::{
@@ -26,14 +26,15 @@ const ORPHAN_US: u64 = 24 * 3600 * 1_000_000;
 /// What `prune` did in an archive.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct ArchivePruned {
-    /// The number of deleted pieces.
-    pub pieces: u64,
+    /// The number of deleted log segments.
+    #[serde(rename = "pieces")]
+    pub segments: u64,
     /// Its backups.
     pub backups: Pruned,
 }
 
 impl Archive {
-    /// Reads all backups and pieces back, and checks that no span lacks a change. Adds the findings to `verified`.
+    /// Reads all backups and segments back, and checks that no span lacks a change. Adds the findings to `verified`.
     pub async fn verify(&self, affected: &(dyn Fn(AffectedKey) + Sync), verified: &mut Verified) -> Result<()> {
         let (archive, contents) =
             (Archive { inner: self.inner.with_new_counters(), ..self.clone() }, self.contents().await?);
@@ -57,30 +58,30 @@ impl Archive {
                 );
             }
         }
-        archive.verify_pieces(&contents, &mut note).await?;
-        verified.pieces = contents.pieces.names.len() as u64;
+        archive.verify_segments(&contents, &mut note).await?;
+        verified.pieces = contents.segments.names.len() as u64;
         verified.read_bytes += archive.inner.read_bytes.load(Relaxed);
         Ok(())
     }
 
     /// Replays each span from each of its bases on, as a restore would.
-    async fn verify_pieces(&self, contents: &Contents, note: &mut (dyn FnMut(&str, String) + Send)) -> Result<()> {
-        let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.pieces.names.len() as u64);
+    async fn verify_segments(&self, contents: &Contents, note: &mut (dyn FnMut(&str, String) + Send)) -> Result<()> {
+        let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.segments.names.len() as u64);
         let mut replays: Vec<(&Span, Option<Replay>)> = contents.spans.iter().map(|span| (span, None)).collect();
-        let (mut pieces, mut next) = (Reader::new(self, contents.pieces.names.clone()), 0);
-        while let Some((name, piece)) = pieces.next().await? {
+        let (mut segments, mut next) = (Reader::new(self, contents.segments.names.clone()), 0);
+        while let Some((name, segment)) = segments.next().await? {
             meter.add(1, 0, 0);
             for (span, replay) in &mut replays {
                 // A hole is reported once, and not again as a gap.
-                replay.take_if(|_| name.number > next || piece.is_err());
+                replay.take_if(|_| name.number > next || segment.is_err());
                 if let Some(base) =
-                    span.bases.iter().find(|base| base.first_piece == name.number).filter(|_| replay.is_none())
+                    span.bases.iter().find(|base| base.first_segment == name.number).filter(|_| replay.is_none())
                 {
                     *replay =
-                        piece.is_ok().then(|| Replay::new(TableId(span.id), &base.positions, base.from_us, u64::MAX));
+                        segment.is_ok().then(|| Replay::new(TableId(span.id), &base.positions, base.from_us, u64::MAX));
                 }
-                if let (Some(its), Ok(piece)) = (replay.as_mut(), &piece)
-                    && let Err(why) = its.take(piece)
+                if let (Some(its), Ok(log_segment)) = (replay.as_mut(), &segment)
+                    && let Err(why) = its.take(log_segment)
                 {
                     let why = if why == Break::Rollback { format!(": {}", Ending::Rollback) } else { String::new() };
                     note(&name.object(), format!("does not follow the pieces before it for {}{why}", span.table));
@@ -88,7 +89,7 @@ impl Archive {
                 }
             }
             next = name.last + 1;
-            match piece {
+            match segment {
                 // `prune` has deleted it since the listing.
                 Ok(_) | Err(Corruption::Missing) => {}
                 Err(corruption) => note(&name.object(), corruption.to_string()),
@@ -130,17 +131,17 @@ impl Archive {
         }
         pruned.backups = self.inner.prune_by(options, &|backups, _| backups.iter().map(reason).collect()).await?;
 
-        // A base that a restore is reading keeps its pieces too.
+        // A base that a restore is reading keeps its segments too.
         let stays = |id: &String| pruned.backups.kept.iter().any(|kept| kept.id == *id);
         let (mut ranges, mut objects) = (Vec::new(), Vec::new());
         for span in &contents.spans {
             match span.bases.iter().find(|base| stays(&base.backup)) {
                 None if span.end.is_some() => objects.push(span.object()),
-                first => ranges.push(first.map_or(span.first_piece, |base| base.first_piece)..span.end_piece()),
+                first => ranges.push(first.map_or(span.first_segment, |base| base.first_segment)..span.end_segment()),
             }
         }
-        // The last piece stays, so that its number is not used again.
-        let older = contents.pieces.names.split_last().map_or(&[][..], |(_, older)| older);
+        // The last segment stays, so that its number is not used again.
+        let older = contents.segments.names.split_last().map_or(&[][..], |(_, older)| older);
         let unused =
             older.iter().filter(|name| !ranges.iter().any(|range| range.start <= name.last && name.number < range.end));
         let unused = Vec::from_iter(unused.map(|name| name.object()));
@@ -148,7 +149,7 @@ impl Archive {
             self.inner.delete_all(&objects).await?;
             self.inner.delete_all(&unused).await?;
         }
-        pruned.pieces = if pruned.backups.problem.is_none() { unused.len() as u64 } else { 0 };
+        pruned.segments = if pruned.backups.problem.is_none() { unused.len() as u64 } else { 0 };
         Ok(pruned)
     }
 }

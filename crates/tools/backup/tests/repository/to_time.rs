@@ -8,7 +8,7 @@ use dynamo_backup::{
     archive::{Newest, RecoverOptions, Recovery},
 };
 use dynamo_item::{Key, TableId, codec::Codec};
-use dynamo_table_layer::archive::{Archived, Piece, Run, SpanPiece};
+use dynamo_table_layer::archive::{Archived, LogSegment, Run, SpanSegment};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -27,7 +27,7 @@ struct Archiving {
     location: TestLocation,
     cluster: Memory,
     now: Timestamp,
-    pieces: u64,
+    segments: u64,
     /// Of both tables' logs. They get the same changes.
     position: u64,
 }
@@ -67,7 +67,7 @@ impl Archiving {
             let object = format!("archive/spans/{id:016x}.span");
             location.files.put(&object, sealed(span.to_string().as_bytes())).await.unwrap();
         }
-        Self { location, cluster, now, pieces: 0, position: 0 }
+        Self { location, cluster, now, segments: 0, position: 0 }
     }
 
     /// A second in which both tables get this value for some keys, or lose them.
@@ -86,14 +86,14 @@ impl Archiving {
                 changes.push(Archived { position, time_us: until_us, key, value: value.clone() });
             }
             let runs = vec![Run { partition: 0, after, last: self.position, changes }];
-            spans.push(SpanPiece { span: TableId(id), positions: self.position, runs });
+            spans.push(SpanSegment { span: TableId(id), positions: self.position, runs });
         }
-        let plain = Piece { until_us, spans }.encode();
-        let head = (self.pieces, plain.len() as u32).encode();
+        let plain = LogSegment { until_us, spans }.encode();
+        let head = (self.segments, plain.len() as u32).encode();
         let body = [&head[..], &zstd::bulk::compress(&plain, 1).unwrap()].concat();
-        let object = format!("archive/pieces/{:012}-{until_us}-{:016x}.piece", self.pieces, 0);
+        let object = format!("archive/pieces/{:012}-{until_us}-{:016x}.piece", self.segments, 0);
         self.location.files.put(&object, sealed(&body)).await.unwrap();
-        self.pieces += 1;
+        self.segments += 1;
     }
 
     /// Changes, deletes and creates items, some of them twice. Each table ends with 130 items.

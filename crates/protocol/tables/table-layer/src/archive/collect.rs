@@ -138,7 +138,7 @@ async fn check_clock(backend: &dyn Backend, partition: u16, archived_us: u64) ->
     Ok(clock_us >= archived_us)
 }
 
-/// Answers the archiver. `archived_us` is the highest time of the pieces of its history, or 0.
+/// Answers the archiver. `archived_us` is the highest time of the log segments of its history, or 0.
 pub fn collect(
     backend: &dyn Backend,
     request: Collect,

@@ -1,6 +1,6 @@
-//! The archiver's decisions. It works in *rounds*: each asks all partitions, and ends with a piece.
+//! The archiver's decisions. It works in *rounds*: each asks all partitions, and ends with a log segment.
 //!
-//! The caller stores each piece before it asks for the next one. It calls [`Collector::confirm`] only if all pieces
+//! The caller stores each segment before it asks for the next one. It calls [`Collector::confirm`] only if all segments
 //! so far are stored. After a failure it begins again with a new collector.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,16 +15,16 @@ use super::{Archived, ClockReport, Collect, Collected, CollectedLog, Run};
 
 /// New changes of all spans. The archive stores it in this encoding.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Piece {
-    /// With the earlier pieces, it has all changes of its spans up to this time. 0 unless it ends a round.
+pub struct LogSegment {
+    /// With the earlier segments, it has all changes of its spans up to this time. 0 unless it ends a round.
     pub until_us: u64,
     /// The spans that go on.
-    pub spans: Vec<SpanPiece>,
+    pub spans: Vec<SpanSegment>,
 }
 
-/// One span's part of a piece.
+/// One span's part of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SpanPiece {
+pub struct SpanSegment {
     /// The span.
     pub span: TableId,
     /// The sum of the positions that it has reached. It shows a missing run even if no later one follows in its log.
@@ -33,29 +33,29 @@ pub struct SpanPiece {
     pub runs: Vec<Run>,
 }
 
-struct_codec!(Piece { until_us, spans });
-struct_codec!(SpanPiece { span, positions, runs });
+struct_codec!(LogSegment { until_us, spans });
+struct_codec!(SpanSegment { span, positions, runs });
 
-impl Piece {
-    /// One piece that replays as this one and then the next. Both must have the same spans.
+impl LogSegment {
+    /// One segment that replays as this one and then the next. Both must have the same spans.
     #[must_use]
-    pub fn join(mut self, next: Piece) -> Piece {
-        for SpanPiece { span, positions, runs } in next.spans {
+    pub fn join(mut self, next: LogSegment) -> LogSegment {
+        for SpanSegment { span, positions, runs } in next.spans {
             let Some(own) = self.spans.iter_mut().find(|its| its.span == span) else {
-                self.spans.push(SpanPiece { span, positions, runs });
+                self.spans.push(SpanSegment { span, positions, runs });
                 continue;
             };
             own.runs.extend(runs);
             own.positions = if next.until_us >= self.until_us { positions } else { own.positions };
         }
-        Piece { until_us: self.until_us.max(next.until_us), ..self }
+        LogSegment { until_us: self.until_us.max(next.until_us), ..self }
     }
 }
 
 /// Why a span has ended by itself. With the last three, all spans end, and the collector begins a new history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SpanEnd {
-    /// Its table was deleted. This round's piece reaches beyond the table's last change.
+    /// Its table was deleted. This round's segment reaches beyond the table's last change.
     Deleted,
     /// A log has dropped its cursor. It is whole up to the end of the round before.
     Overflow,
@@ -63,15 +63,15 @@ pub enum SpanEnd {
     Loss,
     /// The cluster has gone back to older disks. It is whole up to the end of the round before.
     Rollback,
-    /// The logs' clocks are far ahead. It is whole up to this round's piece, unless a log has dropped its cursor.
+    /// The logs' clocks are far ahead. It is whole up to this round's segment, unless a log has dropped its cursor.
     Clock,
 }
 
 /// The result of a round.
 #[derive(Debug)]
 pub struct Round {
-    /// Its last piece.
-    pub piece: Piece,
+    /// Its last segment.
+    pub segment: LogSegment,
     /// No change that a partition had when the round began has a later time.
     pub clock_us: u64,
     /// The spans that are not followed any more.
@@ -126,7 +126,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// It follows no span yet. `archived_us` is the highest time of the pieces of its history, or 0.
+    /// It follows no span yet. `archived_us` is the highest time of the segments of its history, or 0.
     pub fn new(partitions: u32, archived_us: u64) -> Self {
         let (spans, leaving, clock_us, at_least_us, resolved, bytes, fork, doubts, ahead_us) = Default::default();
         Self {
@@ -222,36 +222,37 @@ impl Collector {
         is_done
     }
 
-    /// The size of the changes that are in no piece yet.
+    /// The size of the changes that are in no segment yet.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// A piece in the middle of a round.
-    pub fn take_piece(&mut self) -> Piece {
+    /// A segment in the middle of a round.
+    pub fn take_segment(&mut self) -> LogSegment {
         let whole = self.spans.iter_mut().filter(|(_, its)| its.broken.is_none());
-        let spans = whole.map(|(span, its)| SpanPiece {
+        let spans = whole.map(|(span, its)| SpanSegment {
             span: *span,
             positions: its.reached.iter().flatten().sum(),
             runs: std::mem::take(&mut its.runs),
         });
         self.bytes = 0;
-        Piece { until_us: 0, spans: spans.collect() }
+        LogSegment { until_us: 0, spans: spans.collect() }
     }
 
     /// Ends a round that is done with all partitions.
     pub fn end_round(&mut self) -> Round {
         assert_eq!(std::mem::take(&mut self.resolved), self.partitions, "each partition has answered once");
-        let piece = Piece { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_piece() };
+        let segment =
+            LogSegment { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_segment() };
         let mut ended = Vec::new();
         for (span, its) in &mut self.spans {
             let is_final = std::mem::take(&mut its.final_logs) == self.partitions;
-            // A restore goes no further than the span's last piece, and a lock in any table holds that back.
-            let is_over = is_final && its.deleted_us.is_some_and(|deleted_us| deleted_us <= piece.until_us);
+            // A restore goes no further than the span's last segment, and a lock in any table holds that back.
+            let is_over = is_final && its.deleted_us.is_some_and(|deleted_us| deleted_us <= segment.until_us);
             its.deleted_us = is_final.then(|| its.deleted_us.unwrap_or(self.clock_us));
             its.rounds += 1;
             let unsettled_us = its.unsettled_us.map(|us| if its.rounds == 2 { self.clock_us } else { us });
-            its.unsettled_us = unsettled_us.filter(|us| piece.until_us < *us);
+            its.unsettled_us = unsettled_us.filter(|us| segment.until_us < *us);
             ended.extend(self.fork.or(its.broken).or(is_over.then_some(SpanEnd::Deleted)).map(|why| (*span, why)));
             its.steps
                 .iter_mut()
@@ -261,18 +262,18 @@ impl Collector {
         self.leaving.clear();
         ended.iter().for_each(|(span, _)| self.leave(*span));
         self.at_least_us = self.clock_us;
-        if !piece.spans.is_empty() {
-            self.archived_us = self.archived_us.max(piece.until_us);
+        if !segment.spans.is_empty() {
+            self.archived_us = self.archived_us.max(segment.until_us);
         }
         let (doubts, ahead_us) = (std::mem::take(&mut self.doubts), std::mem::take(&mut self.ahead_us));
-        let round = Round { piece, clock_us: self.clock_us, ended, doubts, ahead_us };
+        let round = Round { segment, clock_us: self.clock_us, ended, doubts, ahead_us };
         if self.fork.take().is_some() && !round.ended.is_empty() {
             self.fork();
         }
         round
     }
 
-    /// Between two rounds: lets the logs drop all that the pieces have.
+    /// Between two rounds: lets the logs drop all that the segments have.
     pub fn confirm(&mut self) {
         for span in self.spans.values_mut() {
             for (step, reached) in span.steps.iter_mut().zip(&span.reached) {
@@ -281,7 +282,7 @@ impl Collector {
         }
     }
 
-    /// Between two rounds: where the next piece goes on. `None` until all locks from before the span have ended. The
+    /// Between two rounds: where the next segment goes on. `None` until all locks from before the span have ended. The
     /// rest of such a commit may be in a backup, under a time that a clock has lost by being set back.
     pub fn mark(&self, span: TableId) -> Option<Mark> {
         self.spans.get(&span).filter(|its| its.unsettled_us.is_none())?.reached.iter().copied().collect()

@@ -3,8 +3,8 @@
 //! | module | who runs it | subject |
 //! | --- | --- | --- |
 //! | `collect` | a node | reads a partition's new entries, and finds the time up to which they are all |
-//! | `collector` | the archiver | turns the answers of all partitions into pieces |
-//! | `replay` | a restore | takes the changes up to a time from the pieces |
+//! | `collector` | the archiver | turns the answers of all partitions into log segments |
+//! | `replay` | a restore | takes the changes up to a time from the segments |
 //! | [`mailbox`] | a node | the records through which the archiver and the API's calls talk |
 //!
 //! Two [tasks](crate::tasks) watch the archive's age, and take a cursor away that holds too much.
@@ -17,6 +17,6 @@ pub mod transfer;
 
 pub use self::{
     collect::{Archived, ClockReport, Collect, Collected, CollectedLog, Run, collect, count, remove_cursors},
-    collector::{Collector, Mark, Piece, Round, SpanEnd, SpanPiece},
+    collector::{Collector, LogSegment, Mark, Round, SpanEnd, SpanSegment},
     replay::{Break, Replay},
 };

@@ -1,4 +1,4 @@
-//! Takes the changes of one span up to a time from the archive's pieces.
+//! Takes the changes of one span up to a time from the archive's log segments.
 //!
 //! A restore loads a *base*: a backup that began after a [`Mark`], and ended before the time. It then applies the
 //! changes in the order in which it gets them. Those that the base has already do no harm, because all later changes
@@ -6,9 +6,9 @@
 
 use dynamo_item::TableId;
 
-use super::{Archived, Mark, Piece};
+use super::{Archived, LogSegment, Mark};
 
-/// Why the pieces do not lead to the time.
+/// Why the segments do not lead to the time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Break {
     /// They lack changes.
@@ -18,12 +18,12 @@ pub enum Break {
     Rollback,
 }
 
-/// Reads pieces in their order, from the first one behind a mark.
+/// Reads segments in their order, from the first one behind a mark.
 pub struct Replay {
     span: TableId,
     logs: Vec<LogReplay>,
     time_us: u64,
-    /// The highest of the pieces so far, and at least the base's time.
+    /// The highest of the segments so far, and at least the base's time.
     until_us: u64,
     is_complete: bool,
 }
@@ -44,17 +44,17 @@ impl Replay {
         Self { span, logs: logs.collect(), time_us, until_us: from_us, is_complete: false }
     }
 
-    /// Whether no later piece has a change up to the time.
+    /// Whether no later segment has a change up to the time.
     pub fn is_complete(&self) -> bool {
         self.is_complete
     }
 
-    /// The piece's changes to apply. An archiver that starts again repeats some, and these are left out.
+    /// The segment's changes to apply. An archiver that starts again repeats some, and these are left out.
     ///
     /// # Errors
-    /// The piece does not follow those before it.
-    pub fn take<'a>(&mut self, piece: &'a Piece) -> Result<Vec<&'a Archived>, Break> {
-        let Some(own) = piece.spans.iter().find(|its| its.span == self.span && !self.is_complete) else {
+    /// The segment does not follow those before it.
+    pub fn take<'a>(&mut self, segment: &'a LogSegment) -> Result<Vec<&'a Archived>, Break> {
+        let Some(own) = segment.spans.iter().find(|its| its.span == self.span && !self.is_complete) else {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();
@@ -71,15 +71,18 @@ impl Replay {
             }
             log.reached = run.last.max(log.reached);
         }
-        if piece.until_us >= self.until_us {
-            self.until_us = piece.until_us;
-            self.logs.iter_mut().filter(|log| log.newest_us <= piece.until_us).for_each(|log| log.passed = log.changed);
+        if segment.until_us >= self.until_us {
+            self.until_us = segment.until_us;
+            self.logs
+                .iter_mut()
+                .filter(|log| log.newest_us <= segment.until_us)
+                .for_each(|log| log.passed = log.changed);
             // The round has reached each change up to its time, unless the log has lost that change.
             if self.logs.iter().map(|log| log.passed).sum::<u64>() > own.positions {
                 return Err(Break::Rollback);
             }
         }
-        self.is_complete = piece.until_us >= self.time_us;
+        self.is_complete = segment.until_us >= self.time_us;
         let lacks_some = self.is_complete && self.logs.iter().map(|log| log.reached).sum::<u64>() < own.positions;
         if lacks_some { Err(Break::Gap) } else { Ok(changes) }
     }

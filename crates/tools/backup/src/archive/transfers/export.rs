@@ -97,7 +97,7 @@ impl Plan {
                 archive.delete(&object.name).await?;
             }
         }
-        // It keeps `prune` from the base and its pieces.
+        // It keeps `prune` from the base and its log segments.
         let lock = Lock::write(archive, Purpose::Restore, &self.source().base.backup).await?;
         let ended = Box::pin(self.write(job)).await;
         lock.release().await;
@@ -227,7 +227,7 @@ impl Plan {
     }
 }
 
-/// A small slice would keep its whole piece or part in memory.
+/// A small slice would keep its whole segment or part in memory.
 fn copy(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }

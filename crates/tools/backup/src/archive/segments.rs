@@ -1,12 +1,12 @@
-//! Reads pieces in their order, and joins old ones into *bundles*.
+//! Reads log segments in their order, and joins old ones into *bundles*.
 //!
-//! A round adds a piece even if no table has changed. With bundles, an archive has about one object for each day and
-//! each few MiB of changes, besides the pieces of the last two hours.
+//! A round adds a segment even if no table has changed. With bundles, an archive has about one object for each day and
+//! each few MiB of changes, besides the segments of the last two hours.
 
 use std::collections::BTreeSet;
 
 use dynamo_item::{clock::AHEAD_US, codec::Codec};
-use dynamo_table_layer::archive::Piece;
+use dynamo_table_layer::archive::LogSegment;
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
@@ -15,7 +15,7 @@ use futures_util::{
 use super::{
     Archive,
     contents::Contents,
-    format::{Bundle, PIECES, PieceName},
+    format::{Bundle, LogSegmentName, SEGMENTS},
 };
 use crate::{
     error::Result,
@@ -25,53 +25,54 @@ use crate::{
 
 const HOUR_US: u64 = 3600 * 1_000_000;
 const DAY_US: u64 = 24 * HOUR_US;
-/// A bundle of this plain size takes no more pieces. Nor is a piece bundled that has a quarter of it when compressed.
+/// A bundle of this plain size takes no more segments. Nor is a segment bundled that has a quarter of it when
+/// compressed.
 const FULL_BYTES: u64 = 8 << 20;
 /// One upkeep reads so many at most, because backups wait for it.
 const JOINED_MAX: usize = 20_000;
 
-/// The pieces of an archive, without those that a bundle has.
+/// The segments of an archive, without those that a bundle has.
 #[derive(Default)]
 pub(super) struct Listing {
     /// In order.
-    pub names: Vec<PieceName>,
+    pub names: Vec<LogSegmentName>,
     /// Those that are not worth joining.
-    pub large: BTreeSet<PieceName>,
+    pub large: BTreeSet<LogSegmentName>,
     /// Those that are in a bundle, and not deleted yet.
-    pub bundled: Vec<PieceName>,
+    pub bundled: Vec<LogSegmentName>,
     pub bytes: u64,
 }
 
-type Read = (PieceName, Result<Result<Piece, Corruption>>);
+type Read = (LogSegmentName, Result<Result<LogSegment, Corruption>>);
 
-/// Goes on in a bundle when that has replaced the next piece.
+/// Goes on in a bundle when that has replaced the next segment.
 pub(super) struct Reader<'a> {
     archive: &'a Archive,
     /// Those that it was asked for.
-    wanted: Vec<PieceName>,
+    wanted: Vec<LogSegmentName>,
     reads: BoxStream<'a, Read>,
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(archive: &'a Archive, wanted: Vec<PieceName>) -> Self {
+    pub fn new(archive: &'a Archive, wanted: Vec<LogSegmentName>) -> Self {
         Self { archive, reads: archive.read_all(wanted.clone()), wanted }
     }
 
-    pub async fn next(&mut self) -> Result<Option<(PieceName, Result<Piece, Corruption>)>> {
+    pub async fn next(&mut self) -> Result<Option<(LogSegmentName, Result<LogSegment, Corruption>)>> {
         loop {
-            let Some((name, piece)) = self.reads.next().await else { return Ok(None) };
-            let piece = piece?;
-            if piece != Err(Corruption::Missing) {
-                return Ok(Some((name, piece)));
+            let Some((name, segment)) = self.reads.next().await else { return Ok(None) };
+            let log_segment = segment?;
+            if log_segment != Err(Corruption::Missing) {
+                return Ok(Some((name, log_segment)));
             }
-            let mut names = self.archive.list_pieces().await?.names;
-            let is_wanted = |its: &PieceName| {
+            let mut names = self.archive.list_segments().await?.names;
+            let is_wanted = |its: &LogSegmentName| {
                 let first = self.wanted.get(self.wanted.partition_point(|wanted| wanted.last < its.number));
                 its.last >= name.number && first.is_some_and(|wanted| wanted.number <= its.last)
             };
             names.retain(is_wanted);
             if !names.first().is_some_and(|first| first.contains(name)) {
-                return Ok(Some((name, piece)));
+                return Ok(Some((name, log_segment)));
             }
             self.reads = self.archive.read_all(names);
         }
@@ -79,24 +80,24 @@ impl<'a> Reader<'a> {
 }
 
 impl Archive {
-    fn read_all(&self, names: Vec<PieceName>) -> BoxStream<'_, Read> {
-        let read = move |name: PieceName| async move {
-            let piece = async {
+    fn read_all(&self, names: Vec<LogSegmentName>) -> BoxStream<'_, Read> {
+        let read = move |name: LogSegmentName| async move {
+            let segment = async {
                 let content = self.inner.get(&name.object()).await?;
                 Ok(compute(move || name.unpack(&content.ok_or(Corruption::Missing)?)).await)
             };
-            (name, piece.await)
+            (name, segment.await)
         };
         stream::iter(names).map(read).buffered(SMALL / 2).boxed()
     }
 
-    pub(super) async fn list_pieces(&self) -> Result<Listing> {
-        let (mut listing, objects) = (Listing::default(), self.inner.location.list(PIECES).await?);
+    pub(super) async fn list_segments(&self) -> Result<Listing> {
+        let (mut listing, objects) = (Listing::default(), self.inner.location.list(SEGMENTS).await?);
         let mut found =
-            Vec::from_iter(objects.iter().filter_map(|its| Some((PieceName::parse(&its.name)?, its.bytes))));
-        // A bundle comes before the pieces that it has.
+            Vec::from_iter(objects.iter().filter_map(|its| Some((LogSegmentName::parse(&its.name)?, its.bytes))));
+        // A bundle comes before the segments that it has.
         found.sort_unstable_by_key(|(name, _)| (name.number, std::cmp::Reverse((name.last, name.bundle.is_some()))));
-        let mut bundle: Option<PieceName> = None;
+        let mut bundle: Option<LogSegmentName> = None;
         for (name, bytes) in found {
             listing.bytes += bytes;
             if bundle.is_some_and(|bundle| bundle.contains(name)) {
@@ -113,7 +114,7 @@ impl Archive {
         Ok(listing)
     }
 
-    /// Joins the pieces that are over an hour old: by the day if that is over, and otherwise by the hour.
+    /// Joins the segments that are over an hour old: by the day if that is over, and otherwise by the hour.
     pub(super) async fn bundle(&self, contents: &Contents) -> Result<()> {
         let mut left = JOINED_MAX;
         for group in groups(contents) {
@@ -123,24 +124,24 @@ impl Archive {
             left = left.saturating_sub(group.len());
             self.bundle_group(group).await?;
         }
-        let listing = self.list_pieces().await?;
+        let listing = self.list_segments().await?;
         self.inner.delete_all(&Vec::from_iter(listing.bundled.iter().map(|name| name.object()))).await
     }
 
-    async fn bundle_group(&self, group: &[PieceName]) -> Result<()> {
+    async fn bundle_group(&self, group: &[LogSegmentName]) -> Result<()> {
         let mut reads = self.read_all(group.to_vec());
-        let (mut names, mut joined, mut bytes) = (Vec::new(), Piece::default(), 0);
+        let (mut names, mut joined, mut bytes) = (Vec::new(), LogSegment::default(), 0);
         for same in group.chunk_by(|one, next| next.number <= one.last).collect::<Vec<_>>() {
-            let mut pieces = Vec::new();
-            for (_, piece) in reads.by_ref().take(same.len()).collect::<Vec<_>>().await {
-                pieces.extend(piece?.ok());
+            let mut segments = Vec::new();
+            for (_, segment) in reads.by_ref().take(same.len()).collect::<Vec<_>>().await {
+                segments.extend(segment?.ok());
             }
-            // A damaged piece stays as it is, for `verify` to report.
-            let is_whole = pieces.len() == same.len();
+            // A damaged segment stays as it is, for `verify` to report.
+            let is_whole = segments.len() == same.len();
             if is_whole {
-                let runs = pieces.iter().flat_map(|piece| &piece.spans).flat_map(|span| &span.runs);
+                let runs = segments.iter().flat_map(|segment| &segment.spans).flat_map(|span| &span.runs);
                 bytes += runs.map(|run| run.encode().len() as u64).sum::<u64>();
-                joined = pieces.into_iter().fold(joined, Piece::join);
+                joined = segments.into_iter().fold(joined, LogSegment::join);
                 names.extend(same);
             }
             if !is_whole || bytes >= FULL_BYTES || same.last() == group.last() {
@@ -151,7 +152,7 @@ impl Archive {
         Ok(())
     }
 
-    async fn store_bundle(&self, names: &[PieceName], piece: Piece, plain_bytes: u64) -> Result<()> {
+    async fn store_bundle(&self, names: &[LogSegmentName], segment: LogSegment, plain_bytes: u64) -> Result<()> {
         let (Some(first), Some(last)) = (names.first(), names.iter().map(|name| name.last).max()) else {
             return Ok(());
         };
@@ -160,32 +161,33 @@ impl Archive {
         }
         let from_us = names.iter().map(|name| name.first_us()).find(|us| *us > 0).unwrap_or(0);
         let bundle = Some(Bundle { from_us, plain_bytes });
-        let name = PieceName { number: first.number, last, until_us: piece.until_us, run: rand::random(), bundle };
-        self.inner.put(&name.object(), compute(move || name.pack(&piece)).await).await
+        let name =
+            LogSegmentName { number: first.number, last, until_us: segment.until_us, run: rand::random(), bundle };
+        self.inner.put(&name.object(), compute(move || name.pack(&segment)).await).await
     }
 }
 
-/// The runs of pieces to join. None crosses a missing piece, a leap of the time, a base, or either end of a span. So
-/// the names still show which times can be restored, and `prune` can delete by the base.
-fn groups(contents: &Contents) -> Vec<&[PieceName]> {
-    let borders = contents
-        .spans
-        .iter()
-        .flat_map(|span| span.bases.iter().map(|base| base.first_piece).chain([span.first_piece, span.end_piece()]));
-    let (borders, names) = (BTreeSet::from_iter(borders), &contents.pieces.names);
+/// The runs of segments to join. None crosses a missing segment, a leap of the time, a base, or either end of a span.
+/// So the names still show which times can be restored, and `prune` can delete by the base.
+fn groups(contents: &Contents) -> Vec<&[LogSegmentName]> {
+    let borders = contents.spans.iter().flat_map(|span| {
+        span.bases.iter().map(|base| base.first_segment).chain([span.first_segment, span.end_segment()])
+    });
+    let (borders, names) = (BTreeSet::from_iter(borders), &contents.segments.names);
     let (old_us, newest) = (contents.until_us().saturating_sub(HOUR_US), contents.histories().pop());
-    let is_old =
-        |name: &PieceName| name.until_us < old_us || newest.as_ref().is_some_and(|its| name.last < its.pieces.start);
+    let is_old = |name: &LogSegmentName| {
+        name.until_us < old_us || newest.as_ref().is_some_and(|its| name.last < its.segments.start)
+    };
     let old = names.iter().take_while(|name| is_old(name)).count().min(names.len().saturating_sub(1));
     let period = |us: u64| if us / DAY_US < old_us / DAY_US { us / DAY_US * DAY_US } else { us / HOUR_US * HOUR_US };
     let (mut groups, mut start, mut time_us) = (Vec::new(), 0, names.first().map_or(0, |name| name.until_us));
     for at in 1..=old {
         let (before, name) = (names[at - 1], names[at]);
-        // Two pieces with one number stay together. One in the middle of a round has no time.
+        // Two segments with one number stay together. One in the middle of a round has no time.
         let is_repeat = name.number <= before.last;
         let leaps = name.until_us > 0
             && (name.first_us().abs_diff(time_us) >= AHEAD_US / 2 || period(name.until_us) != period(time_us));
-        let is_large = [before, name].iter().any(|its| contents.pieces.large.contains(its));
+        let is_large = [before, name].iter().any(|its| contents.segments.large.contains(its));
         if !is_repeat
             && (at == old || name.number > before.last + 1 || borders.contains(&name.number) || leaps || is_large)
         {

@@ -10,7 +10,7 @@ use dynamo_item::{
 };
 use dynamo_table_layer::{
     Backend, DatabaseError,
-    archive::{ClockReport, Collect, Collected, Collector, LogSegment, Mark, SpanEnd, collect},
+    archive::{ClockReport, Collect, Collected, Collector, LogSegment, Mark, WindowEnd, collect},
     backend::ResponseExt,
     catalog,
 };
@@ -69,7 +69,7 @@ impl Question {
 
 /// A backup, and where its replay begins.
 pub struct Base {
-    pub span: TableId,
+    pub window: TableId,
     pub mark: Mark,
     pub first_segment: usize,
     pub items: BTreeMap<Key, Bytes>,
@@ -83,17 +83,17 @@ pub struct ArchiveClient {
     /// What is stored.
     pub segments: Vec<LogSegment>,
     pub bases: Vec<Base>,
-    /// For each round: its span, the simulated time of its beginning, and its clock.
+    /// For each round: its recovery window, the simulated time of its beginning, and its clock.
     pub rounds: Vec<(Option<TableId>, u64, u64)>,
     /// Only the last round's are open.
     pub doubts: BTreeSet<Doubt>,
     /// Why histories have ended.
-    pub forks: Vec<SpanEnd>,
+    pub forks: Vec<WindowEnd>,
     archived_us: u64,
-    span: Option<TableId>,
-    /// The losses that the cluster has reported, now and when the span began.
+    window: Option<TableId>,
+    /// The losses that the cluster has reported, now and when the window began.
     losses: u64,
-    losses_of_span: u64,
+    losses_of_window: u64,
     /// What a crash loses.
     session: Option<Session>,
     table: Option<TableId>,
@@ -126,23 +126,23 @@ impl ArchiveClient {
         };
         let session = self.session.get_or_insert_with(|| {
             let mut collector = Collector::new(partitions.into(), self.archived_us);
-            self.span.iter().for_each(|span| collector.follow(*span, table, self.losses_of_span, false));
+            self.window.iter().for_each(|window| collector.follow(*window, table, self.losses_of_window, false));
             let (round_us, waiting, base_us, scanning, scanned, open) = Default::default();
             Session { collector, round_us, waiting, base_us, scanning, scanned, open }
         });
         if session.waiting.is_empty() && now_us >= session.round_us + ROUND_US {
             session.collector.confirm();
-            let span = *self.span.get_or_insert_with(|| {
-                let span = TableId::of_span(now_us);
-                self.losses_of_span = self.losses;
+            let window = *self.window.get_or_insert_with(|| {
+                let recovery_window = TableId::of_span(now_us);
+                self.losses_of_window = self.losses;
                 if self.losses > 0 {
                     cover!("archive.span_after_loss");
                 }
-                session.collector.follow(span, table, self.losses, true);
-                span
+                session.collector.follow(recovery_window, table, self.losses, true);
+                recovery_window
             });
             session.scanned = session.scanning.take_if(|base| base.scanned == partitions);
-            let mark = session.collector.mark(span);
+            let mark = session.collector.mark(window);
             if let (Some(base), Some(mark)) = (&mut session.scanned, &mark)
                 && known_bad == Some(KnownBad::Table(BadTable::ArchiveMarkAfterBackup))
             {
@@ -151,12 +151,12 @@ impl ArchiveClient {
             if let Some(mark) = mark.filter(|_| session.scanning.is_none() && now_us >= session.base_us + BASE_US) {
                 let (first_segment, from_us) = (self.segments.len(), self.rounds.last().map_or(0, |round| round.2));
                 session.scanning =
-                    Some(Base { span, mark, first_segment, items: BTreeMap::new(), from_us, scanned: 0 });
+                    Some(Base { window, mark, first_segment, items: BTreeMap::new(), from_us, scanned: 0 });
                 session.base_us = now_us;
             }
             (session.round_us, session.waiting) = (now_us, (0..partitions).collect());
         }
-        // Like the real one it does not ask all at once, so a crash can leave a new span without some cursors.
+        // Like the real one it does not ask all at once, so a crash can leave a new window without some cursors.
         let first = session.waiting.iter().take(partitions.div_ceil(2).into());
         let collects = first.map(|at| (Some(*at), Question::Collect(session.collector.request(*at), self.archived_us)));
         let scan = session.scanning.iter().filter(|base| base.scanned < partitions);
@@ -188,7 +188,11 @@ impl ArchiveClient {
                 self.losses = self.losses.max(collected.0.losses);
                 if collected.0.resolved_us.is_some_and(|resolved_us| resolved_us < collected.0.clock_us) {
                     cover!("archive.held_by_lock");
-                    if session.scanned.as_ref().is_some_and(|base| self.bases.iter().all(|its| its.span != base.span)) {
+                    if session
+                        .scanned
+                        .as_ref()
+                        .is_some_and(|base| self.bases.iter().all(|its| its.window != base.window))
+                    {
                         cover!("archive.first_base_locked");
                     }
                 }
@@ -212,16 +216,16 @@ impl ArchiveClient {
     fn end_round(&mut self, known_bad: Option<KnownBad>) {
         let Some(session) = &mut self.session else { return };
         let round = session.collector.end_round();
-        self.rounds.push((self.span, session.round_us, round.clock_us));
+        self.rounds.push((self.window, session.round_us, round.clock_us));
         self.archived_us = session.collector.archived_us();
         self.doubts.retain(|(_, until_us)| *until_us != OPEN);
         if known_bad != Some(KnownBad::Table(BadTable::MinorityHasNoTime)) {
             self.doubts.extend(round.doubts.iter().inspect(|_| cover!("archive.doubt")));
         }
-        self.forks.extend(round.ended.iter().map(|(_, why)| *why).filter(|why| *why != SpanEnd::Overflow));
+        self.forks.extend(round.ended.iter().map(|(_, why)| *why).filter(|why| *why != WindowEnd::Overflow));
         if !round.ended.is_empty() {
             cover!("archive.span_ended");
-            (self.span, session.scanning, session.scanned) = (None, None, None);
+            (self.window, session.scanning, session.scanned) = (None, None, None);
             session.open.clear();
         }
         self.segments.push(round.segment);

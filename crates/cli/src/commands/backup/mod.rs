@@ -105,9 +105,9 @@ fn time(at: Timestamp) -> String {
 }
 
 fn elapsed(from: Timestamp, to: Timestamp) -> String {
-    let span = to.duration_since(from);
-    match span.as_secs() {
-        ..120 => format!("{:.1} s", span.as_secs_f64().max(0.0)),
+    let window = to.duration_since(from);
+    match window.as_secs() {
+        ..120 => format!("{:.1} s", window.as_secs_f64().max(0.0)),
         seconds @ 120..7200 => format!("{} min", seconds / 60),
         seconds @ 7200..172_800 => format!("{} h", seconds / 3600),
         seconds => format!("{} days", seconds / 86_400),

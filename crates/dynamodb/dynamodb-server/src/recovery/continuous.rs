@@ -2,7 +2,7 @@
 
 use dynamo_admission::Access;
 use dynamo_table_layer::{
-    archive::mailbox::{self, Window},
+    archive::mailbox::{self, RestorableRange},
     backend::Feature,
     definition::Definition,
     streams::about_now_ms,
@@ -23,33 +23,34 @@ pub(crate) const DAYS_MAX: i64 = 35;
 const ROUND_WAIT_MS: u64 = 20_000;
 const ROUND_PAUSE_MS: u64 = 500;
 
-/// The windows of all tables that have had this name, the oldest first. Each has its end, and both ends are whole
-/// milliseconds, so that a client can pass them back.
-pub(super) async fn windows(backend: &dyn Backend, name: &str) -> Result<Vec<(Window, u64)>> {
+/// The restorable ranges of all tables that have had this name, the oldest first. Each has its end, and both ends are
+/// whole milliseconds, so that a client can pass them back.
+pub(super) async fn ranges(backend: &dyn Backend, name: &str) -> Result<Vec<(RestorableRange, u64)>> {
     let until_us = archiver(backend).await?.and_then(|state| state.until_us);
-    let with_end = |(window, _): (Window, _)| {
-        let (from_us, until_us) = (window.from_us.next_multiple_of(1000), window.until_us.or(until_us)? / 1000 * 1000);
-        (from_us <= until_us).then_some((Window { from_us, ..window }, until_us))
+    let with_end = |(range, _): (RestorableRange, _)| {
+        let (from_us, until_us) = (range.from_us.next_multiple_of(1000), range.until_us.or(until_us)? / 1000 * 1000);
+        (from_us <= until_us).then_some((RestorableRange { from_us, ..range }, until_us))
     };
-    let mut windows =
+    let mut ranges =
         Vec::from_iter(mailbox::list(backend, &format!("{name}/")).await?.into_iter().filter_map(with_end));
-    windows.sort_by_key(|(window, _)| window.history);
-    Ok(windows)
+    ranges.sort_by_key(|(range, _)| range.history);
+    Ok(ranges)
 }
 
 /// The same. If a time has passed and the archiver is about to store it, this waits for that.
-pub(super) async fn windows_reaching(
+pub(super) async fn ranges_reaching(
     backend: &dyn Backend,
     name: &str,
     time_us: Option<u64>,
-) -> Result<Vec<(Window, u64)>> {
+) -> Result<Vec<(RestorableRange, u64)>> {
     let past_us = time_us.filter(|us| us / 1000 <= about_now_ms(backend) + SPREAD_MS);
-    let is_behind = |(window, until_us): &(Window, u64)| window.until_us.is_none() && past_us > Some(*until_us);
+    let is_behind = |(range, until_us): &(RestorableRange, u64)| range.until_us.is_none() && past_us > Some(*until_us);
     let mut waited_ms = 0;
     loop {
-        let windows = windows(backend, name).await?;
-        if waited_ms >= ROUND_WAIT_MS || !windows.iter().any(is_behind) || !is_archiver_alive(backend).await? {
-            return Ok(windows);
+        let restorable_ranges = ranges(backend, name).await?;
+        if waited_ms >= ROUND_WAIT_MS || !restorable_ranges.iter().any(is_behind) || !is_archiver_alive(backend).await?
+        {
+            return Ok(restorable_ranges);
         }
         backend.sleep(ROUND_PAUSE_MS).await;
         waited_ms += ROUND_PAUSE_MS;
@@ -89,9 +90,9 @@ async fn description(backend: &dyn Backend, table: &Table) -> Result<Json> {
     let mut recovery = json!({ "PointInTimeRecoveryStatus": status(days.is_some()) });
     if let Some(days) = days {
         recovery["RecoveryPeriodInDays"] = days.into();
-        let own = windows(backend, &table.name).await?.into_iter().rfind(|(its, _)| its.table_id == table.id.0);
-        if let Some((window, until_us)) = own.filter(|(its, _)| !its.is_abandoned) {
-            recovery["EarliestRestorableDateTime"] = seconds(window.from_us / 1000).into();
+        let own = ranges(backend, &table.name).await?.into_iter().rfind(|(its, _)| its.table_id == table.id.0);
+        if let Some((range, until_us)) = own.filter(|(its, _)| !its.is_abandoned) {
+            recovery["EarliestRestorableDateTime"] = seconds(range.from_us / 1000).into();
             recovery["LatestRestorableDateTime"] = seconds(until_us / 1000).into();
         }
     }

@@ -4,7 +4,7 @@ use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
     DatabaseError,
     archive::{
-        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, Restore, Window},
+        mailbox::{self, ArchiverState, BackupStage, Knock, MailboxRecord, OrderedBackup, RestorableRange, Restore},
         remove_cursors,
         transfer::{Transfer, TransferState},
     },
@@ -28,12 +28,12 @@ pub struct Report {
     pub state: ArchiverState,
     /// Whether it has ever been [`Standing::Holder`]. Then it takes over from no other archiver.
     pub has_claim: bool,
-    /// Whether it has read the archive, so that its time and its windows count.
+    /// Whether it has read the archive, so that its time and its restorable ranges count.
     pub is_loaded: bool,
     /// Whether it archives the tables that have not asked for it, too.
     pub wants_all: bool,
-    /// All windows, if they have changed.
-    pub windows: Option<Vec<Window>>,
+    /// All restorable ranges, if they have changed.
+    pub windows: Option<Vec<RestorableRange>>,
     /// The orders that it has finished.
     pub done: Vec<Done>,
     /// The backups that it can't make, each with its ID and the reason.
@@ -133,9 +133,9 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
     match &known {
         Some((own, _)) if own.id == state.id && !report.is_loaded => {}
         Some((own, version)) if own.id == state.id => {
-            // The windows first. Otherwise one that has ended would seem to go on.
-            if let Some(windows) = &report.windows {
-                replace_windows(backend, windows).await?;
+            // The restorable ranges first. Otherwise one that has ended would seem to go on.
+            if let Some(ranges) = &report.windows {
+                replace_ranges(backend, ranges).await?;
             }
             if own.until_us != state.until_us || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS {
                 store(backend, &state, Some(*version)).await?;
@@ -195,14 +195,15 @@ pub(super) async fn store(
     if is_stored { Ok(()) } else { Err(DatabaseError::Contended.into()) }
 }
 
-async fn replace_windows(backend: &dyn Backend, windows: &[Window]) -> Result<()> {
-    let known = Vec::from_iter(mailbox::list::<Window>(backend, "").await?.into_iter().map(|(window, _)| window));
-    for window in windows.iter().filter(|window| !known.contains(window)).collect::<Vec<_>>() {
-        mailbox::put(backend, window, Condition::Always).await?;
+async fn replace_ranges(backend: &dyn Backend, ranges: &[RestorableRange]) -> Result<()> {
+    let known =
+        Vec::from_iter(mailbox::list::<RestorableRange>(backend, "").await?.into_iter().map(|(range, _)| range));
+    for range in ranges.iter().filter(|range| !known.contains(range)).collect::<Vec<_>>() {
+        mailbox::put(backend, range, Condition::Always).await?;
     }
-    let names = Vec::from_iter(windows.iter().map(Window::name));
-    for window in known.iter().filter(|window| !names.contains(&window.name())).collect::<Vec<_>>() {
-        mailbox::delete(backend, window).await?;
+    let names = Vec::from_iter(ranges.iter().map(RestorableRange::name));
+    for range in known.iter().filter(|range| !names.contains(&range.name())).collect::<Vec<_>>() {
+        mailbox::delete(backend, range).await?;
     }
     Ok(())
 }
@@ -272,8 +273,8 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups, transfers })
 }
 
-/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its windows. Nothing
-/// happens if `location` names another place than the archiver's.
+/// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its restorable ranges.
+/// Nothing happens if `location` names another place than the archiver's.
 pub async fn release(database: &Database, backend: &dyn Backend, location: &str) -> Result<()> {
     if !backend.are_tables_active().await? {
         return Ok(());
@@ -283,7 +284,7 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
         return Ok(());
     }
     mailbox::delete(backend, &ArchiverState::default()).await?;
-    replace_windows(backend, &[]).await?;
+    replace_ranges(backend, &[]).await?;
     settle::abandon(database, backend).await?;
     let switch_off = |definition: &mut Definition| {
         definition.recovery_days = None;

@@ -4,14 +4,14 @@ use dynamo_admission::Access;
 use dynamo_table_layer::{
     archive::{
         self,
-        mailbox::{BackupStage, Restore, RestoreSource, Window},
+        mailbox::{BackupStage, RestorableRange, Restore, RestoreSource},
     },
     backend::Feature,
     definition::{Definition, Encryption},
 };
 use serde_json::{Map, Value as Json, json};
 
-use super::{Input, backups, continuous::windows_reaching, error, no_table, require_archiver, seconds};
+use super::{Input, backups, continuous::ranges_reaching, error, no_table, require_archiver, seconds};
 use crate::{
     Backend, Declarations,
     api::Context,
@@ -82,24 +82,25 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
     let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
     ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
     let table = context.catalog.read(backend, name).await?;
-    let mut windows =
-        if backend.are_tables_active().await? { windows_reaching(backend, name, wanted_us).await? } else { Vec::new() };
+    let mut restorable_ranges =
+        if backend.are_tables_active().await? { ranges_reaching(backend, name, wanted_us).await? } else { Vec::new() };
     if let Some(table) = table.as_ref().filter(|_| wanted_us.is_none()) {
-        check_is_no_replacement(backend, table, &windows).await?;
+        check_is_no_replacement(backend, table, &restorable_ranges).await?;
         // The latest state of a table is never that of an earlier one with its name.
-        windows.retain(|(its, _)| table.id.0 == its.table_id);
+        restorable_ranges.retain(|(its, _)| table.id.0 == its.table_id);
     }
-    let has_time = |(its, until_us): &&(Window, u64)| {
+    let has_time = |(its, until_us): &&(RestorableRange, u64)| {
         wanted_us.map_or(!its.is_abandoned, |us| (its.from_us..=*until_us).contains(&us))
     };
-    let doubt = |its: &Window| {
+    let doubt = |its: &RestorableRange| {
         its.doubts
             .iter()
             .find(|(from_us, until_us)| wanted_us.is_some_and(|us| (*from_us..=*until_us).contains(&us)))
             .copied()
     };
-    let found = windows.iter().rfind(|its| has_time(its) && doubt(&its.0).is_none());
-    if let Some((from_us, _)) = windows.iter().rfind(has_time).and_then(|its| doubt(&its.0)).filter(|_| found.is_none())
+    let found = restorable_ranges.iter().rfind(|its| has_time(its) && doubt(&its.0).is_none());
+    if let Some((from_us, _)) =
+        restorable_ranges.iter().rfind(has_time).and_then(|its| doubt(&its.0)).filter(|_| found.is_none())
     {
         let message = format!(
             "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \
@@ -108,8 +109,8 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
         );
         return Err(error("InvalidRestoreTimeException", message));
     }
-    let Some((window, until_us)) = found else {
-        let ranges = windows
+    let Some((range, until_us)) = found else {
+        let ranges = restorable_ranges
             .iter()
             .map(|(its, until_us)| format!("{}Z to {}Z", label(its.from_us / 1000), label(until_us / 1000)));
         return Err(match (Vec::from_iter(ranges).join(", "), table) {
@@ -127,14 +128,18 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
             ),
         });
     };
-    let (source, time_us) = (RestoreSource::Span(window.span), wanted_us.unwrap_or(*until_us));
+    let (source, time_us) = (RestoreSource::RecoveryWindow(range.window), wanted_us.unwrap_or(*until_us));
     let restore = Restore { table: name.to_owned(), source, time_us, is_done: false, failure: None };
-    create(context, target, define(&window.template, window.encryption.clone(), overrides, restore)?).await
+    create(context, target, define(&range.template, range.encryption.clone(), overrides, restore)?).await
 }
 
 /// The operator creates a declared table again as soon as it is deleted. Its user wants the one before it.
-async fn check_is_no_replacement(backend: &dyn Backend, table: &Table, windows: &[(Window, u64)]) -> Result<()> {
-    let earlier = windows.iter().rfind(|(its, _)| its.table_id != table.id.0 && !its.is_abandoned);
+async fn check_is_no_replacement(
+    backend: &dyn Backend,
+    table: &Table,
+    ranges: &[(RestorableRange, u64)],
+) -> Result<()> {
+    let earlier = ranges.iter().rfind(|(its, _)| its.table_id != table.id.0 && !its.is_abandoned);
     let Some((_, until_us)) = earlier else { return Ok(()) };
     if archive::count(backend, table.id).await?.items > 0 {
         return Ok(());

@@ -6,8 +6,8 @@ use dynamo_dynamodb_server::{
 };
 use dynamo_item::{TableId, log::archive::OPEN};
 use dynamo_table_layer::archive::{
-    Collector, Round, SpanEnd, collect,
-    mailbox::{ArchiverState, Window},
+    Collector, Round, WindowEnd, collect,
+    mailbox::{ArchiverState, RestorableRange},
 };
 use dynamo_test_long::long;
 
@@ -55,10 +55,10 @@ fn archived() -> (Node, Collector) {
 }
 
 fn changes(round: &Round) -> usize {
-    round.segment.spans.iter().flat_map(|span| &span.runs).map(|run| run.changes.len()).sum()
+    round.segment.windows.iter().flat_map(|window| &window.runs).map(|run| run.changes.len()).sum()
 }
 
-fn endings(round: &Round) -> Vec<SpanEnd> {
+fn endings(round: &Round) -> Vec<WindowEnd> {
     round.ended.iter().map(|(_, why)| *why).collect()
 }
 
@@ -97,7 +97,7 @@ fn a_log_that_is_too_old_or_too_large_is_emptied_and_the_archiver_hears_of_the_g
             node.keep_indexes(20_000);
             assert_eq!(log_bytes(&node) > 1 << 20, is_kept, "{bytes_max:?}");
         }
-        assert_eq!(endings(&round(&node, &mut collector)), [SpanEnd::Overflow]);
+        assert_eq!(endings(&round(&node, &mut collector)), [WindowEnd::Overflow]);
     }
 }
 
@@ -108,7 +108,7 @@ fn the_last_changes_of_a_deleted_table_wait_for_the_archiver() {
     node.ok("DeleteTable", json!({}));
     node.keep_indexes(MINUTE_MS);
     assert_eq!(changes(&round(&node, &mut collector)), 1);
-    assert_eq!(endings(&round(&node, &mut collector)), [SpanEnd::Deleted]);
+    assert_eq!(endings(&round(&node, &mut collector)), [WindowEnd::Deleted]);
     round(&node, &mut collector);
     node.keep_indexes(MINUTE_MS);
     assert_eq!(log_bytes(&node), 0);
@@ -127,19 +127,19 @@ fn the_history_of_a_deleted_table_reaches_its_deletion_although_another_table_ha
         assert_eq!(endings(&round_with_lock(&node, &mut collector, lock_us)), []);
     }
     let last = round(&node, &mut collector);
-    assert_eq!(endings(&last), [SpanEnd::Deleted]);
+    assert_eq!(endings(&last), [WindowEnd::Deleted]);
     assert!(last.segment.until_us > deleted_us);
 }
 
 #[test]
-fn a_possible_loss_ends_a_span() {
+fn a_possible_loss_ends_a_window() {
     let (node, mut collector) = archived();
     node.state().losses = 1;
-    assert_eq!(endings(&round(&node, &mut collector)), [SpanEnd::Loss]);
+    assert_eq!(endings(&round(&node, &mut collector)), [WindowEnd::Loss]);
 }
 
 #[test]
-fn a_rollback_ends_a_span_however_often_the_archiver_asks() {
+fn a_rollback_ends_a_window_however_often_the_archiver_asks() {
     let (node, mut collector) = archived();
     let table = TableId(send(&node, archiver(1, "here")).tables[0].id);
     let copy = node.state().items.clone();
@@ -153,7 +153,7 @@ fn a_rollback_ends_a_span_however_often_the_archiver_asks() {
         let mut collector = Collector::new(PARTITIONS.into(), archived_us);
         collector.follow(TableId::of_span(1 << 8), table, 0, false);
         let round = round(&node, &mut collector);
-        assert_eq!((endings(&round), round.segment.spans.len()), (vec![SpanEnd::Rollback], 0));
+        assert_eq!((endings(&round), round.segment.windows.len()), (vec![WindowEnd::Rollback], 0));
     }
 }
 
@@ -181,7 +181,7 @@ fn logs_that_are_far_ahead_end_the_history_and_the_next_one_has_right_times() {
     round(&node, &mut collector);
     node.state().clock_error_ms = 0;
     let last = round(&node, &mut collector);
-    assert_eq!((endings(&last), last.ahead_us / 60_000_000), (vec![SpanEnd::Clock], 120));
+    assert_eq!((endings(&last), last.ahead_us / 60_000_000), (vec![WindowEnd::Clock], 120));
 
     collector.follow(TableId::of_span(2 << 8), table, 0, true);
     round(&node, &mut collector);
@@ -212,8 +212,15 @@ fn a_backup_describes_its_table_and_a_restore_keeps_the_encryption() {
     assert_eq!(shown, [&stream, &ttl, &sse]);
     assert_eq!(sse["Status"], "ENABLED");
 
-    let window = Window { table, table_id, template, encryption, until_us: Some(START_US), ..Window::default() };
-    let id = send(&node, Report { windows: Some(vec![window]), ..archiver(1, "here") }).backups.remove(0).id;
+    let range = RestorableRange {
+        table,
+        table_id,
+        template,
+        encryption,
+        until_us: Some(START_US),
+        ..RestorableRange::default()
+    };
+    let id = send(&node, Report { windows: Some(vec![range]), ..archiver(1, "here") }).backups.remove(0).id;
     let latest = json!({"SourceTableName": "things", "TargetTableName": "copy", "UseLatestRestorableTime": true});
     let other = json!({"SourceTableArn": "arn:aws:dynamodb:us-east-1:000000000000:table/other"});
     node.refuses("RestoreTableToPointInTime", with(latest.clone(), other), "name different tables");
@@ -242,17 +249,17 @@ fn a_restart_takes_over_at_once_and_another_location_only_after_a_silence() {
 fn a_restore_needs_a_time_outside_the_gaps_and_the_rights_for_both_tables() {
     let mut node = Node::with_table("N");
     let table = send(&node, archiver(1, "here")).tables.remove(0);
-    let window = |from_s: u64, until_s: u64| Window {
+    let range = |from_s: u64, until_s: u64| RestorableRange {
         table: table.name.clone(),
         table_id: table.id,
         template: table.template.clone(),
-        span: from_s,
+        window: from_s,
         from_us: START_US - from_s * 1_000_000,
         until_us: Some(START_US - until_s * 1_000_000),
         doubts: vec![(START_US - 80_000_000, START_US - 70_000_000)],
-        ..Window::default()
+        ..RestorableRange::default()
     };
-    send(&node, Report { windows: Some(vec![window(90, 60), window(30, 0)]), ..archiver(1, "here") });
+    send(&node, Report { windows: Some(vec![range(90, 60), range(30, 0)]), ..archiver(1, "here") });
     let names = json!({"SourceTableName": "things", "TargetTableName": "copy"});
     let at = |ago: u64| with(names.clone(), json!({"RestoreDateTime": START_SECONDS - ago}));
     for ago in [91, 75, 59, 31] {

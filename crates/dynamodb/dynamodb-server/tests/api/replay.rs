@@ -1,7 +1,7 @@
 //! A replay tells repeated rounds of the archiver from rollbacks and gaps.
 
 use dynamo_item::{Key, TableId};
-use dynamo_table_layer::archive::{Archived, Break, LogSegment, Replay, Run, SpanSegment};
+use dynamo_table_layer::archive::{Archived, Break, LogSegment, Replay, Run, WindowSegment};
 
 const SPAN: TableId = TableId(1);
 
@@ -11,7 +11,7 @@ fn round(until_us: u64, after: u64, times_us: &[u64]) -> LogSegment {
     let change = |(position, &time_us)| Archived { position, time_us, key: key.clone(), value: None };
     let (changes, last) = ((after + 1..).zip(times_us).map(change).collect(), after + times_us.len() as u64);
     let runs = vec![Run { partition: 0, after, last, changes }];
-    LogSegment { until_us, spans: vec![SpanSegment { span: SPAN, positions: last, runs }] }
+    LogSegment { until_us, windows: vec![WindowSegment { window: SPAN, positions: last, runs }] }
 }
 
 fn replay(pieces: &[LogSegment]) -> Result<Vec<u64>, Break> {

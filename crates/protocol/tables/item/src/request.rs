@@ -489,7 +489,7 @@ impl Request {
             },
             Action::Shard { .. } => self.table.is(Reader::Stream),
             Action::Resolve(resolve) => {
-                resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.span.is(Reader::Span))
+                resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.window.is(Reader::Span))
             }
             Action::Get(key)
             | Action::Write { key, .. }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, ops::Range};
 
 use dynamo_dynamodb_server::portable::item_to_json;
 use dynamo_history::transactions::{Outcome, Transaction};
-use dynamo_table_layer::archive::{LogSegment, Replay, SpanEnd};
+use dynamo_table_layer::archive::{LogSegment, Replay, WindowEnd};
 use serde_json::Value as Json;
 
 use crate::{
@@ -26,17 +26,19 @@ pub fn check_archive(
     error_us: Option<u64>,
     had_loss: bool,
 ) -> Option<String> {
-    let has_reason = |why: &SpanEnd| *why == SpanEnd::Clock && error_us.is_none() || *why == SpanEnd::Loss && had_loss;
+    let has_reason =
+        |why: &WindowEnd| *why == WindowEnd::Clock && error_us.is_none() || *why == WindowEnd::Loss && had_loss;
     if let Some(why) = archive.forks.iter().find(|why| !has_reason(why)) {
         return Some(format!("a history ends without a reason: {why:?}"));
     }
     let mut latest_us = 0;
     for (at, base) in archive.bases.iter().enumerate() {
         let segments = &archive.segments[base.first_segment..];
-        let own = segments.iter().flat_map(|segment| segment.spans.iter().map(move |span| (segment, span)));
-        let own = Vec::from_iter(own.filter(|(_, span)| span.span == base.span));
+        let own = segments.iter().flat_map(|segment| segment.windows.iter().map(move |window| (segment, window)));
+        let own = Vec::from_iter(own.filter(|(_, window)| window.window == base.window));
         let until_us = own.iter().map(|(segment, _)| segment.until_us).max().unwrap_or(0);
-        let changes = own.iter().flat_map(|(_, span)| &span.runs).flat_map(|run| &run.changes).map(|its| its.time_us);
+        let changes =
+            own.iter().flat_map(|(_, window)| &window.runs).flat_map(|run| &run.changes).map(|its| its.time_us);
         let times = changes.chain(own.iter().map(|(segment, _)| segment.until_us)).chain([base.from_us]);
         let times = BTreeSet::from_iter(times.filter(|time_us| (base.from_us..=until_us).contains(time_us)));
         let count = if at + 1 == archive.bases.len() { usize::MAX } else { TIMES };
@@ -44,7 +46,7 @@ pub fn check_archive(
         let pauses = times.iter().zip(times.iter().skip(1)).filter(|(one, next)| *next - *one > PAUSE_US);
         let pauses = pauses.map(|(one, next)| one.midpoint(*next));
         for time_us in times.iter().take(count).chain(times.last()).copied().chain(pauses) {
-            let rounds = archive.rounds.iter().filter(|its| its.0 == Some(base.span) && its.2 <= time_us);
+            let rounds = archive.rounds.iter().filter(|its| its.0 == Some(base.window) && its.2 <= time_us);
             let due_us = rounds.map(|(_, began_us, _)| *began_us).max().unwrap_or(0);
             let is_doubted = archive.doubts.iter().any(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us));
             let true_us = time_us.saturating_sub(EPOCH_MS * 1000);
@@ -76,7 +78,7 @@ fn check_restore(
     undecided: &Range<u64>,
     history: &[Transaction],
 ) -> Result<(), String> {
-    let (mut items, mut replay) = (base.items.clone(), Replay::new(base.span, &base.mark, base.from_us, time_us));
+    let (mut items, mut replay) = (base.items.clone(), Replay::new(base.window, &base.mark, base.from_us, time_us));
     for segment in segments {
         for change in replay.take(segment).map_err(|gap| format!("meets {gap:?}"))? {
             items.insert(change.key.clone(), change.value.clone().expect("no account is deleted"));

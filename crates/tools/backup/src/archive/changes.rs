@@ -11,7 +11,7 @@ use futures_util::stream::{self, BoxStream};
 use super::{
     Archive, Ending,
     contents::{Contents, Reach},
-    format::{Base, LogSegmentName, Span},
+    format::{Base, LogSegmentName, RecoveryWindow},
     segments::Reader,
 };
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 /// What to replay of one table.
 #[derive(Clone)]
 pub(super) struct Source {
-    pub span: Span,
+    pub window: RecoveryWindow,
     pub base: Base,
     pub time_us: u64,
 }
@@ -46,10 +46,10 @@ pub(super) struct Pass<'a> {
 }
 
 impl Changes {
-    pub fn add(&mut self, contents: &Contents, &Reach { span, base, until_us, .. }: &Reach<'_>, time_us: u64) {
-        let (time_us, segments) = (time_us.min(until_us), contents.segments_from(span, base.first_segment));
+    pub fn add(&mut self, contents: &Contents, &Reach { window, base, until_us, .. }: &Reach<'_>, time_us: u64) {
+        let (time_us, segments) = (time_us.min(until_us), contents.segments_from(window, base.first_segment));
         self.segments.extend(segments);
-        self.sources.push(Source { span: span.clone(), base: base.clone(), time_us });
+        self.sources.push(Source { window: window.clone(), base: base.clone(), time_us });
     }
 
     /// About how many segments a pass reads.
@@ -60,8 +60,8 @@ impl Changes {
     }
 
     pub fn pass<'a>(&'a self, archive: &'a Archive, advice: &str) -> Pass<'a> {
-        let begin = |Source { span, base, time_us }: &Source| {
-            Replay::new(TableId(span.id), &base.positions, base.from_us, *time_us)
+        let begin = |Source { window, base, time_us }: &Source| {
+            Replay::new(TableId(window.id), &base.positions, base.from_us, *time_us)
         };
         let reader = Reader::new(archive, self.segments.iter().copied().collect());
         let replays = self.sources.iter().map(begin).collect();
@@ -85,7 +85,7 @@ impl Pass<'_> {
         let begun = self.replays.iter_mut().zip(self.sources).enumerate();
         for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_segment) {
             let changes = replay.take(&log_segment).map_err(|why| {
-                let (url, table) = (inner.url(&name.object()), &source.span.table);
+                let (url, table) = (inner.url(&name.object()), &source.window.table);
                 Error::Damaged(match why {
                     Break::Gap => format!("changes of {table} are missing before {url}: {advice}"),
                     Break::Rollback => {

@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use super::{
     Ending, RecoverOptions,
     contents::{Contents, Doubted, Reach},
-    format::Span,
+    format::RecoveryWindow,
     history::History,
     microseconds,
     recover::UNTOUCHED,
@@ -33,7 +33,7 @@ pub(super) struct Choice<'a> {
     pub warnings: Vec<String>,
 }
 
-/// It looks only at the spans of the tables that `options` name.
+/// It looks only at the recovery windows of the tables that `options` name.
 struct Chooser<'a> {
     contents: &'a Contents,
     options: &'a RecoverOptions,
@@ -57,12 +57,12 @@ pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, pl
         refuse!(NoSuchBackup, "the archive has no table at {time}: {UNTOUCHED}; see `dynamo backup list`");
     }
     // A table that is younger than the archiver's last backup has no base yet.
-    let was_there = |span: &&Span| {
-        span.table_created_ms <= time_us / 1000
-            && (span.end.is_none() || time_us < contents.until_us_of(span.segments()))
+    let was_there = |window: &&RecoveryWindow| {
+        window.table_created_ms <= time_us / 1000
+            && (window.end.is_none() || time_us < contents.until_us_of(window.segments()))
     };
-    let baseless = chooser.spans(choice.history.number).filter(|span| !tables.contains_key(&span.table));
-    choice.lacking.extend(baseless.filter(was_there).map(|span| span.table.clone()));
+    let baseless = chooser.windows(choice.history.number).filter(|window| !tables.contains_key(&window.table));
+    choice.lacking.extend(baseless.filter(was_there).map(|window| window.table.clone()));
     choice.lacking.dedup();
     chooser.check_clocks(&mut choice)?;
     chooser.warn_of_better_times(&tables, &mut choice);
@@ -82,15 +82,17 @@ fn latest_us(tables: &BTreeMap<&String, Vec<Reach<'_>>>, are_named: bool) -> u64
 }
 
 impl<'a> Chooser<'a> {
-    fn spans(&self, history: u32) -> impl Iterator<Item = &'a Span> + use<'a> {
+    fn windows(&self, history: u32) -> impl Iterator<Item = &'a RecoveryWindow> + use<'a> {
         let options = self.options;
-        let is_chosen = move |span: &&Span| options.tables.is_empty() || options.tables.contains(&span.table);
-        let is_meant = move |span: &&Span| options.span.map_or(!span.is_for_backup, |id| id == span.id);
-        self.contents.spans.iter().filter(move |span| span.history == history).filter(is_chosen).filter(is_meant)
+        let is_chosen =
+            move |window: &&RecoveryWindow| options.tables.is_empty() || options.tables.contains(&window.table);
+        let is_meant =
+            move |window: &&RecoveryWindow| options.window.map_or(!window.is_for_backup, |id| id == window.id);
+        self.contents.windows.iter().filter(move |window| window.history == history).filter(is_chosen).filter(is_meant)
     }
 
     fn reaches(&self, history: u32) -> Vec<Reach<'a>> {
-        let reaches = self.spans(history).flat_map(|span| self.contents.reaches(span));
+        let reaches = self.windows(history).flat_map(|window| self.contents.reaches(window));
         reaches.filter(|reach| reach.base.from_us <= reach.until_us).collect()
     }
 
@@ -111,15 +113,15 @@ impl<'a> Chooser<'a> {
                 let reaches = self.reaches(history.number);
                 let begun = Vec::from_iter(reaches.iter().filter(|reach| reach.base.from_us <= time_us));
                 let covering = begun.iter().filter(|reach| time_us <= reach.until_us);
-                let certain = covering.map(|reach| reach.span.doubt_at(time_us).is_none()).max();
+                let certain = covering.map(|reach| reach.window.doubt_at(time_us).is_none()).max();
                 (certain, !begun.is_empty(), !reaches.is_empty())
             };
             histories.sort_by_cached_key(fit);
         }
         let Some(mut chosen) = histories.pop() else { return self.refuse_unknown(self.options.tables.first(), 0) };
         let is_empty = |history: &History| {
-            let mut spans = self.contents.spans.iter().filter(|span| span.history == history.number);
-            self.reaches(history.number).is_empty() && spans.all(|span| self.contents.periods(span).is_empty())
+            let mut windows = self.contents.windows.iter().filter(|window| window.history == history.number);
+            self.reaches(history.number).is_empty() && windows.all(|window| self.contents.periods(window).is_empty())
         };
         while self.options.time.is_none() && is_empty(&chosen) {
             let (Some(before), History { number, cluster, .. }) = (histories.pop(), &chosen) else { break };
@@ -139,9 +141,10 @@ impl<'a> Chooser<'a> {
 
     fn refuse_unknown<T>(&self, table: Option<&String>, history: u32) -> Result<T> {
         let (location, what) = (self.place, table.map_or("any table".to_owned(), |name| format!("the table {name}")));
-        let has_it =
-            |span: &&Span| table.is_none_or(|name| *name == span.table) && !self.contents.periods(span).is_empty();
-        if let Some(Span { history: other, cluster, .. }) = self.contents.spans.iter().rfind(has_it) {
+        let has_it = |window: &&RecoveryWindow| {
+            table.is_none_or(|name| *name == window.table) && !self.contents.periods(window).is_empty()
+        };
+        if let Some(RecoveryWindow { history: other, cluster, .. }) = self.contents.windows.iter().rfind(has_it) {
             refuse!(
                 NoSuchBackup,
                 "history {history} of the archive has nothing of {what}: {UNTOUCHED}; add --history {other} for that \
@@ -158,7 +161,7 @@ impl<'a> Chooser<'a> {
         let mut tables = BTreeMap::<&String, Vec<Reach<'_>>>::new();
         self.reaches(history.number)
             .into_iter()
-            .for_each(|reach| tables.entry(&reach.span.table).or_default().push(reach));
+            .for_each(|reach| tables.entry(&reach.window.table).or_default().push(reach));
         match self.options.tables.iter().find(|name| !tables.contains_key(name)) {
             None if !tables.is_empty() => Ok(tables),
             unknown => self.refuse_unknown(unknown, history.number),
@@ -168,11 +171,13 @@ impl<'a> Chooser<'a> {
     /// `latest` must not stop at a missing log segment, because a script would lose the later writes unnoticed.
     fn check_end_is_whole(&self, tables: &BTreeMap<&String, Vec<Reach<'_>>>, time_us: u64) -> Result<()> {
         let mut lasts = tables.values().filter_map(|reaches| reaches.last()).filter(|_| self.options.time.is_none());
-        let Some(Reach { span, .. }) = lasts.find(|reach| reach.ending == Some(Ending::Damage)) else { return Ok(()) };
+        let Some(Reach { window, .. }) = lasts.find(|reach| reach.ending == Some(Ending::Damage)) else {
+            return Ok(());
+        };
         Err(Error::Damaged(format!(
             "the archive lacks a piece, so the last changes of the table {} can't be restored: {UNTOUCHED}; put the \
              piece back from a copy, or restore to the time {}",
-            span.table,
+            window.table,
             timestamp(time_us)
         )))
     }
@@ -184,13 +189,13 @@ impl<'a> Chooser<'a> {
         let furthest = timestamp(lasts().map(|reach| reach.until_us).max().unwrap_or(0));
         if self.options.time.is_none()
             && furthest.duration_since(time) > BEHIND
-            && let Some(Reach { span, .. }) = lasts().find(|reach| reach.until_us == time_us)
+            && let Some(Reach { window, .. }) = lasts().find(|reach| reach.until_us == time_us)
         {
             refuse!(
                 Incomplete,
                 "the archive of the table {} ends at {time}, and that of others at {furthest}: {UNTOUCHED}; restore \
                  the tables one by one with --table, or name one of these times",
-                span.table
+                window.table
             );
         }
         Ok(())
@@ -208,13 +213,14 @@ impl<'a> Chooser<'a> {
             return Ok(());
         }
         let before = reaches.iter().rfind(|reach| reach.until_us < time_us);
-        let next = self.spans(choice.history.number).find(|span| {
-            span.table == *name && (span.end.is_none() || time_us <= self.contents.until_us_of(span.segments()))
+        let next = self.windows(choice.history.number).find(|window| {
+            window.table == *name && (window.end.is_none() || time_us <= self.contents.until_us_of(window.segments()))
         });
-        let was_absent = before.is_none_or(is_over) && next.is_none_or(|span| span.table_created_ms > time_us / 1000);
+        let was_absent =
+            before.is_none_or(is_over) && next.is_none_or(|window| window.table_created_ms > time_us / 1000);
         if is_named || !was_absent && !self.options.allow_partial {
-            let periods = self.contents.spans.iter().filter(|span| span.table == *name);
-            let periods = periods.flat_map(|span| self.contents.periods(span));
+            let periods = self.contents.windows.iter().filter(|window| window.table == *name);
+            let periods = periods.flat_map(|window| self.contents.periods(window));
             let periods = Vec::from_iter(periods.map(|its| format!("{} to {}", its.from, its.until)));
             let why = before.and_then(|reach| reach.ending).map(|why| format!(" ({why})")).unwrap_or_default();
             refuse!(
@@ -232,7 +238,7 @@ impl<'a> Chooser<'a> {
 
     /// The latest state is right whatever the clocks have said.
     fn check_clocks(&self, choice: &mut Choice<'_>) -> Result<()> {
-        let doubt = choice.reaches.iter().find_map(|reach| reach.span.doubt_at(choice.time_us));
+        let doubt = choice.reaches.iter().find_map(|reach| reach.window.doubt_at(choice.time_us));
         let Some(doubt) = doubt.filter(|_| self.options.time.is_some()).map(Doubted::of) else {
             return Ok(());
         };
@@ -255,18 +261,18 @@ impl<'a> Chooser<'a> {
         let last = timestamp(self.contents.until_us_of(choice.history.segments.clone()));
         let slowest = choice.reaches.iter().min_by_key(|reach| reach.until_us).filter(|reach| !is_over(reach));
         if let Some(reach) = slowest.filter(|_| last.duration_since(timestamp(choice.time_us)) > BEHIND) {
-            let table = &reach.span.table;
+            let table = &reach.window.table;
             choice
                 .warnings
                 .push(format!("the table {table} ends at this time, and the archive has others up to {last:.0}"));
         }
-        for Reach { span, .. } in &choice.reaches {
+        for Reach { window, .. } in &choice.reaches {
             let is_earlier =
-                |its: &&Reach<'_>| its.span.table_id != span.table_id && its.ending == Some(Ending::Deleted);
-            if let Some(earlier) = tables[&span.table].iter().rfind(is_earlier) {
+                |its: &&Reach<'_>| its.window.table_id != window.table_id && its.ending == Some(Ending::Deleted);
+            if let Some(earlier) = tables[&window.table].iter().rfind(is_earlier) {
                 choice.warnings.push(format!(
                     "the table {} has replaced one that was deleted; for the last state of that one, restore to {}",
-                    span.table,
+                    window.table,
                     timestamp(earlier.until_us)
                 ));
             }

@@ -6,13 +6,13 @@ use dynamo_item::{
     clock::{AGREE_US, AHEAD_US},
     log::archive::{Doubt, OPEN},
 };
-use dynamo_table_layer::archive::mailbox::Window;
+use dynamo_table_layer::archive::mailbox::RestorableRange;
 use jiff::Timestamp;
 use serde::Serialize;
 
 use super::{
     Archive, Ending,
-    format::{BASE, Base, LogSegmentName, SPANS, Span},
+    format::{BASE, Base, LogSegmentName, RecoveryWindow, WINDOWS},
     history::{self, History},
     microseconds,
     segments::Listing,
@@ -28,7 +28,7 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Contents {
     /// In the order in which they began.
-    pub spans: Vec<Span>,
+    pub windows: Vec<RecoveryWindow>,
     /// The objects of those that can't be read.
     pub unreadable: Vec<(String, Corruption)>,
     /// The ids of those whose objects do not name their history.
@@ -42,7 +42,7 @@ pub(super) struct Contents {
 /// The times that one base, or several in a row, lead to.
 #[derive(Clone, Copy)]
 pub(super) struct Reach<'a> {
-    pub span: &'a Span,
+    pub window: &'a RecoveryWindow,
     /// The first of them.
     pub base: &'a Base,
     pub until_us: u64,
@@ -116,10 +116,10 @@ impl Archive {
         let unreadable =
             contents.unreadable.iter().map(|(object, corruption)| format!("{} {corruption}", self.inner.url(object)));
         let damaged = contents.backups.iter().filter_map(|its| Some(format!("{}: {}", its.id, its.problem.as_ref()?)));
-        let missing = if contents.spans.is_empty() { Vec::new() } else { self.inner.missing().await? };
+        let missing = if contents.windows.is_empty() { Vec::new() } else { self.inner.missing().await? };
         let missing = missing.iter().map(|its| format!("{} is missing", self.inner.url(&its.object)));
         let warnings = unreadable.chain(damaged).chain(missing).collect();
-        let mut periods = Vec::from_iter(contents.spans.iter().flat_map(|span| contents.periods(span)));
+        let mut periods = Vec::from_iter(contents.windows.iter().flat_map(|window| contents.periods(window)));
         periods
             .sort_by(|one, other| (one.history, &one.table, one.from).cmp(&(other.history, &other.table, other.from)));
         let backups = contents.backups.into_iter().filter(|backup| !backup.id.starts_with(BASE)).collect();
@@ -131,39 +131,41 @@ impl Archive {
         if !self.exists().await? {
             return Ok(contents);
         }
-        // The segments first, because a span is written before its first segment, and before the first one without it.
+        // The segments first, because a recovery window is written before its first segment, and before the first one
+        // without it.
         contents.segments = self.list_segments().await?;
-        (contents.spans, contents.unreadable) = self.spans().await?;
-        contents.unnumbered = history::number(&mut contents.spans);
-        history::end_spans(&mut contents.spans);
+        (contents.windows, contents.unreadable) = self.windows().await?;
+        contents.unnumbered = history::number(&mut contents.windows);
+        history::end_windows(&mut contents.windows);
         contents.backups = self.inner.list().await?;
         contents.good =
             contents.backups.iter().filter(|its| its.state == State::Good).map(|its| its.id.clone()).collect();
         Ok(contents)
     }
 
-    /// As in [`Contents`]: the spans, and the objects that can't be read.
-    pub(super) async fn spans(&self) -> Result<(Vec<Span>, Vec<(String, Corruption)>)> {
-        let objects = self.inner.location.list(SPANS).await?;
-        let objects =
-            Vec::from_iter(objects.into_iter().map(|object| object.name).filter(|name| Span::is_object(name)));
+    /// As in [`Contents`]: the windows, and the objects that can't be read.
+    pub(super) async fn windows(&self) -> Result<(Vec<RecoveryWindow>, Vec<(String, Corruption)>)> {
+        let objects = self.inner.location.list(WINDOWS).await?;
+        let objects = Vec::from_iter(
+            objects.into_iter().map(|object| object.name).filter(|name| RecoveryWindow::is_object(name)),
+        );
         let read = |name: String| async move { Ok((self.inner.get(&name).await?, name)) };
-        let (mut spans, mut unreadable) = (Vec::new(), Vec::new());
+        let (mut windows, mut unreadable) = (Vec::new(), Vec::new());
         for (content, name) in concurrently(SMALL, objects.into_iter().map(read)).await? {
-            match content.as_deref().map(Span::decode) {
-                Some(Ok(span)) => spans.push(span),
+            match content.as_deref().map(RecoveryWindow::decode) {
+                Some(Ok(window)) => windows.push(window),
                 Some(Err(corruption)) => unreadable.push((name, corruption)),
                 None => {}
             }
         }
-        spans.sort_by_key(|span| (span.first_segment, span.end_segment(), span.history, span.id));
-        Ok((spans, unreadable))
+        windows.sort_by_key(|window| (window.first_segment, window.end_segment(), window.history, window.id));
+        Ok((windows, unreadable))
     }
 }
 
 impl Contents {
     pub fn histories(&self) -> Vec<History> {
-        history::of(&self.spans)
+        history::of(&self.windows)
     }
 
     fn segments_in(&self, numbers: Range<u64>) -> &[LogSegmentName] {
@@ -171,9 +173,9 @@ impl Contents {
         &rest[..rest.partition_point(|name| name.number < numbers.end)]
     }
 
-    /// The segments of a span from a number on, up to the first one that is missing.
-    pub fn segments_from(&self, span: &Span, first: u64) -> &[LogSegmentName] {
-        let (rest, mut next) = (self.segments_in(first..span.end_segment()), first);
+    /// The segments of a window from a number on, up to the first one that is missing.
+    pub fn segments_from(&self, window: &RecoveryWindow, first: u64) -> &[LogSegmentName] {
+        let (rest, mut next) = (self.segments_in(first..window.end_segment()), first);
         let mut follows = |name: &&LogSegmentName| {
             let follows = name.number <= next;
             next = next.max(name.last + 1);
@@ -182,19 +184,20 @@ impl Contents {
         &rest[..rest.iter().take_while(&mut follows).count()]
     }
 
-    /// Whether no segment of a span is missing from a number on.
-    fn is_whole_from(&self, span: &Span, first: u64) -> bool {
-        self.segments_from(span, first).len() == self.segments_in(first..span.end_segment()).len()
+    /// Whether no segment of a window is missing from a number on.
+    fn is_whole_from(&self, window: &RecoveryWindow, first: u64) -> bool {
+        self.segments_from(window, first).len() == self.segments_in(first..window.end_segment()).len()
     }
 
-    /// The newest base of a span, if it is good and no later segment is missing.
-    pub fn usable_base<'a>(&self, span: &'a Span) -> Option<&'a Base> {
-        span.bases
+    /// The newest base of a window, if it is good and no later segment is missing.
+    pub fn usable_base<'a>(&self, window: &'a RecoveryWindow) -> Option<&'a Base> {
+        window
+            .bases
             .last()
-            .filter(|base| self.good.contains(&base.backup) && self.is_whole_from(span, base.first_segment))
+            .filter(|base| self.good.contains(&base.backup) && self.is_whole_from(window, base.first_segment))
     }
 
-    /// These segments have all changes of their spans up to this time. 0 if there is none.
+    /// These segments have all changes of their windows up to this time. 0 if there is none.
     pub fn until_us_of(&self, numbers: Range<u64>) -> u64 {
         // A lock may keep a round below the one before it, but not for long.
         self.segments_in(numbers).iter().rev().take(1000).map(|name| name.until_us).max().unwrap_or(0)
@@ -223,7 +226,7 @@ impl Contents {
 
     /// The number of the next segment.
     pub fn next_segment(&self) -> u64 {
-        let numbers = self.spans.iter().map(|span| span.end.map_or(span.first_segment, |end| end.segment));
+        let numbers = self.windows.iter().map(|window| window.end.map_or(window.first_segment, |end| end.segment));
         numbers.chain(self.segments.names.last().map(|name| name.last + 1)).max().unwrap_or(0)
     }
 
@@ -245,29 +248,29 @@ impl Contents {
             let ahead_us = until_us.saturating_sub(microseconds(now));
             if ahead_us > AHEAD_US {
                 let doubt = self.doubt_of_lead(&history, until_us, ahead_us);
-                let spans = self.spans.iter_mut().filter(|span| span.history == history.number);
-                spans.for_each(|span| span.add_doubts([doubt]));
+                let windows = self.windows.iter_mut().filter(|window| window.history == history.number);
+                windows.for_each(|window| window.add_doubts([doubt]));
             }
         }
         self
     }
 
-    /// How far each good base of a span reaches.
-    pub fn reaches<'a>(&self, span: &'a Span) -> Vec<Reach<'a>> {
+    /// How far each good base of a window reaches.
+    pub fn reaches<'a>(&self, window: &'a RecoveryWindow) -> Vec<Reach<'a>> {
         let reach = |base: &'a Base| {
-            let segments = self.segments_from(span, base.first_segment);
+            let segments = self.segments_from(window, base.first_segment);
             let next = segments.last().map_or(base.first_segment, |name| name.last + 1);
-            let is_whole = next >= span.end_segment().min(self.next_segment());
-            let ending = if is_whole { span.end.map(|end| end.reason) } else { Some(Ending::Damage) };
-            Reach { span, base, until_us: segments.iter().map(|name| name.until_us).max().unwrap_or(0), ending }
+            let is_whole = next >= window.end_segment().min(self.next_segment());
+            let ending = if is_whole { window.end.map(|end| end.reason) } else { Some(Ending::Damage) };
+            Reach { window, base, until_us: segments.iter().map(|name| name.until_us).max().unwrap_or(0), ending }
         };
-        span.bases.iter().filter(|base| self.good.contains(&base.backup)).map(reach).collect()
+        window.bases.iter().filter(|base| self.good.contains(&base.backup)).map(reach).collect()
     }
 
     /// The same, with those joined that overlap, and without the empty ones.
-    pub fn joined<'a>(&self, span: &'a Span) -> Vec<Reach<'a>> {
+    pub fn joined<'a>(&self, window: &'a RecoveryWindow) -> Vec<Reach<'a>> {
         let mut joined: Vec<Reach<'_>> = Vec::new();
-        for reach in self.reaches(span).into_iter().filter(|reach| reach.base.from_us <= reach.until_us) {
+        for reach in self.reaches(window).into_iter().filter(|reach| reach.base.from_us <= reach.until_us) {
             match joined.last_mut().filter(|last| reach.base.from_us <= last.until_us) {
                 Some(last) => (last.until_us, last.ending) = (reach.until_us, reach.ending),
                 None => joined.push(reach),
@@ -276,16 +279,16 @@ impl Contents {
         joined
     }
 
-    pub fn periods(&self, span: &Span) -> Vec<Period> {
+    pub fn periods(&self, window: &RecoveryWindow) -> Vec<Period> {
         const SECOND_US: u64 = 1_000_000;
         let period = |Reach { base, until_us, ending, .. }: Reach<'_>| Period {
-            table: span.table.clone(),
-            history: span.history,
-            cluster: span.cluster.clone(),
+            table: window.table.clone(),
+            history: window.history,
+            cluster: window.cluster.clone(),
             from: timestamp(base.from_us.next_multiple_of(SECOND_US)),
             until: timestamp(until_us / SECOND_US * SECOND_US),
             ending,
-            doubts: span
+            doubts: window
                 .doubts
                 .iter()
                 .filter(|its| its.0 <= until_us && base.from_us <= its.1)
@@ -293,25 +296,30 @@ impl Contents {
                 .map(Doubted::of)
                 .collect(),
         };
-        let joined = self.joined(span).into_iter().filter(|_| !span.is_for_backup);
+        let joined = self.joined(window).into_iter().filter(|_| !window.is_for_backup);
         joined.map(period).filter(|period| period.from <= period.until).collect()
     }
 
     /// For the API's calls.
-    pub fn windows(&self) -> Vec<Window> {
+    pub fn ranges(&self) -> Vec<RestorableRange> {
         let last_abandoned = self.histories().into_iter().rfind(History::is_abandoned).map_or(0, |its| its.number);
-        let window = |Reach { span, base, until_us, ending }: Reach<'_>| Window {
-            table: span.table.clone(),
-            table_id: span.table_id,
-            template: span.definition.clone(),
-            span: span.id,
+        let range = |Reach { window, base, until_us, ending }: Reach<'_>| RestorableRange {
+            table: window.table.clone(),
+            table_id: window.table_id,
+            template: window.definition.clone(),
+            window: window.id,
             from_us: base.from_us,
             until_us: ending.map(|_| until_us),
-            history: span.history,
-            is_abandoned: span.history <= last_abandoned,
-            doubts: span.doubts.clone(),
-            encryption: span.encryption.clone(),
+            history: window.history,
+            is_abandoned: window.history <= last_abandoned,
+            doubts: window.doubts.clone(),
+            encryption: window.encryption.clone(),
         };
-        self.spans.iter().filter(|span| !span.is_for_backup).flat_map(|span| self.joined(span)).map(window).collect()
+        self.windows
+            .iter()
+            .filter(|window| !window.is_for_backup)
+            .flat_map(|window| self.joined(window))
+            .map(range)
+            .collect()
     }
 }

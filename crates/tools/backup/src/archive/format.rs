@@ -1,5 +1,5 @@
 //! The objects that the archive has besides its backups. Each begins with the line `dynamo-backup 1 LENGTH SHA256`.
-//! A span that release 0.3.0 would misread has the version 3.
+//! A recovery window that release 0.3.0 would misread has the version 3.
 
 use std::ops::Range;
 
@@ -21,14 +21,14 @@ use crate::{
     },
 };
 
-pub const SPANS: &str = "spans";
+pub const WINDOWS: &str = "spans";
 pub const SEGMENTS: &str = "pieces";
 /// The beginning of the IDs of the backups that the archiver makes by itself.
 pub const BASE: &str = "base-";
 
 /// An unbroken part of one table's changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Span {
+pub struct RecoveryWindow {
     /// The number of its cursors in the table's logs.
     pub id: u64,
     /// The number of its [history](super::history). Release 0.3.0 has written none.
@@ -56,7 +56,7 @@ pub struct Span {
     /// In order, and apart from each other.
     #[serde(default)]
     pub doubts: Vec<Doubt>,
-    /// The table has no recovery, and the span serves only a backup that the API has ordered.
+    /// The table has no recovery, and the window serves only a backup that the API has ordered.
     #[serde(default)]
     pub is_for_backup: bool,
     /// The table's last setting, which is no part of the definition.
@@ -78,7 +78,7 @@ pub struct Base {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
-    /// The first segment without the span.
+    /// The first segment without the window.
     #[serde(rename = "piece")]
     pub segment: u64,
     pub reason: Ending,
@@ -102,12 +102,12 @@ pub enum Ending {
     Rollback,
     /// The cluster's time has gone back.
     Clock,
-    /// A segment or a backup is missing or damaged. No span is stored with this.
+    /// A segment or a backup is missing or damaged. No window is stored with this.
     Damage,
 }
 
 impl Ending {
-    /// Whether all spans end with it, and the next one begins a new history.
+    /// Whether all windows end with it, and the next one begins a new history.
     pub(super) fn ends_history(self) -> bool {
         matches!(self, Self::Loss | Self::OtherCluster | Self::Rollback | Self::Clock)
     }
@@ -160,17 +160,17 @@ fn unseal(object: &[u8]) -> Result<&[u8], Corruption> {
     object.get(offset..).filter(|body| sha256(body) == checksum).ok_or(Corruption::Checksum)
 }
 
-impl Span {
+impl RecoveryWindow {
     pub(super) fn identity(&self) -> ClusterIdentity {
         ClusterIdentity { name: self.cluster.clone(), id: self.cluster_id.clone() }
     }
 
     pub fn object(&self) -> String {
-        format!("{SPANS}/{:016x}.span", self.id)
+        format!("{WINDOWS}/{:016x}.span", self.id)
     }
 
     pub fn is_object(object: &str) -> bool {
-        let stem = object.strip_prefix(SPANS).and_then(|rest| rest.strip_prefix('/')?.strip_suffix(".span"));
+        let stem = object.strip_prefix(WINDOWS).and_then(|rest| rest.strip_prefix('/')?.strip_suffix(".span"));
         stem.is_some_and(|stem| stem.len() == 16 && u64::from_str_radix(stem, 16).is_ok())
     }
 
@@ -194,7 +194,7 @@ impl Span {
         self.end.is_some_and(|end| end.reason == Ending::Deleted)
     }
 
-    /// Whether a backup has a later table of the same name, about which this span says nothing.
+    /// Whether a backup has a later table of the same name, about which this window says nothing.
     pub fn has_successor_in(&self, backup: &Summary) -> bool {
         let is_other_table = |id| id != self.table_id || backup.identity() != self.identity();
         let mut of_name = backup.datasets.iter().filter(|dataset| dataset.name == self.table);

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use super::{
     Ending,
-    format::{End, Span},
+    format::{End, RecoveryWindow},
 };
 use crate::cluster::ClusterIdentity;
 
@@ -30,24 +30,24 @@ impl History {
     }
 }
 
-/// Gives a history to each span of release 0.3.0, and returns the ids of these. The spans are in the order of their
-/// beginnings. That release began a history with another cluster and with a possible loss.
-pub(super) fn number(spans: &mut [Span]) -> Vec<u64> {
-    let (mut numbered, mut highest, mut rest) = (Vec::new(), 0, spans);
+/// Gives a history to each window of release 0.3.0, and returns the ids of these. The recovery windows are in the order
+/// of their beginnings. That release began a history with another cluster and with a possible loss.
+pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
+    let (mut numbered, mut highest, mut rest) = (Vec::new(), 0, windows);
     while let Some(first) = rest.first() {
         let mut known = first.history;
-        let belongs = |span: &&Span| {
-            let fits = span.cluster == first.cluster && span.losses <= first.losses;
-            let fits = fits && (span.history == 0 || known == 0 || span.history == known);
-            known = if fits { known.max(span.history) } else { known };
+        let belongs = |window: &&RecoveryWindow| {
+            let fits = window.cluster == first.cluster && window.losses <= first.losses;
+            let fits = fits && (window.history == 0 || known == 0 || window.history == known);
+            known = if fits { known.max(window.history) } else { known };
             fits
         };
         let length = rest.iter().take_while(belongs).count();
         let (run, later) = rest.split_at_mut(length);
         let number = if known == 0 { highest + 1 } else { known };
-        for span in run.iter_mut().filter(|span| span.history == 0) {
-            span.history = number;
-            numbered.push(span.id);
+        for window in run.iter_mut().filter(|window| window.history == 0) {
+            window.history = number;
+            numbered.push(window.id);
         }
         (highest, rest) = (highest.max(number), later);
     }
@@ -55,10 +55,10 @@ pub(super) fn number(spans: &mut [Span]) -> Vec<u64> {
 }
 
 /// The oldest first.
-pub(super) fn of(spans: &[Span]) -> Vec<History> {
+pub(super) fn of(windows: &[RecoveryWindow]) -> Vec<History> {
     let mut found = BTreeMap::new();
-    for span @ Span { history: number, losses, first_segment, end, .. } in spans {
-        let cluster = span.identity();
+    for window @ RecoveryWindow { history: number, losses, first_segment, end, .. } in windows {
+        let cluster = window.identity();
         let segments = *first_segment..u64::MAX;
         let new = History { number: *number, cluster, losses: *losses, segments, ending: None };
         let history = found.entry(*number).or_insert(new);
@@ -78,10 +78,10 @@ pub(super) fn of(spans: &[Span]) -> Vec<History> {
     histories
 }
 
-/// Ends the spans with their histories. A replaced archiver may have stored one again before it has noticed.
-pub(super) fn end_spans(spans: &mut [Span]) {
-    for History { number, segments, ending, .. } in of(spans) {
-        let late = spans.iter_mut().filter(|span| span.history == number && span.end_segment() > segments.end);
-        late.for_each(|span| span.end = ending.map(|reason| End { segment: segments.end, reason }));
+/// Ends the windows with their histories. A replaced archiver may have stored one again before it has noticed.
+pub(super) fn end_windows(windows: &mut [RecoveryWindow]) {
+    for History { number, segments, ending, .. } in of(windows) {
+        let late = windows.iter_mut().filter(|window| window.history == number && window.end_segment() > segments.end);
+        late.for_each(|window| window.end = ending.map(|reason| End { segment: segments.end, reason }));
     }
 }

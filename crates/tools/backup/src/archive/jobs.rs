@@ -35,7 +35,7 @@ pub(super) enum Finished {
 pub(super) struct NewBase {
     pub backup: Summary,
     pub first_segment: u64,
-    /// For each span.
+    /// For each recovery window.
     pub marks: Vec<(u64, Mark)>,
 }
 
@@ -140,10 +140,17 @@ impl Worker {
             Ok(())
         };
         match source {
-            RestoreSource::Span(span) => {
-                let (time, span) = (Some(timestamp(time_us)), Some(span));
+            RestoreSource::RecoveryWindow(window) => {
+                let (time, recovery_window) = (Some(timestamp(time_us)), Some(window));
                 // The call has refused a time in doubt, unless it has asked for the latest one.
-                let options = RecoverOptions { time, tables, rename, ignore_clocks: true, span, ..Default::default() };
+                let options = RecoverOptions {
+                    time,
+                    tables,
+                    rename,
+                    ignore_clocks: true,
+                    window: recovery_window,
+                    ..Default::default()
+                };
                 let recovery = self.archive.plan_recovery(cluster, &options).await?;
                 let result = async {
                     check(recovery.first_target())?;

@@ -8,7 +8,7 @@ use super::{
     Archive, RecoverOptions,
     choose::{BEHIND, Choice},
     contents::Contents,
-    format::Span,
+    format::RecoveryWindow,
     microseconds,
     recover::UNTOUCHED,
     timestamp,
@@ -42,10 +42,10 @@ impl Archive {
             return Ok(Newest::NoArchive);
         }
         let contents = self.contents().await?;
-        let mut spans = Vec::from_iter(spans_of(&contents, &selection.tables));
-        let history = spans.iter().map(|span| span.history).max();
-        spans.retain(|span| Some(span.history) == history);
-        let mut until_us = spans.iter().map(|span| contents.until_us_of(span.segments())).max();
+        let mut windows = Vec::from_iter(windows_of(&contents, &selection.tables));
+        let history = windows.iter().map(|window| window.history).max();
+        windows.retain(|window| Some(window.history) == history);
+        let mut until_us = windows.iter().map(|window| contents.until_us_of(window.segments())).max();
         if !contents.unreadable.is_empty() {
             until_us = Some(contents.until_us_of(0..u64::MAX));
         }
@@ -55,7 +55,7 @@ impl Archive {
         let mut backups = catalog.iter().flat_map(|entry| &entry.summary);
         let has_tables = |backup: &Summary| {
             let labels = backup.labels();
-            backup.everything || spans.iter().all(|span| span.was_deleted() || labels.contains(&label_of(span)))
+            backup.everything || windows.iter().all(|window| window.was_deleted() || labels.contains(&label_of(window)))
         };
         match backups.find(|backup| selection.missing_in(&backup.labels()).is_none()) {
             Some(backup) if microseconds(backup.started) >= until_us && has_tables(backup) => Ok(Newest::Backup),
@@ -72,8 +72,8 @@ impl Archive {
         let time = timestamp(choice.time_us);
         let catalog = self.outer.catalog().await?;
         for backup in catalog.iter().flat_map(|entry| &entry.summary) {
-            let mut deleted = choice.reaches.iter().map(|reach| reach.span).filter(|span| span.was_deleted());
-            if let Some(Span { table, .. }) = deleted.find(|span| span.has_successor_in(backup)) {
+            let mut deleted = choice.reaches.iter().map(|reach| reach.window).filter(|window| window.was_deleted());
+            if let Some(RecoveryWindow { table, .. }) = deleted.find(|window| window.has_successor_in(backup)) {
                 refuse!(
                     Incomplete,
                     "the archive has only a deleted table {table}, and the backup {id} has a later one of that name: \
@@ -83,7 +83,7 @@ impl Archive {
                 );
             }
             let labels = backup.labels();
-            let shared = choice.reaches.iter().map(|reach| label_of(reach.span)).find(|label| labels.contains(label));
+            let shared = choice.reaches.iter().map(|reach| label_of(reach.window)).find(|label| labels.contains(label));
             if let Some(label) = shared
                 && backup.started.duration_since(time) > BEHIND
             {
@@ -101,7 +101,7 @@ impl Archive {
     /// What the archive holds. If the time has passed and the archiver is about to store it, this waits for that.
     pub(super) async fn contents_reaching(&self, options: &RecoverOptions) -> Result<Contents> {
         let contents = self.contents().await?;
-        let goes_on = spans_of(&contents, &options.tables).any(|span| span.end.is_none());
+        let goes_on = windows_of(&contents, &options.tables).any(|window| window.end.is_none());
         let Some(time) = options.time.filter(|_| goes_on) else { return Ok(contents) };
         let is_coming = |until_us: u64| {
             let now = Timestamp::now();
@@ -124,12 +124,12 @@ impl Archive {
     }
 }
 
-/// The spans from which these tables could once be restored. No names mean all tables.
-fn spans_of<'a>(contents: &'a Contents, tables: &'a [String]) -> impl Iterator<Item = &'a Span> {
-    let spans = contents.spans.iter().filter(|span| !span.is_for_backup && !span.bases.is_empty());
-    spans.filter(|span| tables.is_empty() || tables.contains(&span.table))
+/// The recovery windows from which these tables could once be restored. No names mean all tables.
+fn windows_of<'a>(contents: &'a Contents, tables: &'a [String]) -> impl Iterator<Item = &'a RecoveryWindow> {
+    let windows = contents.windows.iter().filter(|window| !window.is_for_backup && !window.bases.is_empty());
+    windows.filter(|window| tables.is_empty() || tables.contains(&window.table))
 }
 
-fn label_of(span: &Span) -> Label {
-    Label { name: span.table.clone(), dynamodb: true }
+fn label_of(window: &RecoveryWindow) -> Label {
+    Label { name: window.table.clone(), dynamodb: true }
 }

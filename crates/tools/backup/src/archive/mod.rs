@@ -6,7 +6,7 @@
 //!
 //! | module | subject |
 //! | --- | --- |
-//! | `format` | spans and log segments, without I/O |
+//! | `format` | recovery windows and log segments, without I/O |
 //! | `contents`, `history` | what the archive holds, and the times that each history can restore |
 //! | `segments` | reads segments, and joins old ones |
 //! | `archiver`, `session`, `jobs` | the process that writes it, its rounds, and its longer work |
@@ -35,7 +35,7 @@ mod upkeep;
 
 use jiff::Timestamp;
 
-use self::format::Span;
+use self::format::RecoveryWindow;
 pub use self::{
     archiver::{ArchiveOptions, Archiver, end_archive},
     contents::{ArchiveListing, Doubted, Period},
@@ -64,16 +64,16 @@ impl Repository {
 impl Archive {
     /// Whether an archiver has ever written here.
     pub async fn exists(&self) -> Result<bool> {
-        Ok(self.inner.has_marker().await? || !self.inner.location.list(format::SPANS).await?.is_empty())
+        Ok(self.inner.has_marker().await? || !self.inner.location.list(format::WINDOWS).await?.is_empty())
     }
 
     /// The cluster that has archived here last.
     pub(crate) async fn newest_cluster(&self) -> Result<Option<ClusterIdentity>> {
-        Ok(self.spans().await?.0.last().map(Span::identity))
+        Ok(self.windows().await?.0.last().map(RecoveryWindow::identity))
     }
 
-    async fn write_span(&self, span: &Span) -> Result<()> {
-        self.inner.put(&span.object(), span.encode()).await
+    async fn write_window(&self, window: &RecoveryWindow) -> Result<()> {
+        self.inner.put(&window.object(), window.encode()).await
     }
 }
 

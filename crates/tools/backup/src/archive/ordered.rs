@@ -1,6 +1,7 @@
 //! Makes the backup that a `CreateBackup` has ordered: a base, with the changes up to the time of the call.
 //!
-//! A table without recovery gets a span for this. Its first base is later than the call, and so is the backup's time.
+//! A table without recovery gets a recovery window for this. Its first base is later than the call, and so is the
+//! backup's time.
 
 use std::ops::Range;
 
@@ -34,7 +35,7 @@ pub(super) struct Ready {
     asked_us: u64,
     /// With one source.
     changes: Changes,
-    /// The span's segments from its beginning to the backup's time.
+    /// The window's segments from its beginning to the backup's time.
     segments: Vec<LogSegmentName>,
 }
 
@@ -42,15 +43,17 @@ impl Ready {
     /// `None` while the order has to wait for a round or a base.
     pub fn find(contents: &Contents, order: &OrderedBackup) -> Option<Ready> {
         let (asked_us, newest) = (order.created_ms * 1000, contents.histories().pop()?);
-        let spans =
-            contents.spans.iter().filter(|span| span.table_id == order.table_id && span.history == newest.number);
-        let mut reaches = Vec::from_iter(spans.flat_map(|span| contents.reaches(span)));
+        let windows = contents
+            .windows
+            .iter()
+            .filter(|window| window.table_id == order.table_id && window.history == newest.number);
+        let mut reaches = Vec::from_iter(windows.flat_map(|window| contents.reaches(window)));
         reaches.retain(|reach| reach.base.from_us <= reach.until_us);
         let exact = reaches.iter().rfind(|reach| reach.base.from_us <= asked_us && asked_us <= reach.until_us);
         let reach = exact.or(reaches.iter().find(|reach| reach.base.from_us > asked_us))?;
         let mut changes = Changes::default();
         changes.add(contents, reach, asked_us.max(reach.base.from_us));
-        let segments = contents.segments_from(reach.span, reach.span.first_segment).to_vec();
+        let segments = contents.segments_from(reach.window, reach.window.first_segment).to_vec();
         Some(Ready { id: order.id.clone(), asked_us, changes, segments })
     }
 
@@ -68,7 +71,7 @@ struct Replayed<'a> {
 impl Amendments for Replayed<'_> {
     async fn records(&self, partitions: Range<u32>) -> Result<Option<Vec<Record>>> {
         let (mut pass, mut batch) = (self.ready.changes.pass(self.archive, ADVICE), Batch::default());
-        let width = width(self.ready.source().span.partitions);
+        let width = width(self.ready.source().window.partitions);
         let is_meant = |key: &[u8]| partitions.contains(&((position_of(key) / width) as u32));
         while !pass.is_complete() {
             pass.step(|_, change| {
@@ -88,8 +91,8 @@ impl Amendments for Replayed<'_> {
 impl Archive {
     /// The backup's `started` is the time of its state.
     pub(super) async fn make_ordered(&self, ready: &Ready) -> Result<Summary> {
-        let Source { span, base, time_us } = ready.source();
-        if let Some(doubt) = span.doubt_at(*time_us).map(Doubted::of) {
+        let Source { window, base, time_us } = ready.source();
+        if let Some(doubt) = window.doubt_at(*time_us).map(Doubted::of) {
             refuse!(
                 Incomplete,
                 "the cluster's clocks were wrong or did not agree {doubt}, so the state at the call is unknown; \
@@ -105,22 +108,22 @@ impl Archive {
             );
         }
         let (time, replayed) = (timestamp(*time_us), Replayed { archive: self, ready });
-        self.inner.amend(&base.backup, span.table_id, (&ready.id, time), &replayed).await
+        self.inner.amend(&base.backup, window.table_id, (&ready.id, time), &replayed).await
     }
 
     pub(super) async fn has_changed_late(&self, ready: &Ready) -> Result<bool> {
-        let (Source { span, time_us, .. }, limit_us) = (ready.source(), ready.asked_us + LATE_US);
+        let (Source { window, time_us, .. }, limit_us) = (ready.source(), ready.asked_us + LATE_US);
         if *time_us <= limit_us {
             return Ok(false);
         }
-        // The logs have no change from before the span's first round.
+        // The logs have no change from before the window's first round.
         if ready.segments.iter().map(|name| name.first_us()).find(|us| *us > 0).is_none_or(|us| us > limit_us) {
             return Ok(true);
         }
         let mut reader = Reader::new(self, ready.segments.clone());
         while let Some((name, segment)) = reader.next().await? {
             let log_segment = segment.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
-            let runs = log_segment.spans.iter().filter(|its| its.span.0 == span.id).flat_map(|its| &its.runs);
+            let runs = log_segment.windows.iter().filter(|its| its.window.0 == window.id).flat_map(|its| &its.runs);
             if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
                 return Ok(true);
             } else if log_segment.until_us >= *time_us {

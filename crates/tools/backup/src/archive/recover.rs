@@ -13,7 +13,7 @@ use super::{
     changes::{Changes, Log},
     choose::{Choice, choose},
     contents::{Contents, Reach},
-    format::Span,
+    format::RecoveryWindow,
     timestamp,
 };
 use crate::{
@@ -47,8 +47,8 @@ pub struct RecoverOptions {
     pub no_ttl: bool,
     /// See [`RestoreOptions::nodes`].
     pub nodes: Vec<NodeStatus>,
-    /// Only this span counts.
-    pub span: Option<u64>,
+    /// Only this recovery window counts.
+    pub window: Option<u64>,
 }
 
 /// What a restore to a time would do.
@@ -168,12 +168,12 @@ impl Recovery {
     ) -> Result<()> {
         let mut changes = Changes::default();
         let mut bases = Vec::new();
-        for reach @ Reach { span, base, .. } in &choice.reaches {
+        for reach @ Reach { window, base, .. } in &choice.reaches {
             changes.add(contents, reach, choice.time_us);
             bases.push(TableBase {
                 backup: base.backup.clone(),
-                table: span.table.clone(),
-                definition: span.definition.clone(),
+                table: window.table.clone(),
+                definition: window.definition.clone(),
             });
         }
         let log = Box::new(Log { archive: self.archive.clone(), changes });
@@ -315,8 +315,8 @@ impl Recovery {
         options: &RecoverOptions,
     ) -> Result<Vec<&'a String>> {
         let mut tables = Vec::new();
-        for &Reach { span, until_us, .. } in &choice.switched_off {
-            let table = &span.table;
+        for &Reach { window, until_us, .. } in &choice.switched_off {
+            let table = &window.table;
             let until = timestamp(until_us);
             if backup.is_some_and(|backup| backup.started >= until) {
                 continue;
@@ -377,7 +377,7 @@ impl Recovery {
 /// Refuses to take `chosen` if a newer backup has later writes of a dataset that the archive lacks.
 fn check_may_be_skipped(newer: &Summary, chosen: Option<&Summary>, choice: &Choice<'_>) -> Result<()> {
     let is_archived =
-        |label: &Label| label.dynamodb && choice.reaches.iter().any(|reach| reach.span.table == label.name);
+        |label: &Label| label.dynamodb && choice.reaches.iter().any(|reach| reach.window.table == label.name);
     let Some(label) = newer.labels().into_iter().find(|label| !is_archived(label)) else { return Ok(()) };
     check_is_no_best_effort(newer, chosen)?;
     if let Some(chosen) = chosen {
@@ -395,16 +395,17 @@ fn check_may_be_skipped(newer: &Summary, chosen: Option<&Summary>, choice: &Choi
 /// Whether the archive has a backup's table, or knows that the cluster did not have it at the time.
 fn is_settled(backup: &Summary, dataset: &DatasetSummary, contents: &Contents, choice: &Choice<'_>) -> bool {
     let Some(id) = dataset.table_id() else { return false };
-    if choice.reaches.iter().any(|reach| reach.span.table == dataset.name) {
+    if choice.reaches.iter().any(|reach| reach.window.table == dataset.name) {
         return true;
     }
-    let is_too_young = |span: &Span| span.table_created_ms > choice.time_us / 1000;
+    let is_too_young = |window: &RecoveryWindow| window.table_created_ms > choice.time_us / 1000;
     // A table that was created after the time says nothing about an earlier one of its name.
-    let is_relevant = |span: &&Span| {
-        let is_of_name = span.table == dataset.name && span.history <= choice.history.number && !span.is_for_backup;
-        is_of_name && (!is_too_young(span) || span.table_id == id)
+    let is_relevant = |window: &&RecoveryWindow| {
+        let is_of_name =
+            window.table == dataset.name && window.history <= choice.history.number && !window.is_for_backup;
+        is_of_name && (!is_too_young(window) || window.table_id == id)
     };
-    let Some(last) = contents.spans.iter().rfind(is_relevant) else { return false };
+    let Some(last) = contents.windows.iter().rfind(is_relevant) else { return false };
     let is_absent = last.was_deleted() || last.identity() != choice.history.cluster || is_too_young(last);
     is_absent && !choice.lacking.contains(&dataset.name) && !last.has_successor_in(backup)
 }

@@ -139,7 +139,7 @@ impl Archive {
             // A damaged segment stays as it is, for `verify` to report.
             let is_whole = segments.len() == same.len();
             if is_whole {
-                let runs = segments.iter().flat_map(|segment| &segment.spans).flat_map(|span| &span.runs);
+                let runs = segments.iter().flat_map(|segment| &segment.windows).flat_map(|window| &window.runs);
                 bytes += runs.map(|run| run.encode().len() as u64).sum::<u64>();
                 joined = segments.into_iter().fold(joined, LogSegment::join);
                 names.extend(same);
@@ -167,11 +167,11 @@ impl Archive {
     }
 }
 
-/// The runs of segments to join. None crosses a missing segment, a leap of the time, a base, or either end of a span.
-/// So the names still show which times can be restored, and `prune` can delete by the base.
+/// The runs of segments to join. None crosses a missing segment, a leap of the time, a base, or either end of a
+/// recovery window. So the names still show which times can be restored, and `prune` can delete by the base.
 fn groups(contents: &Contents) -> Vec<&[LogSegmentName]> {
-    let borders = contents.spans.iter().flat_map(|span| {
-        span.bases.iter().map(|base| base.first_segment).chain([span.first_segment, span.end_segment()])
+    let borders = contents.windows.iter().flat_map(|window| {
+        window.bases.iter().map(|base| base.first_segment).chain([window.first_segment, window.end_segment()])
     });
     let (borders, names) = (BTreeSet::from_iter(borders), &contents.segments.names);
     let (old_us, newest) = (contents.until_us().saturating_sub(HOUR_US), contents.histories().pop());

@@ -7,7 +7,7 @@ use dynamo_client::Records;
 use dynamo_dynamodb_server::recovery::{Done, OrderedTable, Orders, Report};
 use dynamo_item::{TableId, clock::AHEAD_US, codec::Codec, log::archive::OPEN};
 use dynamo_table_layer::archive::{
-    ClockReport, Collect, Collected, Collector, LogSegment, Round, SpanEnd,
+    ClockReport, Collect, Collected, Collector, LogSegment, Round, WindowEnd,
     mailbox::{BackupStage, OrderedBackup},
 };
 use dynamo_wire::v1::{ArchiveRequest, archive_request::Call};
@@ -21,7 +21,7 @@ use super::{
     Archive, Archiver, Ending,
     archiver::{RETRY, TICK},
     contents::{Contents, Doubted},
-    format::{Base, End, LogSegmentName, Span},
+    format::{Base, End, LogSegmentName, RecoveryWindow},
     history::History,
     jobs::{Finished, Lane, NewBase, Worker, size_in},
     ordered::Ready,
@@ -44,7 +44,7 @@ const PRUNE_EVERY: Duration = Duration::from_secs(3600);
 const CALLS: usize = 16;
 /// A round stores a segment as soon as it holds this much.
 const SEGMENT_BYTES: usize = 16 << 20;
-/// So many rounds follow each other without a pause while a new span can't have its base yet.
+/// So many rounds follow each other without a pause while a new recovery window can't have its base yet.
 const QUICK_ROUNDS: u32 = 5;
 
 async fn collect(cluster: Records, request: Collect, archived_us: u64) -> Result<(u16, (Collected, ClockReport))> {
@@ -78,7 +78,7 @@ pub(super) struct Session<'a> {
     /// Otherwise an archiver that can read its location, and not write to it, would seem to work.
     is_working: bool,
     /// What the next report has to say.
-    are_windows_new: bool,
+    are_ranges_new: bool,
     done: Vec<Done>,
     failed: Vec<(String, String)>,
     /// For backups, and for restores.
@@ -106,7 +106,7 @@ impl<'a> Session<'a> {
             collector: Collector::new(partitions, contents.until_us()),
             contents,
             is_working: !archiver.has_failed,
-            are_windows_new: true,
+            are_ranges_new: true,
             transfers: Transfers::new(archiver, archive.clone()),
             done,
             failed,
@@ -144,38 +144,38 @@ impl<'a> Session<'a> {
         (self.archiver.options.tell)(sentence);
     }
 
-    fn live(&self) -> impl Iterator<Item = &Span> {
-        self.contents.spans.iter().filter(|span| span.end.is_none())
+    fn live(&self) -> impl Iterator<Item = &RecoveryWindow> {
+        self.contents.windows.iter().filter(|window| window.end.is_none())
     }
 
-    /// The history that new spans join, unless they begin a new one.
+    /// The history that new windows join, unless they begin a new one.
     fn history(&self) -> Option<History> {
         self.contents.histories().pop().filter(|newest| newest.cluster == self.cluster && newest.ending.is_none())
     }
 
     async fn resume(&mut self) -> Result<()> {
-        // `prune` could change the numbers that only follow from the other spans.
+        // `prune` could change the numbers that only follow from the other windows.
         for id in std::mem::take(&mut self.contents.unnumbered) {
-            let span = self.contents.spans.iter().find(|span| span.id == id).expect("it was read");
-            self.worker.archive.write_span(span).await?;
+            let window = self.contents.windows.iter().find(|window| window.id == id).expect("it was read");
+            self.worker.archive.write_window(window).await?;
         }
         let Some(newest) = self.contents.histories().pop() else { return Ok(()) };
         if newest.cluster != self.cluster && self.archiver.replaces.as_ref() != Some(&newest.cluster) {
             return Err(replaced(&format!("the cluster {}", newest.cluster)));
         }
-        let is_other = newest.cluster != self.cluster || self.live().any(|span| span.partitions != self.partitions);
+        let is_other = newest.cluster != self.cluster || self.live().any(|window| window.partitions != self.partitions);
         if let Some(reason) = is_other.then_some(Ending::OtherCluster).or(newest.ending) {
             return self.fork(reason).await;
         }
-        for span in self.contents.spans.iter().filter(|span| span.end.is_none()) {
-            self.collector.follow(TableId(span.id), TableId(span.table_id), span.losses, false);
+        for window in self.contents.windows.iter().filter(|window| window.end.is_none()) {
+            self.collector.follow(TableId(window.id), TableId(window.table_id), window.losses, false);
         }
         Ok(())
     }
 
-    /// Ends the newest history. The next span begins a new one.
+    /// Ends the newest history. The next window begins a new one.
     async fn fork(&mut self, reason: Ending) -> Result<()> {
-        for id in Vec::from_iter(self.live().map(|span| span.id)) {
+        for id in Vec::from_iter(self.live().map(|window| window.id)) {
             self.end(id, reason).await?;
         }
         self.collector.fork();
@@ -209,34 +209,34 @@ impl<'a> Session<'a> {
         let mut report = Report { is_loaded: self.is_working, done, failed, ..self.archiver.report.clone() };
         report.state.until_us = Some(self.contents.until_us()).filter(|us| *us > 0 && self.live().next().is_some());
         report.transfers = self.transfers.states();
-        if self.is_working && std::mem::take(&mut self.are_windows_new) {
-            report.windows = Some(self.contents.windows());
+        if self.is_working && std::mem::take(&mut self.are_ranges_new) {
+            report.windows = Some(self.contents.ranges());
         }
         self.archiver.send(&report).await
     }
 
-    /// Stores a new or changed span.
-    async fn save(&mut self, span: Span) -> Result<()> {
-        self.worker.archive.write_span(&span).await?;
-        match self.contents.spans.iter_mut().find(|its| its.id == span.id) {
-            Some(known) => *known = span,
-            None => self.contents.spans.push(span),
+    /// Stores a new or changed window.
+    async fn save(&mut self, window: RecoveryWindow) -> Result<()> {
+        self.worker.archive.write_window(&window).await?;
+        match self.contents.windows.iter_mut().find(|its| its.id == window.id) {
+            Some(known) => *known = window,
+            None => self.contents.windows.push(window),
         }
-        self.are_windows_new = true;
+        self.are_ranges_new = true;
         Ok(())
     }
 
-    /// The next segment will not have the span.
+    /// The next segment will not have the window.
     async fn end(&mut self, id: u64, reason: Ending) -> Result<()> {
-        let Some(span) = self.live().find(|span| span.id == id).cloned() else { return Ok(()) };
-        if !span.is_for_backup {
-            self.tell(format!("history {} of the table {} ends here, because {reason}", span.history, span.table));
+        let Some(window) = self.live().find(|window| window.id == id).cloned() else { return Ok(()) };
+        if !window.is_for_backup {
+            self.tell(format!("history {} of the table {} ends here, because {reason}", window.history, window.table));
         }
         self.collector.leave(TableId(id));
-        self.save(Span { end: Some(End { segment: self.contents.next_segment(), reason }), ..span }).await
+        self.save(RecoveryWindow { end: Some(End { segment: self.contents.next_segment(), reason }), ..window }).await
     }
 
-    /// Begins and ends spans as the tables want it. A deleted table's span ends when its logs are read.
+    /// Begins and ends windows as the tables want it. A deleted table's window ends when its logs are read.
     async fn follow(&mut self, orders: &Orders) -> Result<()> {
         if self.history().is_some_and(|history| orders.losses > history.losses) {
             self.fork(Ending::Loss).await?;
@@ -246,33 +246,33 @@ impl<'a> Session<'a> {
             let asked_seconds = table.recovery_days.map(|days| u64::from(days) * 24 * 3600);
             let keep_seconds = asked_seconds.or(options.all_tables.then_some(options.keep.as_secs()));
             let has_order = orders.backups.iter().any(|its| its.table_id == table.id && is_wanted(its));
-            let known = self.live().find(|span| span.table_id == table.id).cloned();
-            let mut span = match &known {
+            let known = self.live().find(|window| window.table_id == table.id).cloned();
+            let mut window = match &known {
                 None if keep_seconds.is_none() && !has_order => continue,
-                Some(span) if keep_seconds.is_none() && !has_order => {
-                    self.end(span.id, Ending::SwitchedOff).await?;
+                Some(recovery_window) if keep_seconds.is_none() && !has_order => {
+                    self.end(recovery_window.id, Ending::SwitchedOff).await?;
                     continue;
                 }
-                Some(span) => span.clone(),
+                Some(recovery_window) => recovery_window.clone(),
                 None => self.begin(table, orders.losses),
             };
-            span.is_for_backup &= keep_seconds.is_none();
-            span.keep_seconds = keep_seconds.unwrap_or(span.keep_seconds);
-            (span.definition, span.encryption) = (table.template.clone(), table.encryption.clone());
-            if known.as_ref() != Some(&span) {
-                self.save(span).await?;
+            window.is_for_backup &= keep_seconds.is_none();
+            window.keep_seconds = keep_seconds.unwrap_or(window.keep_seconds);
+            (window.definition, window.encryption) = (table.template.clone(), table.encryption.clone());
+            if known.as_ref() != Some(&window) {
+                self.save(window).await?;
             }
         }
         Ok(())
     }
 
-    fn begin(&mut self, table: &OrderedTable, losses: u64) -> Span {
+    fn begin(&mut self, table: &OrderedTable, losses: u64) -> RecoveryWindow {
         let next = self.contents.histories().pop().map_or(1, |newest| newest.number + 1);
         let (history, losses) = self.history().map_or((next, losses), |history| (history.number, history.losses));
         let id = TableId::of_span(rand::random());
         self.collector.follow(id, TableId(table.id), losses, true);
         (self.round_at, self.quick_rounds) = (Instant::now(), QUICK_ROUNDS);
-        Span {
+        RecoveryWindow {
             id: id.0,
             history,
             cluster: self.cluster.name.clone(),
@@ -284,11 +284,11 @@ impl<'a> Session<'a> {
             table_created_ms: table.created_ms,
             first_segment: self.contents.next_segment(),
             is_for_backup: true,
-            ..Span::default()
+            ..RecoveryWindow::default()
         }
     }
 
-    /// Another cluster's archiver ends all spans when it takes the location over. In an emptied location, no restore
+    /// Another cluster's archiver ends all windows when it takes the location over. In an emptied location, no restore
     /// could use further segments.
     async fn check_is_not_replaced(&self) -> Result<()> {
         let Some(own) = self.live().next() else { return Ok(()) };
@@ -300,7 +300,7 @@ impl<'a> Session<'a> {
             );
             return Err(Error::Refused(Refusal::NoRepository, message));
         };
-        let end = Span::decode(&stored).ok().and_then(|span| span.end);
+        let end = RecoveryWindow::decode(&stored).ok().and_then(|window| window.end);
         if end.is_some_and(|end| end.reason == Ending::OtherCluster) {
             Err(replaced("another cluster"))
         } else {
@@ -308,24 +308,24 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The spans must have the doubts of a round before its segment makes their times restorable.
+    /// The windows must have the doubts of a round before its segment makes their times restorable.
     async fn save_doubts(&mut self, round: &Round) -> Result<()> {
         let history = self.history().filter(|_| round.ahead_us > 0);
         let lead = history.map(|history| self.contents.doubt_of_lead(&history, round.clock_us, round.ahead_us));
         let mut newest = None;
-        for mut span in Vec::from_iter(self.live().cloned()) {
+        for mut window in Vec::from_iter(self.live().cloned()) {
             let (before, begun_us) =
-                (span.doubts.clone(), span.bases.first().map_or(round.segment.until_us, |its| its.from_us));
+                (window.doubts.clone(), window.bases.first().map_or(round.segment.until_us, |its| its.from_us));
             // The partitions report an open doubt again, or its end.
-            let open = span.doubts.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
+            let open = window.doubts.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
             let has_ended =
-                !round.segment.spans.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
+                !round.segment.windows.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
             let open = open.map(|from_us| (from_us, if has_ended { round.clock_us } else { OPEN }));
             let doubts = round.doubts.iter().copied().chain(open).chain(lead);
-            span.add_doubts(doubts.filter(|(_, until_us)| *until_us >= begun_us));
-            if span.doubts != before {
-                newest = span.doubts.last().copied().or(newest);
-                self.save(span).await?;
+            window.add_doubts(doubts.filter(|(_, until_us)| *until_us >= begun_us));
+            if window.doubts != before {
+                newest = window.doubts.last().copied().or(newest);
+                self.save(window).await?;
             }
         }
         if let Some(doubt) = newest.map(Doubted::of) {
@@ -359,27 +359,27 @@ impl<'a> Session<'a> {
         self.save_doubts(&round).await?;
         let Round { segment, clock_us, ended, .. } = round;
         let reason = |why| match why {
-            SpanEnd::Deleted => Ending::Deleted,
-            SpanEnd::Overflow => Ending::Overflow,
-            SpanEnd::Loss => Ending::Loss,
-            SpanEnd::Rollback => Ending::Rollback,
-            SpanEnd::Clock => Ending::Clock,
+            WindowEnd::Deleted => Ending::Deleted,
+            WindowEnd::Overflow => Ending::Overflow,
+            WindowEnd::Loss => Ending::Loss,
+            WindowEnd::Rollback => Ending::Rollback,
+            WindowEnd::Clock => Ending::Clock,
         };
         let (inside, outside): (Vec<_>, Vec<_>) =
-            ended.into_iter().partition(|(span, _)| segment.spans.iter().any(|its| its.span == *span));
-        for (span, why) in outside {
-            self.end(span.0, reason(why)).await?;
+            ended.into_iter().partition(|(window, _)| segment.windows.iter().any(|its| its.window == *window));
+        for (window, why) in outside {
+            self.end(window.0, reason(why)).await?;
         }
-        if !segment.spans.is_empty() {
+        if !segment.windows.is_empty() {
             self.store(segment).await?;
         }
         if let Some(base) = self.new_base.take() {
             self.add_base(base, clock_us).await?;
         }
-        for (span, why) in inside {
-            self.end(span.0, reason(why)).await?;
+        for (window, why) in inside {
+            self.end(window.0, reason(why)).await?;
         }
-        if self.quick_rounds > 0 && self.live().any(|span| self.collector.mark(TableId(span.id)).is_none()) {
+        if self.quick_rounds > 0 && self.live().any(|window| self.collector.mark(TableId(window.id)).is_none()) {
             (self.round_at, self.quick_rounds) = (Instant::now(), self.quick_rounds - 1);
         }
         Ok(clock_us)
@@ -390,8 +390,8 @@ impl<'a> Session<'a> {
         self.worker.archive.inner.put(&name.object(), compute(move || name.pack(&segment)).await).await?;
         let until_us = self.contents.until_us();
         let opens = |base: &Base| until_us < base.from_us && base.from_us <= name.until_us;
-        let opens_window = self.live().filter_map(|span| span.bases.last()).any(opens);
-        self.are_windows_new |= opens_window;
+        let opens_range = self.live().filter_map(|window| window.bases.last()).any(opens);
+        self.are_ranges_new |= opens_range;
         self.contents.segments.names.push(name);
         Ok(())
     }
@@ -399,21 +399,21 @@ impl<'a> Session<'a> {
     async fn add_base(&mut self, NewBase { backup, first_segment, marks }: NewBase, from_us: u64) -> Result<()> {
         self.contents.good.insert(backup.id.clone());
         for (id, positions) in marks {
-            let found = self.live().find(|span| span.id == id && size_in(&backup, span.table_id).is_some());
-            let Some(mut span) = found.cloned() else { continue };
-            if self.contents.reaches(&span).is_empty() && !span.is_for_backup {
+            let found = self.live().find(|window| window.id == id && size_in(&backup, window.table_id).is_some());
+            let Some(mut window) = found.cloned() else { continue };
+            if self.contents.reaches(&window).is_empty() && !window.is_for_backup {
                 self.tell(format!(
                     "the table {} can be restored from {:.0} on",
-                    span.table,
+                    window.table,
                     timestamp(from_us + 999_999)
                 ));
             }
-            span.bases.retain(|base| {
+            window.bases.retain(|base| {
                 self.contents.good.contains(&base.backup)
                     || self.contents.backups.iter().any(|its| its.id == base.backup)
             });
-            span.bases.push(Base { backup: backup.id.clone(), first_segment, positions, from_us });
-            self.save(span).await?;
+            window.bases.push(Base { backup: backup.id.clone(), first_segment, positions, from_us });
+            self.save(window).await?;
         }
         // Only the next round reaches the base's time.
         self.round_at = Instant::now();
@@ -459,19 +459,19 @@ impl<'a> Session<'a> {
         self.tell(format!("{error}. The archiver goes on, and tries that again"));
     }
 
-    /// Forgets what is gone. The listing is older than the last segments and spans.
+    /// Forgets what is gone. The listing is older than the last segments and windows.
     fn on_pruned(&mut self, found: Contents) {
-        let whole = Vec::from_iter(self.live().filter(|span| self.contents.usable_base(span).is_some()).cloned());
+        let whole = Vec::from_iter(self.live().filter(|window| self.contents.usable_base(window).is_some()).cloned());
         let (own, last) = (&mut self.contents, found.segments.names.last().map(|name| name.last));
         let newer = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
         own.segments.names.extend(newer.filter(|name| Some(name.number) > last));
-        own.spans.retain(|span| span.end.is_none() || found.spans.iter().any(|its| its.id == span.id));
-        (own.backups, own.good, self.are_windows_new) = (found.backups, found.good, true);
-        for span in whole.iter().filter(|span| self.contents.usable_base(span).is_none()) {
+        own.windows.retain(|window| window.end.is_none() || found.windows.iter().any(|its| its.id == window.id));
+        (own.backups, own.good, self.are_ranges_new) = (found.backups, found.good, true);
+        for window in whole.iter().filter(|window| self.contents.usable_base(window).is_none()) {
             self.tell(format!(
                 "the archive of the table {} has lost objects, so it has a gap until a new backup has ended: find out \
                  what deletes objects there, and run `dynamo backup verify`",
-                span.table
+                window.table
             ));
         }
     }
@@ -491,9 +491,9 @@ impl<'a> Session<'a> {
         let (wanted, unwanted): (Vec<_>, Vec<_>) = orders.backups.iter().partition(|backup| is_wanted(backup));
         let ready = wanted.iter().find_map(|order| Ready::find(&self.contents, order));
         for order in wanted.iter().filter(|_| ready.is_none()) {
-            let has_span = self.live().any(|span| span.table_id == order.table_id);
-            if !has_span || order.created_ms > orders.now_ms + AHEAD_US / 1000 {
-                let why = if has_span { "the cluster's time has gone back" } else { "its table was deleted first" };
+            let has_window = self.live().any(|window| window.table_id == order.table_id);
+            if !has_window || order.created_ms > orders.now_ms + AHEAD_US / 1000 {
+                let why = if has_window { "the cluster's time has gone back" } else { "its table was deleted first" };
                 self.failed.push((order.id.clone(), why.to_owned()));
             } else if order.created_ms <= orders.now_ms && order.created_ms * 1000 > self.contents.until_us() {
                 self.round_at = self.round_at.min(Instant::now() + TICK_WORKING / 2);
@@ -512,21 +512,22 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn has_base(&self, span: u64) -> bool {
-        self.live().any(|its| its.id == span && !its.bases.is_empty())
+    fn has_base(&self, window: u64) -> bool {
+        self.live().any(|its| its.id == window && !its.bases.is_empty())
     }
 
-    /// The tables that need a backup, each with its span and mark. Those that would need one soon come along.
+    /// The tables that need a backup, each with its window and mark. Those that would need one soon come along.
     fn due_for_base(&self, orders: &Orders) -> Vec<(String, (u64, Vec<u64>))> {
         let every_us = self.archiver.options.base_every.as_micros() as u64;
-        let age_us = |span: &Span| {
-            let base = self.contents.usable_base(span);
+        let age_us = |window: &RecoveryWindow| {
+            let base = self.contents.usable_base(window);
             base.map_or(u64::MAX, |base| (orders.now_ms * 1000).saturating_sub(base.from_us))
         };
-        let listed = self.live().filter(|span| orders.tables.iter().any(|table| table.id == span.table_id));
-        let ready = Vec::from_iter(listed.filter_map(|span| Some((span, self.collector.mark(TableId(span.id))?))));
-        let is_due = ready.iter().any(|(span, _)| age_us(span) >= every_us);
-        let chosen = ready.into_iter().filter(|(span, _)| is_due && age_us(span) >= every_us / 2);
-        chosen.map(|(span, mark)| (span.table.clone(), (span.id, mark))).collect()
+        let listed = self.live().filter(|window| orders.tables.iter().any(|table| table.id == window.table_id));
+        let ready =
+            Vec::from_iter(listed.filter_map(|window| Some((window, self.collector.mark(TableId(window.id))?))));
+        let is_due = ready.iter().any(|(window, _)| age_us(window) >= every_us);
+        let chosen = ready.into_iter().filter(|(window, _)| is_due && age_us(window) >= every_us / 2);
+        chosen.map(|(window, mark)| (window.table.clone(), (window.id, mark))).collect()
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use dynamo_item::{Key, TableId, log::archive::OPEN};
-use dynamo_table_layer::archive::{Archived, LogSegment, Run, SpanSegment};
+use dynamo_table_layer::archive::{Archived, LogSegment, Run, WindowSegment};
 use object_store::memory::InMemory;
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
     changes::Changes,
     choose::choose,
     contents::Contents,
-    format::{Base, End, LogSegmentName, Span},
+    format::{Base, End, LogSegmentName, RecoveryWindow},
     ordered::Ready,
     timestamp,
 };
@@ -25,8 +25,8 @@ const START_S: u64 = 20_000 * DAY_S;
 /// Writes as an archiver of release 0.3.0 does, for a cluster with one partition.
 struct Writer {
     archive: Archive,
-    spans: Vec<Span>,
-    /// The position of each span's log.
+    windows: Vec<RecoveryWindow>,
+    /// The position of each recovery window's log.
     positions: Vec<u64>,
     segments: u64,
     now_s: u64,
@@ -35,32 +35,45 @@ struct Writer {
 impl Writer {
     fn new() -> Self {
         let archive = Repository::new(Location::of_store(Arc::new(InMemory::new()), "memory")).archive();
-        Self { archive, spans: Vec::new(), positions: Vec::new(), segments: 0, now_s: START_S }
+        Self { archive, windows: Vec::new(), positions: Vec::new(), segments: 0, now_s: START_S }
     }
 
-    /// A span whose table is new, and has a base at once.
+    /// A window whose table is new, and has a base at once.
     fn begin(&mut self, cluster: &str, table: &str, losses: u64) {
-        let (id, first_segment, from_us) = (self.spans.len() as u64, self.segments, self.now_s * SECOND);
+        let (id, first_segment, from_us) = (self.windows.len() as u64, self.segments, self.now_s * SECOND);
         let bases = vec![Base { backup: "base".into(), first_segment, positions: vec![0], from_us }];
         let (cluster, table, table_created_ms) = (cluster.to_owned(), table.to_owned(), from_us / 1000);
-        self.spans.push(Span { id, cluster, losses, table, table_created_ms, first_segment, bases, ..Span::default() });
+        self.windows.push(RecoveryWindow {
+            id,
+            cluster,
+            losses,
+            table,
+            table_created_ms,
+            first_segment,
+            bases,
+            ..RecoveryWindow::default()
+        });
         self.positions.push(0);
     }
 
     fn end_all(&mut self, reason: Ending) {
-        self.spans.iter_mut().for_each(|span| span.end = span.end.or(Some(End { segment: self.segments, reason })));
+        self.windows
+            .iter_mut()
+            .for_each(|window| window.end = window.end.or(Some(End { segment: self.segments, reason })));
     }
 
     /// A round after so many seconds. Each table may have one change, in the middle of them.
     async fn round(&mut self, seconds: u64, has_change: bool) {
         let (time_us, until_us) = ((self.now_s + seconds / 2) * SECOND, (self.now_s + seconds) * SECOND);
-        let mut segment = LogSegment { until_us, spans: Vec::new() };
-        for (span, position) in self.spans.iter().zip(&mut self.positions).filter(|(span, _)| span.end.is_none()) {
+        let mut segment = LogSegment { until_us, windows: Vec::new() };
+        for (window, position) in
+            self.windows.iter().zip(&mut self.positions).filter(|(window, _)| window.end.is_none())
+        {
             let (after, key) = (*position, Key { partition_key: "k".into(), sort_key: "".into() });
             *position += u64::from(has_change);
             let changes = vec![Archived { position: *position, time_us, key, value: None }];
             let runs = Vec::from_iter(has_change.then_some(Run { partition: 0, after, last: *position, changes }));
-            segment.spans.push(SpanSegment { span: TableId(span.id), positions: *position, runs });
+            segment.windows.push(WindowSegment { window: TableId(window.id), positions: *position, runs });
         }
         let name = LogSegmentName::new(self.segments, until_us);
         self.archive.inner.put(&name.object(), name.pack(&segment)).await.unwrap();
@@ -69,8 +82,8 @@ impl Writer {
 
     async fn contents(&self) -> Contents {
         self.archive.inner.put("FORMAT", "dynamo-backup 1\n".into()).await.unwrap();
-        for span in &self.spans {
-            self.archive.write_span(span).await.unwrap();
+        for window in &self.windows {
+            self.archive.write_window(window).await.unwrap();
         }
         Contents { good: ["base".to_owned()].into(), ..self.archive.contents().await.unwrap() }
     }
@@ -84,7 +97,7 @@ impl Writer {
         while !pass.is_complete() {
             pass.step(|_, _| count += 1).await.map_err(|error| error.to_string())?;
         }
-        let tables = Vec::from_iter(choice.reaches.iter().map(|reach| reach.span.table.clone()));
+        let tables = Vec::from_iter(choice.reaches.iter().map(|reach| reach.window.table.clone()));
         Ok((choice.history.number, tables.join(" "), count))
     }
 }
@@ -114,7 +127,7 @@ async fn latest_is_refused_if_one_table_would_cut_the_others_off() {
     writer.round(10, true).await;
     writer.begin("a", "orders", 0);
     writer.round(10, true).await;
-    writer.spans[0].end = Some(End { segment: writer.segments, reason: Ending::Overflow });
+    writer.windows[0].end = Some(End { segment: writer.segments, reason: Ending::Overflow });
     writer.round(3600, true).await;
     let contents = writer.contents().await;
     let refusal = writer.restore(&contents, &RecoverOptions::default()).await.unwrap_err();
@@ -124,7 +137,7 @@ async fn latest_is_refused_if_one_table_would_cut_the_others_off() {
 }
 
 #[tokio::test]
-async fn the_spans_of_0_3_0_fall_into_histories_by_their_cluster_and_its_losses() {
+async fn the_windows_of_0_3_0_fall_into_histories_by_their_cluster_and_its_losses() {
     let (mut writer, latest) = (Writer::new(), RecoverOptions::default());
     writer.begin("a", "orders", 0);
     writer.round(10, true).await;
@@ -143,12 +156,12 @@ async fn the_spans_of_0_3_0_fall_into_histories_by_their_cluster_and_its_losses(
     writer.round(10, false).await;
 
     let contents = writer.contents().await;
-    assert_eq!(Vec::from_iter(contents.spans.iter().map(|span| span.history)), [1, 1, 2, 3]);
+    assert_eq!(Vec::from_iter(contents.windows.iter().map(|window| window.history)), [1, 1, 2, 3]);
     assert_eq!(writer.restore(&contents, &latest).await, Ok((3, "orders".into(), 0)));
     assert_eq!(writer.restore(&contents, &at(129)).await, Ok((2, "orders".into(), 1)));
     assert_eq!(writer.restore(&contents, &at(20)).await, Ok((1, "orders scratch".into(), 3)));
     assert!(writer.restore(&contents, &at(50)).await.unwrap_err().contains("another cluster took over"));
-    assert!(contents.windows().iter().map(|window| window.is_abandoned).eq([true, true, false, false]));
+    assert!(contents.ranges().iter().map(|range| range.is_abandoned).eq([true, true, false, false]));
 }
 
 #[tokio::test]
@@ -176,7 +189,7 @@ async fn times_that_are_ahead_are_doubted_from_the_leap_on_and_prune_waits_a_day
         writer.round(seconds, true).await;
     }
     let contents = writer.contents().await.judged_at(timestamp((START_S + 2000) * SECOND));
-    assert_eq!(contents.spans[0].doubts, [((START_S + 620) * SECOND + 1, OPEN)]);
+    assert_eq!(contents.windows[0].doubts, [((START_S + 620) * SECOND + 1, OPEN)]);
     assert_eq!(writer.restore(&contents, &at(620)).await, Ok((1, "orders".into(), 3)));
     assert!(writer.restore(&contents, &at(700)).await.unwrap_err().contains("the clocks were wrong"));
     assert_eq!(writer.restore(&contents, &RecoverOptions::default()).await, Ok((1, "orders".into(), 7)));
@@ -201,7 +214,7 @@ async fn old_segments_become_a_bundle_for_each_day_or_hour_and_restore_as_before
     let bundles = Vec::from_iter(after.segments.names.iter().filter(|name| name.bundle.is_some()));
     assert_eq!(Vec::from_iter(bundles.iter().map(|name| (name.number, name.last))), [(0, 358), (359, 538), (539, 718)]);
     assert_eq!((after.segments.names.len(), after.segments.bundled.len()), (3 + 181, 0));
-    let periods = |contents: &Contents| format!("{:?}", contents.periods(&contents.spans[0]));
+    let periods = |contents: &Contents| format!("{:?}", contents.periods(&contents.windows[0]));
     assert_eq!(periods(&before), periods(&after));
     for (seconds, changes) in [(9, 0), (10, 1), (210, 2), (2 * 3600 + 10, 37), (5 * 3600, 90)] {
         // The first listing is that of a restore which has begun before the log segments were joined.
@@ -249,7 +262,7 @@ async fn a_backup_whose_base_is_late_is_made_only_if_the_table_has_not_changed_a
         for round in 0..12 {
             writer.round(10, round * 10 + 5 == changed_s).await;
         }
-        writer.spans[0].bases[0].from_us += 110 * SECOND;
+        writer.windows[0].bases[0].from_us += 110 * SECOND;
         let created_ms = START_S.saturating_add_signed(asked_s) * 1000;
         let order = serde_json::json!({
             "id": "id", "name": "weekly", "table": "orders", "table_id": 0, "table_created_ms": 0, "template": "",

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::{
     Archive, Ending,
     contents::Contents,
-    format::{BASE, Span},
+    format::{BASE, RecoveryWindow},
     microseconds,
     segments::Reader,
     timestamp,
@@ -20,7 +20,7 @@ use crate::{
     progress::Meter,
 };
 
-/// A base that no span names stays this long, because the archiver may be about to name it.
+/// A base that no recovery window names stays this long, because the archiver may be about to name it.
 const ORPHAN_US: u64 = 24 * 3600 * 1_000_000;
 
 /// What `prune` did in an archive.
@@ -34,7 +34,7 @@ pub struct ArchivePruned {
 }
 
 impl Archive {
-    /// Reads all backups and segments back, and checks that no span lacks a change. Adds the findings to `verified`.
+    /// Reads all backups and segments back, and checks that no window lacks a change. Adds the findings to `verified`.
     pub async fn verify(&self, affected: &(dyn Fn(AffectedKey) + Sync), verified: &mut Verified) -> Result<()> {
         let (archive, contents) =
             (Archive { inner: self.inner.with_new_counters(), ..self.clone() }, self.contents().await?);
@@ -50,11 +50,11 @@ impl Archive {
             verified.damage.push(Damage { backup, object, problem, keys: 0, named: false, lost: true });
         };
         contents.unreadable.iter().for_each(|(object, corruption)| note(object, corruption.to_string()));
-        for reach in contents.spans.iter().flat_map(|span| contents.joined(span)) {
+        for reach in contents.windows.iter().flat_map(|window| contents.joined(window)) {
             if reach.ending == Some(Ending::Damage) {
                 note(
-                    &reach.span.object(),
-                    format!("lacks pieces of {} after {:.0}", reach.span.table, timestamp(reach.until_us)),
+                    &reach.window.object(),
+                    format!("lacks pieces of {} after {:.0}", reach.window.table, timestamp(reach.until_us)),
                 );
             }
         }
@@ -64,27 +64,29 @@ impl Archive {
         Ok(())
     }
 
-    /// Replays each span from each of its bases on, as a restore would.
+    /// Replays each window from each of its bases on, as a restore would.
     async fn verify_segments(&self, contents: &Contents, note: &mut (dyn FnMut(&str, String) + Send)) -> Result<()> {
         let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.segments.names.len() as u64);
-        let mut replays: Vec<(&Span, Option<Replay>)> = contents.spans.iter().map(|span| (span, None)).collect();
+        let mut replays: Vec<(&RecoveryWindow, Option<Replay>)> =
+            contents.windows.iter().map(|window| (window, None)).collect();
         let (mut segments, mut next) = (Reader::new(self, contents.segments.names.clone()), 0);
         while let Some((name, segment)) = segments.next().await? {
             meter.add(1, 0, 0);
-            for (span, replay) in &mut replays {
+            for (window, replay) in &mut replays {
                 // A hole is reported once, and not again as a gap.
                 replay.take_if(|_| name.number > next || segment.is_err());
                 if let Some(base) =
-                    span.bases.iter().find(|base| base.first_segment == name.number).filter(|_| replay.is_none())
+                    window.bases.iter().find(|base| base.first_segment == name.number).filter(|_| replay.is_none())
                 {
-                    *replay =
-                        segment.is_ok().then(|| Replay::new(TableId(span.id), &base.positions, base.from_us, u64::MAX));
+                    *replay = segment
+                        .is_ok()
+                        .then(|| Replay::new(TableId(window.id), &base.positions, base.from_us, u64::MAX));
                 }
                 if let (Some(its), Ok(log_segment)) = (replay.as_mut(), &segment)
                     && let Err(why) = its.take(log_segment)
                 {
                     let why = if why == Break::Rollback { format!(": {}", Ending::Rollback) } else { String::new() };
-                    note(&name.object(), format!("does not follow the pieces before it for {}{why}", span.table));
+                    note(&name.object(), format!("does not follow the pieces before it for {}{why}", window.table));
                     *replay = None;
                 }
             }
@@ -116,8 +118,10 @@ impl Archive {
             return Err(self.inner.unusable(object, *corruption, advice));
         }
         let now_us = microseconds(now).min(contents.lived_until_us());
-        let needed = BTreeSet::from_iter(contents.spans.iter().flat_map(|span| needed_bases(&contents, span, now_us)));
-        let named = BTreeSet::from_iter(contents.spans.iter().flat_map(|span| &span.bases).map(|base| &base.backup));
+        let needed =
+            BTreeSet::from_iter(contents.windows.iter().flat_map(|window| needed_bases(&contents, window, now_us)));
+        let named =
+            BTreeSet::from_iter(contents.windows.iter().flat_map(|window| &window.bases).map(|base| &base.backup));
         let reason = |(Summary { id, finished, .. }, _): &(Summary, State)| {
             let is_new = !named.contains(id) && microseconds(*finished) + ORPHAN_US > now_us;
             match id.starts_with(BASE) {
@@ -134,10 +138,12 @@ impl Archive {
         // A base that a restore is reading keeps its segments too.
         let stays = |id: &String| pruned.backups.kept.iter().any(|kept| kept.id == *id);
         let (mut ranges, mut objects) = (Vec::new(), Vec::new());
-        for span in &contents.spans {
-            match span.bases.iter().find(|base| stays(&base.backup)) {
-                None if span.end.is_some() => objects.push(span.object()),
-                first => ranges.push(first.map_or(span.first_segment, |base| base.first_segment)..span.end_segment()),
+        for window in &contents.windows {
+            match window.bases.iter().find(|base| stays(&base.backup)) {
+                None if window.end.is_some() => objects.push(window.object()),
+                first => {
+                    ranges.push(first.map_or(window.first_segment, |base| base.first_segment)..window.end_segment())
+                }
             }
         }
         // The last segment stays, so that its number is not used again.
@@ -154,15 +160,21 @@ impl Archive {
     }
 }
 
-/// The newest good base from before the span's period, and all later ones. None if the span ended before its period.
-fn needed_bases<'a>(contents: &Contents, span: &'a Span, now_us: u64) -> Vec<&'a String> {
-    let from_us = now_us.saturating_sub(span.keep_seconds.saturating_mul(1_000_000));
-    let reaches = contents.reaches(span);
+/// The newest good base from before the window's period, and all later ones. None if the window ended before its
+/// period.
+fn needed_bases<'a>(contents: &Contents, window: &'a RecoveryWindow, now_us: u64) -> Vec<&'a String> {
+    let from_us = now_us.saturating_sub(window.keep_seconds.saturating_mul(1_000_000));
+    let reaches = contents.reaches(window);
     let is_old = !reaches.is_empty() && reaches.iter().all(|reach| reach.until_us < from_us);
-    if span.end.is_some() && (is_old || span.is_for_backup) {
+    if window.end.is_some() && (is_old || window.is_for_backup) {
         return Vec::new();
     }
     let first = reaches.iter().rfind(|reach| reach.base.from_us <= from_us).map_or(0, |reach| reach.base.from_us);
     let is_listed = |id: &String| contents.backups.iter().any(|backup| backup.id == *id);
-    span.bases.iter().filter(|base| base.from_us >= first && is_listed(&base.backup)).map(|base| &base.backup).collect()
+    window
+        .bases
+        .iter()
+        .filter(|base| base.from_us >= first && is_listed(&base.backup))
+        .map(|base| &base.backup)
+        .collect()
 }

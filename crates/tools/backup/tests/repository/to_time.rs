@@ -8,7 +8,7 @@ use dynamo_backup::{
     archive::{Newest, RecoverOptions, Recovery},
 };
 use dynamo_item::{Key, TableId, codec::Codec};
-use dynamo_table_layer::archive::{Archived, LogSegment, Run, SpanSegment};
+use dynamo_table_layer::archive::{Archived, LogSegment, Run, WindowSegment};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -59,13 +59,13 @@ impl Archiving {
             let base = json!({
                 "backup": format!("base-{name}"), "first_piece": 0, "positions": [0], "from_us": now.as_microsecond(),
             });
-            let span = json!({
+            let window = json!({
                 "id": id, "history": 1, "cluster": "shop", "partitions": 4, "losses": 0, "table": name, "table_id": id,
                 "table_created_ms": 0, "definition": table(name, "id").definition, "keep_seconds": 86_400,
                 "first_piece": 0, "bases": [base], "end": null,
             });
             let object = format!("archive/spans/{id:016x}.span");
-            location.files.put(&object, sealed(span.to_string().as_bytes())).await.unwrap();
+            location.files.put(&object, sealed(window.to_string().as_bytes())).await.unwrap();
         }
         Self { location, cluster, now, segments: 0, position: 0 }
     }
@@ -77,7 +77,7 @@ impl Archiving {
         let after = self.position;
         self.position += keys.len() as u64;
         let value = value.map(|value| Bytes::from(value.to_owned()));
-        let mut spans = Vec::new();
+        let mut windows = Vec::new();
         for (id, name) in (0..).zip(TABLES) {
             let mut changes = Vec::new();
             for (position, number) in (after + 1..).zip(keys.clone()) {
@@ -86,9 +86,9 @@ impl Archiving {
                 changes.push(Archived { position, time_us: until_us, key, value: value.clone() });
             }
             let runs = vec![Run { partition: 0, after, last: self.position, changes }];
-            spans.push(SpanSegment { span: TableId(id), positions: self.position, runs });
+            windows.push(WindowSegment { window: TableId(id), positions: self.position, runs });
         }
-        let plain = LogSegment { until_us, spans }.encode();
+        let plain = LogSegment { until_us, windows }.encode();
         let head = (self.segments, plain.len() as u32).encode();
         let body = [&head[..], &zstd::bulk::compress(&plain, 1).unwrap()].concat();
         let object = format!("archive/pieces/{:012}-{until_us}-{:016x}.piece", self.segments, 0);

@@ -40,7 +40,7 @@ impl Command {
             rename: self.rename.clone(),
             no_ttl: self.no_ttl,
             nodes: run.nodes().await,
-            span: None,
+            window: None,
         };
         let recovery = run.session.repository.archive().plan_recovery(&run.records, &options).await?;
         run.session.progress.finish();

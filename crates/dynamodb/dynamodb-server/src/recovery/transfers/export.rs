@@ -2,7 +2,7 @@
 
 use dynamo_admission::Access;
 use dynamo_table_layer::archive::{
-    mailbox::Window,
+    mailbox::RestorableRange,
     transfer::{Export, Work},
 };
 use serde::Deserialize;
@@ -12,7 +12,7 @@ use crate::{
     api::Context,
     error::{Result, ensure},
     parameters::{one_of, parse, required, table_name},
-    recovery::{backups::SPREAD_MS, check_restored, continuous::windows, error, no_table},
+    recovery::{backups::SPREAD_MS, check_restored, continuous::ranges, error, no_table},
     streams::names::label,
 };
 
@@ -64,14 +64,14 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
     let table = table.filter(|table| !table.definition.deleting).ok_or_else(|| no_table(arn))?;
     check_restored(&table)?;
     crate::regions::check_open(&table)?;
-    let mut windows = windows(backend, name).await?;
-    windows.retain(|(window, _)| window.table_id == table.id.0);
-    if table.definition.recovery_days.is_none() && windows.iter().all(|(window, _)| window.until_us.is_some()) {
+    let mut restorable_ranges = ranges(backend, name).await?;
+    restorable_ranges.retain(|(range, _)| range.table_id == table.id.0);
+    if table.definition.recovery_days.is_none() && restorable_ranges.iter().all(|(range, _)| range.until_us.is_some()) {
         let message = format!("Point in time recovery is not enabled for table '{name}'");
         return Err(error("PointInTimeRecoveryUnavailableException", message));
     }
     if input.export_time.is_some() || export.from_us.is_some() {
-        export.span = Some(span_with(&windows, &export, now_us)?);
+        export.window = Some(window_with(&restorable_ranges, &export, now_us)?);
     }
     order.check_archiver(backend).await?;
     order.store(context, &table, Work::Export(export)).await
@@ -97,7 +97,7 @@ impl Input {
         // Whole milliseconds, so that a client can pass the described time back.
         let us = |seconds: f64| ((seconds * 1e3).round() as u64).saturating_mul(1000);
         let mut export = Export {
-            span: None,
+            window: None,
             time_us: self.export_time.map_or(now_us, us),
             from_us: None,
             has_old_images: false,
@@ -116,16 +116,16 @@ impl Input {
     }
 }
 
-/// A window that goes on will soon have the present.
-fn span_with(windows: &[(Window, u64)], export: &Export, now_us: u64) -> Result<u64> {
-    let has_times = |window: &Window| {
-        window.from_us <= export.from_us.unwrap_or(export.time_us)
-            && export.time_us <= window.until_us.unwrap_or(now_us + AHEAD_US)
+/// A restorable range that goes on will soon have the present.
+fn window_with(restorable_ranges: &[(RestorableRange, u64)], export: &Export, now_us: u64) -> Result<u64> {
+    let has_times = |range: &RestorableRange| {
+        range.from_us <= export.from_us.unwrap_or(export.time_us)
+            && export.time_us <= range.until_us.unwrap_or(now_us + AHEAD_US)
     };
-    if let Some((window, _)) = windows.iter().rfind(|(window, _)| has_times(window)) {
-        return Ok(window.span);
+    if let Some((range, _)) = restorable_ranges.iter().rfind(|(range, _)| has_times(range)) {
+        return Ok(range.window);
     }
-    let ranges = windows
+    let ranges = restorable_ranges
         .iter()
         .map(|(its, _)| format!("{}Z to {}Z", label(its.from_us / 1000), label(its.until_us.unwrap_or(now_us) / 1000)));
     let advice = match Vec::from_iter(ranges).join(", ") {

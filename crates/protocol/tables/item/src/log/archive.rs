@@ -1,7 +1,7 @@
 //! The leader's part of the archive (docs/internals/CHANGE-LOG.md, "The archive").
 //!
-//! A *span* is an unbroken part of a table's history. It has a cursor in each of the table's logs. The archiver asks
-//! for the entries itself, so no sender knows these cursors.
+//! A *recovery window* is an unbroken part of a table's history. It has a cursor in each of the table's logs. The
+//! archiver asks for the entries itself, so no sender knows these cursors.
 
 use bytes::Bytes;
 
@@ -24,30 +24,30 @@ pub type Doubt = (u64, u64);
 /// The end of a [`Doubt`] that has none yet.
 pub const OPEN: u64 = u64::MAX;
 
-/// A write that raises the partition's clock, and changes the cursors of spans. It may be repeated.
+/// A write that raises the partition's clock, and changes the cursors of windows. It may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolve {
     /// The clock rises to this at least, and to the cluster's time.
     pub at_least_us: u64,
     /// At most one for each table.
-    pub logs: Vec<SpanRequest>,
+    pub logs: Vec<WindowRequest>,
 }
 
 /// What the archiver wants of one log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SpanRequest {
+pub struct WindowRequest {
     /// The log's table.
     pub table: TableId,
-    /// The span.
-    pub span: TableId,
+    /// The window.
+    pub window: TableId,
     /// What happens to its cursor.
     pub step: CursorStep,
 }
 
-/// A change to the cursor of a span.
+/// A change to the cursor of a window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CursorStep {
-    /// The span gets a cursor at the log's end, unless it has one. The cursors of other spans go.
+    /// The window gets a cursor at the log's end, unless it has one. The cursors of other windows go.
     Begin,
     /// The archive has the entries up to this position.
     Confirm(u64),
@@ -76,7 +76,7 @@ pub struct ResolvedLog {
 }
 
 struct_codec!(Resolve { at_least_us, logs });
-struct_codec!(SpanRequest { table, span, step });
+struct_codec!(WindowRequest { table, window, step });
 struct_codec!(Resolved { clock_us, logs });
 struct_codec!(ResolvedLog { state, has_locks, is_dropped });
 enum_codec!(CursorStep { 1 => Begin, 2 => Confirm(position), 3 => End });
@@ -134,26 +134,26 @@ pub(crate) fn resolve<D: Draft>(draft: &mut D, resolve: &Resolve) -> Result<Reso
 
 fn change_cursor<D: Draft>(
     draft: &mut D,
-    &SpanRequest { table, span, step }: &SpanRequest,
+    &WindowRequest { table, window, step }: &WindowRequest,
 ) -> Result<ResolvedLog, D::Failure> {
     let (before, is_dropped) = (load(draft, table)?, draft.count(table.drop_marker()).items > 0);
     let mut state = before.clone();
     let (list, last) = (&mut state.cursors.list, state.head.last);
     match step {
-        CursorStep::Begin if !is_dropped && before.cursor(span).is_none() => {
+        CursorStep::Begin if !is_dropped && before.cursor(window).is_none() => {
             list.retain(|cursor| !cursor.consumer.is(Reader::Span));
-            list.push(Cursor { consumer: span, position: last, copying: Copying::Ended(last) });
-            // Only spans rely on the log's clock, and the new one has no entry yet.
+            list.push(Cursor { consumer: window, position: last, copying: Copying::Ended(last) });
+            // Only windows rely on the log's clock, and the new one has no entry yet.
             if draft.clock().is_far_behind(state.head.clock_us) {
                 state.head.clock_us = draft.clock().us;
             }
         }
         CursorStep::Begin => {}
         CursorStep::Confirm(position) => {
-            let own = list.iter_mut().filter(|cursor| cursor.consumer == span);
+            let own = list.iter_mut().filter(|cursor| cursor.consumer == window);
             own.for_each(|cursor| cursor.position = cursor.position.max(position.min(last)));
         }
-        CursorStep::End => list.retain(|cursor| cursor.consumer != span),
+        CursorStep::End => list.retain(|cursor| cursor.consumer != window),
     }
     if state.cursors != before.cursors {
         state.head.is_on = state.cursors.is_new || !state.cursors.list.is_empty();

@@ -47,7 +47,8 @@ pub struct Head {
     pub last: u64,
     /// Whether the leader logs the table's writes.
     pub is_on: bool,
-    /// The log's *clock*: the highest time of its entries. It goes back only when a new span finds it far ahead.
+    /// The log's *clock*: the highest time of its entries. It goes back only when a new recovery window finds it far
+    /// ahead.
     pub clock_us: u64,
 }
 
@@ -255,7 +256,7 @@ impl LogState {
     }
 
     /// The cursors of the archive.
-    pub fn spans(&self) -> impl Iterator<Item = &Cursor> {
+    pub fn windows(&self) -> impl Iterator<Item = &Cursor> {
         self.cursors.list.iter().filter(|cursor| cursor.consumer.is(Reader::Span))
     }
 }

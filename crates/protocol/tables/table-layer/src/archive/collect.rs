@@ -6,7 +6,7 @@ use dynamo_item::{
     codec::Codec,
     log::{
         self, Entry,
-        archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, SpanRequest},
+        archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, WindowRequest},
     },
     struct_codec,
 };
@@ -31,7 +31,7 @@ pub struct Collect {
     /// The highest clock that the archiver has seen in any partition.
     pub at_least_us: u64,
     /// Each with the position behind which to read, if that is not the cursor's.
-    pub logs: Vec<(SpanRequest, Option<u64>)>,
+    pub logs: Vec<(WindowRequest, Option<u64>)>,
 }
 
 /// The answer.
@@ -60,10 +60,10 @@ pub struct ClockReport {
     pub doubts: Vec<Doubt>,
 }
 
-/// What one log has for a span.
+/// What one log has for a recovery window.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectedLog {
-    /// `None` if the span has no cursor, or the log lacks entries that it needs.
+    /// `None` if the window has no cursor, or the log lacks entries that it needs.
     pub run: Option<Run>,
     /// Whether the table is deleted here, and the log gets no more entries.
     pub is_final: bool,
@@ -125,7 +125,7 @@ async fn clock_record(backend: &dyn Backend, partition: u16, key: Key) -> Result
 /// Whether the partition's clock has reached the archive's time. Only rounds raise it, so that shows a rollback.
 ///
 /// An archive without a time has no promise from the clock yet. If the clock is far ahead, the node then sets it back.
-/// Another archive's span would take that for a rollback, and end.
+/// Another archive's window would take that for a rollback, and end.
 async fn check_clock(backend: &dyn Backend, partition: u16, archived_us: u64) -> Result<bool> {
     let Some(record) = clock_record(backend, partition, CLOCK).await? else { return Ok(archived_us == 0) };
     let (now, condition) = (backend.wall_clock(), Condition::Version(record.version));
@@ -158,7 +158,7 @@ pub fn collect(
         let (mut resolved_us, mut room, mut logs) = (Some(clock_us), ANSWER_BYTES, Vec::new());
         for ((request, after), ResolvedLog { mut state, has_locks, is_dropped }) in requests.into_iter().zip(found) {
             let log = LogAccess { way: Way::Asking(backend), partition, table: request.table };
-            if has_locks && state.cursor(request.span).is_some() {
+            if has_locks && state.cursor(request.window).is_some() {
                 let (oldest_us, newest_us) = lock_times_us(backend, partition, request.table).await?;
                 resolved_us = resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
                 // A lock that has ended meanwhile has its entry by now.
@@ -167,10 +167,10 @@ pub fn collect(
                 clock_us = clock_us.max(newest_us).max(state.head.clock_us);
             }
             let mut run = None;
-            if let Some(cursor) = state.cursor(request.span) {
+            if let Some(cursor) = state.cursor(request.window) {
                 let after = after.unwrap_or(cursor.position);
                 let is_whole = (cursor.position.max(state.cursors.trimmed)..=state.head.last).contains(&after);
-                run = if is_whole { read(log, request.span, after, state.head.last, &mut room).await? } else { None };
+                run = if is_whole { read(log, request.window, after, state.head.last, &mut room).await? } else { None };
             }
             resolved_us = resolved_us.filter(|_| run.as_ref().is_none_or(|run| run.last == state.head.last));
             logs.push(CollectedLog { run, is_final: is_dropped && !has_locks });
@@ -190,10 +190,10 @@ pub fn collect(
 }
 
 /// The first entries behind a position. `None` if one of them is missing.
-async fn read(log: LogAccess<'_>, span: TableId, after: u64, last: u64, room: &mut usize) -> Result<Option<Run>> {
+async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: &mut usize) -> Result<Option<Run>> {
     let mut run = Run { partition: log.partition, after, last: after, changes: Vec::new() };
     while run.last < last && *room > 0 {
-        let entries = log.entries(run.last, last, Some(span), ANSWER_BYTES / 2).await?;
+        let entries = log.entries(run.last, last, Some(window), ANSWER_BYTES / 2).await?;
         if entries.records < entries.end - run.last {
             return Ok(None);
         }
@@ -220,12 +220,12 @@ pub async fn count(backend: &dyn Backend, table: TableId) -> Result<Count> {
     Ok(sum)
 }
 
-/// Takes the cursors of all spans from a table's logs.
+/// Takes the cursors of all windows from a table's logs.
 pub async fn remove_cursors(backend: &dyn Backend, table: TableId) -> Result<()> {
     let remove = |partition| async move {
         let state = LogAccess { way: Way::Asking(backend), partition, table }.state().await?;
-        let Some(span) = state.spans().next().map(|cursor| cursor.consumer) else { return Ok(()) };
-        let logs = vec![SpanRequest { table, span, step: CursorStep::End }];
+        let Some(window) = state.windows().next().map(|cursor| cursor.consumer) else { return Ok(()) };
+        let logs = vec![WindowRequest { table, window, step: CursorStep::End }];
         resolve(backend, partition, Resolve { at_least_us: 0, logs }).await.map(drop)
     };
     let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));

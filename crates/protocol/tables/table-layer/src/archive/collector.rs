@@ -7,42 +7,42 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_item::{
     TableId,
-    log::archive::{CursorStep, Doubt, SpanRequest},
+    log::archive::{CursorStep, Doubt, WindowRequest},
     struct_codec,
 };
 
 use super::{Archived, ClockReport, Collect, Collected, CollectedLog, Run};
 
-/// New changes of all spans. The archive stores it in this encoding.
+/// New changes of all recovery windows. The archive stores it in this encoding.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LogSegment {
-    /// With the earlier segments, it has all changes of its spans up to this time. 0 unless it ends a round.
+    /// With the earlier segments, it has all changes of its windows up to this time. 0 unless it ends a round.
     pub until_us: u64,
-    /// The spans that go on.
-    pub spans: Vec<SpanSegment>,
+    /// The windows that go on.
+    pub windows: Vec<WindowSegment>,
 }
 
-/// One span's part of a segment.
+/// One window's part of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SpanSegment {
-    /// The span.
-    pub span: TableId,
+pub struct WindowSegment {
+    /// The window.
+    pub window: TableId,
     /// The sum of the positions that it has reached. It shows a missing run even if no later one follows in its log.
     pub positions: u64,
     /// Those of one partition are in order.
     pub runs: Vec<Run>,
 }
 
-struct_codec!(LogSegment { until_us, spans });
-struct_codec!(SpanSegment { span, positions, runs });
+struct_codec!(LogSegment { until_us, windows });
+struct_codec!(WindowSegment { window, positions, runs });
 
 impl LogSegment {
-    /// One segment that replays as this one and then the next. Both must have the same spans.
+    /// One segment that replays as this one and then the next. Both must have the same windows.
     #[must_use]
     pub fn join(mut self, next: LogSegment) -> LogSegment {
-        for SpanSegment { span, positions, runs } in next.spans {
-            let Some(own) = self.spans.iter_mut().find(|its| its.span == span) else {
-                self.spans.push(SpanSegment { span, positions, runs });
+        for WindowSegment { window, positions, runs } in next.windows {
+            let Some(own) = self.windows.iter_mut().find(|its| its.window == window) else {
+                self.windows.push(WindowSegment { window, positions, runs });
                 continue;
             };
             own.runs.extend(runs);
@@ -52,9 +52,9 @@ impl LogSegment {
     }
 }
 
-/// Why a span has ended by itself. With the last three, all spans end, and the collector begins a new history.
+/// Why a window has ended by itself. With the last three, all windows end, and the collector begins a new history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SpanEnd {
+pub enum WindowEnd {
     /// Its table was deleted. This round's segment reaches beyond the table's last change.
     Deleted,
     /// A log has dropped its cursor. It is whole up to the end of the round before.
@@ -74,15 +74,15 @@ pub struct Round {
     pub segment: LogSegment,
     /// No change that a partition had when the round began has a later time.
     pub clock_us: u64,
-    /// The spans that are not followed any more.
-    pub ended: Vec<(TableId, SpanEnd)>,
+    /// The windows that are not followed any more.
+    pub ended: Vec<(TableId, WindowEnd)>,
     /// What the partitions have reported, in order.
     pub doubts: BTreeSet<Doubt>,
     /// See [`ClockReport::ahead_us`].
     pub ahead_us: u64,
 }
 
-/// A span's position in each partition's log.
+/// A window's position in each partition's log.
 pub type Mark = Vec<u64>;
 
 struct Followed {
@@ -98,17 +98,17 @@ struct Followed {
     final_logs: usize,
     /// The highest clock of the first round that found all logs final. The table was deleted before that time.
     deleted_us: Option<u64>,
-    broken: Option<SpanEnd>,
+    broken: Option<WindowEnd>,
     /// Its rounds so far, and the clock of the second one until a round's time has passed that.
     rounds: u64,
     unsettled_us: Option<u64>,
 }
 
-/// Follows the spans of one cluster.
+/// Follows the windows of one cluster.
 pub struct Collector {
     partitions: usize,
-    spans: BTreeMap<TableId, Followed>,
-    /// The spans whose cursors the next round removes, each with its table.
+    windows: BTreeMap<TableId, Followed>,
+    /// The windows whose cursors the next round removes, each with its table.
     leaving: Vec<(TableId, TableId)>,
     /// The highest clock of any partition so far, and before this round.
     clock_us: u64,
@@ -120,18 +120,18 @@ pub struct Collector {
     /// See [`Collector::archived_us`].
     archived_us: u64,
     /// Of this round: why the history ends, and the sum of the reports.
-    fork: Option<SpanEnd>,
+    fork: Option<WindowEnd>,
     doubts: BTreeSet<Doubt>,
     ahead_us: u64,
 }
 
 impl Collector {
-    /// It follows no span yet. `archived_us` is the highest time of the segments of its history, or 0.
+    /// It follows no window yet. `archived_us` is the highest time of the segments of its history, or 0.
     pub fn new(partitions: u32, archived_us: u64) -> Self {
-        let (spans, leaving, clock_us, at_least_us, resolved, bytes, fork, doubts, ahead_us) = Default::default();
+        let (windows, leaving, clock_us, at_least_us, resolved, bytes, fork, doubts, ahead_us) = Default::default();
         Self {
             partitions: partitions as usize,
-            spans,
+            windows,
             leaving,
             clock_us,
             at_least_us,
@@ -150,69 +150,68 @@ impl Collector {
         self.archived_us
     }
 
-    /// Between two rounds: ends all spans, and forgets their times.
+    /// Between two rounds: ends all windows, and forgets their times.
     pub fn fork(&mut self) {
-        Vec::from_iter(self.spans.keys().copied()).into_iter().for_each(|span| self.leave(span));
+        Vec::from_iter(self.windows.keys().copied()).into_iter().for_each(|window| self.leave(window));
         (self.clock_us, self.at_least_us, self.archived_us) = (0, 0, 0);
     }
 
-    /// Between two rounds: follows a new span, or one that an earlier collector has begun.
-    pub fn follow(&mut self, span: TableId, table: TableId, losses: u64, is_new: bool) {
+    /// Between two rounds: follows a new window, or one that an earlier collector has begun.
+    pub fn follow(&mut self, window: TableId, table: TableId, losses: u64, is_new: bool) {
         let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
         let (reached, (runs, final_logs, deleted_us, broken)) = (vec![None; self.partitions], Default::default());
-        // A request names a table only once, and the new span takes the old one's cursors away.
+        // A request names a table only once, and the new window takes the old one's cursors away.
         self.leaving.retain(|(_, its)| *its != table);
         let (rounds, unsettled_us) = (0, Some(u64::MAX));
         let followed =
             Followed { table, losses, steps, reached, runs, final_logs, deleted_us, broken, rounds, unsettled_us };
-        self.spans.insert(span, followed);
+        self.windows.insert(window, followed);
     }
 
-    /// Between two rounds: ends a span.
-    pub fn leave(&mut self, span: TableId) {
-        self.leaving.extend(self.spans.remove(&span).map(|followed| (span, followed.table)));
+    /// Between two rounds: ends a window.
+    pub fn leave(&mut self, window: TableId) {
+        self.leaving.extend(self.windows.remove(&window).map(|followed| (window, followed.table)));
     }
 
     /// Whether a round would do nothing.
     pub fn is_idle(&self) -> bool {
-        self.spans.is_empty() && self.leaving.is_empty()
+        self.windows.is_empty() && self.leaving.is_empty()
     }
 
     /// The next request to a partition.
     pub fn request(&self, partition: u16) -> Collect {
         let at = usize::from(partition);
-        let followed = self
-            .spans
-            .iter()
-            .map(|(span, its)| (SpanRequest { table: its.table, span: *span, step: its.steps[at] }, its.reached[at]));
+        let followed = self.windows.iter().map(|(window, its)| {
+            (WindowRequest { table: its.table, window: *window, step: its.steps[at] }, its.reached[at])
+        });
         let leaving =
-            self.leaving.iter().map(|&(span, table)| (SpanRequest { table, span, step: CursorStep::End }, None));
+            self.leaving.iter().map(|&(window, table)| (WindowRequest { table, window, step: CursorStep::End }, None));
         Collect { partition, at_least_us: self.at_least_us, logs: followed.chain(leaving).collect() }
     }
 
     /// Takes a partition's answer. Returns whether the round is done with the partition.
     pub fn on_collected(&mut self, partition: u16, (collected, report): (Collected, ClockReport)) -> bool {
         let (at, is_done) = (usize::from(partition), collected.resolved_us.is_some());
-        assert!(collected.logs.len() >= self.spans.len(), "the answer fits its request");
-        if self.spans.values().any(|span| collected.losses > span.losses) {
-            self.fork = Some(SpanEnd::Loss);
+        assert!(collected.logs.len() >= self.windows.len(), "the answer fits its request");
+        if self.windows.values().any(|window| collected.losses > window.losses) {
+            self.fork = Some(WindowEnd::Loss);
         } else if report.is_rolled_back {
-            self.fork = self.fork.filter(|why| *why == SpanEnd::Loss).or(Some(SpanEnd::Rollback));
+            self.fork = self.fork.filter(|why| *why == WindowEnd::Loss).or(Some(WindowEnd::Rollback));
         } else if report.ahead_us > 0 {
-            self.fork = self.fork.or(Some(SpanEnd::Clock));
+            self.fork = self.fork.or(Some(WindowEnd::Clock));
         }
         self.doubts.extend(report.doubts);
         self.ahead_us = self.ahead_us.max(report.ahead_us);
-        for (span, CollectedLog { run, is_final }) in self.spans.values_mut().zip(collected.logs) {
-            span.final_logs += usize::from(is_final && is_done);
+        for (window, CollectedLog { run, is_final }) in self.windows.values_mut().zip(collected.logs) {
+            window.final_logs += usize::from(is_final && is_done);
             match run {
-                _ if matches!(self.fork, Some(SpanEnd::Loss | SpanEnd::Rollback)) => span.broken = self.fork,
-                None => span.broken = span.broken.or(Some(SpanEnd::Overflow)),
+                _ if matches!(self.fork, Some(WindowEnd::Loss | WindowEnd::Rollback)) => window.broken = self.fork,
+                None => window.broken = window.broken.or(Some(WindowEnd::Overflow)),
                 Some(run) => {
-                    assert!(span.reached[at].is_none_or(|reached| reached == run.after), "runs follow each other");
-                    span.reached[at] = Some(run.last);
+                    assert!(window.reached[at].is_none_or(|reached| reached == run.after), "runs follow each other");
+                    window.reached[at] = Some(run.last);
                     self.bytes += run.changes.iter().map(Archived::bytes).sum::<usize>();
-                    span.runs.extend((run.last > run.after).then_some(run));
+                    window.runs.extend((run.last > run.after).then_some(run));
                 }
             }
         }
@@ -229,14 +228,14 @@ impl Collector {
 
     /// A segment in the middle of a round.
     pub fn take_segment(&mut self) -> LogSegment {
-        let whole = self.spans.iter_mut().filter(|(_, its)| its.broken.is_none());
-        let spans = whole.map(|(span, its)| SpanSegment {
-            span: *span,
+        let whole = self.windows.iter_mut().filter(|(_, its)| its.broken.is_none());
+        let windows = whole.map(|(window, its)| WindowSegment {
+            window: *window,
             positions: its.reached.iter().flatten().sum(),
             runs: std::mem::take(&mut its.runs),
         });
         self.bytes = 0;
-        LogSegment { until_us: 0, spans: spans.collect() }
+        LogSegment { until_us: 0, windows: windows.collect() }
     }
 
     /// Ends a round that is done with all partitions.
@@ -245,24 +244,24 @@ impl Collector {
         let segment =
             LogSegment { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_segment() };
         let mut ended = Vec::new();
-        for (span, its) in &mut self.spans {
+        for (window, its) in &mut self.windows {
             let is_final = std::mem::take(&mut its.final_logs) == self.partitions;
-            // A restore goes no further than the span's last segment, and a lock in any table holds that back.
+            // A restore goes no further than the window's last segment, and a lock in any table holds that back.
             let is_over = is_final && its.deleted_us.is_some_and(|deleted_us| deleted_us <= segment.until_us);
             its.deleted_us = is_final.then(|| its.deleted_us.unwrap_or(self.clock_us));
             its.rounds += 1;
             let unsettled_us = its.unsettled_us.map(|us| if its.rounds == 2 { self.clock_us } else { us });
             its.unsettled_us = unsettled_us.filter(|us| segment.until_us < *us);
-            ended.extend(self.fork.or(its.broken).or(is_over.then_some(SpanEnd::Deleted)).map(|why| (*span, why)));
+            ended.extend(self.fork.or(its.broken).or(is_over.then_some(WindowEnd::Deleted)).map(|why| (*window, why)));
             its.steps
                 .iter_mut()
                 .filter(|step| **step == CursorStep::Begin)
                 .for_each(|step| *step = CursorStep::Confirm(0));
         }
         self.leaving.clear();
-        ended.iter().for_each(|(span, _)| self.leave(*span));
+        ended.iter().for_each(|(window, _)| self.leave(*window));
         self.at_least_us = self.clock_us;
-        if !segment.spans.is_empty() {
+        if !segment.windows.is_empty() {
             self.archived_us = self.archived_us.max(segment.until_us);
         }
         let (doubts, ahead_us) = (std::mem::take(&mut self.doubts), std::mem::take(&mut self.ahead_us));
@@ -275,16 +274,16 @@ impl Collector {
 
     /// Between two rounds: lets the logs drop all that the segments have.
     pub fn confirm(&mut self) {
-        for span in self.spans.values_mut() {
-            for (step, reached) in span.steps.iter_mut().zip(&span.reached) {
+        for window in self.windows.values_mut() {
+            for (step, reached) in window.steps.iter_mut().zip(&window.reached) {
                 *step = reached.map_or(*step, CursorStep::Confirm);
             }
         }
     }
 
-    /// Between two rounds: where the next segment goes on. `None` until all locks from before the span have ended. The
-    /// rest of such a commit may be in a backup, under a time that a clock has lost by being set back.
-    pub fn mark(&self, span: TableId) -> Option<Mark> {
-        self.spans.get(&span).filter(|its| its.unsettled_us.is_none())?.reached.iter().copied().collect()
+    /// Between two rounds: where the next segment goes on. `None` until all locks from before the window have ended.
+    /// The rest of such a commit may be in a backup, under a time that a clock has lost by being set back.
+    pub fn mark(&self, window: TableId) -> Option<Mark> {
+        self.windows.get(&window).filter(|its| its.unsettled_us.is_none())?.reached.iter().copied().collect()
     }
 }

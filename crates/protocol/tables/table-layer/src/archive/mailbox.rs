@@ -34,20 +34,21 @@ pub struct Knock {}
 
 /// The times to which a table can be restored without a gap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Window {
+pub struct RestorableRange {
     /// The table's name.
     pub table: String,
     /// The number in its id.
     pub table_id: u64,
     /// Its last definition, as backups hold it.
     pub template: String,
-    /// The span.
-    pub span: u64,
+    /// The recovery window.
+    #[serde(rename = "span")]
+    pub window: u64,
     /// The first time.
     pub from_us: u64,
     /// The last one. `None` while that is [`ArchiverState::until_us`].
     pub until_us: Option<u64>,
-    /// The number of the span's history.
+    /// The number of the window's history.
     #[serde(default)]
     pub history: u32,
     /// Whether the cluster does not descend from its end, because of a restore or a rollback.
@@ -126,8 +127,9 @@ pub struct Restore {
 /// What a table is restored from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreSource {
-    /// The span with this id.
-    Span(u64),
+    /// The window with this id.
+    #[serde(rename = "Span")]
+    RecoveryWindow(u64),
     /// The [`OrderedBackup`] with this ID.
     Backup(String),
 }
@@ -140,11 +142,11 @@ impl MailboxRecord for Knock {
     const KIND: &'static str = "knock";
 }
 
-impl MailboxRecord for Window {
+impl MailboxRecord for RestorableRange {
     const KIND: &'static str = "windows";
 
     fn name(&self) -> String {
-        format!("{}/{:016x}/{:016x}", self.table, self.from_us, self.span)
+        format!("{}/{:016x}/{:016x}", self.table, self.from_us, self.window)
     }
 }
 

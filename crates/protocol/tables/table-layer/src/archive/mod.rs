@@ -17,6 +17,6 @@ pub mod transfer;
 
 pub use self::{
     collect::{Archived, ClockReport, Collect, Collected, CollectedLog, Run, collect, count, remove_cursors},
-    collector::{Collector, LogSegment, Mark, Round, SpanEnd, SpanSegment},
+    collector::{Collector, LogSegment, Mark, Round, WindowEnd, WindowSegment},
     replay::{Break, Replay},
 };

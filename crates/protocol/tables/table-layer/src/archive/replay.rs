@@ -1,4 +1,4 @@
-//! Takes the changes of one span up to a time from the archive's log segments.
+//! Takes the changes of one recovery window up to a time from the archive's log segments.
 //!
 //! A restore loads a *base*: a backup that began after a [`Mark`], and ended before the time. It then applies the
 //! changes in the order in which it gets them. Those that the base has already do no harm, because all later changes
@@ -14,13 +14,13 @@ pub enum Break {
     /// They lack changes.
     Gap,
     /// They have changes that the cluster has lost by going back to older disks. An archiver of release 0.3.0 did not
-    /// notice that, and went on with the same span.
+    /// notice that, and went on with the same window.
     Rollback,
 }
 
 /// Reads segments in their order, from the first one behind a mark.
 pub struct Replay {
-    span: TableId,
+    window: TableId,
     logs: Vec<LogReplay>,
     time_us: u64,
     /// The highest of the segments so far, and at least the base's time.
@@ -39,9 +39,9 @@ struct LogReplay {
 
 impl Replay {
     /// It has read nothing. The base has no change that is later than `from_us`.
-    pub fn new(span: TableId, mark: &Mark, from_us: u64, time_us: u64) -> Self {
+    pub fn new(window: TableId, mark: &Mark, from_us: u64, time_us: u64) -> Self {
         let logs = mark.iter().map(|&at| LogReplay { reached: at, newest_us: from_us, changed: at, passed: at });
-        Self { span, logs: logs.collect(), time_us, until_us: from_us, is_complete: false }
+        Self { window, logs: logs.collect(), time_us, until_us: from_us, is_complete: false }
     }
 
     /// Whether no later segment has a change up to the time.
@@ -54,7 +54,7 @@ impl Replay {
     /// # Errors
     /// The segment does not follow those before it.
     pub fn take<'a>(&mut self, segment: &'a LogSegment) -> Result<Vec<&'a Archived>, Break> {
-        let Some(own) = segment.spans.iter().find(|its| its.span == self.span && !self.is_complete) else {
+        let Some(own) = segment.windows.iter().find(|its| its.window == self.window && !self.is_complete) else {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();

@@ -54,7 +54,8 @@ pub enum Work {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Export {
     /// `None` if the client has named no time. The first time from `time_us` on that the archive has will do then.
-    pub span: Option<u64>,
+    #[serde(rename = "span")]
+    pub window: Option<u64>,
     /// The time of the state, or the end of the changes.
     pub time_us: u64,
     /// Set for an incremental export: it has the changes from this time on, and before `time_us`.
@@ -176,7 +177,7 @@ impl Restore {
     pub fn import(&self) -> Option<&str> {
         match &self.source {
             RestoreSource::Backup(id) => id.strip_prefix(IMPORT),
-            RestoreSource::Span(_) => None,
+            RestoreSource::RecoveryWindow(_) => None,
         }
     }
 }

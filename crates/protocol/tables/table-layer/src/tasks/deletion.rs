@@ -66,7 +66,7 @@ impl<S: TableSchema> Task<S> for Purge {
             if let Some(table) = self.log_of {
                 let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
                 let state = LogAccess { way, partition: context.leadership.partition, table }.state().await?;
-                if state.spans().next().is_some()
+                if state.windows().next().is_some()
                     && marker_age_ms(context, table).await?.is_some_and(|ms| ms < WAIT_MAX_MS)
                 {
                     return Ok(Step { next: Next::Rest(ARCHIVER_MS), ..Step::default() });

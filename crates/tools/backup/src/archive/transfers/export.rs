@@ -19,7 +19,7 @@ use crate::{
     archive::{
         changes::{Changes, Source},
         contents::{Contents, Doubted, Reach},
-        format::Span,
+        format::RecoveryWindow,
         ordered::MEMORY_BYTES,
     },
     format::{
@@ -56,24 +56,25 @@ impl Plan {
     pub fn find(contents: &Contents, orders: &Orders, table_id: u64, export: Export) -> Result<Option<Self>, Stop> {
         let lacking = |why: String| Err(Stop::Final("InvalidExportTime", why));
         let newest = contents.histories().pop().map(|history| history.number);
-        let is_meant = |span: &&Span| {
-            span.table_id == table_id && export.span.map_or(Some(span.history) == newest, |id| id == span.id)
+        let is_meant = |window: &&RecoveryWindow| {
+            window.table_id == table_id && export.window.map_or(Some(window.history) == newest, |id| id == window.id)
         };
-        let spans = Vec::from_iter(contents.spans.iter().filter(is_meant));
+        let windows = Vec::from_iter(contents.windows.iter().filter(is_meant));
         // A client passes the time on to its next export, and boto3 cuts it to a whole second.
-        let step_us = if export.span.is_none() { 1_000_000 } else { 1000 };
+        let step_us = if export.window.is_none() { 1_000_000 } else { 1000 };
         let time_in = |reach: &Reach<'_>| export.time_us.max(reach.base.from_us.next_multiple_of(step_us));
-        let mut reaches = Vec::from_iter(spans.iter().flat_map(|span| contents.reaches(span)));
+        let mut reaches = Vec::from_iter(windows.iter().flat_map(|window| contents.reaches(window)));
         reaches.retain(|reach| time_in(reach) <= reach.until_us);
         let exact = reaches.iter().rfind(|reach| reach.base.from_us <= export.from_us.unwrap_or(export.time_us));
-        let Some(reach) = exact.or(reaches.first().filter(|_| export.span.is_none())) else {
-            let may_come = spans.iter().any(|span| span.end.is_none())
-                && (export.span.is_none() || export.time_us > contents.until_us())
+        let Some(reach) = exact.or(reaches.first().filter(|_| export.window.is_none())) else {
+            let may_come = windows.iter().any(|window| window.end.is_none())
+                && (export.window.is_none() || export.time_us > contents.until_us())
                 && export.time_us < orders.now_ms * 1000 + AHEAD_US;
             let why = "the archive lacks this time: it has a gap, or recovery was switched off, or the time is too old";
             return if may_come { Ok(None) } else { lacking(why.to_owned()) };
         };
-        if let Some(doubt) = export.from_us.into_iter().chain([time_in(reach)]).find_map(|us| reach.span.doubt_at(us)) {
+        if let Some(doubt) = export.from_us.into_iter().chain([time_in(reach)]).find_map(|us| reach.window.doubt_at(us))
+        {
             return lacking(format!("the cluster's clocks were wrong or did not agree {}", Doubted::of(doubt)));
         }
         let mut changes = Changes::default();
@@ -105,19 +106,19 @@ impl Plan {
     }
 
     async fn write(&self, job: &Job) -> Result<(), Stop> {
-        let Source { span, base, .. } = self.source();
+        let Source { window, base, .. } = self.source();
         let mut files = Files::open(job, &self.export, self.source()).await?;
-        let (_, _, group) = job.archive.inner.table_in(&base.backup, span.table_id, ADVICE).await?;
+        let (_, _, group) = job.archive.inner.table_in(&base.backup, window.table_id, ADVICE).await?;
         let mut at = files.position();
         while !at.partitions.is_empty() {
             let Range { start, end } = at.partitions;
-            let positions = u64::from(start) * width(span.partitions)..u64::from(end) * width(span.partitions);
+            let positions = u64::from(start) * width(window.partitions)..u64::from(end) * width(window.partitions);
             let Some(mut changed) = self.changed(job, &positions, end - start > 1 && at.segments == 0).await? else {
                 at.partitions.end = start.midpoint(end);
                 continue;
             };
             for segment in &group.segments[at.segments..] {
-                let own = segment.positions(span.partitions);
+                let own = segment.positions(window.partitions);
                 if own.start < positions.end && positions.start < own.end {
                     for layer in &segment.layers {
                         self.write_layer(job, layer, &positions, &mut changed, &mut files).await?;
@@ -134,7 +135,7 @@ impl Plan {
                     files.add(line).await?;
                 }
             }
-            at = Position { partitions: end..span.partitions.min(2 * end - start), segments: 0 };
+            at = Position { partitions: end..window.partitions.min(2 * end - start), segments: 0 };
             files.reach(at.clone()).await?;
         }
         files.finish().await

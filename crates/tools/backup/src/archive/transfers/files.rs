@@ -69,12 +69,12 @@ impl<'a> Files<'a> {
         let stored = job.archive.inner.get(&format!("{CHECKPOINTS}/{}", job.order.id)).await?;
         let new = Checkpoint {
             source: (source.base.backup.clone(), source.time_us),
-            position: Position { partitions: 0..source.span.partitions, segments: 0 },
+            position: Position { partitions: 0..source.window.partitions, segments: 0 },
             ..Checkpoint::default()
         };
         let stored = stored.and_then(|stored| serde_json::from_slice::<Checkpoint>(&stored).ok());
         let written = stored.filter(|its| its.source == new.source).unwrap_or(new);
-        let form = Form::new(&source.span.definition, export.has_old_images);
+        let form = Form::new(&source.window.definition, export.has_old_images);
         Ok(Self {
             job,
             export,
@@ -153,16 +153,16 @@ impl<'a> Files<'a> {
         self.write().await?;
         self.report();
         self.check_folder().await?;
-        let span = &self.source.span;
+        let window = &self.source.window;
         let dataset = DynamoDbTable {
-            name: span.table.clone(),
-            id: span.table_id,
-            definition: span.definition.clone(),
+            name: window.table.clone(),
+            id: window.table_id,
+            definition: window.definition.clone(),
             ..DynamoDbTable::default()
         }
         .into();
         let started = timestamp(self.job.order.started_ms * 1000);
-        let header = header::write(&dataset, &span.cluster, started, b"");
+        let header = header::write(&dataset, &window.cluster, started, b"");
         let written = Written {
             dataset: &dataset,
             header: &header,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_dynamodb_server::portable;
 use dynamo_item::{
     Action, Key, PageSize, Read, Request, TableId,
-    log::archive::{Doubt, OPEN},
+    log::archive::{ClockUncertainty, OPEN},
 };
 use dynamo_table_layer::{
     Backend, DatabaseError,
@@ -86,7 +86,7 @@ pub struct ArchiveClient {
     /// For each round: its recovery window, the simulated time of its beginning, and its clock.
     pub rounds: Vec<(Option<TableId>, u64, u64)>,
     /// Only the last round's are open.
-    pub doubts: BTreeSet<Doubt>,
+    pub uncertainties: BTreeSet<ClockUncertainty>,
     /// Why histories have ended.
     pub forks: Vec<WindowEnd>,
     archived_us: u64,
@@ -218,9 +218,9 @@ impl ArchiveClient {
         let round = session.collector.end_round();
         self.rounds.push((self.window, session.round_us, round.clock_us));
         self.archived_us = session.collector.archived_us();
-        self.doubts.retain(|(_, until_us)| *until_us != OPEN);
+        self.uncertainties.retain(|(_, until_us)| *until_us != OPEN);
         if known_bad != Some(KnownBad::Table(BadTable::MinorityHasNoTime)) {
-            self.doubts.extend(round.doubts.iter().inspect(|_| cover!("archive.doubt")));
+            self.uncertainties.extend(round.uncertainties.iter().inspect(|_| cover!("archive.doubt")));
         }
         self.forks.extend(round.ended.iter().map(|(_, why)| *why).filter(|why| *why != WindowEnd::Overflow));
         if !round.ended.is_empty() {

@@ -77,9 +77,12 @@ impl Command {
             ))?;
             let header = ["TABLE", "FROM", "UNTIL", "CLUSTER", "HISTORY", "THEN"];
             output::print_table(&output::table(&header, &[], archive.periods.iter().map(period).collect()))?;
-            let doubts = archive.periods.iter().flat_map(|its| its.doubts.iter().map(|doubt| (its.history, doubt)));
-            for (history, doubt) in BTreeSet::from_iter(doubts) {
-                output::line(format!("In history {history} the clocks were wrong or did not agree {doubt}."))?;
+            let uncertainties = archive
+                .periods
+                .iter()
+                .flat_map(|its| its.uncertainties.iter().map(|uncertainty| (its.history, uncertainty)));
+            for (history, uncertainty) in BTreeSet::from_iter(uncertainties) {
+                output::line(format!("In history {history} the clocks were wrong or did not agree {uncertainty}."))?;
             }
         }
         if !archive.backups.is_empty() {

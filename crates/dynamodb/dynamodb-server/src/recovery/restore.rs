@@ -92,15 +92,15 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
     let has_time = |(its, until_us): &&(RestorableRange, u64)| {
         wanted_us.map_or(!its.is_abandoned, |us| (its.from_us..=*until_us).contains(&us))
     };
-    let doubt = |its: &RestorableRange| {
-        its.doubts
+    let uncertainty = |its: &RestorableRange| {
+        its.uncertainties
             .iter()
             .find(|(from_us, until_us)| wanted_us.is_some_and(|us| (*from_us..=*until_us).contains(&us)))
             .copied()
     };
-    let found = restorable_ranges.iter().rfind(|its| has_time(its) && doubt(&its.0).is_none());
+    let found = restorable_ranges.iter().rfind(|its| has_time(its) && uncertainty(&its.0).is_none());
     if let Some((from_us, _)) =
-        restorable_ranges.iter().rfind(has_time).and_then(|its| doubt(&its.0)).filter(|_| found.is_none())
+        restorable_ranges.iter().rfind(has_time).and_then(|its| uncertainty(&its.0)).filter(|_| found.is_none())
     {
         let message = format!(
             "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \

@@ -158,18 +158,18 @@ fn a_rollback_ends_a_window_however_often_the_archiver_asks() {
 }
 
 #[test]
-fn a_change_while_the_clocks_disagree_is_in_doubt_until_a_round_finds_them_in_agreement() {
+fn a_change_while_the_clocks_disagree_is_in_uncertainty_until_a_round_finds_them_in_agreement() {
     let (node, mut collector) = archived();
-    let mut doubts_at = |now_ms: u64, is_disputed: bool, writes: usize| {
+    let mut uncertainties_at = |now_ms: u64, is_disputed: bool, writes: usize| {
         node.state().now_ms = now_ms;
         node.state().is_disputed = is_disputed;
         (0..writes).for_each(|_| node.put(with(key("a", 0), json!({"at": {"N": now_ms.to_string()}}))));
-        Vec::from_iter(round(&node, &mut collector).doubts)
+        Vec::from_iter(round(&node, &mut collector).uncertainties)
     };
-    assert_eq!(doubts_at(10_000, true, 0), []);
-    assert_eq!(doubts_at(20_000, true, 1), [(START_US + 20_000_000, OPEN)]);
-    assert_eq!(doubts_at(30_000, false, 1), [(START_US + 20_000_000, START_US + 30_000_000)]);
-    assert_eq!(doubts_at(3 * 24 * 60 * MINUTE_MS, false, 0), []);
+    assert_eq!(uncertainties_at(10_000, true, 0), []);
+    assert_eq!(uncertainties_at(20_000, true, 1), [(START_US + 20_000_000, OPEN)]);
+    assert_eq!(uncertainties_at(30_000, false, 1), [(START_US + 20_000_000, START_US + 30_000_000)]);
+    assert_eq!(uncertainties_at(3 * 24 * 60 * MINUTE_MS, false, 0), []);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn logs_that_are_far_ahead_end_the_history_and_the_next_one_has_right_times() {
     node.state().now_ms += 1000;
     put_large(&node, 2);
     let next = round(&node, &mut collector);
-    assert_eq!((changes(&next), endings(&next), next.doubts.len()), (1, vec![], 0));
+    assert_eq!((changes(&next), endings(&next), next.uncertainties.len()), (1, vec![], 0));
     assert_eq!(next.segment.until_us, START_US + node.state().now_ms * 1000);
 }
 
@@ -256,7 +256,7 @@ fn a_restore_needs_a_time_outside_the_gaps_and_the_rights_for_both_tables() {
         window: from_s,
         from_us: START_US - from_s * 1_000_000,
         until_us: Some(START_US - until_s * 1_000_000),
-        doubts: vec![(START_US - 80_000_000, START_US - 70_000_000)],
+        uncertainties: vec![(START_US - 80_000_000, START_US - 70_000_000)],
         ..RestorableRange::default()
     };
     send(&node, Report { windows: Some(vec![range(90, 60), range(30, 0)]), ..archiver(1, "here") });

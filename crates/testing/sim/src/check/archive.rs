@@ -19,7 +19,7 @@ const TIMES: usize = 40;
 const PAUSE_US: u64 = 1_000_000;
 
 /// The last transaction of `history` is an audit after all writes. `error_us` is how far the cluster's time may have
-/// been off without a doubt, if anything limits that.
+/// been off without a clock uncertainty, if anything limits that.
 pub fn check_archive(
     archive: &ArchiveClient,
     history: &[Transaction],
@@ -48,9 +48,10 @@ pub fn check_archive(
         for time_us in times.iter().take(count).chain(times.last()).copied().chain(pauses) {
             let rounds = archive.rounds.iter().filter(|its| its.0 == Some(base.window) && its.2 <= time_us);
             let due_us = rounds.map(|(_, began_us, _)| *began_us).max().unwrap_or(0);
-            let is_doubted = archive.doubts.iter().any(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us));
+            let is_uncertain =
+                archive.uncertainties.iter().any(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us));
             let true_us = time_us.saturating_sub(EPOCH_MS * 1000);
-            let undecided = match error_us.filter(|_| !is_doubted) {
+            let undecided = match error_us.filter(|_| !is_uncertain) {
                 Some(error_us) => due_us.max(true_us.saturating_sub(error_us))..true_us + error_us,
                 None => due_us..u64::MAX,
             };

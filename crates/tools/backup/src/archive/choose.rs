@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 
 use super::{
     Ending, RecoverOptions,
-    contents::{Contents, Doubted, Reach},
+    contents::{Contents, Reach, UncertainPeriod},
     format::RecoveryWindow,
     history::History,
     microseconds,
@@ -113,7 +113,7 @@ impl<'a> Chooser<'a> {
                 let reaches = self.reaches(history.number);
                 let begun = Vec::from_iter(reaches.iter().filter(|reach| reach.base.from_us <= time_us));
                 let covering = begun.iter().filter(|reach| time_us <= reach.until_us);
-                let certain = covering.map(|reach| reach.window.doubt_at(time_us).is_none()).max();
+                let certain = covering.map(|reach| reach.window.uncertainty_at(time_us).is_none()).max();
                 (certain, !begun.is_empty(), !reaches.is_empty())
             };
             histories.sort_by_cached_key(fit);
@@ -238,8 +238,8 @@ impl<'a> Chooser<'a> {
 
     /// The latest state is right whatever the clocks have said.
     fn check_clocks(&self, choice: &mut Choice<'_>) -> Result<()> {
-        let doubt = choice.reaches.iter().find_map(|reach| reach.window.doubt_at(choice.time_us));
-        let Some(doubt) = doubt.filter(|_| self.options.time.is_some()).map(Doubted::of) else {
+        let uncertainty = choice.reaches.iter().find_map(|reach| reach.window.uncertainty_at(choice.time_us));
+        let Some(doubt) = uncertainty.filter(|_| self.options.time.is_some()).map(UncertainPeriod::of) else {
             return Ok(());
         };
         let problem = format!(

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt, ops::Range};
 
 use dynamo_item::{
     clock::{AGREE_US, AHEAD_US},
-    log::archive::{Doubt, OPEN},
+    log::archive::{ClockUncertainty, OPEN},
 };
 use dynamo_table_layer::archive::mailbox::RestorableRange;
 use jiff::Timestamp;
@@ -66,26 +66,27 @@ pub struct Period {
     /// Why it ends there. `None` while the archiver goes on.
     pub ending: Option<Ending>,
     /// A restore to one of these times is refused.
-    pub doubts: Vec<Doubted>,
+    #[serde(rename = "doubts")]
+    pub uncertainties: Vec<UncertainPeriod>,
 }
 
 /// Times at which the clocks were wrong, or did not agree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Doubted {
+pub struct UncertainPeriod {
     /// `None` if nothing shows when that began.
     pub from: Option<Timestamp>,
     /// `None` if it has not ended in this history.
     pub until: Option<Timestamp>,
 }
 
-impl Doubted {
-    pub(super) fn of((from_us, until_us): Doubt) -> Self {
+impl UncertainPeriod {
+    pub(super) fn of((from_us, until_us): ClockUncertainty) -> Self {
         let until = (until_us != OPEN).then(|| timestamp(until_us.saturating_add(999_999)));
         Self { from: (from_us > 0).then(|| timestamp(from_us)), until }
     }
 }
 
-impl fmt::Display for Doubted {
+impl fmt::Display for UncertainPeriod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.from, self.until) {
             (Some(from), Some(until)) => write!(f, "from {from:.0} to {until:.0}"),
@@ -230,9 +231,9 @@ impl Contents {
         numbers.chain(self.segments.names.last().map(|name| name.last + 1)).max().unwrap_or(0)
     }
 
-    /// The doubt of a history whose time has come to `clock_us`, which is ahead by `ahead_us`. The clocks went wrong in
-    /// a leap of at least that length. It begins with the last such leap, or else with the history.
-    pub fn doubt_of_lead(&self, history: &History, clock_us: u64, ahead_us: u64) -> Doubt {
+    /// The clock uncertainty of a history whose time has come to `clock_us`, which is ahead by `ahead_us`. The clocks
+    /// went wrong in a leap of at least that length. It begins with the last such leap, or else with the history.
+    pub fn uncertainty_of_lead(&self, history: &History, clock_us: u64, ahead_us: u64) -> ClockUncertainty {
         let mut next_us = clock_us;
         let mut rounds = self.segments_in(history.segments.clone()).iter().rev().filter(|name| name.until_us > 0);
         let is_before_leap = |name: &&LogSegmentName| {
@@ -241,15 +242,15 @@ impl Contents {
         (rounds.find(is_before_leap).map_or(0, |name| name.until_us + 1), OPEN)
     }
 
-    /// Doubts the histories whose time is ahead of this machine's clock. The archiver may never have seen that.
+    /// Uncertainties the histories whose time is ahead of this machine's clock. The archiver may never have seen that.
     pub fn judged_at(mut self, now: Timestamp) -> Self {
         for history in self.histories().into_iter().filter(|history| history.ending != Some(Ending::Clock)) {
             let until_us = self.until_us_of(history.segments.clone());
             let ahead_us = until_us.saturating_sub(microseconds(now));
             if ahead_us > AHEAD_US {
-                let doubt = self.doubt_of_lead(&history, until_us, ahead_us);
+                let uncertainty = self.uncertainty_of_lead(&history, until_us, ahead_us);
                 let windows = self.windows.iter_mut().filter(|window| window.history == history.number);
-                windows.for_each(|window| window.add_doubts([doubt]));
+                windows.for_each(|window| window.add_uncertainties([uncertainty]));
             }
         }
         self
@@ -288,12 +289,12 @@ impl Contents {
             from: timestamp(base.from_us.next_multiple_of(SECOND_US)),
             until: timestamp(until_us / SECOND_US * SECOND_US),
             ending,
-            doubts: window
-                .doubts
+            uncertainties: window
+                .uncertainties
                 .iter()
                 .filter(|its| its.0 <= until_us && base.from_us <= its.1)
                 .copied()
-                .map(Doubted::of)
+                .map(UncertainPeriod::of)
                 .collect(),
         };
         let joined = self.joined(window).into_iter().filter(|_| !window.is_for_backup);
@@ -312,7 +313,7 @@ impl Contents {
             until_us: ending.map(|_| until_us),
             history: window.history,
             is_abandoned: window.history <= last_abandoned,
-            doubts: window.doubts.clone(),
+            uncertainties: window.uncertainties.clone(),
             encryption: window.encryption.clone(),
         };
         self.windows

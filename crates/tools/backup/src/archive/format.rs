@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use dynamo_item::{codec::Codec, log::archive::Doubt};
+use dynamo_item::{codec::Codec, log::archive::ClockUncertainty};
 use dynamo_table_layer::{
     archive::{LogSegment, Mark},
     definition::Encryption,
@@ -55,7 +55,8 @@ pub struct RecoveryWindow {
     pub end: Option<End>,
     /// In order, and apart from each other.
     #[serde(default)]
-    pub doubts: Vec<Doubt>,
+    #[serde(rename = "doubts")]
+    pub uncertainties: Vec<ClockUncertainty>,
     /// The table has no recovery, and the window serves only a backup that the API has ordered.
     #[serde(default)]
     pub is_for_backup: bool,
@@ -176,7 +177,7 @@ impl RecoveryWindow {
 
     pub fn encode(&self) -> Bytes {
         let has_new_end = self.end.is_some_and(|end| matches!(end.reason, Ending::Rollback | Ending::Clock));
-        let is_new = self.history > 1 || !self.doubts.is_empty() || has_new_end;
+        let is_new = self.history > 1 || !self.uncertainties.is_empty() || has_new_end;
         let version = if is_new { VERSION_WITH_HISTORIES } else { VERSION };
         seal(version, (serde_json::to_string(self).expect("a span is JSON") + "\n").as_bytes())
     }
@@ -206,15 +207,15 @@ impl RecoveryWindow {
         self.first_segment..self.end_segment()
     }
 
-    pub fn doubt_at(&self, time_us: u64) -> Option<Doubt> {
-        self.doubts.iter().copied().find(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us))
+    pub fn uncertainty_at(&self, time_us: u64) -> Option<ClockUncertainty> {
+        self.uncertainties.iter().copied().find(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us))
     }
 
     /// Joins those that overlap.
-    pub fn add_doubts(&mut self, more: impl IntoIterator<Item = Doubt>) {
-        self.doubts.extend(more);
-        self.doubts.sort_unstable();
-        self.doubts.dedup_by(|next, before| {
+    pub fn add_uncertainties(&mut self, more: impl IntoIterator<Item = ClockUncertainty>) {
+        self.uncertainties.extend(more);
+        self.uncertainties.sort_unstable();
+        self.uncertainties.dedup_by(|next, before| {
             let overlaps = next.0 <= before.1;
             before.1 = if overlaps { before.1.max(next.1) } else { before.1 };
             overlaps

@@ -38,7 +38,7 @@ use jiff::Timestamp;
 use self::format::RecoveryWindow;
 pub use self::{
     archiver::{ArchiveOptions, Archiver, end_archive},
-    contents::{ArchiveListing, Doubted, Period},
+    contents::{ArchiveListing, Period, UncertainPeriod},
     format::Ending,
     latest::Newest,
     recover::{RecoverOptions, Recovery, RecoveryPlan, TablePlan},

@@ -11,7 +11,7 @@ use dynamo_wire::v1::Record;
 use super::{
     Archive,
     changes::{Batch, Changes, Source},
-    contents::{Contents, Doubted},
+    contents::{Contents, UncertainPeriod},
     format::LogSegmentName,
     segments::Reader,
     timestamp,
@@ -92,10 +92,10 @@ impl Archive {
     /// The backup's `started` is the time of its state.
     pub(super) async fn make_ordered(&self, ready: &Ready) -> Result<Summary> {
         let Source { window, base, time_us } = ready.source();
-        if let Some(doubt) = window.doubt_at(*time_us).map(Doubted::of) {
+        if let Some(uncertainty) = window.uncertainty_at(*time_us).map(UncertainPeriod::of) {
             refuse!(
                 Incomplete,
-                "the cluster's clocks were wrong or did not agree {doubt}, so the state at the call is unknown; \
+                "the cluster's clocks were wrong or did not agree {uncertainty}, so the state at the call is unknown; \
                  correct them and try again, or use `dynamo backup create`"
             );
         }

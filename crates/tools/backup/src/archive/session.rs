@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     Archive, Archiver, Ending,
     archiver::{RETRY, TICK},
-    contents::{Contents, Doubted},
+    contents::{Contents, UncertainPeriod},
     format::{Base, End, LogSegmentName, RecoveryWindow},
     history::History,
     jobs::{Finished, Lane, NewBase, Worker, size_in},
@@ -308,29 +308,29 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The windows must have the doubts of a round before its segment makes their times restorable.
-    async fn save_doubts(&mut self, round: &Round) -> Result<()> {
+    /// The windows must have the clock uncertainties of a round before its segment makes their times restorable.
+    async fn save_uncertainties(&mut self, round: &Round) -> Result<()> {
         let history = self.history().filter(|_| round.ahead_us > 0);
-        let lead = history.map(|history| self.contents.doubt_of_lead(&history, round.clock_us, round.ahead_us));
+        let lead = history.map(|history| self.contents.uncertainty_of_lead(&history, round.clock_us, round.ahead_us));
         let mut newest = None;
         for mut window in Vec::from_iter(self.live().cloned()) {
             let (before, begun_us) =
-                (window.doubts.clone(), window.bases.first().map_or(round.segment.until_us, |its| its.from_us));
-            // The partitions report an open doubt again, or its end.
-            let open = window.doubts.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
+                (window.uncertainties.clone(), window.bases.first().map_or(round.segment.until_us, |its| its.from_us));
+            // The partitions report an open uncertainty again, or its end.
+            let open = window.uncertainties.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
             let has_ended =
-                !round.segment.windows.is_empty() && round.doubts.iter().all(|(_, until_us)| *until_us != OPEN);
+                !round.segment.windows.is_empty() && round.uncertainties.iter().all(|(_, until_us)| *until_us != OPEN);
             let open = open.map(|from_us| (from_us, if has_ended { round.clock_us } else { OPEN }));
-            let doubts = round.doubts.iter().copied().chain(open).chain(lead);
-            window.add_doubts(doubts.filter(|(_, until_us)| *until_us >= begun_us));
-            if window.doubts != before {
-                newest = window.doubts.last().copied().or(newest);
+            let uncertainties = round.uncertainties.iter().copied().chain(open).chain(lead);
+            window.add_uncertainties(uncertainties.filter(|(_, until_us)| *until_us >= begun_us));
+            if window.uncertainties != before {
+                newest = window.uncertainties.last().copied().or(newest);
                 self.save(window).await?;
             }
         }
-        if let Some(doubt) = newest.map(Doubted::of) {
+        if let Some(uncertainty) = newest.map(UncertainPeriod::of) {
             self.tell(format!(
-                "the clocks are in doubt {doubt}: a restore to such a time is refused; see `dynamo status`"
+                "the clocks are in doubt {uncertainty}: a restore to such a time is refused; see `dynamo status`"
             ));
         }
         Ok(())
@@ -356,7 +356,7 @@ impl<'a> Session<'a> {
             }
         }
         let round = self.collector.end_round();
-        self.save_doubts(&round).await?;
+        self.save_uncertainties(&round).await?;
         let Round { segment, clock_us, ended, .. } = round;
         let reason = |why| match why {
             WindowEnd::Deleted => Ending::Deleted,

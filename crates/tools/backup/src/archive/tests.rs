@@ -182,14 +182,14 @@ async fn a_rollback_that_0_3_0_has_not_noticed_is_refused_and_the_times_before_i
 }
 
 #[tokio::test]
-async fn times_that_are_ahead_are_doubted_from_the_leap_on_and_prune_waits_a_day_after_a_leap() {
+async fn times_that_are_ahead_are_uncertain_from_the_leap_on_and_prune_waits_a_day_after_a_leap() {
     let mut writer = Writer::new();
     writer.begin("a", "orders", 0);
     for seconds in [10, 600, 10, 40 * DAY_S, 10, 600, 10] {
         writer.round(seconds, true).await;
     }
     let contents = writer.contents().await.judged_at(timestamp((START_S + 2000) * SECOND));
-    assert_eq!(contents.windows[0].doubts, [((START_S + 620) * SECOND + 1, OPEN)]);
+    assert_eq!(contents.windows[0].uncertainties, [((START_S + 620) * SECOND + 1, OPEN)]);
     assert_eq!(writer.restore(&contents, &at(620)).await, Ok((1, "orders".into(), 3)));
     assert!(writer.restore(&contents, &at(700)).await.unwrap_err().contains("the clocks were wrong"));
     assert_eq!(writer.restore(&contents, &RecoverOptions::default()).await, Ok((1, "orders".into(), 7)));

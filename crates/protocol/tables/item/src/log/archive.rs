@@ -13,15 +13,15 @@ use crate::{Draft, IfDamaged, Key, Reader, TableId, enum_codec, struct_codec};
 
 /// The key of the partition's clock, in [`TableId::CLOCKS`].
 pub const CLOCK: Key = Key { partition_key: Bytes::from_static(b"clock"), sort_key: Bytes::new() };
-/// The key of its list of [`Doubt`]s, the oldest first.
-pub const DOUBTS: Key = Key { partition_key: Bytes::from_static(b"doubts"), sort_key: Bytes::new() };
-/// A longer list joins its two oldest doubts.
-const DOUBTS_MAX: usize = 16;
+/// The key of its list of [`ClockUncertainty`]s, the oldest first.
+pub const UNCERTAINTIES: Key = Key { partition_key: Bytes::from_static(b"doubts"), sort_key: Bytes::new() };
+/// A longer list joins its two oldest clock uncertainties.
+const UNCERTAINTIES_MAX: usize = 16;
 
 /// The first and the last time to which a restore may be wrong, because a leader has dated changes while the clocks
 /// did not agree, or by a log that was ahead of them. The last one is [`OPEN`] while that goes on.
-pub type Doubt = (u64, u64);
-/// The end of a [`Doubt`] that has none yet.
+pub type ClockUncertainty = (u64, u64);
+/// The end of a [`ClockUncertainty`] that has none yet.
 pub const OPEN: u64 = u64::MAX;
 
 /// A write that raises the partition's clock, and changes the cursors of windows. It may be repeated.
@@ -89,35 +89,35 @@ pub(super) fn clock<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
     Ok(draft.get(TableId::CLOCKS, &CLOCK, IfDamaged::Fail)?.map_or(Ok(0), decode)?)
 }
 
-fn doubts<D: Draft>(draft: &mut D) -> Result<Vec<Doubt>, D::Failure> {
-    Ok(draft.get(TableId::CLOCKS, &DOUBTS, IfDamaged::Fail)?.map(decode).transpose()?.unwrap_or_default())
+fn uncertainties<D: Draft>(draft: &mut D) -> Result<Vec<ClockUncertainty>, D::Failure> {
+    Ok(draft.get(TableId::CLOCKS, &UNCERTAINTIES, IfDamaged::Fail)?.map(decode).transpose()?.unwrap_or_default())
 }
 
-/// Notes in the write that dates a change that its time may be wrong. A later [`Resolve`] ends the doubt.
-pub(super) fn begin_doubt<D: Draft>(draft: &mut D, from_us: u64) -> Result<(), D::Failure> {
-    let mut doubts = doubts(draft)?;
+/// Notes in the write that dates a change that its time may be wrong. A later [`Resolve`] ends the uncertainty.
+pub(super) fn begin_uncertainty<D: Draft>(draft: &mut D, from_us: u64) -> Result<(), D::Failure> {
+    let mut doubts = uncertainties(draft)?;
     match doubts.last_mut().filter(|(_, until_us)| *until_us == OPEN) {
         Some((known_us, _)) if *known_us <= from_us => return Ok(()),
         Some((known_us, _)) => *known_us = from_us,
         None => doubts.push((from_us, OPEN)),
     }
-    if doubts.len() > DOUBTS_MAX {
+    if doubts.len() > UNCERTAINTIES_MAX {
         let oldest = doubts.remove(0);
         doubts[0] = (oldest.0.min(doubts[0].0), oldest.1.max(doubts[0].1));
     }
-    store(draft, TableId::CLOCKS, &DOUBTS, &doubts)
+    store(draft, TableId::CLOCKS, &UNCERTAINTIES, &doubts)
 }
 
-/// Ends an open doubt, and forgets those that no log can have kept entries of.
-fn end_doubt<D: Draft>(draft: &mut D, clock_us: u64) -> Result<(), D::Failure> {
+/// Ends an open uncertainty, and forgets those that no log can have kept entries of.
+fn end_uncertainty<D: Draft>(draft: &mut D, clock_us: u64) -> Result<(), D::Failure> {
     const KEPT_US: u64 = 2 * 24 * 3600 * 1_000_000;
-    let before = doubts(draft)?;
+    let before = uncertainties(draft)?;
     let ended = before.iter().map(|&(from_us, until_us)| (from_us, if until_us == OPEN { clock_us } else { until_us }));
     let after = Vec::from_iter(ended.filter(|(_, until_us)| until_us.saturating_add(KEPT_US) > clock_us));
     match after[..] {
         _ if after == before => Ok(()),
-        [] => draft.set(TableId::CLOCKS, &DOUBTS, None),
-        _ => store(draft, TableId::CLOCKS, &DOUBTS, &after),
+        [] => draft.set(TableId::CLOCKS, &UNCERTAINTIES, None),
+        _ => store(draft, TableId::CLOCKS, &UNCERTAINTIES, &after),
     }
 }
 
@@ -127,7 +127,7 @@ pub(crate) fn resolve<D: Draft>(draft: &mut D, resolve: &Resolve) -> Result<Reso
     let clock_us = logs.iter().map(|log| log.state.head.clock_us).chain(others).max().unwrap_or_default();
     store(draft, TableId::CLOCKS, &CLOCK, &clock_us)?;
     if draft.clock().vouches_for(clock_us) {
-        end_doubt(draft, clock_us)?;
+        end_uncertainty(draft, clock_us)?;
     }
     Ok(Resolved { clock_us, logs })
 }

@@ -80,7 +80,7 @@ impl Appender {
         if !now.vouches_for(time_us) && self.is_archived(draft)? {
             // Wrong clocks may have put the log ahead at any time since the archiver's last round.
             let from_us = if now.is_far_behind(time_us) { round_us } else { time_us };
-            archive::begin_doubt(draft, from_us.min(now.late_us))?;
+            archive::begin_uncertainty(draft, from_us.min(now.late_us))?;
         }
         Ok(time_us)
     }

@@ -6,7 +6,7 @@ use dynamo_item::{
     codec::Codec,
     log::{
         self, Entry,
-        archive::{CLOCK, CursorStep, DOUBTS, Doubt, Resolve, Resolved, ResolvedLog, WindowRequest},
+        archive::{CLOCK, ClockUncertainty, CursorStep, Resolve, Resolved, ResolvedLog, UNCERTAINTIES, WindowRequest},
     },
     struct_codec,
 };
@@ -57,7 +57,7 @@ pub struct ClockReport {
     /// How far the clock is ahead of the cluster's time, if that is too far to wait for. Otherwise 0.
     pub ahead_us: u64,
     /// Those of the last two days.
-    pub doubts: Vec<Doubt>,
+    pub uncertainties: Vec<ClockUncertainty>,
 }
 
 /// What one log has for a recovery window.
@@ -97,7 +97,7 @@ pub struct Archived {
 
 struct_codec!(Collect { partition, at_least_us, logs });
 struct_codec!(Collected { clock_us, resolved_us, losses, logs });
-struct_codec!(ClockReport { is_rolled_back, ahead_us, doubts });
+struct_codec!(ClockReport { is_rolled_back, ahead_us, uncertainties });
 struct_codec!(CollectedLog { run, is_final });
 struct_codec!(Run { partition, after, last, changes });
 struct_codec!(Archived { position, time_us, key, value });
@@ -132,7 +132,7 @@ async fn check_clock(backend: &dyn Backend, partition: u16, archived_us: u64) ->
     let clock_us: u64 = log::decode(record)?;
     if archived_us == 0 && now.is_far_behind(clock_us) {
         let set_back = (CLOCK, Mutation::Put { condition, value: now.us.encode() });
-        let action = Action::WriteMany(vec![set_back, (DOUBTS, Mutation::Delete(Condition::Always))]);
+        let action = Action::WriteMany(vec![set_back, (UNCERTAINTIES, Mutation::Delete(Condition::Always))]);
         backend.request(eventual(partition, TableId::CLOCKS, action)).await?;
     }
     Ok(clock_us >= archived_us)
@@ -179,11 +179,11 @@ pub fn collect(
                 log.trim(state).await.ok();
             }
         }
-        let (doubts, now) = (clock_record(backend, partition, DOUBTS).await?, backend.wall_clock());
+        let (uncertainties, now) = (clock_record(backend, partition, UNCERTAINTIES).await?, backend.wall_clock());
         let report = ClockReport {
             is_rolled_back: false,
             ahead_us: if now.is_far_behind(clock_us) { clock_us - now.us } else { 0 },
-            doubts: doubts.map(log::decode).transpose()?.unwrap_or_default(),
+            uncertainties: uncertainties.map(log::decode).transpose()?.unwrap_or_default(),
         };
         Ok((Collected { clock_us, resolved_us, losses: backend.losses(), logs }, report))
     })

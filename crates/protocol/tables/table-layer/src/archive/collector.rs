@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_item::{
     TableId,
-    log::archive::{CursorStep, Doubt, WindowRequest},
+    log::archive::{ClockUncertainty, CursorStep, WindowRequest},
     struct_codec,
 };
 
@@ -77,7 +77,7 @@ pub struct Round {
     /// The windows that are not followed any more.
     pub ended: Vec<(TableId, WindowEnd)>,
     /// What the partitions have reported, in order.
-    pub doubts: BTreeSet<Doubt>,
+    pub uncertainties: BTreeSet<ClockUncertainty>,
     /// See [`ClockReport::ahead_us`].
     pub ahead_us: u64,
 }
@@ -121,14 +121,15 @@ pub struct Collector {
     archived_us: u64,
     /// Of this round: why the history ends, and the sum of the reports.
     fork: Option<WindowEnd>,
-    doubts: BTreeSet<Doubt>,
+    uncertainties: BTreeSet<ClockUncertainty>,
     ahead_us: u64,
 }
 
 impl Collector {
     /// It follows no window yet. `archived_us` is the highest time of the segments of its history, or 0.
     pub fn new(partitions: u32, archived_us: u64) -> Self {
-        let (windows, leaving, clock_us, at_least_us, resolved, bytes, fork, doubts, ahead_us) = Default::default();
+        let (windows, leaving, clock_us, at_least_us, resolved, bytes, fork, uncertainties, ahead_us) =
+            Default::default();
         Self {
             partitions: partitions as usize,
             windows,
@@ -140,7 +141,7 @@ impl Collector {
             bytes,
             archived_us,
             fork,
-            doubts,
+            uncertainties,
             ahead_us,
         }
     }
@@ -200,7 +201,7 @@ impl Collector {
         } else if report.ahead_us > 0 {
             self.fork = self.fork.or(Some(WindowEnd::Clock));
         }
-        self.doubts.extend(report.doubts);
+        self.uncertainties.extend(report.uncertainties);
         self.ahead_us = self.ahead_us.max(report.ahead_us);
         for (window, CollectedLog { run, is_final }) in self.windows.values_mut().zip(collected.logs) {
             window.final_logs += usize::from(is_final && is_done);
@@ -264,8 +265,8 @@ impl Collector {
         if !segment.windows.is_empty() {
             self.archived_us = self.archived_us.max(segment.until_us);
         }
-        let (doubts, ahead_us) = (std::mem::take(&mut self.doubts), std::mem::take(&mut self.ahead_us));
-        let round = Round { segment, clock_us: self.clock_us, ended, doubts, ahead_us };
+        let (uncertainties, ahead_us) = (std::mem::take(&mut self.uncertainties), std::mem::take(&mut self.ahead_us));
+        let round = Round { segment, clock_us: self.clock_us, ended, uncertainties, ahead_us };
         if self.fork.take().is_some() && !round.ended.is_empty() {
             self.fork();
         }

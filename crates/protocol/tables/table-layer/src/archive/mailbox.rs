@@ -1,7 +1,7 @@
 //! The records through which the archiver and the API's calls about backups talk. Nodes have no access to the archive,
 //! so the archiver tells them what it holds, and they leave orders for it.
 
-use dynamo_item::log::archive::Doubt;
+use dynamo_item::log::archive::ClockUncertainty;
 use serde::{Deserialize, Serialize};
 
 pub use crate::mailbox::{MailboxRecord, delete, get, list, put};
@@ -56,7 +56,8 @@ pub struct RestorableRange {
     pub is_abandoned: bool,
     /// The times within it to which a restore may be wrong.
     #[serde(default)]
-    pub doubts: Vec<Doubt>,
+    #[serde(rename = "doubts")]
+    pub uncertainties: Vec<ClockUncertainty>,
     /// The table's last setting, which is no part of the template.
     #[serde(default)]
     pub encryption: Option<Encryption>,

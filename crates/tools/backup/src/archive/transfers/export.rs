@@ -18,7 +18,7 @@ use crate::{
     Error,
     archive::{
         changes::{Changes, Source},
-        contents::{Contents, Doubted, Reach},
+        contents::{Contents, Reach, UncertainPeriod},
         format::RecoveryWindow,
         ordered::MEMORY_BYTES,
     },
@@ -73,9 +73,13 @@ impl Plan {
             let why = "the archive lacks this time: it has a gap, or recovery was switched off, or the time is too old";
             return if may_come { Ok(None) } else { lacking(why.to_owned()) };
         };
-        if let Some(doubt) = export.from_us.into_iter().chain([time_in(reach)]).find_map(|us| reach.window.doubt_at(us))
+        if let Some(uncertainty) =
+            export.from_us.into_iter().chain([time_in(reach)]).find_map(|us| reach.window.uncertainty_at(us))
         {
-            return lacking(format!("the cluster's clocks were wrong or did not agree {}", Doubted::of(doubt)));
+            return lacking(format!(
+                "the cluster's clocks were wrong or did not agree {}",
+                UncertainPeriod::of(uncertainty)
+            ));
         }
         let mut changes = Changes::default();
         changes.add(contents, reach, time_in(reach));

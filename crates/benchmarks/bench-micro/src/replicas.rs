@@ -63,7 +63,7 @@ impl Replica {
             deadline_us: 5_000_000,
             clock_jump_us: 0,
             in_flight: 1,
-            receipt_bytes: 1 << 20,
+            idempotency_record_bytes: 1 << 20,
             evaluate: dynamo_dynamodb_server::evaluate,
             is_deletion: dynamo_dynamodb_server::is_deletion,
         };

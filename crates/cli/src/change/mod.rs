@@ -8,14 +8,14 @@
 //! - [`flow`]: makes a change, from the plan to the end
 //! - [`tracker`]: reads the progress from the nodes' answers
 //! - [`watch`]: waits for the end
-//! - [`receipt`]: whether a node may be switched off afterwards
+//! - [`decommission_proof`]: whether a node may be switched off afterwards
 
 pub mod confirm;
+pub mod decommission_proof;
 pub mod edits;
 pub mod file;
 pub mod flow;
 pub mod meant;
 pub mod preview;
-pub mod receipt;
 pub mod tracker;
 pub mod watch;

@@ -9,10 +9,9 @@ use crate::{
     args,
     change::{
         confirm::Question,
-        edits,
+        decommission_proof, edits,
         flow::{self, Change, How, Made},
         meant::Meant,
-        receipt,
     },
     failure::{Exit, Failure},
     output,
@@ -119,13 +118,13 @@ impl Command {
                 common.finish(edits, Question::Names(nodes)).await
             }
             Action::Receipt { node, endpoint, output } => {
-                let receipt = endpoint.connect().await?.ring_changes().receipt(&node).await?;
+                let proof = endpoint.connect().await?.ring_changes().receipt(&node).await?;
                 if output.json() {
-                    output::document(&receipt::document(&receipt))?;
+                    output::document(&decommission_proof::document(&proof))?;
                 } else {
-                    output::line(receipt::text(&receipt))?;
+                    output::line(decommission_proof::text(&proof))?;
                 }
-                succeeded(&[receipt])
+                succeeded(&[proof])
             }
         }
     }
@@ -143,27 +142,27 @@ impl Common {
         if self.output.json() { output::document(&made.document()) } else { Ok(()) }
     }
 
-    /// Shows the receipts at the end, because the user needs them before switching off the nodes.
+    /// Shows the proofs of decommission at the end, because the user needs them before switching off the nodes.
     async fn leave(&self, nodes: &[String]) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
         let made = self.make(&client, edits::each(nodes, edits::leave)?, Question::Apply).await?;
-        let mut receipts = Vec::new();
+        let mut proofs = Vec::new();
         if self.how.waits() {
             for node in nodes {
-                receipts.push(receipt::wait_for(&client, node).await?);
+                proofs.push(decommission_proof::wait_for(&client, node).await?);
             }
         }
         if self.output.json() {
             let mut document = made.document();
-            document["receipts"] = json!(receipts.iter().map(receipt::document).collect::<Vec<_>>());
+            document["receipts"] = json!(proofs.iter().map(decommission_proof::document).collect::<Vec<_>>());
             output::document(&document)?;
         } else {
-            receipts.iter().try_for_each(|receipt| output::line(receipt::text(receipt)))?;
+            proofs.iter().try_for_each(|proof| output::line(decommission_proof::text(proof)))?;
         }
-        succeeded(&receipts)
+        succeeded(&proofs)
     }
 }
 
-fn succeeded(receipts: &[ReceiptResponse]) -> Result<(), Failure> {
-    if receipts.iter().all(|receipt| receipt.complete) { Ok(()) } else { Err(Failure::Silent(Exit::NotFound)) }
+fn succeeded(proofs: &[ReceiptResponse]) -> Result<(), Failure> {
+    if proofs.iter().all(|proof| proof.complete) { Ok(()) } else { Err(Failure::Silent(Exit::NotFound)) }
 }

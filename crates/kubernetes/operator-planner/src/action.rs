@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     certificates::Step,
+    decommission_proof::Cleared,
     disruption_slot::DisruptionSlot,
     names::{PodId, Uid, Version},
     observed::{Founders, Mark},
-    receipt::Cleared,
     why::Why,
 };
 
@@ -80,7 +80,7 @@ pub enum Action {
         /// Precondition.
         version: Version,
     },
-    /// Removes a StatefulSet's highest pods. Each of them has its receipt in `cleared`.
+    /// Removes a StatefulSet's highest pods. Each of them has its proof of decommission in `cleared`.
     ShrinkSet {
         /// The StatefulSet's name.
         set: String,
@@ -88,7 +88,7 @@ pub enum Action {
         to: u32,
         /// Precondition.
         version: Version,
-        /// One receipt for each pod that is removed.
+        /// One proof for each pod that is removed.
         cleared: Vec<Cleared>,
         /// The disruption slot's number.
         under: u64,
@@ -174,7 +174,7 @@ pub enum Action {
         uid: Uid,
         /// Precondition.
         version: Version,
-        /// The receipt: why the disk is not needed.
+        /// The proof: why the disk is not needed.
         cleared: Cleared,
         /// The slot's number.
         under: u64,

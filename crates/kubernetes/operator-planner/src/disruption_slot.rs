@@ -60,7 +60,7 @@ pub enum Work {
     },
     /// Lets nodes join, leave, be removed, or change their weight.
     Ring,
-    /// Removes pods that have their receipts, and disks that are not needed.
+    /// Removes pods that have their proofs of decommission, and disks that are not needed.
     Shrink {
         /// The pods.
         pods: BTreeSet<PodId>,

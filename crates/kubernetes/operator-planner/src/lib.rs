@@ -16,6 +16,7 @@ pub mod access_keys;
 mod action;
 pub mod backups;
 pub mod certificates;
+mod decommission_proof;
 pub mod disruption_slot;
 mod founding;
 mod hibernation;
@@ -25,7 +26,6 @@ mod observed;
 mod pdb;
 mod plan;
 mod quorum;
-mod receipt;
 pub mod record;
 mod refused;
 mod replacement;
@@ -43,15 +43,15 @@ mod words;
 pub mod zones;
 
 pub use action::{Action, Edit, PARKED, Plan};
+pub use decommission_proof::Cleared;
 pub use hibernation::suspends_api;
 pub use memory::{Fact, Memory};
 pub use names::{PodId, Uid, Version, listed, said_of};
 pub use observed::{
-    Archiver, ChangeView, ClaimView, Founders, HostView, LossView, Mark, NodeView, Observed, PodView, ReceiptView,
+    Archiver, ChangeView, ClaimView, Founders, HostView, LossView, Mark, NodeView, Observed, PodView, ProofView,
     RingView, SetView,
 };
 pub use plan::plan;
-pub use receipt::Cleared;
 pub use status::{
     Condition, HANDING_OVER, HIBERNATED, HIBERNATING, HINTS_UNDELIVERED, NODES_ABSENT, QUORUM_LOST, REPLICAS_MISSING,
     conditions,

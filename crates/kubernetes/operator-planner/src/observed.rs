@@ -53,7 +53,7 @@ pub struct Observed {
     /// The ring. `None`: no node answers.
     pub ring: Option<RingView>,
     /// What the nodes that are to be removed say about the data that they still have, by pod.
-    pub receipts: BTreeMap<PodId, ReceiptView>,
+    pub proofs: BTreeMap<PodId, ProofView>,
     /// The cluster's own certificate authorities. `None`: TLS is off, or the certificates come from elsewhere.
     pub authorities: Option<Authorities>,
     /// The cluster's archiver. It is looked at only for hibernation.
@@ -154,7 +154,7 @@ pub struct ClaimView {
 /// Why a disk is not needed any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// The disk's node left the ring with a receipt.
+    /// The disk's node left the ring with a proof of decommission.
     Left {
         /// The incarnation that left.
         incarnation: u64,
@@ -262,7 +262,7 @@ pub struct NodeView {
 
 /// What a node that is to be removed says about the data it still has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ReceiptView {
+pub struct ProofView {
     /// Whether it has nothing left to hand over.
     pub complete: bool,
     /// The incarnation of the disk that this is said of.

@@ -155,7 +155,7 @@ impl Action {
             Action::Retire(_) => matches!(self, Action::CreateSet { .. } | Action::RaiseSet { .. }),
             // The pod would come back on the disk that was to be given up.
             Action::DeleteClaim { pod: of, .. } => matches!(self, Action::DeletePod { pod, .. } if pod == of),
-            // Nobody can be asked for the receipt once the pod is gone.
+            // Nobody can be asked for the proof of decommission once the pod is gone.
             Action::MarkClaim { pod: of, .. } => match self {
                 Action::ShrinkSet { cleared, .. } => cleared.iter().any(|cleared| cleared.pod() == of),
                 Action::DeleteClaim { pod, .. } => pod == of,

@@ -6,13 +6,12 @@
 
 use crate::{
     action::{Action, Plan},
+    decommission_proof::Cleared,
     disruption_slot::{DisruptionSlot, Kind, Work},
     memory::{Fact, Memory},
     names::PodId,
     observed::{ChangeView, Observed, RingView},
-    quorum,
-    receipt::Cleared,
-    restarts,
+    quorum, restarts,
     wanted::Wanted,
     why::Why,
     zones::Shape,

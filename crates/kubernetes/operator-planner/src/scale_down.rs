@@ -1,15 +1,16 @@
-//! Scales down: removes each zone's highest pods, each with its receipt, and then their disks, as the policy says.
+//! Scales down: removes each zone's highest pods, each with its proof of decommission, and then their disks, as the
+//! policy says.
 //!
-//! The operator writes the receipt to the claim before it removes the pod, because afterwards there is no node to
-//! ask. An operator that crashes in between, or is installed later, reads the receipt there.
+//! The operator writes the proof to the claim before it removes the pod, because afterwards there is no node to
+//! ask. An operator that crashes in between, or is installed later, reads the proof there.
 
 use crate::{
     action::{Action, Plan},
+    decommission_proof::{Cleared, clear},
     disruption_slot::{DisruptionSlot, Kind, Work},
     memory::{Fact, Memory},
     names::PodId,
     observed::{ClaimView, Mark, Observed, SetView},
-    receipt::{Cleared, clear},
     scale_up::floor,
     wanted::{Reclaim, Wanted},
     why::Why,
@@ -86,7 +87,7 @@ fn is_deletable(wanted: &Wanted, shape: &Shape, pod: &PodId, claim: &ClaimView) 
         }
 }
 
-/// Plans the slot's actions. It checks everything again: a pod that is wanted again, or has no receipt any more,
+/// Plans the slot's actions. It checks everything again: a pod that is wanted again, or has no proof any more,
 /// stays.
 pub fn act(
     (wanted, observed, memory): (&Wanted, &Observed, &Memory),

@@ -6,8 +6,8 @@ use dynamo_operator_planner::{Observed, PodId, Wanted};
 /// The wrong belief of an operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bad {
-    /// Every node that is not wanted any more has left the ring. So this operator waits for no receipt.
-    NoReceipt,
+    /// Every node that is not wanted any more has left the ring. So this operator waits for no proof of decommission.
+    NoProof,
     /// A ring change is finished as soon as it has begun.
     ChangesAreDone,
     /// A range needs none of its replicas. So any number of them may restart at once.
@@ -20,7 +20,7 @@ impl Bad {
         let zones = observed.recorded_zones.clone();
         let Some(ring) = &mut observed.ring else { return };
         let gone: Vec<PodId> = match self {
-            Bad::NoReceipt => {
+            Bad::NoProof => {
                 let all: Vec<PodId> = ring.members.keys().cloned().collect();
                 all.into_iter().filter(|pod| !is_wanted(wanted, &zones, pod)).collect()
             }

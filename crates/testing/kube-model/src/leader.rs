@@ -104,7 +104,7 @@ impl<S: Store> World<S> {
             retired: kube.retired.clone(),
             expandable: Some(true),
             ring: told.ring,
-            receipts: told.receipts,
+            proofs: told.proofs,
             ..Observed::default()
         }
     }

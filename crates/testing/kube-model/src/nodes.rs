@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{
-    ChangeView, Edit, NodeView, PodId, ReceiptView, RingView, Uid, disruption_slot::NOTICED_S,
+    ChangeView, Edit, NodeView, PodId, ProofView, RingView, Uid, disruption_slot::NOTICED_S,
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
@@ -319,11 +319,11 @@ impl Nodes {
     }
 
     /// A node's answer to whether it has handed everything over.
-    pub fn receipt(&self, pod: &PodId) -> Option<ReceiptView> {
+    pub fn proof(&self, pod: &PodId) -> Option<ProofView> {
         let disk = self.up.get(pod)?;
         let owes = self.members.contains_key(pod) || self.leavers.contains_key(pod);
         let missing = if owes { vec!["it is in the ring".to_owned()] } else { vec![] };
-        Some(ReceiptView { complete: !owes, incarnation: self.disks[disk].incarnation, missing })
+        Some(ProofView { complete: !owes, incarnation: self.disks[disk].incarnation, missing })
     }
 
     fn last_gone(&self) -> BTreeMap<PodId, u64> {
@@ -394,8 +394,8 @@ impl Store for Nodes {
     }
 
     fn told(&self, _: usize, now: u64) -> Option<Told> {
-        let receipts = self.up.keys().filter_map(|pod| Some((pod.clone(), self.receipt(pod)?)));
-        Some(Told { ring: self.view(now), receipts: receipts.collect() })
+        let proofs = self.up.keys().filter_map(|pod| Some((pod.clone(), self.proof(pod)?)));
+        Some(Told { ring: self.view(now), proofs: proofs.collect() })
     }
 
     fn apply(

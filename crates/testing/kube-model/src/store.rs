@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_operator_planner::{Edit, PodId, ReceiptView, RingView, Uid};
+use dynamo_operator_planner::{Edit, PodId, ProofView, RingView, Uid};
 use dynamo_test_support::chance::Chance;
 
 /// The nodes' answer to an operator.
@@ -14,8 +14,8 @@ use dynamo_test_support::chance::Chance;
 pub struct Told {
     /// The ring. `None`: no node answers.
     pub ring: Option<RingView>,
-    /// The receipts of the nodes that the ring does not involve.
-    pub receipts: BTreeMap<PodId, ReceiptView>,
+    /// The proofs of decommission of the nodes that the ring does not involve.
+    pub proofs: BTreeMap<PodId, ProofView>,
 }
 
 /// The result of a ring change that an operator requested.

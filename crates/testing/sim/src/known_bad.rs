@@ -398,7 +398,7 @@ impl KnownBad {
     /// The part of the variant that concerns operators, if there is one.
     pub fn of_operators(self) -> Option<Bad> {
         match self {
-            Self::NoReceipt => Some(Bad::NoReceipt),
+            Self::NoReceipt => Some(Bad::NoProof),
             Self::PodsBeforeTheRing => Some(Bad::ChangesAreDone),
             Self::RestartsWithoutQuorum => Some(Bad::NoQuorum),
             _ => None,

@@ -12,9 +12,9 @@ use crate::{
     called,
     change::{
         confirm::Question,
+        decommission_proof,
         flow::{self, Change, How},
         meant::Meant,
-        receipt,
     },
     failure::{Exit, Failure},
     local::{
@@ -60,11 +60,11 @@ impl Command {
             let change = Change { edits, meant, planned: None, question: Question::Apply };
             flow::make(&client, change, &How::at_once(), false).await?;
         }
-        // A node that is no member needs no receipt. It never was a member, has reported before that it holds nothing,
-        // or was removed as lost. It may not even run. The exception is a node that tombstone collection still waits
-        // for: tombstones are kept until it has given its receipt.
+        // A node that is no member needs no proof of decommission. It never was a member, has reported before that it
+        // holds nothing, or was removed as lost. It may not even run. The exception is a node that tombstone collection
+        // still waits for: tombstones are kept until it has given its proof.
         if is_member || client.ring_changes().progress().await?.collecting_waits_for.contains(&id) {
-            check_receipt(&client, &id, &layout).await?;
+            check_proof(&client, &id, &layout).await?;
         }
         match control::ask_any(&layout, &Request::Remove(id.clone())).await? {
             Reply::Left(kept) => output::line(format!("{id} was stopped; its files are kept in {kept}")),
@@ -75,10 +75,10 @@ impl Command {
     }
 }
 
-async fn check_receipt(client: &Client, id: &str, layout: &Layout) -> Result<(), Failure> {
-    let receipt = receipt::wait_for(client, id).await?;
-    output::line(receipt::text(&receipt))?;
-    if receipt.complete {
+async fn check_proof(client: &Client, id: &str, layout: &Layout) -> Result<(), Failure> {
+    let proof = decommission_proof::wait_for(client, id).await?;
+    output::line(decommission_proof::text(&proof))?;
+    if proof.complete {
         return Ok(());
     }
     let (dynamo, dir) = (called::program(), layout.to_copy());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_operator_planner::{
     Action, Archiver, ChangeView, ClaimView, Edit, Founders, HostView, Mark, Memory, NodeView, Observed, PARKED, Plan,
-    PodId, PodView, ReceiptView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why, ZoneWanted,
+    PodId, PodView, ProofView, Reclaim, RingView, SetView, StorageWanted, Wanted, Why, ZoneWanted,
     certificates::{Authorities, Lifetime, Step},
     conditions,
     disruption_slot::{DisruptionSlot, QUARANTINE_S, SlotRecord, Work},
@@ -150,8 +150,8 @@ fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
     let (spec, mut observed) = (wanted(3), settled(2));
     for zone in ["a", "b", "c"] {
         ring(&mut observed).members.remove(&pod(zone, 1));
-        let receipt = ReceiptView { complete: true, incarnation: 1, missing: vec![] };
-        observed.receipts.insert(pod(zone, 1), receipt);
+        let proof = ProofView { complete: true, incarnation: 1, missing: vec![] };
+        observed.proofs.insert(pod(zone, 1), proof);
     }
     ring(&mut observed).replicas.pop_last();
     let clear = planned(&spec, &observed);
@@ -166,12 +166,12 @@ fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
 }
 
 #[test]
-fn the_receipt_is_written_down_before_the_pod_goes() {
+fn the_proof_is_written_down_before_the_pod_goes() {
     let (spec, mut observed) = (wanted(5), settled(2));
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     ring(&mut observed).gone.insert(id.clone(), 4);
-    observed.receipts.insert(id.clone(), ReceiptView { complete: true, incarnation: 4, missing: vec![] });
+    observed.proofs.insert(id.clone(), ProofView { complete: true, incarnation: 4, missing: vec![] });
     let work = Work::Shrink { pods: BTreeSet::from([id.clone()]) };
     let first = in_slot(&spec, &mut observed, work.clone());
     let mark = Some(Mark::Left { incarnation: 4, kept: false });
@@ -190,7 +190,7 @@ fn an_incarnation_that_never_was_in_the_ring_is_never_retired() {
     let (spec, mut observed) = (wanted(5), settled(2));
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
-    observed.receipts.insert(id.clone(), ReceiptView { complete: true, incarnation: 1, missing: vec![] });
+    observed.proofs.insert(id.clone(), ProofView { complete: true, incarnation: 1, missing: vec![] });
     let plan = in_slot(&spec, &mut observed, Work::Shrink { pods: BTreeSet::from([id.clone()]) });
     let mark = |mark| Action::MarkClaim { pod: id.clone(), version: "1".to_owned(), mark: Some(mark), under: Some(7) };
     assert!(plan.actions.contains(&mark(Mark::NeverJoined)), "{plan:?}");
@@ -216,12 +216,12 @@ fn who_still_hands_over_is_not_told_to_empty_its_disk() {
 }
 
 #[test]
-fn what_is_missing_of_a_receipt_is_told() {
+fn what_is_missing_of_a_proof_is_told() {
     let (spec, mut observed) = (wanted(5), settled(2));
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     let missing = vec!["it still holds 3 hints for others".to_owned()];
-    observed.receipts.insert(id.clone(), ReceiptView { complete: false, incarnation: 4, missing: missing.clone() });
+    observed.proofs.insert(id.clone(), ProofView { complete: false, incarnation: 4, missing: missing.clone() });
     let plan = planned(&spec, &observed);
     assert!(plan.waits.contains(&Why::NoReceipt { pod: id, missing }));
     assert!(plan.waits[0].to_string().contains("c-c-1 has no receipt yet: it still holds 3 hints"));

@@ -496,7 +496,7 @@ fn targets((namespace, cluster): &ClusterId, pods: &BTreeMap<PodId, Arc<Pod>>) -
 }
 
 /// Asks the nodes for the ring. Then asks those that the ring does not involve what data they still have. The order
-/// matters: a receipt must not be older than the ring by which it is judged.
+/// matters: a proof of decommission must not be older than the ring by which it is judged.
 async fn ask(
     context: &Context,
     id: &ClusterId,
@@ -510,7 +510,7 @@ async fn ask(
     let ring = ring_view(&heard.view, &known.collect())?;
     let foreign_nodes: Vec<PodId> = observed.pods.keys().filter(|pod| !ring.concerns(pod)).cloned().collect();
     if ring.confirmed && !foreign_nodes.is_empty() {
-        observed.receipts = nodes.receipts(&foreign_nodes).await;
+        observed.proofs = nodes.proofs(&foreign_nodes).await;
     }
     observed.ring = Some(ring);
     if certificates::rests_on_nodes(observed) {

@@ -51,7 +51,7 @@ pub fn stateful_set(
                     max_unavailable: Some(IntOrString::Int(1)),
                 }),
             }),
-            // The operator deletes a disk only with a receipt.
+            // The operator deletes a disk only with a proof of decommission.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
                 when_deleted: Some("Retain".to_owned()),
                 when_scaled: Some("Retain".to_owned()),

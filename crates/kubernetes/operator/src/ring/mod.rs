@@ -1,4 +1,4 @@
-//! Asks nodes for the ring and for receipts, and requests ring changes.
+//! Asks nodes for the ring and for proofs of decommission, and requests ring changes.
 //!
 //! Each request has a short time limit, because an old plan is worthless. A node is reached at its pod's IP address,
 //! so no name has to be looked up.
@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_operator_planner::{Edit, PodId, ReceiptView};
+use dynamo_operator_planner::{Edit, PodId, ProofView};
 use dynamo_wire::v1::{
     ApplyRequest, CancelRequest, JoinEdit, LeaveEdit, ReceiptRequest, RemoveEdit, RingEdit, UpdateEdit, ViewRequest,
     ViewResponse, ring_admin_client::RingAdminClient, ring_edit,
@@ -46,8 +46,8 @@ const WAVE: usize = 3;
 const NEXT_WAVE: Duration = Duration::from_millis(700);
 /// How many nodes are asked in all.
 const ASKED_MAX: usize = 12;
-/// The timeout for a receipt.
-const RECEIPT: Duration = Duration::from_millis(1500);
+/// The timeout for a proof of decommission.
+const PROOF: Duration = Duration::from_millis(1500);
 /// The timeout for a node's report on its certificates.
 const OWN_WORD: Duration = Duration::from_millis(1500);
 /// The timeout for registering a ring change.
@@ -240,26 +240,26 @@ impl Nodes<'_> {
     }
 
     /// Asks these nodes what data they still have. Nodes that do not answer are missing in the result.
-    pub async fn receipts(&self, pods: &[PodId]) -> BTreeMap<PodId, ReceiptView> {
+    pub async fn proofs(&self, pods: &[PodId]) -> BTreeMap<PodId, ProofView> {
         let mut asked = FuturesUnordered::new();
         for target in &self.targets {
             if pods.contains(&target.pod) {
-                asked.push(self.receipt(target));
+                asked.push(self.proof(target));
             }
         }
-        let mut receipts = BTreeMap::new();
-        while let Some(receipt) = asked.next().await {
-            receipts.extend(receipt);
+        let mut proofs = BTreeMap::new();
+        while let Some(proof) = asked.next().await {
+            proofs.extend(proof);
         }
-        receipts
+        proofs
     }
 
-    async fn receipt(&self, target: &Target) -> Option<(PodId, ReceiptView)> {
+    async fn proof(&self, target: &Target) -> Option<(PodId, ProofView)> {
         let request = ReceiptRequest { node: target.pod.to_string() };
         let mut admin = self.admin(target);
-        let response = timeout(RECEIPT, admin.receipt(request)).await.ok()?.ok()?.into_inner();
+        let response = timeout(PROOF, admin.receipt(request)).await.ok()?.ok()?.into_inner();
         let (complete, incarnation, missing) = (response.complete, response.incarnation, response.missing);
-        Some((target.pod.clone(), ReceiptView { complete, incarnation, missing }))
+        Some((target.pod.clone(), ProofView { complete, incarnation, missing }))
     }
 
     /// Begins a ring change, through the node that reported the ring.

@@ -54,6 +54,6 @@ async fn a_node_of_another_cluster_refuses_to_change_its_ring() {
     let edits = [Edit::Reweigh { pod: target.pod.clone(), weight: 2 }];
     let refused = nodes.change(&target.pod, 1, &edits, false).await;
     assert!(matches!(refused, Err(ChangeError::Refused(_))), "{refused:?}");
-    assert_eq!(nodes.receipts(&[target.pod]).await, [].into());
+    assert_eq!(nodes.proofs(&[target.pod]).await, [].into());
     assert_eq!(cluster.changes(), 0);
 }

@@ -11,8 +11,8 @@ use dynamo_gossip::{NodeInfo, PeerState};
 use dynamo_maintenance::{
     ChangeError,
     admin::{
+        decommission_proof::DecommissionProof,
         edits::{self, Edit, EditError, Edits, Known, Next, Wanted},
-        receipt::Receipt,
     },
 };
 use dynamo_ring::{NodeId, Ring, planner, ring_config::RingConfig};
@@ -413,17 +413,25 @@ impl RingAdmin for RingService {
         let Some(known) = known.or_else(|| has_left.then(gone)) else {
             return Err(Status::not_found(format!("no node {name:?} is known")));
         };
-        let mut receipt = Receipt::of(&status.ring_config, status.version, &known);
+        let mut receipt = DecommissionProof::of(&status.ring_config, status.version, &known);
         if receipt.by_register {
             let looked;
             (looked, status) = self.look().await?;
-            receipt = Receipt::of(&status.ring_config, status.version, &known);
+            receipt = DecommissionProof::of(&status.ring_config, status.version, &known);
             let unconfirmed = |_| "it does not answer, and no majority of the members confirms the ring".to_owned();
             receipt.missing.extend(looked.err().map(unconfirmed));
         }
         let complete = receipt.is_complete();
-        let Receipt { tokens, replicas, surrendered: leftovers, hints, incarnation, left, by_register, missing } =
-            receipt;
+        let DecommissionProof {
+            tokens,
+            replicas,
+            surrendered: leftovers,
+            hints,
+            incarnation,
+            left,
+            by_register,
+            missing,
+        } = receipt;
         Ok(Response::new(ReceiptResponse {
             node: name,
             complete,

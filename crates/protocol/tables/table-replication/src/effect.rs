@@ -105,9 +105,9 @@ pub enum Event {
     RefusedLate,
     /// It has answered an eventually consistent read without being the leader.
     ReadAsFollower,
-    /// It has answered an attempt of a write from the receipt of another one.
+    /// It has answered an attempt of a write from the idempotency record of another one.
     Deduplicated,
-    /// It has run a retry, because the write of its receipt is not known to have survived.
+    /// It has run a retry, because the write of its idempotency record is not known to have survived.
     ReceiptIgnored,
     /// It has found a damaged record.
     Damaged,

@@ -12,7 +12,7 @@
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
 //! | `emptiness` | asks each node once in which partitions a table is empty |
 //! | `replica` | this node's part in one partition: election, leader, follower, handover |
-//! | [`receipts`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
+//! | [`idempotency`], [`lineage`] | the responses to recent writes, for their retries; which writes have survived |
 //! | `replica_group` | a partition's replicas, and which of them are a quorum |
 //! | `peers`, `clocks` | which peers answer; the cluster's time |
 //! | `background` | paces catching up, and scrubs |
@@ -28,11 +28,11 @@ mod clocks;
 mod coordinator;
 mod effect;
 mod emptiness;
+pub mod idempotency;
 pub mod lineage;
 pub mod message;
 mod node;
 mod peers;
-pub mod receipts;
 mod replica;
 mod replica_group;
 mod router;

@@ -9,7 +9,7 @@ use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};
 
-use crate::{lineage::Lineage, receipts::Receipt};
+use crate::{idempotency::IdempotencyRecord, lineage::Lineage};
 
 /// A question to a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,13 +91,13 @@ pub enum Ask {
     /// The same, for a write whose client may retry it.
     AppendOnce {
         /// It has the write's log position.
-        receipt: Receipt,
+        idempotency_record: IdempotencyRecord,
         /// As in `Probe`.
         chosen: Option<u64>,
         /// What it changed.
         changes: Vec<Change>,
     },
-    /// For a receipt: [`Answer::Recalled`].
+    /// For an idempotency record: [`Answer::Recalled`].
     Recall {
         /// Its id.
         id: u128,
@@ -179,8 +179,8 @@ pub enum Answer {
     },
     /// What the replica knows about a client's write.
     Recalled {
-        /// Its receipt.
-        receipt: Option<Receipt>,
+        /// Its idempotency record.
+        idempotency_record: Option<IdempotencyRecord>,
         /// Which writes have survived.
         lineage: Lineage,
     },
@@ -288,7 +288,7 @@ enum_codec!(Ask {
     11 => Outline { ballot, root },
     12 => History { ballot, leaves, cursor },
     13 => Fetch { ballot, storage_keys },
-    14 => AppendOnce { receipt, chosen, changes },
+    14 => AppendOnce { idempotency_record, chosen, changes },
     15 => Recall { id },
 });
 enum_codec!(Answer {
@@ -299,7 +299,7 @@ enum_codec!(Answer {
     7 => WallPong { clock, health, wall_ms },
     8 => Outline { leaves, at, extent },
     9 => History(page),
-    10 => Recalled { receipt, lineage },
+    10 => Recalled { idempotency_record, lineage },
     11 => Emptiness { epoch, views },
 });
 enum_codec!(Health { 1 => Ready, 2 => Unwilling, 3 => ReadOnly, 4 => Absent });

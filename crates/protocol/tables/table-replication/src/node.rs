@@ -15,9 +15,9 @@ use crate::{
     Effect, Event,
     background::CopyQueue,
     clocks::Clocks,
+    idempotency::IdempotencyRecords,
     message::{Answer, Ask, Health, Moment, Question, Served},
     peers::{Peers, SILENCE_US},
-    receipts::Receipts,
     replica_group::ReplicaGroup,
 };
 
@@ -39,8 +39,8 @@ pub struct Settings {
     pub clock_jump_us: u64,
     /// The most unfinished requests of clients.
     pub in_flight: usize,
-    /// The memory for [receipts](crate::receipts).
-    pub receipt_bytes: usize,
+    /// The memory for [idempotency records](crate::idempotency).
+    pub idempotency_record_bytes: usize,
     /// Runs the programs in writes.
     pub evaluate: Evaluate,
     /// Tells the programs that may use a disk's reserve.
@@ -206,7 +206,7 @@ pub(crate) struct Node {
     stalled: bool,
     pub peers: Peers,
     pub copies: CopyQueue,
-    pub receipts: Receipts,
+    pub idempotency_records: IdempotencyRecords,
     pub calls: BTreeMap<u64, Call>,
     pub pending_io: BTreeMap<u64, PendingIo>,
     /// The results for this node's coordinator.
@@ -236,7 +236,7 @@ impl Node {
             stalled,
             peers,
             copies,
-            receipts: Receipts::new(settings.receipt_bytes),
+            idempotency_records: IdempotencyRecords::new(settings.idempotency_record_bytes),
             calls,
             pending_io,
             served,

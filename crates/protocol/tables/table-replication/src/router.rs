@@ -81,7 +81,7 @@ pub struct Summary {
     pub untidy: usize,
     /// How far this machine's wall clock is ahead of the cluster's time.
     pub clock_skew_ms: i64,
-    /// For how long after a write the node has room for its receipt.
+    /// For how long after a write the node has room for its idempotency record.
     pub retry_window_us: u64,
 }
 
@@ -139,7 +139,7 @@ impl Tables {
         node.had_loss = maintenance.accepted_losses() > 0;
         if node.extent_of_losses != maintenance.extent_of_losses() {
             // Even chosen writes may be gone.
-            node.receipts.clear();
+            node.idempotency_records.clear();
             node.extent_of_losses = maintenance.extent_of_losses();
         }
         node.copies.budget.pace(node.now, |bytes| maintenance.items_moved(bytes, node.now));
@@ -401,7 +401,7 @@ impl Tables {
             self.node.call(peer, 0, Question::WallPing, Asked::Ping);
         }
         self.node.watch_disk();
-        self.node.receipts.expire(now);
+        self.node.idempotency_records.expire(now);
         self.visit_replicas();
         self.scrubber.on_time(&self.replicas, &mut self.node);
         if self.replicas.values().any(|replica| replica.has_replica_behind(&self.node)) {
@@ -433,7 +433,7 @@ impl Tables {
         let mut summary = Summary {
             clock_skew_ms: self.node.clocks.skew_ms(),
             bytes_to_scrub: self.scrubber.bytes_left,
-            retry_window_us: self.node.receipts.window_us(self.node.now),
+            retry_window_us: self.node.idempotency_records.window_us(self.node.now),
             needs_history: self.node.now < self.behind_at + HISTORY_US,
             is_store_slow: self.node.is_store_slow(),
             ..Summary::default()

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use dynamo_gossip::{Disk, PeerState, Phase};
 use dynamo_maintenance::admin::{
+    decommission_proof::DecommissionProof,
     edits::{self, Edit, EditError, Edits, Known, Next},
-    receipt::Receipt,
     view::View,
 };
 use dynamo_maintenance::driver::WATCH_US;
-use dynamo_operator_planner::{ChangeView, LossView, NodeView, ReceiptView, RingView};
+use dynamo_operator_planner::{ChangeView, LossView, NodeView, ProofView, RingView};
 use dynamo_ring::NodeId;
 
 use super::Node;
@@ -78,11 +78,12 @@ impl Node {
     }
 
     /// What this node still has to hand over.
-    pub fn receipt(&self) -> Option<ReceiptView> {
+    pub fn proof(&self) -> Option<ProofView> {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
-        let receipt = Receipt::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
-        let (complete, incarnation) = (receipt.is_complete(), receipt.incarnation);
-        Some(ReceiptView { complete, incarnation, missing: receipt.missing })
+        let proof =
+            DecommissionProof::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
+        let (complete, incarnation) = (proof.is_complete(), proof.incarnation);
+        Some(ProofView { complete, incarnation, missing: proof.missing })
     }
 
     fn known_nodes(&self) -> Vec<Known> {

@@ -231,20 +231,20 @@ impl World {
         }
     }
 
-    /// Tells an operator the ring, and the receipts of nodes that are not in it.
+    /// Tells an operator the ring, and the proofs of decommission of nodes that are not in it.
     fn tell(&self, kubernetes: &mut Kubernetes, operator: usize, heard: Option<Heard>) {
         let (now, shape) = (self.kernel.now, &self.kernel.shape);
-        let receipts = heard.iter().filter(|(_, ring)| ring.confirmed).flat_map(|(_, ring)| {
+        let proofs = heard.iter().filter(|(_, ring)| ring.confirmed).flat_map(|(_, ring)| {
             let running = self.hosts.iter().enumerate().filter(|(_, host)| host.paused_until <= now);
             let running = running.filter_map(|(number, host)| Some((shape.pod(number as u8), host.node.as_ref()?)));
-            running.filter(|(pod, _)| !ring.concerns(pod)).filter_map(|(pod, node)| Some((pod, node.receipt()?)))
+            running.filter(|(pod, _)| !ring.concerns(pod)).filter_map(|(pod, node)| Some((pod, node.proof()?)))
         });
-        let receipts = receipts.collect();
+        let decommission_proofs = proofs.collect();
         if let Some((node, _)) = &heard {
             kubernetes.asked.insert(operator, *node);
         }
         let ring = heard.map(|(_, ring)| *ring);
-        kubernetes.world.nodes.told.insert(operator, Some(Told { ring, receipts }));
+        kubernetes.world.nodes.told.insert(operator, Some(Told { ring, proofs: decommission_proofs }));
     }
 
     /// Carries out what the model wants from the nodes.

@@ -354,8 +354,8 @@ impl ring_admin_server::RingAdmin for Node {
         let inner = self.up_for(&request)?;
         let node = request.into_inner().node;
         assert_eq!(node, self.pod.to_string(), "a receipt is asked of the node itself");
-        let receipt = inner.nodes.receipt(&self.pod).ok_or_else(|| Status::unavailable("it is down"))?;
-        let (complete, incarnation, missing) = (receipt.complete, receipt.incarnation, receipt.missing);
+        let proof = inner.nodes.proof(&self.pod).ok_or_else(|| Status::unavailable("it is down"))?;
+        let (complete, incarnation, missing) = (proof.complete, proof.incarnation, proof.missing);
         Ok(Response::new(ReceiptResponse { node, complete, incarnation, missing, ..ReceiptResponse::default() }))
     }
 

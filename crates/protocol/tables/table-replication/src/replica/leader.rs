@@ -22,9 +22,9 @@ use super::{
 };
 use crate::{
     Event,
+    idempotency::IdempotencyRecord,
     message::{Ask, Status},
     node::{Asked, Node},
-    receipts::Receipt,
     replica_group::ReplicaGroup,
 };
 
@@ -127,7 +127,7 @@ impl Leader {
     }
 
     /// Sends the next write, which this node's operating system has.
-    pub fn replicate(&mut self, changes: &[Change], receipt: Option<&Receipt>, node: &mut Node) {
+    pub fn replicate(&mut self, changes: &[Change], record: Option<&IdempotencyRecord>, node: &mut Node) {
         self.last += 1;
         let (ballot, position, chosen) = (self.ballot, self.ballot.at(self.last), self.chosen);
         for other in &mut self.others {
@@ -136,8 +136,8 @@ impl Leader {
                 other.close(node);
             } else {
                 let changes = changes.to_vec();
-                let append = match receipt {
-                    Some(receipt) => Ask::AppendOnce { receipt: receipt.clone(), chosen, changes },
+                let append = match record {
+                    Some(record) => Ask::AppendOnce { idempotency_record: record.clone(), chosen, changes },
                     None => Ask::Append { position, chosen, changes },
                 };
                 node.ask(other.node, self.partition, append, Asked::Stream { ballot, stream });

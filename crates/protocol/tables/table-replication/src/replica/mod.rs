@@ -243,10 +243,10 @@ impl Replica {
                 self.hear_leader(from, position.ballot, chosen, node);
                 self.on_append(reply_id, position, changes, node);
             }
-            Ask::AppendOnce { receipt, chosen, changes } => {
-                node.receipts.keep(&receipt, node.now);
-                self.hear_leader(from, receipt.position.ballot, chosen, node);
-                self.on_append(reply_id, receipt.position, changes, node);
+            Ask::AppendOnce { idempotency_record: record, chosen, changes } => {
+                node.idempotency_records.keep(&record, node.now);
+                self.hear_leader(from, record.position.ballot, chosen, node);
+                self.on_append(reply_id, record.position, changes, node);
             }
             Ask::Recall { id } => self.on_recall(reply_id, id, node),
             Ask::Outline { ballot, root } => {

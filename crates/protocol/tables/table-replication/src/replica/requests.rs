@@ -16,10 +16,10 @@ use dynamo_store::{
 use super::{Replica, Role, leader::Leader, retries::OtherAttempt};
 use crate::{
     Effect, Event,
+    idempotency::IdempotencyRecord,
     lineage::Lineage,
     message::{Health, ReplicaView, Served},
     node::{Node, ReplyTo, Waiter},
-    receipts::Receipt,
 };
 
 /// The leader begins no write unless a majority has less than this many bytes of unanswered writes.
@@ -140,11 +140,11 @@ impl Leader {
     }
 
     /// Answers with the result of another attempt, as soon as that is chosen.
-    fn repeat(&mut self, receipt: &Receipt, reply_to: ReplyTo, node: &mut Node) {
+    fn repeat(&mut self, record: &IdempotencyRecord, reply_to: ReplyTo, node: &mut Node) {
         node.observe(self.partition, Event::Deduplicated);
         self.requests.held.push(Held {
             reply_to,
-            result: receipt.result(),
+            result: record.result(),
             shows: self.ballot.at(self.last),
             round: 0,
             wrote: true,
@@ -159,7 +159,7 @@ impl Leader {
         match invocation.map(|invocation| self.other_attempt(invocation, lineage, node)) {
             None | Some(OtherAttempt::None) => {}
             Some(OtherAttempt::Undecided) => return node.finish(reply_to, Served::retry(Some(node.me()))),
-            Some(OtherAttempt::Wrote(receipt)) => return self.repeat(&receipt, reply_to, node),
+            Some(OtherAttempt::Wrote(record)) => return self.repeat(&record, reply_to, node),
         }
         let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
@@ -187,7 +187,7 @@ impl Leader {
         let number = node.fresh();
         self.requests.unapplied.insert(number);
         if let Some(invocation) = invocation {
-            node.receipts.add_unapplied(number, invocation);
+            node.idempotency_records.add_unapplied(number, invocation);
         }
         node.submit(self.partition, op, Waiter::Write { ballot, unapplied: Some((number, reply_to)) });
     }
@@ -266,15 +266,15 @@ impl Replica {
         node: &mut Node,
     ) {
         let wrote = matches!(&outcome.detail, Detail::Served { changes, .. } if !changes.is_empty());
-        let receipt = match (node.receipts.remove_unapplied(number), &outcome.detail) {
+        let record = match (node.idempotency_records.remove_unapplied(number), &outcome.detail) {
             (Some(invocation), Detail::Served { result: Ok(response), .. }) if wrote => {
-                Receipt::new(invocation, outcome.state.applied, response)
+                IdempotencyRecord::new(invocation, outcome.state.applied, response)
             }
             _ => None,
         };
         // Also after it has stepped down: it may be elected again with this write.
-        if let Some(receipt) = &receipt {
-            node.receipts.keep(receipt, node.now);
+        if let Some(idempotency_record) = &record {
+            node.idempotency_records.keep(idempotency_record, node.now);
         }
         let Some(leader) = self.leading(ballot) else {
             return node
@@ -284,7 +284,7 @@ impl Replica {
         leader.start_reads(node);
         if let Detail::Served { result, changes } = &outcome.detail {
             if wrote {
-                leader.replicate(changes, receipt.as_ref(), node);
+                leader.replicate(changes, record.as_ref(), node);
                 assert_eq!(outcome.state.applied, ballot.at(leader.last), "followers get a write under its own stamp");
             } else {
                 leader.round += 1;
@@ -307,7 +307,7 @@ impl Replica {
         node: &mut Node,
     ) {
         if let Some((number, reply_to)) = unapplied {
-            node.receipts.remove_unapplied(number);
+            node.idempotency_records.remove_unapplied(number);
             node.finish(reply_to, refusal(result.as_ref()));
         }
         let Some(leader) = self.leading(ballot) else { return };

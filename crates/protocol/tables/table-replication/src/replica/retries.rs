@@ -1,26 +1,26 @@
 //! Gives each further attempt of a write the response of the one that has written (docs/internals/TABLES.md, rule 13).
 //!
-//! A new leader may lack the receipt, or may not know whether its write has survived. It then *recalls*: it asks the
-//! other replicas for their receipts and lineages. The retry waits at its coordinator meanwhile, like any other
-//! request.
+//! A new leader may lack the idempotency record, or may not know whether its write has survived. It then *recalls*: it
+//! asks the other replicas for their idempotency records and lineages. The retry waits at its coordinator meanwhile,
+//! like any other request.
 
 use dynamo_item::{Ballot, Invocation};
 
 use super::{Replica, leader::Leader};
 use crate::{
     Event,
+    idempotency::{IdempotencyRecord, KEEP_US},
     lineage::Lineage,
     message::{Answer, Ask},
     node::{Asked, Node},
-    receipts::{KEEP_US, Receipt},
 };
 
-/// A leader's search for the receipts with one id.
+/// A leader's search for the idempotency records with one id.
 pub(super) struct Recall {
     unanswered: usize,
     /// Whether an answer was lost. The next attempt then searches again.
     has_failed: bool,
-    found: Vec<Receipt>,
+    found: Vec<IdempotencyRecord>,
     since: u64,
 }
 
@@ -30,7 +30,7 @@ pub(super) enum OtherAttempt {
     None,
     /// It waits for its store, or for the other replicas.
     Undecided,
-    Wrote(Receipt),
+    Wrote(IdempotencyRecord),
 }
 
 impl Leader {
@@ -39,14 +39,14 @@ impl Leader {
         if !invocation.is_unique() && !is_retry {
             return OtherAttempt::None;
         }
-        if node.receipts.has_unapplied(id) {
+        if node.idempotency_records.has_unapplied(id) {
             return OtherAttempt::Undecided;
         }
-        let own = node.receipts.get(id).map(|kept| &kept.receipt);
+        let own = node.idempotency_records.get(id).map(|kept| &kept.idempotency_record);
         let recall = self.recalls.get(&id);
         let mut known = own.into_iter().chain(recall.into_iter().flat_map(|recall| &recall.found));
-        if let Some(receipt) = known.find(|receipt| lineage.includes(receipt.position, self.ballot.at(self.last))) {
-            return OtherAttempt::Wrote(receipt.clone());
+        if let Some(record) = known.find(|record| lineage.includes(record.position, self.ballot.at(self.last))) {
+            return OtherAttempt::Wrote(record.clone());
         }
         if node.now >= self.elected_at + KEEP_US || !(is_retry || self.was_elected_after(invocation, node)) {
             return OtherAttempt::None;
@@ -91,8 +91,8 @@ impl Leader {
 
 impl Replica {
     pub(super) fn on_recall(&self, reply_id: u64, id: u128, node: &mut Node) {
-        let receipt = node.receipts.get(id).map(|kept| kept.receipt.clone());
-        node.answer(reply_id, Answer::Recalled { receipt, lineage: self.lineage.clone() });
+        let record = node.idempotency_records.get(id).map(|kept| kept.idempotency_record.clone());
+        node.answer(reply_id, Answer::Recalled { idempotency_record: record, lineage: self.lineage.clone() });
     }
 
     pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<Answer>) {
@@ -100,8 +100,8 @@ impl Replica {
         let recall = leader.recalls.get_mut(&id).expect("a recall stays until each of its calls has ended");
         recall.unanswered -= 1;
         recall.has_failed |= answer.is_none();
-        if let Some(Answer::Recalled { receipt, lineage }) = answer {
-            recall.found.extend(receipt);
+        if let Some(Answer::Recalled { idempotency_record: record, lineage }) = answer {
+            recall.found.extend(record);
             self.lineage.merge(&lineage);
         }
     }

@@ -141,7 +141,7 @@ impl Node {
             nonce: now + node as u64,
             deadline_us: 5_000_000,
             in_flight: 10_000,
-            receipt_bytes: 32 << 10,
+            idempotency_record_bytes: 32 << 10,
             evaluate: |program, _| Evaluated { decision: Decision::Delete, answer: program.clone() },
             is_deletion: |_| false,
             clock_jump_us: 0,

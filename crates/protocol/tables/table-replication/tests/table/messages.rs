@@ -9,9 +9,9 @@ use dynamo_item::{
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage, Transition};
 use dynamo_table_replication::{
+    idempotency::IdempotencyRecord,
     lineage::Lineage,
     message::{Answer, Ask, Health, Moment, Question, ReplicaView, Served, Status},
-    receipts::Receipt,
 };
 
 const BALLOT: Ballot = Ballot { epoch: 1, number: 2 };
@@ -97,7 +97,7 @@ fn the_messages_about_retries_keep_their_bytes() {
     let key = Key { partition_key: "a".into(), sort_key: Bytes::new() };
     let invocation = Invocation { id: 6, is_retry: true, signed_s: 8, waited_us: 7 };
     check(Action::WriteOnce { key, mutation: Mutation::Add(5), invocation }, "10 1:4 61 0:4 3 5:8 6:16 1 8:4 7:8");
-    let receipt = Receipt {
+    let record = IdempotencyRecord {
         id: 6,
         position: POSITION,
         is_of_retry: false,
@@ -105,8 +105,11 @@ fn the_messages_about_retries_keep_their_bytes() {
         has_item: true,
         answer: Some("a".into()),
     };
-    check(Ask::AppendOnce { receipt, chosen: None, changes: Vec::new() }, "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4");
+    check(
+        Ask::AppendOnce { idempotency_record: record, chosen: None, changes: Vec::new() },
+        "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4",
+    );
     check(Ask::Recall { id: 6 }, "f 6:16");
     let lineage = Lineage { parents: vec![(BALLOT, POSITION)], chosen: vec![(BALLOT, 6)] };
-    check(Answer::Recalled { receipt: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
+    check(Answer::Recalled { idempotency_record: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
 }

@@ -67,7 +67,7 @@ fn a_first_attempt_whose_id_may_be_that_of_another_write_is_written() {
 }
 
 #[test]
-fn a_receipt_is_found_behind_others_with_the_same_hash() {
+fn an_idempotency_record_is_found_behind_others_with_the_same_hash() {
     let cluster = &mut Cluster::new(1);
     for number in [1, 2].into_iter().chain([3; 80]) {
         count(cluster, 0, first_of_last_release(number << 64));
@@ -96,7 +96,7 @@ fn a_restarted_leader_recalls_a_write_that_no_follower_knew_to_be_chosen() {
 }
 
 #[test]
-fn the_receipt_of_a_write_that_was_taken_back_acknowledges_nothing() {
+fn the_idempotency_record_of_a_write_that_was_taken_back_acknowledges_nothing() {
     let cluster = &mut Cluster::new(3);
     cluster.hold = |message| matches!(message.ask(), Some(Ask::AppendOnce { .. }));
     cluster.begin(0, first(1));
@@ -180,7 +180,7 @@ fn the_retry_of_a_write_with_a_long_answer_fails_and_writes_nothing() {
 }
 
 #[test]
-fn receipts_go_when_the_memory_is_full_and_after_a_minute() {
+fn idempotency_records_go_when_the_memory_is_full_and_after_a_minute() {
     let cluster = &mut Cluster::new(3);
     (1..=200).for_each(|id| _ = count(cluster, 0, first(id)));
     assert!(cluster.nodes[1].tables.summary().retry_window_us < 1_000_000);

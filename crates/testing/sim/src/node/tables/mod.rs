@@ -61,7 +61,7 @@ impl TableTask {
             deadline_us: DEADLINE_US,
             clock_jump_us: tamper.clock_jump_us(CLOCK_JUMP_US),
             in_flight: 1024,
-            receipt_bytes: 16 << 20,
+            idempotency_record_bytes: 16 << 20,
             evaluate: dynamo_dynamodb_server::evaluate,
             is_deletion: dynamo_dynamodb_server::is_deletion,
         };

@@ -96,7 +96,7 @@ impl Tamper {
     pub fn answer(&mut self, call: u64, answer: &mut Answer) {
         match (self.variant, self.asked.remove(&call), answer) {
             (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
-            (Some(BadTable::AnyReceiptCounts), _, Answer::Recalled { receipt: Some(receipt), lineage }) => {
+            (Some(BadTable::AnyReceiptCounts), _, Answer::Recalled { idempotency_record: Some(receipt), lineage }) => {
                 lineage.chosen.push((receipt.position.ballot, receipt.position.sequence))
             }
             (Some(BadTable::TreesMissItems), _, Answer::Outline { leaves, .. }) => *leaves = None,
@@ -138,9 +138,10 @@ fn is_older(change: &Change, store: &Store) -> bool {
 
 fn falsify_question(variant: BadTable, question: &mut Question) {
     match (variant, question) {
-        (BadTable::ReceiptsNotSent, Question::Replica { ask: Ask::AppendOnce { receipt, .. }, .. }) => {
-            receipt.id = u128::MAX
-        }
+        (
+            BadTable::ReceiptsNotSent,
+            Question::Replica { ask: Ask::AppendOnce { idempotency_record: receipt, .. }, .. },
+        ) => receipt.id = u128::MAX,
         (BadTable::LateWritesTaken, Question::Forward { before: Some(before), .. }) => before.us = u64::MAX,
         (BadTable::CandidatesDuel, Question::Replica { ask: Ask::Prepare { successor, .. }, .. }) => *successor = true,
         _ => {}

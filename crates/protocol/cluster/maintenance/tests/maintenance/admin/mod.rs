@@ -2,8 +2,8 @@
 //! present ring, and what a node that is to be removed still has.
 
 mod cluster;
+mod decommission_proofs;
 mod edits;
 mod planned;
-mod receipts;
 mod unheard;
 mod view;

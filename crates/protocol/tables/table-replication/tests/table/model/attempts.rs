@@ -33,14 +33,14 @@ enum Wrong {
 /// What the leader makes of the attempts that reach it in this order.
 fn judge(arrived: &[Attempt], generator: Generator, known_bad: Option<KnownBad>) -> Result<(), Wrong> {
     let has_id = generator == Generator::System || known_bad == Some(KnownBad::ListsEachClient);
-    let mut receipts = Vec::new();
+    let mut records = Vec::new();
     let mut writes = [0; 2];
     for &Attempt { call, is_retry } in arrived {
         let id = if generator == Generator::System { call } else { 0 };
-        let may_use_receipt = has_id && (is_retry || known_bad != Some(KnownBad::BelievesTheCounter));
-        if !(may_use_receipt && receipts.contains(&id)) {
+        let may_use_record = has_id && (is_retry || known_bad != Some(KnownBad::BelievesTheCounter));
+        if !(may_use_record && records.contains(&id)) {
             writes[call] += 1;
-            receipts.push(id);
+            records.push(id);
         }
         // The attempt is acknowledged here.
         if writes[call] == 0 {

@@ -5,7 +5,7 @@
 //! these.
 //!
 //! A follower in the model copies each item. `traces` checks that the real one leaves out only items that are equal.
-//! The model checks which receipts have survived, and `attempts` which attempts may use them.
+//! The model checks which idempotency records have survived, and `attempts` which attempts may use them.
 
 #![expect(clippy::disallowed_types, reason = "nothing depends on the order of the set of states")]
 

@@ -85,7 +85,7 @@ pub struct Term {
     pub last: Option<u8>,
     /// The leader's values after each write.
     pub values: [u8; WRITES + 1],
-    /// The writes of earlier leaders whose receipts this one accepts, if no replica has forgotten anything.
+    /// The writes of earlier leaders whose idempotency records this one accepts, if no replica has forgotten anything.
     pub inherited: u8,
     /// The blank disks that may follow, and the earliest write at which their stream begins.
     pub vouched: u8,

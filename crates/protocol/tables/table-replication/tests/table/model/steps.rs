@@ -82,7 +82,7 @@ impl State {
         if let Some(chosen) = at.chosen() {
             let values = at.values(chosen);
             // A retry must find exactly the writes that count. One more is a lost write, and one less runs twice.
-            at.state.clients.wrong |= at.answered_from_receipts(chosen) != values;
+            at.state.clients.wrong |= at.answered_from_idempotency_records(chosen) != values;
             next.clients.show(values, ballot);
             next.clients.wrong |= !bounds.is_whole(values);
         }
@@ -395,7 +395,7 @@ impl Place<'_> {
         }
     }
 
-    fn answered_from_receipts(&mut self, chosen: u8) -> u8 {
+    fn answered_from_idempotency_records(&mut self, chosen: u8) -> u8 {
         let last = self.term().last.filter(|_| self.bounds.has(KnownBad::RepeatsUnchosenWrite));
         self.lineage((self.ballot, last.unwrap_or(chosen)))
     }

@@ -1,25 +1,25 @@
-//! A *receipt* says that a client's write got a log position, and has the response to it. Each replica keeps the
-//! receipts of the last minute in memory.
+//! An *idempotency record* says that a client's write got a log position, and has the response to it. Each replica
+//! keeps the idempotency records of the last minute in memory.
 //!
-//! A receipt does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
+//! An idempotency record does not say that its write has survived. [`Lineage`](crate::lineage::Lineage) decides that.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use dynamo_item::{Error, Invocation, LogPosition, Response, struct_codec};
 
-/// How long a receipt stays, if there is room.
+/// How long an idempotency record stays, if there is room.
 pub(crate) const KEEP_US: u64 = 60_000_000;
-/// A receipt has no longer answer than this.
+/// An idempotency record has no longer answer than this.
 const ANSWER_BYTES_MAX: usize = 16 << 10;
-/// The memory of a receipt without its answer, in a queue that is half full.
+/// The memory of an idempotency record without its answer, in a queue that is half full.
 const ENTRY_BYTES: usize = 256;
-/// A search ends after so many receipts. Only ids that were chosen to collide make such a chain.
+/// A search ends after so many idempotency records. Only ids that were chosen to collide make such a chain.
 const CHAIN_MAX: usize = 64;
 
 /// What a leader has done with a client's write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Receipt {
+pub struct IdempotencyRecord {
     /// See [`Invocation::id`].
     pub id: u128,
     /// The write's log position.
@@ -34,14 +34,14 @@ pub struct Receipt {
     pub answer: Option<Bytes>,
 }
 
-struct_codec!(Receipt { id, position, is_of_retry, signed_s, has_item, answer });
+struct_codec!(IdempotencyRecord { id, position, is_of_retry, signed_s, has_item, answer });
 
-impl Receipt {
+impl IdempotencyRecord {
     /// `None` unless the write was applied.
-    pub(crate) fn new(invocation: Invocation, position: LogPosition, response: &Response) -> Option<Receipt> {
+    pub(crate) fn new(invocation: Invocation, position: LogPosition, response: &Response) -> Option<IdempotencyRecord> {
         let Response::Written { applied: true, version, answer } = response else { return None };
         assert!(version.is_none_or(|version| version == position), "an item's version is the stamp of its write");
-        Some(Receipt {
+        Some(IdempotencyRecord {
             id: invocation.id,
             position,
             is_of_retry: invocation.is_retry,
@@ -62,30 +62,30 @@ impl Receipt {
     }
 }
 
-/// A receipt, and when this node got it.
-pub(crate) struct KeptReceipt {
-    pub receipt: Receipt,
+/// An idempotency record, and when this node got it.
+pub(crate) struct KeptRecord {
+    pub idempotency_record: IdempotencyRecord,
     since: u64,
-    /// The number of the next older receipt in its chain.
+    /// The number of the next older idempotency record in its chain.
     older: u64,
 }
 
-/// The receipts of all partitions of a node.
+/// The idempotency records of all partitions of a node.
 ///
 /// Each write adds one on each replica, and a tree would miss the processor's cache at each level. So they lie in a
 /// queue, numbered from 1, and those with the same hash form a chain. A chain ends at a number that is not in the
 /// queue.
 #[derive(Default)]
-pub(crate) struct Receipts {
+pub(crate) struct IdempotencyRecords {
     /// In the order of arrival. One that was replaced stays until it is the oldest.
-    kept: VecDeque<KeptReceipt>,
+    kept: VecDeque<KeptRecord>,
     /// How many have left the queue.
     dropped: u64,
-    /// The number of the newest receipt of each chain.
+    /// The number of the newest idempotency record of each chain.
     chains: Vec<u64>,
     bytes: usize,
     bytes_max: usize,
-    /// When the newest receipt that had to make room had come.
+    /// When the newest idempotency record that had to make room had come.
     evicted: Option<u64>,
     /// The attempts that the store has yet to evaluate, by the number of their write.
     unapplied: BTreeMap<u64, Invocation>,
@@ -93,15 +93,19 @@ pub(crate) struct Receipts {
     unapplied_ids: BTreeSet<(u128, u64)>,
 }
 
-impl Receipts {
-    pub fn new(bytes_max: usize) -> Receipts {
-        Receipts { bytes_max, chains: vec![0; (bytes_max / ENTRY_BYTES).next_power_of_two()], ..Receipts::default() }
+impl IdempotencyRecords {
+    pub fn new(bytes_max: usize) -> IdempotencyRecords {
+        IdempotencyRecords {
+            bytes_max,
+            chains: vec![0; (bytes_max / ENTRY_BYTES).next_power_of_two()],
+            ..IdempotencyRecords::default()
+        }
     }
 
-    pub fn get(&self, id: u128) -> Option<&KeptReceipt> {
+    pub fn get(&self, id: u128) -> Option<&KeptRecord> {
         let newest = self.numbered(self.chains[self.chain_of(id)]);
         let chain = std::iter::successors(newest, |kept| self.numbered(kept.older));
-        chain.take(CHAIN_MAX).find(|kept| kept.receipt.id == id)
+        chain.take(CHAIN_MAX).find(|kept| kept.idempotency_record.id == id)
     }
 
     /// An id is a hash already.
@@ -109,7 +113,7 @@ impl Receipts {
         id as usize & (self.chains.len() - 1)
     }
 
-    fn numbered(&self, number: u64) -> Option<&KeptReceipt> {
+    fn numbered(&self, number: u64) -> Option<&KeptRecord> {
         self.kept.get(number.checked_sub(self.dropped + 1)? as usize)
     }
 
@@ -129,22 +133,26 @@ impl Receipts {
         self.unapplied_ids.range((id, 0)..=(id, u64::MAX)).next().is_some()
     }
 
-    /// Of two receipts with one id, the one with the higher log position stays.
-    pub fn keep(&mut self, receipt: &Receipt, now: u64) {
-        if self.get(receipt.id).is_some_and(|old| old.receipt.position >= receipt.position) {
+    /// Of two idempotency records with one id, the one with the higher log position stays.
+    pub fn keep(&mut self, record: &IdempotencyRecord, now: u64) {
+        if self.get(record.id).is_some_and(|old| old.idempotency_record.position >= record.position) {
             return;
         }
-        let chain = self.chain_of(receipt.id);
+        let chain = self.chain_of(record.id);
         let older = match self.numbered(self.chains[chain]) {
-            // A client that repeats its id must not push other receipts out of reach.
-            Some(replaced) if replaced.receipt.id == receipt.id => replaced.older,
+            // A client that repeats its id must not push other idempotency records out of reach.
+            Some(replaced) if replaced.idempotency_record.id == record.id => replaced.older,
             _ => self.chains[chain],
         };
         // A slice of a message would keep the whole message in memory.
-        let answer = receipt.answer.as_deref().map(Bytes::copy_from_slice);
-        self.kept.push_back(KeptReceipt { receipt: Receipt { answer, ..*receipt }, since: now, older });
+        let answer = record.answer.as_deref().map(Bytes::copy_from_slice);
+        self.kept.push_back(KeptRecord {
+            idempotency_record: IdempotencyRecord { answer, ..*record },
+            since: now,
+            older,
+        });
         self.chains[chain] = self.dropped + self.kept.len() as u64;
-        self.bytes += receipt.bytes();
+        self.bytes += record.bytes();
         while self.bytes > self.bytes_max {
             self.evicted = Some(self.drop_oldest());
         }
@@ -163,7 +171,7 @@ impl Receipts {
         self.expire(u64::MAX);
     }
 
-    /// How far back the memory has had room for all receipts.
+    /// How far back the memory has had room for all idempotency records.
     pub fn window_us(&self, now: u64) -> u64 {
         self.evicted.map_or(KEEP_US, |at| KEEP_US.min(now - at))
     }
@@ -171,7 +179,7 @@ impl Receipts {
     /// Returns when it had come.
     fn drop_oldest(&mut self) -> u64 {
         let oldest = self.kept.pop_front().expect("only kept receipts count as bytes");
-        self.bytes -= oldest.receipt.bytes();
+        self.bytes -= oldest.idempotency_record.bytes();
         self.dropped += 1;
         oldest.since
     }

@@ -7,7 +7,7 @@ use super::edits::Known;
 
 /// What a node still has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Receipt {
+pub struct DecommissionProof {
     /// Partitions of which it is the first replica.
     pub tokens: usize,
     /// Partitions of which it is a replica.
@@ -27,9 +27,9 @@ pub struct Receipt {
     pub missing: Vec<String>,
 }
 
-impl Receipt {
-    /// The receipt of a node, from what the register (at this version) and gossip know.
-    pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> Receipt {
+impl DecommissionProof {
+    /// The proof of decommission of a node, from what the register (at this version) and gossip know.
+    pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> DecommissionProof {
         let (ring, id) = (ring_config.ring(), known.info.id);
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, id)).count();
@@ -39,12 +39,20 @@ impl Receipt {
         if known.state != PeerState::Up && !ring_config.takes_from(id) && (last_gone.is_some() || incarnation > 0) {
             let left = last_gone.is_some_and(|last| last >= incarnation);
             let incarnation = incarnation.max(last_gone.unwrap_or(0));
-            return Receipt { incarnation, left, by_register: true, ..Receipt::default() };
+            return DecommissionProof { incarnation, left, by_register: true, ..DecommissionProof::default() };
         }
         let left = ring_config.gone().contains(&Gone { id, incarnation });
-        let mut receipt = Receipt { tokens, replicas, surrendered, hints, incarnation, left, ..Receipt::default() };
-        receipt.missing = receipt.missing(ring_config, version, known, last_gone.unwrap_or(0));
-        receipt
+        let mut proof = DecommissionProof {
+            tokens,
+            replicas,
+            surrendered,
+            hints,
+            incarnation,
+            left,
+            ..DecommissionProof::default()
+        };
+        proof.missing = proof.missing(ring_config, version, known, last_gone.unwrap_or(0));
+        proof
     }
 
     /// Whether nothing would be lost with the node.
@@ -53,7 +61,7 @@ impl Receipt {
     }
 
     fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
-        let Receipt { tokens, replicas, surrendered, hints, incarnation, left, .. } = *self;
+        let DecommissionProof { tokens, replicas, surrendered, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
         let mut missing = Vec::new();

@@ -1,4 +1,4 @@
-//! Receipts: the proof that a pod or a disk is not needed any more.
+//! Proofs of decommission: the proof that a pod or a disk is not needed any more.
 //!
 //! *Invariant:* only this module makes a [`Cleared`], and every action that removes a pod or a disk needs one.
 
@@ -28,8 +28,8 @@ impl Cleared {
         self.mark
     }
 
-    /// The receipt for a disk that is given up while its node stays a member. The module `replacement` has checked
-    /// that the other replicas have everything.
+    /// The proof of decommission for a disk that is given up while its node stays a member. The module `replacement`
+    /// has checked that the other replicas have everything.
     pub(crate) fn given_up(pod: &PodId) -> Cleared {
         Cleared { pod: pod.clone(), mark: Mark::Lost }
     }
@@ -56,12 +56,12 @@ pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleare
     if !ring.nodes.get(pod).is_some_and(|node| node.up) {
         return cleared(silent(wanted, observed, pod));
     }
-    match observed.receipts.get(pod) {
-        Some(receipt) if receipt.complete => {
-            let (incarnation, kept) = (receipt.incarnation, wanted.storage.on_scale_down == Reclaim::Retain);
+    match observed.proofs.get(pod) {
+        Some(proof) if proof.complete => {
+            let (incarnation, kept) = (proof.incarnation, wanted.storage.on_scale_down == Reclaim::Retain);
             cleared(if ring.is_gone(pod, incarnation) { Mark::Left { incarnation, kept } } else { Mark::NeverJoined })
         }
-        Some(receipt) => Err(Why::NoReceipt { pod: pod.clone(), missing: receipt.missing.clone() }),
+        Some(proof) => Err(Why::NoReceipt { pod: pod.clone(), missing: proof.missing.clone() }),
         None => Err(Why::NoReceipt { pod: pod.clone(), missing: vec!["it was not asked yet".to_owned()] }),
     }
 }

@@ -1,7 +1,7 @@
 //! What a node that is to be removed still has. It may go only if nothing would be lost.
 
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::admin::receipt::Receipt;
+use dynamo_maintenance::admin::decommission_proof::DecommissionProof;
 use dynamo_test_long::long;
 use proptest::prelude::*;
 
@@ -9,9 +9,9 @@ use super::cluster::{Cluster, Q, id, incarnation_of, join, leave, remove};
 
 const VERSION: u64 = 9;
 
-fn receipt(cluster: &mut Cluster, number: u128) -> Receipt {
+fn proof(cluster: &mut Cluster, number: u128) -> DecommissionProof {
     let known = cluster.node(number).clone();
-    Receipt::of(&cluster.ring_config, VERSION, &known)
+    DecommissionProof::of(&cluster.ring_config, VERSION, &known)
 }
 
 /// Node 4 left, has handed everything over, and said so. Nothing is missing.
@@ -23,48 +23,57 @@ fn left() -> Cluster {
     cluster
 }
 
-fn lacks(receipt: &Receipt, what: &[&str]) {
-    assert_eq!(receipt.missing.len(), what.len(), "{:?}", receipt.missing);
-    for (missing, what) in receipt.missing.iter().zip(what) {
+fn lacks(proof: &DecommissionProof, what: &[&str]) {
+    assert_eq!(proof.missing.len(), what.len(), "{:?}", proof.missing);
+    for (missing, what) in proof.missing.iter().zip(what) {
         assert!(missing.contains(what), "{missing:?} does not say {what:?}");
     }
-    assert_eq!(receipt.is_complete(), what.is_empty());
+    assert_eq!(proof.is_complete(), what.is_empty());
 }
 
 #[test]
 fn a_member_is_replica_of_what_the_ring_gives_it() {
     let mut cluster = Cluster::of(4, 0);
     cluster.node(4).info.ring_version = VERSION;
-    let receipt = receipt(&mut cluster, 4);
-    lacks(&receipt, &["it is home of"]);
-    assert!(!receipt.left && receipt.tokens > 0 && receipt.replicas > receipt.tokens);
-    assert!(receipt.replicas < Q as usize, "N = 3 of 4");
-    assert_eq!(receipt.incarnation, incarnation_of(4));
+    let decommission_proof = proof(&mut cluster, 4);
+    lacks(&decommission_proof, &["it is home of"]);
+    assert!(
+        !decommission_proof.left
+            && decommission_proof.tokens > 0
+            && decommission_proof.replicas > decommission_proof.tokens
+    );
+    assert!(decommission_proof.replicas < Q as usize, "N = 3 of 4");
+    assert_eq!(decommission_proof.incarnation, incarnation_of(4));
 }
 
 #[test]
 fn a_node_that_left_and_has_handed_everything_over_may_go() {
     let mut cluster = left();
-    let receipt = receipt(&mut cluster, 4);
-    lacks(&receipt, &[]);
-    assert_eq!((receipt.left, receipt.tokens, receipt.replicas, receipt.incarnation), (true, 0, 0, incarnation_of(4)));
+    let decommission_proof = proof(&mut cluster, 4);
+    lacks(&decommission_proof, &[]);
+    assert_eq!(
+        (
+            decommission_proof.left,
+            decommission_proof.tokens,
+            decommission_proof.replicas,
+            decommission_proof.incarnation
+        ),
+        (true, 0, 0, incarnation_of(4))
+    );
 }
 
 #[test]
 fn a_node_that_never_joined_may_go_and_a_merely_configured_node_is_unknown() {
     let mut cluster = Cluster::of(4, 1);
     cluster.node(5).info.ring_version = VERSION;
-    let never = receipt(&mut cluster, 5);
+    let never = proof(&mut cluster, 5);
     lacks(&never, &[]);
     assert!(!never.left);
     // The node is known from the configuration alone. It has said nothing, and may have anything.
     cluster.node(5).info.incarnation = 0;
     cluster.node(5).info.ring_version = 0;
     cluster.node(5).state = PeerState::Unknown;
-    lacks(
-        &receipt(&mut cluster, 5),
-        &["has not said yet that it knows the present ring", "has not said yet who it is"],
-    );
+    lacks(&proof(&mut cluster, 5), &["has not said yet that it knows the present ring", "has not said yet who it is"]);
 }
 
 #[test]
@@ -73,9 +82,9 @@ fn a_node_that_still_hands_over_may_not_go() {
     cluster.make(&[leave(4)]);
     let info = &mut cluster.node(4).info;
     (info.surrendered, info.load.hints_held) = (7, 11);
-    let receipt = receipt(&mut cluster, 4);
+    let decommission_proof = proof(&mut cluster, 4);
     lacks(
-        &receipt,
+        &decommission_proof,
         &[
             "it has not said yet that it knows the present ring",
             "records of 7 partitions",
@@ -83,12 +92,12 @@ fn a_node_that_still_hands_over_may_not_go() {
             "it has not yet told the register that it holds nothing",
         ],
     );
-    assert!(receipt.left);
-    assert_eq!((receipt.surrendered, receipt.hints), (7, 11));
+    assert!(decommission_proof.left);
+    assert_eq!((decommission_proof.surrendered, decommission_proof.hints), (7, 11));
 }
 
 #[test]
-fn each_missing_condition_blocks_a_receipt() {
+fn each_missing_condition_blocks_a_proof() {
     type Breaks = fn(&mut Cluster);
     let cases: [(Breaks, &str); 5] = [
         (|cluster| cluster.node(4).info.ring_version = VERSION - 1, "knows the present ring"),
@@ -106,15 +115,15 @@ fn each_missing_condition_blocks_a_receipt() {
     for (breaks, says) in cases {
         let mut cluster = left();
         breaks(&mut cluster);
-        lacks(&receipt(&mut cluster, 4), &[says]);
+        lacks(&proof(&mut cluster, 4), &[says]);
     }
 }
 
 #[test]
-fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_receipt() {
+fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_proof() {
     let mut cluster = left();
     cluster.node(4).info.incarnation = incarnation_of(4) + 1;
-    let newer = receipt(&mut cluster, 4);
+    let newer = proof(&mut cluster, 4);
     lacks(&newer, &[]);
     assert!(!newer.left, "that incarnation never was in the ring");
     // Each of several incarnations that left counts as one that left, whichever came last.
@@ -128,7 +137,7 @@ fn a_newer_disk_holds_nothing_of_the_ring_and_an_older_disk_gets_no_receipt() {
         (incarnation_of(4) + 2, true),
     ] {
         cluster.node(4).info.incarnation = incarnation;
-        assert_eq!(receipt(&mut cluster, 4).is_complete(), complete, "incarnation {incarnation}");
+        assert_eq!(proof(&mut cluster, 4).is_complete(), complete, "incarnation {incarnation}");
     }
 }
 
@@ -139,16 +148,19 @@ fn the_register_decides_for_a_node_that_does_not_answer() {
     for mut cluster in [left().with(4, PeerState::Down), given_up] {
         let info = &mut cluster.node(4).info;
         (info.ring_version, info.surrendered, info.incarnation) = (0, 7, 0);
-        let receipt = receipt(&mut cluster, 4);
-        lacks(&receipt, &[]);
-        assert_eq!((receipt.by_register, receipt.left, receipt.incarnation), (true, true, incarnation_of(4)));
+        let decommission_proof = proof(&mut cluster, 4);
+        lacks(&decommission_proof, &[]);
+        assert_eq!(
+            (decommission_proof.by_register, decommission_proof.left, decommission_proof.incarnation),
+            (true, true, incarnation_of(4))
+        );
     }
 
     let mut hands_over = Cluster::of(4, 0);
     hands_over.make(&[leave(4)]);
     hands_over.node(4).info.ring_version = VERSION;
-    let receipt = receipt(&mut hands_over.with(4, PeerState::Down), 4);
-    lacks(&receipt, &["it has not yet told the register", "it does not answer"]);
+    let decommission_proof = proof(&mut hands_over.with(4, PeerState::Down), 4);
+    lacks(&decommission_proof, &["it has not yet told the register", "it does not answer"]);
 }
 
 proptest! {
@@ -157,21 +169,21 @@ proptest! {
     /// The first replicas and all replicas of a ring add up over its members, whatever the ring is like.
     #[long]
     #[test]
-    fn receipts_of_all_members_add_up_to_the_ring(nodes in 1..12_u128, goes in 1..12_u128) {
+    fn proofs_of_all_members_add_up_to_the_ring(nodes in 1..12_u128, goes in 1..12_u128) {
         let mut cluster = Cluster::of(nodes, 0);
         cluster.allow_fewer = true;
         if goes <= nodes && nodes > 1 {
             cluster.make(&[leave(goes)]);
         }
-        let receipts: Vec<Receipt> = (1..=nodes).map(|number| receipt(&mut cluster, number)).collect();
-        prop_assert_eq!(receipts.iter().map(|receipt| receipt.tokens).sum::<usize>(), Q as usize);
+        let proofs: Vec<DecommissionProof> = (1..=nodes).map(|number| proof(&mut cluster, number)).collect();
+        prop_assert_eq!(proofs.iter().map(|proof| proof.tokens).sum::<usize>(), Q as usize);
         let replicas = cluster.ring_config.ring().members().len().min(3) * Q as usize;
-        prop_assert_eq!(receipts.iter().map(|receipt| receipt.replicas).sum::<usize>(), replicas);
-        for (number, receipt) in (1..=nodes).zip(receipts) {
+        prop_assert_eq!(proofs.iter().map(|proof| proof.replicas).sum::<usize>(), replicas);
+        for (number, proof) in (1..=nodes).zip(proofs) {
             let member = cluster.ring_config.ring().member(id(number)).is_some();
-            prop_assert_eq!(member, receipt.tokens > 0);
-            prop_assert_eq!(receipt.left, !member);
-            prop_assert!(!receipt.is_complete(), "none has said that it knows version {}", VERSION);
+            prop_assert_eq!(member, proof.tokens > 0);
+            prop_assert_eq!(proof.left, !member);
+            prop_assert!(!proof.is_complete(), "none has said that it knows version {}", VERSION);
         }
     }
 }

@@ -14,11 +14,11 @@ use crate::failure::Failure;
 
 /// The pause between two questions.
 const EVERY: Duration = Duration::from_millis(500);
-/// After a node has handed over its part, it may take this long to delete the rest. Then its receipt is shown as it
-/// is.
+/// After a node has handed over its part, it may take this long to delete the rest. Then its proof of decommission is
+/// shown as it is.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Waits for the receipt of a node whose change is over. Returns it once it is complete, or as it is when the time is
+/// Waits for the proof of a node whose change is over. Returns it once it is complete, or as it is when the time is
 /// up.
 ///
 /// # Errors
@@ -30,11 +30,11 @@ pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Fa
     spinner.enable_steady_tick(Duration::from_millis(100));
     let waiting = async {
         loop {
-            let receipt = client.ring_changes().receipt(node).await?;
-            if receipt.complete || Instant::now() >= until {
-                return Ok(receipt);
+            let proof = client.ring_changes().receipt(node).await?;
+            if proof.complete || Instant::now() >= until {
+                return Ok(proof);
             }
-            spinner.set_message(format!("{node}: {}", receipt.missing.first().map_or("not done yet", String::as_str)));
+            spinner.set_message(format!("{node}: {}", proof.missing.first().map_or("not done yet", String::as_str)));
             sleep(EVERY).await;
         }
     };
@@ -46,16 +46,16 @@ pub async fn wait_for(client: &Client, node: &str) -> Result<ReceiptResponse, Fa
     ended
 }
 
-/// The receipt as text.
-pub fn text(receipt: &ReceiptResponse) -> String {
-    let ReceiptResponse { node, epoch, tokens, homes: replicas, leftovers, hints, missing, .. } = receipt;
-    if receipt.complete && receipt.by_register {
+/// The proof as text.
+pub fn text(proof: &ReceiptResponse) -> String {
+    let ReceiptResponse { node, epoch, tokens, homes: replicas, leftovers, hints, missing, .. } = proof;
+    if proof.complete && proof.by_register {
         return format!(
             "{node} may be switched off for good: it does not answer, but at epoch {epoch} it is no member, and the \
              ring waits for nothing from it."
         );
     }
-    if receipt.complete {
+    if proof.complete {
         return format!(
             "{node} may be switched off for good: at epoch {epoch} it owns nothing, holds nothing for others, and all \
              that \
@@ -74,12 +74,12 @@ pub fn text(receipt: &ReceiptResponse) -> String {
     )
 }
 
-/// The receipt as JSON.
-pub fn document(receipt: &ReceiptResponse) -> Value {
+/// The proof as JSON.
+pub fn document(proof: &ReceiptResponse) -> Value {
     json!({
-        "node": receipt.node, "complete": receipt.complete, "epoch": receipt.epoch, "tokens": receipt.tokens,
-        "homes": receipt.homes, "leftovers": receipt.leftovers, "hints": receipt.hints, "missing": receipt.missing,
-        "incarnation": receipt.incarnation, "left": receipt.left, "by_register": receipt.by_register,
+        "node": proof.node, "complete": proof.complete, "epoch": proof.epoch, "tokens": proof.tokens,
+        "homes": proof.homes, "leftovers": proof.leftovers, "hints": proof.hints, "missing": proof.missing,
+        "incarnation": proof.incarnation, "left": proof.left, "by_register": proof.by_register,
     })
 }
 
@@ -88,14 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_who_reads_an_incomplete_receipt_takes_it_for_a_complete_one() {
+    fn nobody_who_reads_an_incomplete_proof_takes_it_for_a_complete_one() {
         let missing = vec!["17 hints wait for node-3, which is down".to_owned()];
-        let mut receipt = ReceiptResponse { node: "node-1".into(), hints: 17, epoch: 4, missing, ..Default::default() };
-        let told = text(&receipt);
+        let mut proof = ReceiptResponse { node: "node-1".into(), hints: 17, epoch: 4, missing, ..Default::default() };
+        let told = text(&proof);
         assert!(told.contains("must not") && told.contains("17 hints for others") && told.contains("- 17 hints wait"));
         assert!(!told.contains("may be"));
-        (receipt.complete, receipt.hints) = (true, 0);
-        assert!(text(&receipt).contains("may be switched off"));
-        assert_eq!(document(&receipt)["complete"], true);
+        (proof.complete, proof.hints) = (true, 0);
+        assert!(text(&proof).contains("may be switched off"));
+        assert_eq!(document(&proof)["complete"], true);
     }
 }

@@ -31,7 +31,7 @@ use crate::{
     metrics::{self, Ended},
     observe::{self, ObserveError, Seen},
     old_release,
-    render::Basis,
+    render::RenderInputs,
     report,
     rivals::{Rivals, Signed, Verdict},
     size,
@@ -305,18 +305,18 @@ async fn beside(context: &Context, cluster: &DynamoCluster, seen: &Seen) -> (boo
         return (true, Vec::new());
     }
     let mended = context.authority.mend(cluster, &seen.authority).await;
-    let basis = Basis {
+    let inputs = RenderInputs {
         service_monitors: context.service_monitors.load(Ordering::Relaxed),
         traffic_distribution: context.traffic_distribution.load(Ordering::Relaxed),
-        ..seen.basis(cluster)
+        ..seen.inputs(cluster)
     };
-    let applied = apply::beside(&context.client, &context.caches, &basis).await;
+    let applied = apply::beside(&context.client, &context.caches, &inputs).await;
     tracing::trace!(changed = ?applied.changed, "applied");
     let adopted = losses::record_earlier_founding(context, cluster, seen).await.map_err(ReconcileError::Founding);
     let pods_may_come = applied.pods_may_come && mended.is_ok() && adopted.is_ok();
     // The Secrets that applications connect with.
     let now_s = context.clock.now_s();
-    let connected = context.authority.connect((cluster, basis.name), &seen.authority, now_s).await;
+    let connected = context.authority.connect((cluster, inputs.name), &seen.authority, now_s).await;
     let errors =
         [mended.err(), connected.err()].into_iter().flatten().map(ReconcileError::Authority).chain(adopted.err());
     (pods_may_come, errors.chain(applied.failed.into_iter().map(ReconcileError::Apply)).collect())

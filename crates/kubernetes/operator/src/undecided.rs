@@ -178,7 +178,7 @@ mod tests {
     fn settings_for_the_new_release_wait_with_it() {
         let before = json!({"config": {"log.level": "$debug=1"}, "dynamodb": {}});
         let sample = Sample::of(before.clone());
-        let set = stateful_set(&sample.basis(), &sample.zones[0], 1, 0, 1 << 30);
+        let set = stateful_set(&sample.inputs(), &sample.zones[0], 1, 0, 1 << 30);
         let present = deployed_in(&set.metadata, set.spec.unwrap().template.spec.as_ref()).unwrap();
         let after = json!({
             "version": "0.6.0", "config": {"dynamodb.open_client_port": "true"},

@@ -189,7 +189,7 @@ impl Writer<'_> {
     /// Corrects the disruption budget, except for its number, which the planner sets.
     async fn mend_budget(&self) -> Result<usize, Failure> {
         let (Some(live), Some(allowed)) = (&self.seen.objects.budget, self.seen.observed.budget) else { return Ok(0) };
-        let rendered = render::budget(&self.basis(), allowed);
+        let rendered = render::budget(&self.inputs(), allowed);
         let owned = rendered
             .owner_references()
             .iter()

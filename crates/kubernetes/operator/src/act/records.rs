@@ -140,7 +140,7 @@ impl Writer<'_> {
             let patch = json!({"spec": {"maxUnavailable": null, "minAvailable": stay}});
             return self.merge::<PodDisruptionBudget>(BUDGETS, &live.name_any(), patch).await;
         }
-        self.apply(BUDGETS, &render::budget(&self.basis(), stay)).await
+        self.apply(BUDGETS, &render::budget(&self.inputs(), stay)).await
     }
 
     pub async fn record_zones(&self) -> Result<(), Failure> {

@@ -26,7 +26,7 @@ impl Writer<'_> {
     fn rendered(&self, zone: &str, replicas: u32, storage_bytes: u64) -> Result<StatefulSet, Failure> {
         let unknown = || ActError::Impossible(format!("zone {zone} is not known: no StatefulSet was written"));
         let placed = self.seen.place(zone).ok_or_else(unknown)?;
-        Ok(render::stateful_set(&self.basis(), placed, replicas, PARKED, storage_bytes))
+        Ok(render::stateful_set(&self.inputs(), placed, replicas, PARKED, storage_bytes))
     }
 
     pub async fn create_set(&self, name: &str, zone: &str, replicas: u32, storage: u64) -> Result<(), Failure> {

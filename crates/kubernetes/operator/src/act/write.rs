@@ -16,7 +16,7 @@ use super::failure::{ActError, Failure, of_kube};
 use crate::{
     context::{ClusterId, Context, id_of},
     observe::Seen,
-    render::Basis,
+    render::RenderInputs,
 };
 
 /// A kind of object that the operator writes.
@@ -60,8 +60,8 @@ impl<'a> Writer<'a> {
         id_of(self.cluster)
     }
 
-    pub fn basis(&self) -> Basis<'a> {
-        self.seen.basis(self.cluster)
+    pub fn inputs(&self) -> RenderInputs<'a> {
+        self.seen.inputs(self.cluster)
     }
 
     pub fn api<K: Written>(&self) -> Api<K> {

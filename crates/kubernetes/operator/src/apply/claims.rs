@@ -15,8 +15,8 @@ use crate::render::{claim_metadata, owner};
 
 impl Work<'_> {
     pub(super) async fn keep_claims(&mut self, live: &impl Live) -> Result<(), ApplyError> {
-        let storage = &self.basis.cluster.spec.storage;
-        let mut owner = owner(self.basis.cluster);
+        let storage = &self.inputs.cluster.spec.storage;
+        let mut owner = owner(self.inputs.cluster);
         // The resource is not the controller of the claims, only an owner.
         owner.controller = None;
         for claim in live.claims(&self.namespace(), &self.cluster()) {

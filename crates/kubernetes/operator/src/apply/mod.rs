@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use crate::{
     act::{is_replaced, right_that_lacks, said},
     context,
-    render::{Basis, Kind, Rendered, objects},
+    render::{Kind, RenderInputs, Rendered, objects},
 };
 
 pub use configs::mounted_by;
@@ -122,9 +122,9 @@ impl ApplyError {
 }
 
 /// Applies and deletes all objects of a cluster that need no decision. If one is refused, the others still follow.
-pub async fn beside(client: &Client, live: &impl Live, basis: &Basis<'_>) -> Applied {
-    let mut work = Work { client, basis, changed: Changed::default(), failed: Vec::new(), is_wanted: None };
-    let wanted = objects(basis);
+pub async fn beside(client: &Client, live: &impl Live, inputs: &RenderInputs<'_>) -> Applied {
+    let mut work = Work { client, inputs, changed: Changed::default(), failed: Vec::new(), is_wanted: None };
+    let wanted = objects(inputs);
     let mut pods_may_come = true;
     for rendered in &wanted {
         let done = work.see_to(rendered, live).await;
@@ -144,7 +144,7 @@ pub async fn beside(client: &Client, live: &impl Live, basis: &Basis<'_>) -> App
 
 struct Work<'a> {
     client: &'a Client,
-    basis: &'a Basis<'a>,
+    inputs: &'a RenderInputs<'a>,
     changed: Changed,
     failed: Vec<ApplyError>,
     /// Whether the resource exists and is not being deleted. This is asked once, before the first write.
@@ -179,7 +179,7 @@ impl Work<'_> {
         if let Some(is_wanted) = self.is_wanted {
             return Ok(is_wanted);
         }
-        let asked = context::is_wanted(self.client, self.basis.cluster).await;
+        let asked = context::is_wanted(self.client, self.inputs.cluster).await;
         let call =
             || Call { verb: "get", resource: "dynamoclusters", namespace: self.namespace(), name: self.cluster() };
         let is_wanted = asked.map_err(|source| ApplyError::of(call(), source))?;
@@ -188,15 +188,15 @@ impl Work<'_> {
     }
 
     fn namespace(&self) -> String {
-        self.basis.cluster.namespace().unwrap_or_default()
+        self.inputs.cluster.namespace().unwrap_or_default()
     }
 
     fn cluster(&self) -> String {
-        self.basis.cluster.name_any()
+        self.inputs.cluster.name_any()
     }
 
     fn uid(&self) -> String {
-        self.basis.cluster.uid().unwrap_or_default()
+        self.inputs.cluster.uid().unwrap_or_default()
     }
 
     async fn see_to(&mut self, rendered: &Rendered, live: &impl Live) -> Result<(), ApplyError> {
@@ -294,7 +294,7 @@ impl Work<'_> {
     async fn all(&self, kind: Kind, live: &impl Live) -> Result<Vec<Value>, ApplyError> {
         match kind {
             // ServiceMonitors are not watched: a cluster has only one, and the API server may not know the kind.
-            Kind::ServiceMonitor if self.basis.service_monitors => {
+            Kind::ServiceMonitor if self.inputs.service_monitors => {
                 Ok(self.read(kind, &self.cluster()).await?.into_iter().collect())
             }
             Kind::ServiceMonitor => Ok(Vec::new()),

@@ -20,11 +20,11 @@ use crate::render::{Kind, owner};
 impl Work<'_> {
     /// Takes over an object if it was left behind. Returns whether it did.
     pub(super) async fn take_up(&mut self, kind: Kind, name: &str, found: &Value) -> Result<bool, ApplyError> {
-        if !was_left(found, self.basis.cluster) || !self.is_wanted().await? {
+        if !was_left(found, self.inputs.cluster) || !self.is_wanted().await? {
             return Ok(false);
         }
         let owners = owners(found).into_iter().filter(|one| one.controller != Some(true));
-        let owners: Vec<OwnerReference> = owners.chain([owner(self.basis.cluster)]).collect();
+        let owners: Vec<OwnerReference> = owners.chain([owner(self.inputs.cluster)]).collect();
         let (uid, version) = (&found["metadata"]["uid"], &found["metadata"]["resourceVersion"]);
         let patch = json!({"metadata": {"uid": uid, "resourceVersion": version, "ownerReferences": owners}});
         let params = PatchParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PatchParams::default() };

@@ -149,8 +149,8 @@ pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen, 
 }
 
 async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, ReportedError> {
-    let (name, basis) = (cluster.name_any(), seen.basis(cluster));
-    let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &basis));
+    let (name, inputs) = (cluster.name_any(), seen.inputs(cluster));
+    let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &inputs));
     let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
     let view = match (&job, &task) {
         (None, _) => RestoreJob::Missing,

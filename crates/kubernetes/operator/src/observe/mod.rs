@@ -45,7 +45,7 @@ use crate::{
     context::{ClusterId, Context, id_of},
     identity, losses,
     old_release::{self, TooOld},
-    render::{Basis, CONTAINER, PlacedZone, Release, retired},
+    render::{CONTAINER, PlacedZone, Release, RenderInputs, retired},
     ring::{ForeignMemberError, Heard, Security, Target, by_own_word, ring_view},
 };
 
@@ -143,10 +143,10 @@ pub enum ObserveError {
 
 impl Seen {
     /// What the cluster's objects are rendered from, with nothing that an API server may lack.
-    pub fn basis<'a>(&'a self, cluster: &'a DynamoCluster) -> Basis<'a> {
+    pub fn inputs<'a>(&'a self, cluster: &'a DynamoCluster) -> RenderInputs<'a> {
         let (zones, founders, release) = (&self.zones, &self.founders, &self.release);
         let restoring = self.restore == Record::Pending;
-        Basis {
+        RenderInputs {
             cluster,
             name: &self.name,
             zones,
@@ -208,7 +208,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
     let former: BTreeSet<String> = leaving(&id.1, &observed).iter().filter(is_former).cloned().collect();
     let former = former.iter().map(|zone| places.former_place(zone)).collect::<Result<_, _>>()?;
     let wanted = {
-        let basis = Basis {
+        let inputs = RenderInputs {
             cluster,
             name: &name,
             zones: &zones,
@@ -218,7 +218,7 @@ pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen,
             traffic_distribution: false,
             restoring: false,
         };
-        wanted::wanted(&basis)?
+        wanted::wanted(&inputs)?
     };
     Ok(Seen {
         taken,

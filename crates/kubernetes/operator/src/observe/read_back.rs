@@ -18,13 +18,13 @@ fn kept<K: serde::Serialize + serde::de::DeserializeOwned>(object: &K) -> K {
 #[test]
 fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
     for (name, sample) in samples::all() {
-        let (basis, cluster) = (sample.basis(), sample.cluster.name_any());
+        let (inputs, cluster) = (sample.inputs(), sample.cluster.name_any());
         for (at, zone) in sample.zones.iter().enumerate() {
             let (replicas, partition, bytes) = (3 + at as u32, 1 + at as u32, zone.storage_bytes + 4096);
-            let set = kept(&stateful_set(&basis, zone, replicas, partition, bytes));
+            let set = kept(&stateful_set(&inputs, zone, replicas, partition, bytes));
             let view = views::set_view(&set);
             assert_eq!((view.replicas, view.partition, view.storage_bytes), (replicas, partition, bytes), "{name}");
-            assert_eq!((&view.zone, &view.template), (&zone.name, &template(&basis)), "{name}");
+            assert_eq!((&view.zone, &view.template), (&zone.name, &template(&inputs)), "{name}");
 
             let spec = set.spec.clone().unwrap();
             let id = PodId::new(&names::stateful_set(&cluster, &zone.name), 0);
@@ -50,7 +50,7 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
 #[test]
 fn numbers_and_incarnations_are_read_back_from_their_records() {
     let (_, sample) = samples::all().remove(0);
-    assert_eq!(min_available(&kept(&budget(&sample.basis(), 5))), Some(5));
+    assert_eq!(min_available(&kept(&budget(&sample.inputs(), 5))), Some(5));
     let incarnations = BTreeMap::from([(PodId::new("shop-a", 2), 7)]);
     let map = ConfigMap { data: Some(retired::data(&incarnations)), ..ConfigMap::default() };
     assert_eq!(retired_incarnations(Some(&kept(&map))).unwrap(), incarnations);

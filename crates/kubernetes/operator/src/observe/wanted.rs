@@ -8,27 +8,27 @@ use kube::ResourceExt;
 
 use crate::{
     observe::{ObserveError, memory},
-    render::{Basis, template},
+    render::{RenderInputs, template},
 };
 
 /// Reads it from the resource.
 ///
 /// # Errors
 /// A size in the spec is invalid.
-pub fn wanted(basis: &Basis<'_>) -> Result<Wanted, ObserveError> {
-    let spec = &basis.cluster.spec;
+pub fn wanted(inputs: &RenderInputs<'_>) -> Result<Wanted, ObserveError> {
+    let spec = &inputs.cluster.spec;
     let mut zones = Vec::new();
     for zone in &spec.zones {
         let storage_bytes = Some(spec.volume_bytes(zone)?);
         zones.push(ZoneWanted { name: dns_safe(&zone.name), weight: zone.weight, storage_bytes });
     }
     Ok(Wanted {
-        cluster: basis.cluster.name_any(),
+        cluster: inputs.cluster.name_any(),
         has_identity: spec.identity.is_some(),
         replicas: spec.nodes(),
         zones: (!zones.is_empty()).then_some(zones),
         n: spec.replication.n.into(),
-        template: template(basis),
+        template: template(inputs),
         storage: StorageWanted {
             size_bytes: quantity::bytes(&spec.storage.size)?,
             on_scale_down: match spec.storage.reclaim.on_scale_down {

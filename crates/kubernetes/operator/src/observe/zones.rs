@@ -254,7 +254,7 @@ mod tests {
     /// A zone for which every source gives another value, so that the test sees which one was used.
     fn rendered(label: &str) -> (DynamoCluster, Arc<StatefulSet>, Arc<Pod>) {
         let sample = Sample::of(json!({"zones": [{"name": "east", "nodeLabelValue": label}]}));
-        let set = stateful_set(&sample.basis(), &sample.zones[0], 1, 0, 1 << 30);
+        let set = stateful_set(&sample.inputs(), &sample.zones[0], 1, 0, 1 << 30);
         let mut pod = Pod { spec: set.spec.clone().unwrap().template.spec, ..Pod::default() };
         pod.spec.as_mut().unwrap().node_name = Some("one".to_owned());
         // The resource was deleted without its objects and created again, and names no zones.

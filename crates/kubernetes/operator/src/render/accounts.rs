@@ -4,11 +4,11 @@
 use dynamo_crd::names;
 use k8s_openapi::api::core::v1::ServiceAccount;
 
-use super::Basis;
+use super::RenderInputs;
 
-pub(super) fn nodes(basis: &Basis<'_>) -> ServiceAccount {
+pub(super) fn nodes(inputs: &RenderInputs<'_>) -> ServiceAccount {
     ServiceAccount {
-        metadata: basis.metadata(names::node_account(&basis.resource())),
+        metadata: inputs.metadata(names::node_account(&inputs.resource())),
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
     }

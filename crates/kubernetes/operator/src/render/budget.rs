@@ -9,14 +9,14 @@ use k8s_openapi::{
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
 };
 
-use super::Basis;
+use super::RenderInputs;
 
 /// One budget for all pods of the cluster. A pod that is not ready may always be evicted. It contributes nothing, and
 /// may be what holds up the drain of a machine.
-pub fn budget(basis: &Basis<'_>, min_available: u32) -> PodDisruptionBudget {
-    let cluster = basis.resource();
+pub fn budget(inputs: &RenderInputs<'_>, min_available: u32) -> PodDisruptionBudget {
+    let cluster = inputs.resource();
     PodDisruptionBudget {
-        metadata: basis.metadata(names::disruption_budget(&cluster)),
+        metadata: inputs.metadata(names::disruption_budget(&cluster)),
         spec: Some(PodDisruptionBudgetSpec {
             min_available: Some(IntOrString::Int(i32::try_from(min_available).unwrap_or(i32::MAX))),
             selector: Some(LabelSelector { match_labels: Some(names::selector(&cluster)), ..LabelSelector::default() }),

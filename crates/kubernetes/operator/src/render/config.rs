@@ -9,7 +9,7 @@ use dynamo_crd::{ClientAuth, Durability, TlsMode, names};
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde::Serialize;
 
-use super::{Basis, CLIENT_PORT, DYNAMODB_PORT, PEER_PORT, SIGNER_TRUST_KEY, TRUST_KEY, pod, template};
+use super::{CLIENT_PORT, DYNAMODB_PORT, PEER_PORT, RenderInputs, SIGNER_TRUST_KEY, TRUST_KEY, pod, template};
 
 /// The file's key in the ConfigMap.
 pub(super) const FILE: &str = "node.yaml";
@@ -19,10 +19,10 @@ pub fn config_map_name(cluster: &str, template: &str) -> String {
     format!("{}-{template}", names::config(cluster))
 }
 
-pub(super) fn config_map(basis: &Basis<'_>) -> ConfigMap {
-    let text = serde_yaml::to_string(&node(basis)).expect("plain data can be written");
+pub(super) fn config_map(inputs: &RenderInputs<'_>) -> ConfigMap {
+    let text = serde_yaml::to_string(&node(inputs)).expect("plain data can be written");
     ConfigMap {
-        metadata: basis.metadata(config_map_name(&basis.resource(), &template(basis))),
+        metadata: inputs.metadata(config_map_name(&inputs.resource(), &template(inputs))),
         data: Some(BTreeMap::from([(FILE.to_owned(), text)])),
         immutable: Some(true),
         ..ConfigMap::default()
@@ -113,17 +113,17 @@ struct DynamoDb {
     account: Option<String>,
 }
 
-fn node(basis: &Basis<'_>) -> Node {
-    let spec = &basis.cluster.spec;
+fn node(inputs: &RenderInputs<'_>) -> Node {
+    let spec = &inputs.cluster.spec;
     Node {
         cluster: Cluster {
-            name: basis.name.to_owned(),
+            name: inputs.name.to_owned(),
             replication: spec.replication.n,
             partitions: spec.partitions,
-            members: founders(basis),
+            members: founders(inputs),
         },
         storage: Storage { durability: durability(spec.durability) },
-        tls: tls(basis),
+        tls: tls(inputs),
         background: Background { p99_target_ms: spec.slo.p99_ms },
         log: Log { format: "json" },
         dynamodb: spec.dynamodb.as_ref().map(dynamodb),
@@ -132,14 +132,14 @@ fn node(basis: &Basis<'_>) -> Node {
 
 /// The members of the first ring. All have the same weight there. The spec's weights may be edited, but the first
 /// ring must not change, so other weights are applied by a ring change right after the founding.
-fn founders(basis: &Basis<'_>) -> Vec<Member> {
+fn founders(inputs: &RenderInputs<'_>) -> Vec<Member> {
     let mut members = Vec::new();
-    for (zone, count) in &basis.founders.zones {
+    for (zone, count) in &inputs.founders.zones {
         for ordinal in 0..*count {
-            let pod = names::pod(&basis.resource(), zone, ordinal);
+            let pod = names::pod(&inputs.resource(), zone, ordinal);
             members.push(Member {
-                address: basis.address(&pod, PEER_PORT),
-                client_address: basis.address(&pod, CLIENT_PORT),
+                address: inputs.address(&pod, PEER_PORT),
+                client_address: inputs.address(&pod, CLIENT_PORT),
                 name: pod,
                 zone: zone.clone(),
             });
@@ -148,14 +148,14 @@ fn founders(basis: &Basis<'_>) -> Vec<Member> {
     members
 }
 
-fn tls(basis: &Basis<'_>) -> Tls {
-    let tls = &basis.cluster.spec.tls;
+fn tls(inputs: &RenderInputs<'_>) -> Tls {
+    let tls = &inputs.cluster.spec.tls;
     let file = |folder: &str, name: &str| Some(format!("{folder}/{name}"));
     let own = match tls.mode {
         TlsMode::Plaintext => return Tls { mode: "plaintext", ..Tls::default() },
         TlsMode::OperatorCA => Tls {
             trust_file: file(pod::TRUST_DIR, TRUST_KEY),
-            signer_url: Some(basis.release.signer_url.clone()),
+            signer_url: Some(inputs.release.signer_url.clone()),
             signer_trust_file: file(pod::TRUST_DIR, SIGNER_TRUST_KEY),
             signer_token_file: file(pod::SIGNER_DIR, pod::TOKEN_FILE),
             ..Tls::default()
@@ -167,7 +167,7 @@ fn tls(basis: &Basis<'_>) -> Tls {
             ..Tls::default()
         },
     };
-    let client_auth = match basis.cluster.spec.required_auth() {
+    let client_auth = match inputs.cluster.spec.required_auth() {
         ClientAuth::None => "none",
         ClientAuth::Certificate => "certificate",
         ClientAuth::Token => "token",
@@ -202,7 +202,7 @@ fn durability(durability: Durability) -> &'static str {
     }
 }
 
-impl Basis<'_> {
+impl RenderInputs<'_> {
     /// The stable address of a pod, with its port.
     pub(super) fn address(&self, pod: &str, port: i32) -> String {
         format!("{}:{port}", names::host(&self.resource(), &self.namespace(), pod))

@@ -31,7 +31,7 @@ use k8s_openapi::{
 use kube::{Resource, ResourceExt};
 
 use super::{
-    Basis,
+    RenderInputs,
     location::{self, authority, url},
     overrides,
     pod::{plain, secret, some},
@@ -156,7 +156,7 @@ impl<'a> Task<'a> {
 
     /// Fills a new cluster. An earlier attempt may have written a part of another backup, so the backup wins, and keys
     /// that it lacks are deleted.
-    pub fn restore(from: &'a RestoreFrom, basis: &Basis<'a>) -> Self {
+    pub fn restore(from: &'a RestoreFrom, inputs: &RenderInputs<'a>) -> Self {
         // After an earlier attempt the command would not take the cluster for a new one, and would ask for a time.
         let time = match (&from.time, &from.backup) {
             (None, None) => Some("latest"),
@@ -175,14 +175,14 @@ impl<'a> Task<'a> {
             ]),
         ];
         Task {
-            name: names::restore_job(&basis.resource()),
-            cluster: basis.cluster,
-            called: basis.name.to_owned(),
-            image: super::image(basis),
+            name: names::restore_job(&inputs.resource()),
+            cluster: inputs.cluster,
+            called: inputs.name.to_owned(),
+            image: super::image(inputs),
             role: ClientRole::Restore,
             location: Some(&from.source),
             settings: &from.job,
-            owner: Some(super::owner(basis.cluster)),
+            owner: Some(super::owner(inputs.cluster)),
             request: Some(from),
             links: &[],
             trigger: None,

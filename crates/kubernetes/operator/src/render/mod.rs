@@ -108,7 +108,7 @@ impl Release {
 
 /// What a cluster's objects are rendered from.
 #[derive(Debug, Clone, Copy)]
-pub struct Basis<'a> {
+pub struct RenderInputs<'a> {
     /// The resource.
     pub cluster: &'a DynamoCluster,
     /// The nodes' name for their cluster (`cluster.name`). It is on their disks and in their certificates, so it is
@@ -170,24 +170,28 @@ impl Rendered {
 }
 
 /// All objects of a cluster except its StatefulSets and its disruption budget, which the planner decides on.
-pub fn objects(basis: &Basis<'_>) -> Vec<Rendered> {
+pub fn objects(inputs: &RenderInputs<'_>) -> Vec<Rendered> {
     let mut objects = vec![
-        Rendered::new(Kind::ConfigMap, config::config_map(basis)),
-        Rendered::new(Kind::ServiceAccount, accounts::nodes(basis)),
-        Rendered::new(Kind::Service, services::nodes(basis)),
-        Rendered::new(Kind::Service, services::clients(basis)),
+        Rendered::new(Kind::ConfigMap, config::config_map(inputs)),
+        Rendered::new(Kind::ServiceAccount, accounts::nodes(inputs)),
+        Rendered::new(Kind::Service, services::nodes(inputs)),
+        Rendered::new(Kind::Service, services::clients(inputs)),
     ];
-    objects.extend(services::dynamodb(basis).map(|service| Rendered::new(Kind::Service, service)));
-    if basis.cluster.spec.network_policies {
-        objects.push(Rendered::new(Kind::NetworkPolicy, network::policy(basis)));
+    objects.extend(services::dynamodb(inputs).map(|service| Rendered::new(Kind::Service, service)));
+    if inputs.cluster.spec.network_policies {
+        objects.push(Rendered::new(Kind::NetworkPolicy, network::policy(inputs)));
     }
-    if basis.cluster.spec.service_monitor && basis.service_monitors {
-        objects.push(Rendered { kind: Kind::ServiceMonitor, name: basis.resource(), object: monitor::monitor(basis) });
+    if inputs.cluster.spec.service_monitor && inputs.service_monitors {
+        objects.push(Rendered {
+            kind: Kind::ServiceMonitor,
+            name: inputs.resource(),
+            object: monitor::monitor(inputs),
+        });
     }
     objects
 }
 
-impl Basis<'_> {
+impl RenderInputs<'_> {
     /// The resource's name.
     fn resource(&self) -> String {
         self.cluster.name_any()

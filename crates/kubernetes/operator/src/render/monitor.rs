@@ -6,15 +6,15 @@
 use dynamo_crd::{ClientAuth, TlsMode, names};
 use serde_json::{Value, json};
 
-use super::{Basis, LABEL_SERVICE, TRUST_KEY};
+use super::{LABEL_SERVICE, RenderInputs, TRUST_KEY};
 
-pub(super) fn monitor(basis: &Basis<'_>) -> Value {
-    let cluster = basis.resource();
+pub(super) fn monitor(inputs: &RenderInputs<'_>) -> Value {
+    let cluster = inputs.resource();
     let mut selector = names::selector(&cluster);
     selector.insert(LABEL_SERVICE.to_owned(), "nodes".to_owned());
-    let mut metadata = basis.metadata(cluster);
+    let mut metadata = inputs.metadata(cluster);
     // The operator's own come last, so they win.
-    let labels = basis.cluster.spec.service_monitor_labels.clone().into_iter();
+    let labels = inputs.cluster.spec.service_monitor_labels.clone().into_iter();
     metadata.labels = Some(labels.chain(metadata.labels.unwrap_or_default()).collect());
     json!({
         "apiVersion": "monitoring.coreos.com/v1",
@@ -22,27 +22,27 @@ pub(super) fn monitor(basis: &Basis<'_>) -> Value {
         "metadata": metadata,
         "spec": {
             "selector": {"matchLabels": selector},
-            "endpoints": [endpoint(basis)],
+            "endpoints": [endpoint(inputs)],
             "podTargetLabels": [names::LABEL_CLUSTER, names::LABEL_ZONE],
         },
     })
 }
 
-fn endpoint(basis: &Basis<'_>) -> Value {
-    let (cluster, tls) = (basis.resource(), &basis.cluster.spec.tls);
+fn endpoint(inputs: &RenderInputs<'_>) -> Value {
+    let (cluster, tls) = (inputs.resource(), &inputs.cluster.spec.tls);
     let authorities = match tls.mode {
         TlsMode::Plaintext => return json!({"port": "http", "path": "/metrics", "scheme": "http"}),
         TlsMode::OperatorCA => json!({"configMap": {"name": names::trust(&cluster), "key": TRUST_KEY}}),
         TlsMode::Secret => json!({"secret": {"name": tls.secret_name, "key": "ca.crt"}}),
     };
-    let host = format!("{}.{}.svc", names::client_service(&cluster), basis.namespace());
+    let host = format!("{}.{}.svc", names::client_service(&cluster), inputs.namespace());
     let mut endpoint = json!({
         "port": "client",
         "path": "/metrics",
         "scheme": "https",
         "tlsConfig": {"ca": authorities, "serverName": host},
     });
-    match basis.cluster.spec.required_auth() {
+    match inputs.cluster.spec.required_auth() {
         ClientAuth::None => {}
         ClientAuth::Token => {
             let credentials = json!({"name": tls.tokens_secret_name, "key": "metrics"});

@@ -17,15 +17,15 @@ use k8s_openapi::{
     },
 };
 
-use super::{Basis, CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, PEER_PORT, job::LABEL_COMPONENT};
+use super::{CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, PEER_PORT, RenderInputs, job::LABEL_COMPONENT};
 
-pub(super) fn policy(basis: &Basis<'_>) -> NetworkPolicy {
-    let cluster = basis.resource();
-    let spec = &basis.cluster.spec;
+pub(super) fn policy(inputs: &RenderInputs<'_>) -> NetworkPolicy {
+    let cluster = inputs.resource();
+    let spec = &inputs.cluster.spec;
     let mut open = Vec::new();
     let mut closed = Vec::new();
     // Applications in other namespaces may rely on the policy of release 0.5.
-    let was_never_closed = matches!(basis.cluster.access(), Access::Undecided | Access::Open);
+    let was_never_closed = matches!(inputs.cluster.access(), Access::Undecided | Access::Open);
     let clients_are_outside = spec.clients.service_type != ServiceType::ClusterIP;
     match &spec.clients.allow_from {
         None if was_never_closed => open.extend([CLIENT_PORT, HTTP_PORT]),
@@ -33,12 +33,12 @@ pub(super) fn policy(basis: &Basis<'_>) -> NetworkPolicy {
             if clients_are_outside {
                 open.push(CLIENT_PORT);
             }
-            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some(vec![operator(basis), own_namespace()])));
-            closed.extend(scrapes(basis));
+            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some(vec![operator(inputs), own_namespace()])));
+            closed.extend(scrapes(inputs));
         }
         Some(allowed) => {
             let own = ["node", "backup", "restore", "replicator"].map(|component| own_pods(&cluster, component));
-            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some([&[operator(basis)], &own[..], allowed].concat())));
+            closed.push(rule(&[CLIENT_PORT, HTTP_PORT], Some([&[operator(inputs)], &own[..], allowed].concat())));
         }
     }
     if let Some(api) = &spec.dynamodb {
@@ -56,7 +56,7 @@ pub(super) fn policy(basis: &Basis<'_>) -> NetworkPolicy {
     let open = (!open.is_empty()).then(|| rule(&open, None));
     let peers = rule(&[PEER_PORT], Some(vec![own_pods(&cluster, "node")]));
     NetworkPolicy {
-        metadata: basis.metadata(cluster.clone()),
+        metadata: inputs.metadata(cluster.clone()),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(matching(names::selector(&cluster))),
             ingress: Some(open.into_iter().chain([peers]).chain(closed).collect()),
@@ -68,8 +68,8 @@ pub(super) fn policy(basis: &Basis<'_>) -> NetworkPolicy {
 
 /// The rule for the pods that the Prometheus operator runs, in any namespace. Any pod can have their label, so they
 /// get no port at which a client without credentials reads keys.
-fn scrapes(basis: &Basis<'_>) -> Option<NetworkPolicyIngressRule> {
-    let spec = &basis.cluster.spec;
+fn scrapes(inputs: &RenderInputs<'_>) -> Option<NetworkPolicyIngressRule> {
+    let spec = &inputs.cluster.spec;
     let port = match (spec.tls.mode, spec.required_auth()) {
         _ if !spec.service_monitor => return None,
         (TlsMode::Plaintext, _) => HTTP_PORT,
@@ -99,10 +99,10 @@ fn own_pods(cluster: &str, component: &str) -> NetworkPolicyPeer {
     NetworkPolicyPeer { pod_selector: Some(matching(labels)), ..NetworkPolicyPeer::default() }
 }
 
-fn operator(basis: &Basis<'_>) -> NetworkPolicyPeer {
+fn operator(inputs: &RenderInputs<'_>) -> NetworkPolicyPeer {
     let with = |label: &str, value: &str| Some(matching([(label.to_owned(), value.to_owned())].into()));
     NetworkPolicyPeer {
-        namespace_selector: with("kubernetes.io/metadata.name", &basis.release.namespace),
+        namespace_selector: with("kubernetes.io/metadata.name", &inputs.release.namespace),
         pod_selector: with("app.kubernetes.io/name", "dynamo-operator"),
         ip_block: None,
     }
@@ -140,7 +140,7 @@ mod tests {
             names.into_iter().find_map(Value::as_str).unwrap().to_owned()
         };
         let mut admitted = Vec::new();
-        for rule in json!(policy(&sample.basis()))["spec"]["ingress"].as_array().unwrap() {
+        for rule in json!(policy(&sample.inputs()))["spec"]["ingress"].as_array().unwrap() {
             if rule["ports"].as_array().unwrap().iter().any(|its| its["port"] == port) {
                 let Some(peers) = rule["from"].as_array() else { return vec!["all".to_owned()] };
                 admitted.extend(peers.iter().map(name));

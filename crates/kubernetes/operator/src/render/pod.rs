@@ -21,8 +21,8 @@ use k8s_openapi::{
 };
 
 use super::{
-    AUDIENCE, Basis, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT, PlacedZone,
-    config, overrides, retired, template,
+    AUDIENCE, CLIENT_PORT, CONTAINER, CONTEXT_KEY, DATA, HTTP_PORT, LABEL_TEMPLATE, PEER_PORT, PlacedZone,
+    RenderInputs, config, overrides, retired, template,
 };
 
 const DATA_DIR: &str = "/var/lib/dynamo";
@@ -45,15 +45,19 @@ const HAND_OVER_MAX_S: u32 = 3600;
 const TOKEN_S: i64 = 3600;
 
 /// The nodes' image.
-pub fn image(basis: &Basis<'_>) -> String {
-    basis.release.image(&basis.cluster.spec)
+pub fn image(inputs: &RenderInputs<'_>) -> String {
+    inputs.release.image(&inputs.cluster.spec)
 }
 
-pub(super) fn pods(basis: &Basis<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> PodTemplateSpec {
-    let wanted = &basis.cluster.spec.pod_template;
+pub(super) fn pods(
+    inputs: &RenderInputs<'_>,
+    zone: &PlacedZone,
+    own_labels: &BTreeMap<String, String>,
+) -> PodTemplateSpec {
+    let wanted = &inputs.cluster.spec.pod_template;
     let mut labels = wanted.labels.clone();
     labels.extend(own_labels.clone());
-    labels.insert(LABEL_TEMPLATE.to_owned(), template(basis));
+    labels.insert(LABEL_TEMPLATE.to_owned(), template(inputs));
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
@@ -61,17 +65,17 @@ pub(super) fn pods(basis: &Basis<'_>, zone: &PlacedZone, own_labels: &BTreeMap<S
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            containers: [container(basis, zone)].into_iter().chain(wanted.containers.clone()).collect(),
-            volumes: Some(volumes(basis)),
-            service_account_name: Some(names::node_account(&basis.resource())),
+            containers: [container(inputs, zone)].into_iter().chain(wanted.containers.clone()).collect(),
+            volumes: Some(volumes(inputs)),
+            service_account_name: Some(names::node_account(&inputs.resource())),
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             security_context: Some(overrides::pod_security(wanted)),
             termination_grace_period_seconds: Some(i64::from(wanted.termination_grace_period_seconds)),
-            node_selector: some(node_selector(basis, zone)),
-            affinity: Some(affinity(basis, zone, own_labels)),
+            node_selector: some(node_selector(inputs, zone)),
+            affinity: Some(affinity(inputs, zone, own_labels)),
             tolerations: some(wanted.tolerations.clone()),
-            topology_spread_constraints: some(overrides::topology_spread(wanted, &names::selector(&basis.resource()))),
+            topology_spread_constraints: some(overrides::topology_spread(wanted, &names::selector(&inputs.resource()))),
             priority_class_name: wanted.priority_class_name.clone(),
             image_pull_secrets: some(wanted.image_pull_secrets.clone()),
             ..PodSpec::default()
@@ -85,44 +89,44 @@ pub(super) fn some<C: IntoIterator + Default + PartialEq>(all: C) -> Option<C> {
     (all != C::default()).then_some(all)
 }
 
-fn container(basis: &Basis<'_>, zone: &PlacedZone) -> Container {
+fn container(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Container {
     Container {
         name: CONTAINER.to_owned(),
-        image: Some(image(basis)),
-        args: some(arguments(basis)),
-        env: Some(environment(basis, zone)),
-        ports: Some(ports(basis)),
-        resources: basis.cluster.spec.resources.clone(),
-        volume_mounts: Some(mounts(basis)),
+        image: Some(image(inputs)),
+        args: some(arguments(inputs)),
+        env: Some(environment(inputs, zone)),
+        ports: Some(ports(inputs)),
+        resources: inputs.cluster.spec.resources.clone(),
+        volume_mounts: Some(mounts(inputs)),
         // The node may have to read a long log before it answers. A restart would not make that shorter.
         startup_probe: Some(probe("/healthz", 2, 900)),
         liveness_probe: Some(probe("/healthz", 10, 6)),
         readiness_probe: Some(probe("/readyz", 2, 2)),
-        lifecycle: Some(before_stop(basis)),
+        lifecycle: Some(before_stop(inputs)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
-        security_context: Some(overrides::container_security(&basis.cluster.spec.pod_template)),
+        security_context: Some(overrides::container_security(&inputs.cluster.spec.pod_template)),
         ..Container::default()
     }
 }
 
 /// What differs from node to node. It is in the environment, so that the command that runs before a pod stops gets
 /// it, too. Kubernetes fills in the pod's name.
-fn environment(basis: &Basis<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
+fn environment(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
     let pod = "$(POD_NAME)";
-    let mut pattern = basis.cluster.spec.clients.clone();
+    let mut pattern = inputs.cluster.spec.clients.clone();
     pattern.advertise = pattern.advertise.as_deref().map(plain);
-    let clients = pattern.advertised(pod, &zone.name).unwrap_or_else(|| basis.address(pod, CLIENT_PORT));
+    let clients = pattern.advertised(pod, &zone.name).unwrap_or_else(|| inputs.address(pod, CLIENT_PORT));
     let told = [
         ("DYNAMO_NODE_CONFIG", format!("{CONFIG_DIR}/{}", config::FILE)),
         ("DYNAMO_NODE__NODE__NAME", pod.to_owned()),
         ("DYNAMO_NODE__NODE__ZONE", zone.name.clone()),
-        ("DYNAMO_NODE__CLUSTER__SEEDS", seeds(basis)),
-        ("DYNAMO_NODE__NODE__ADVERTISE_PEER", basis.address(pod, PEER_PORT)),
+        ("DYNAMO_NODE__CLUSTER__SEEDS", seeds(inputs)),
+        ("DYNAMO_NODE__NODE__ADVERTISE_PEER", inputs.address(pod, PEER_PORT)),
         ("DYNAMO_NODE__NODE__ADVERTISE_CLIENT", clients),
     ];
     let told = told.map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), ..EnvVar::default() });
-    let theirs = basis.cluster.spec.pod_template.env.clone();
-    [pod_name(), context_key(basis), retired_incarnations(basis), founded(basis)]
+    let theirs = inputs.cluster.spec.pod_template.env.clone();
+    [pod_name(), context_key(inputs), retired_incarnations(inputs), founded(inputs)]
         .into_iter()
         .chain(told)
         .chain(theirs)
@@ -132,15 +136,15 @@ fn environment(basis: &Basis<'_>, zone: &PlacedZone) -> Vec<EnvVar> {
 /// The addresses where a joining node finds others if no founder is left: the first pod of each zone. The first pod
 /// of a zone exists as long as the zone has pods, because a StatefulSet keeps its lowest numbers. The name of the
 /// Service would cover all nodes, but then a node that is alone could not tell that it is.
-fn seeds(basis: &Basis<'_>) -> String {
-    let first = |zone: &PlacedZone| basis.address(&names::pod(&basis.resource(), &zone.name, 0), PEER_PORT);
-    let first: Vec<String> = basis.zones.iter().map(first).collect();
+fn seeds(inputs: &RenderInputs<'_>) -> String {
+    let first = |zone: &PlacedZone| inputs.address(&names::pod(&inputs.resource(), &zone.name, 0), PEER_PORT);
+    let first: Vec<String> = inputs.zones.iter().map(first).collect();
     format!("[{}]", first.join(", "))
 }
 
 /// Further settings of `spec.config`, as flags. For a wrong flag, the node's error suggests what was meant.
-fn arguments(basis: &Basis<'_>) -> Vec<String> {
-    let config = basis.cluster.spec.config.iter();
+fn arguments(inputs: &RenderInputs<'_>) -> Vec<String> {
+    let config = inputs.cluster.spec.config.iter();
     config.map(|(key, value)| format!("--set={}={}", plain(key), plain(value))).collect()
 }
 
@@ -166,8 +170,8 @@ fn pod_name() -> EnvVar {
 
 /// The key that seals contexts. Without it a node does not start, because the other nodes would refuse the contexts
 /// that it seals with another key.
-fn context_key(basis: &Basis<'_>) -> EnvVar {
-    let name = names::context_key(&basis.resource());
+fn context_key(inputs: &RenderInputs<'_>) -> EnvVar {
+    let name = names::context_key(&inputs.resource());
     let key = SecretKeySelector { name, key: CONTEXT_KEY.to_owned(), optional: None };
     EnvVar {
         name: "DYNAMO_NODE__CLUSTER__SECRET".to_owned(),
@@ -178,8 +182,8 @@ fn context_key(basis: &Basis<'_>) -> EnvVar {
 
 /// The incarnations that left, as they are listed when the node starts. The node empties a disk that has one of them.
 /// The list does not exist before the first node has left.
-fn retired_incarnations(basis: &Basis<'_>) -> EnvVar {
-    let (name, key) = (retired::config_map_name(&basis.resource()), retired::NODES_KEY.to_owned());
+fn retired_incarnations(inputs: &RenderInputs<'_>) -> EnvVar {
+    let (name, key) = (retired::config_map_name(&inputs.resource()), retired::NODES_KEY.to_owned());
     let incarnations = ConfigMapKeySelector { name, key, optional: Some(true) };
     EnvVar {
         name: "DYNAMO_NODE__CLUSTER__RETIRED".to_owned(),
@@ -189,8 +193,8 @@ fn retired_incarnations(basis: &Basis<'_>) -> EnvVar {
 }
 
 /// When the cluster was founded. The ConfigMap does not exist before that.
-fn founded(basis: &Basis<'_>) -> EnvVar {
-    let (name, key) = (names::founded(&basis.resource()), crate::losses::founded_key(basis.name));
+fn founded(inputs: &RenderInputs<'_>) -> EnvVar {
+    let (name, key) = (names::founded(&inputs.resource()), crate::losses::founded_key(inputs.name));
     let time = ConfigMapKeySelector { name, key, optional: Some(true) };
     EnvVar {
         name: "DYNAMO_FOUNDED_MS".to_owned(),
@@ -200,17 +204,17 @@ fn founded(basis: &Basis<'_>) -> EnvVar {
 }
 
 /// Lets a node hand over while it still serves. The rest of the grace period is for stopping.
-fn before_stop(basis: &Basis<'_>) -> Lifecycle {
-    let seconds = basis.cluster.spec.pod_template.termination_grace_period_seconds.saturating_sub(STOP_S);
+fn before_stop(inputs: &RenderInputs<'_>) -> Lifecycle {
+    let seconds = inputs.cluster.spec.pod_template.termination_grace_period_seconds.saturating_sub(STOP_S);
     let seconds = seconds.clamp(1, HAND_OVER_MAX_S);
     let command = ["dynamo-node", "prestop", &format!("--seconds={seconds}")].map(str::to_owned);
     let exec = Some(ExecAction { command: Some(command.into()) });
     Lifecycle { pre_stop: Some(LifecycleHandler { exec, ..LifecycleHandler::default() }), ..Lifecycle::default() }
 }
 
-fn ports(basis: &Basis<'_>) -> Vec<ContainerPort> {
+fn ports(inputs: &RenderInputs<'_>) -> Vec<ContainerPort> {
     let mut ports = vec![port("client", CLIENT_PORT), port("peer", PEER_PORT), port("http", HTTP_PORT)];
-    ports.extend(basis.dynamodb_port().map(|number| port("dynamodb", number)));
+    ports.extend(inputs.dynamodb_port().map(|number| port("dynamodb", number)));
     ports
 }
 
@@ -239,9 +243,9 @@ fn probe(path: &str, period_s: i32, failures: i32) -> Probe {
 }
 
 /// The mounted folders and their volumes, except for the data.
-fn folders(basis: &Basis<'_>) -> Vec<(&'static str, Volume)> {
-    let (cluster, tls) = (basis.resource(), &basis.cluster.spec.tls);
-    let config = config::config_map_name(&cluster, &template(basis));
+fn folders(inputs: &RenderInputs<'_>) -> Vec<(&'static str, Volume)> {
+    let (cluster, tls) = (inputs.resource(), &inputs.cluster.spec.tls);
+    let config = config::config_map_name(&cluster, &template(inputs));
     let mut folders = vec![(CONFIG_DIR, config_map("config", config))];
     match tls.mode {
         TlsMode::Plaintext => {}
@@ -256,7 +260,7 @@ fn folders(basis: &Basis<'_>) -> Vec<(&'static str, Volume)> {
     if tls.tokens_secret_name.is_some() {
         folders.push((TOKENS_DIR, secret("tokens", tls.tokens_secret_name.clone())));
     }
-    if let Some(dynamodb) = &basis.cluster.spec.dynamodb {
+    if let Some(dynamodb) = &inputs.cluster.spec.dynamodb {
         folders.push((DYNAMODB_KEYS_DIR, access_keys(&cluster, dynamodb)));
         if dynamodb.certificate_secret_name.is_some() {
             folders.push((DYNAMODB_CERTIFICATE_DIR, secret("dynamodb-tls", dynamodb.certificate_secret_name.clone())));
@@ -265,12 +269,12 @@ fn folders(basis: &Basis<'_>) -> Vec<(&'static str, Volume)> {
     folders
 }
 
-fn volumes(basis: &Basis<'_>) -> Vec<Volume> {
-    let theirs = basis.cluster.spec.pod_template.volumes.clone();
-    folders(basis).into_iter().map(|(_, volume)| volume).chain(theirs).collect()
+fn volumes(inputs: &RenderInputs<'_>) -> Vec<Volume> {
+    let theirs = inputs.cluster.spec.pod_template.volumes.clone();
+    folders(inputs).into_iter().map(|(_, volume)| volume).chain(theirs).collect()
 }
 
-fn mounts(basis: &Basis<'_>) -> Vec<VolumeMount> {
+fn mounts(inputs: &RenderInputs<'_>) -> Vec<VolumeMount> {
     let data = VolumeMount { name: DATA.to_owned(), mount_path: DATA_DIR.to_owned(), ..VolumeMount::default() };
     let read = |(path, volume): (&str, Volume)| VolumeMount {
         name: volume.name,
@@ -278,8 +282,8 @@ fn mounts(basis: &Basis<'_>) -> Vec<VolumeMount> {
         read_only: Some(true),
         ..VolumeMount::default()
     };
-    let theirs = basis.cluster.spec.pod_template.volume_mounts.clone();
-    [data].into_iter().chain(folders(basis).into_iter().map(read)).chain(theirs).collect()
+    let theirs = inputs.cluster.spec.pod_template.volume_mounts.clone();
+    [data].into_iter().chain(folders(inputs).into_iter().map(read)).chain(theirs).collect()
 }
 
 fn config_map(name: &str, of: String) -> Volume {
@@ -316,8 +320,8 @@ fn signer_token() -> Volume {
     Volume { name: "signer".to_owned(), projected: Some(projected), ..Volume::default() }
 }
 
-fn node_selector(basis: &Basis<'_>, zone: &PlacedZone) -> BTreeMap<String, String> {
-    let mut labels = basis.cluster.spec.pod_template.node_selector.clone();
+fn node_selector(inputs: &RenderInputs<'_>, zone: &PlacedZone) -> BTreeMap<String, String> {
+    let mut labels = inputs.cluster.spec.pod_template.node_selector.clone();
     let value = zone.label_value.clone().filter(|_| zone.is_tied);
     labels.extend(value.map(|value| (names::LABEL_NODE_ZONE.to_owned(), value)));
     labels
@@ -325,16 +329,16 @@ fn node_selector(basis: &Basis<'_>, zone: &PlacedZone) -> BTreeMap<String, Strin
 
 /// Puts the nodes of a zone on different machines. If there are fewer zones than replicas, this is required, because
 /// replicas of a key then share a zone. Otherwise it is only preferred.
-fn affinity(basis: &Basis<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> Affinity {
-    let spec = &basis.cluster.spec;
+fn affinity(inputs: &RenderInputs<'_>, zone: &PlacedZone, own_labels: &BTreeMap<String, String>) -> Affinity {
+    let spec = &inputs.cluster.spec;
     let mut affinity = spec.pod_template.affinity.clone().unwrap_or_default();
     if let Some(value) = zone.label_value.as_ref().filter(|_| !zone.is_tied) {
         prefer_machines_of(value, affinity.node_affinity.get_or_insert_default());
     }
     let apart = affinity.pod_anti_affinity.get_or_insert_with(PodAntiAffinity::default);
     let of_zone = own_labels.get_key_value(names::LABEL_ZONE).map(|(key, value)| (key.clone(), value.clone()));
-    let selector = names::selector(&basis.resource());
-    if basis.zones.len() < usize::from(spec.replication.n) {
+    let selector = names::selector(&inputs.resource());
+    if inputs.zones.len() < usize::from(spec.replication.n) {
         let terms = apart.required_during_scheduling_ignored_during_execution.get_or_insert_with(Vec::new);
         terms.push(one_a_machine(selector.into_iter().chain(of_zone).collect()));
         return affinity;

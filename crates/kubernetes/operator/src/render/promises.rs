@@ -339,8 +339,8 @@ fn ignoring_the_limits_of_tables_restarts_only_nodes_that_would_keep_them() {
 fn a_monitor_is_made_only_where_it_is_wanted_and_served() {
     let wanted = Sample::of(json!({"serviceMonitor": true}));
     let is_there = |sample: &Sample, served| {
-        let basis = super::Basis { service_monitors: served, ..sample.basis() };
-        objects(&basis).iter().any(|object| object.kind == Kind::ServiceMonitor)
+        let inputs = super::RenderInputs { service_monitors: served, ..sample.inputs() };
+        objects(&inputs).iter().any(|object| object.kind == Kind::ServiceMonitor)
     };
     assert!(is_there(&wanted, true) && !is_there(&wanted, false));
     assert!(!is_there(&Sample::of(json!({})), true));
@@ -350,7 +350,8 @@ fn a_monitor_is_made_only_where_it_is_wanted_and_served() {
 fn clients_prefer_their_zone_where_kubernetes_can_do_that() {
     let distribution = |spec, served| {
         let sample = Sample::of(spec);
-        let service = super::services::clients(&super::Basis { traffic_distribution: served, ..sample.basis() });
+        let service =
+            super::services::clients(&super::RenderInputs { traffic_distribution: served, ..sample.inputs() });
         service.spec.unwrap().traffic_distribution
     };
     assert_eq!(distribution(json!({}), true).as_deref(), Some("PreferClose"));
@@ -392,7 +393,7 @@ fn nodes_learn_where_the_signer_is_by_a_restart_that_is_asked_for() {
     let configured = |spec: Value, signer: &str| {
         let mut sample = Sample::of(spec);
         sample.release.signer_url = signer.to_owned();
-        let config = objects(&sample.basis()).into_iter().find(|object| object.kind == Kind::ConfigMap).unwrap();
+        let config = objects(&sample.inputs()).into_iter().find(|object| object.kind == Kind::ConfigMap).unwrap();
         (config.name, config.object["data"]["node.yaml"].as_str().unwrap().contains(signer))
     };
     let (before, _) = configured(json!({}), "https://here:1/sign");

@@ -6,7 +6,7 @@ use dynamo_crd::DynamoCluster;
 use dynamo_operator_planner::Founders;
 use serde_json::{Value, json};
 
-use super::{Basis, Kind, PlacedZone, Release, Rendered, budget, objects, stateful_set};
+use super::{Kind, PlacedZone, Release, RenderInputs, Rendered, budget, objects, stateful_set};
 
 /// A cluster, with everything that was decided about it.
 pub(crate) struct Sample {
@@ -56,8 +56,8 @@ impl Sample {
         Sample { zones, founders: Founders { zones: counts }, release, cluster }
     }
 
-    pub fn basis(&self) -> Basis<'_> {
-        Basis {
+    pub fn inputs(&self) -> RenderInputs<'_> {
+        RenderInputs {
             cluster: &self.cluster,
             name: "prod/shop/1a2b3c4d",
             zones: &self.zones,
@@ -71,20 +71,20 @@ impl Sample {
 
     /// All objects of the cluster, with its StatefulSets and its disruption budget.
     pub fn all(&self) -> Vec<Value> {
-        let basis = self.basis();
-        let mut all: Vec<Value> = objects(&basis).into_iter().map(|rendered| rendered.object).collect();
+        let inputs = self.inputs();
+        let mut all: Vec<Value> = objects(&inputs).into_iter().map(|rendered| rendered.object).collect();
         for zone in &self.zones {
             let replicas = self.founders.zones[&zone.name];
-            let set = stateful_set(&basis, zone, replicas, dynamo_operator_planner::PARKED, zone.storage_bytes);
+            let set = stateful_set(&inputs, zone, replicas, dynamo_operator_planner::PARKED, zone.storage_bytes);
             all.push(serde_json::to_value(set).unwrap());
         }
         let pods: u32 = self.founders.zones.values().sum();
-        all.push(serde_json::to_value(budget(&basis, pods - 1)).unwrap());
+        all.push(serde_json::to_value(budget(&inputs, pods - 1)).unwrap());
         all
     }
 
     pub fn rendered(&self, kind: Kind) -> Vec<Rendered> {
-        objects(&self.basis()).into_iter().filter(|rendered| rendered.kind == kind).collect()
+        objects(&self.inputs()).into_iter().filter(|rendered| rendered.kind == kind).collect()
     }
 }
 

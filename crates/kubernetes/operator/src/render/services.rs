@@ -9,13 +9,13 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 
-use super::{Basis, CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, LABEL_SERVICE, PEER_PORT, pod::some};
+use super::{CLIENT_PORT, DYNAMODB_PORT, HTTP_PORT, LABEL_SERVICE, PEER_PORT, RenderInputs, pod::some};
 
 /// The headless Service, which gives each node its stable host name. Nodes that are not ready are included, because
 /// they have to find each other to form a quorum.
-pub(super) fn nodes(basis: &Basis<'_>) -> Service {
-    let cluster = basis.resource();
-    let mut service = service(basis, names::nodes_service(&cluster), "nodes");
+pub(super) fn nodes(inputs: &RenderInputs<'_>) -> Service {
+    let cluster = inputs.resource();
+    let mut service = service(inputs, names::nodes_service(&cluster), "nodes");
     service.spec = Some(ServiceSpec {
         cluster_ip: Some("None".to_owned()),
         publish_not_ready_addresses: Some(true),
@@ -28,18 +28,18 @@ pub(super) fn nodes(basis: &Basis<'_>) -> Service {
 
 /// The Service for clients, load balancers and meshes. It also has the DynamoDB API, because the certificates that
 /// nodes already have include its name.
-pub(super) fn clients(basis: &Basis<'_>) -> Service {
-    let cluster = basis.resource();
-    let clients = &basis.cluster.spec.clients;
-    let mut service = service(basis, names::client_service(&cluster), "clients");
+pub(super) fn clients(inputs: &RenderInputs<'_>) -> Service {
+    let cluster = inputs.resource();
+    let clients = &inputs.cluster.spec.clients;
+    let mut service = service(inputs, names::client_service(&cluster), "clients");
     service.metadata.annotations = some(clients.service_annotations.clone());
-    let grpc = ServicePort { app_protocol: Some(protocol(basis).to_owned()), ..port("client", CLIENT_PORT) };
+    let grpc = ServicePort { app_protocol: Some(protocol(inputs).to_owned()), ..port("client", CLIENT_PORT) };
     // The target is a port's name. So while the API is turned on, only restarted pods get its requests.
-    let dynamodb = basis.dynamodb_port().map(|number| port("dynamodb", number));
+    let dynamodb = inputs.dynamodb_port().map(|number| port("dynamodb", number));
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(clients.service_type).to_owned()),
-        selector: Some(serving(basis)),
-        traffic_distribution: distribution(basis),
+        selector: Some(serving(inputs)),
+        traffic_distribution: distribution(inputs),
         ports: Some([grpc].into_iter().chain(dynamodb).collect()),
         ..ServiceSpec::default()
     });
@@ -47,14 +47,14 @@ pub(super) fn clients(basis: &Basis<'_>) -> Service {
 }
 
 /// The Service with only the DynamoDB API, if the spec asks for it.
-pub(super) fn dynamodb(basis: &Basis<'_>) -> Option<Service> {
-    let wanted = basis.cluster.spec.dynamodb.as_ref()?.service.as_ref()?;
-    let mut service = service(basis, names::dynamodb_service(&basis.resource()), "dynamodb");
+pub(super) fn dynamodb(inputs: &RenderInputs<'_>) -> Option<Service> {
+    let wanted = inputs.cluster.spec.dynamodb.as_ref()?.service.as_ref()?;
+    let mut service = service(inputs, names::dynamodb_service(&inputs.resource()), "dynamodb");
     service.metadata.annotations = some(wanted.annotations.clone());
     service.spec = Some(ServiceSpec {
         type_: Some(type_of(wanted.type_).to_owned()),
-        selector: Some(serving(basis)),
-        traffic_distribution: distribution(basis),
+        selector: Some(serving(inputs)),
+        traffic_distribution: distribution(inputs),
         ports: Some(vec![ServicePort {
             node_port: wanted.node_port.map(i32::from),
             ..port("dynamodb", DYNAMODB_PORT)
@@ -66,26 +66,26 @@ pub(super) fn dynamodb(basis: &Basis<'_>) -> Option<Service> {
 }
 
 /// `PreferSameZone` means the same, but only since Kubernetes 1.34.
-fn distribution(basis: &Basis<'_>) -> Option<String> {
-    let is_wanted = basis.cluster.spec.clients.prefer_zone.unwrap_or(true);
-    (basis.traffic_distribution && is_wanted).then(|| "PreferClose".to_owned())
+fn distribution(inputs: &RenderInputs<'_>) -> Option<String> {
+    let is_wanted = inputs.cluster.spec.clients.prefer_zone.unwrap_or(true);
+    (inputs.traffic_distribution && is_wanted).then(|| "PreferClose".to_owned())
 }
 
 /// The selector of the pods that clients may reach.
-fn serving(basis: &Basis<'_>) -> BTreeMap<String, String> {
+fn serving(inputs: &RenderInputs<'_>) -> BTreeMap<String, String> {
     // No pod has this label. So clients do not see a half-filled cluster, and a Service keeps its address.
-    let closed = basis.restoring.then(|| ("dynamo-k8s.io/closed".to_owned(), "until-restored".to_owned()));
-    names::selector(&basis.resource()).into_iter().chain(closed).collect()
+    let closed = inputs.restoring.then(|| ("dynamo-k8s.io/closed".to_owned(), "until-restored".to_owned()));
+    names::selector(&inputs.resource()).into_iter().chain(closed).collect()
 }
 
 /// The protocol that a mesh or a load balancer is told for the clients' port. With TLS this must not be gRPC, or a
 /// mesh would take the connection for plaintext.
-fn protocol(basis: &Basis<'_>) -> &'static str {
-    if basis.cluster.spec.tls.mode == TlsMode::Plaintext { "grpc" } else { "tcp" }
+fn protocol(inputs: &RenderInputs<'_>) -> &'static str {
+    if inputs.cluster.spec.tls.mode == TlsMode::Plaintext { "grpc" } else { "tcp" }
 }
 
-fn service(basis: &Basis<'_>, name: String, which: &str) -> Service {
-    let mut metadata = basis.metadata(name);
+fn service(inputs: &RenderInputs<'_>, name: String, which: &str) -> Service {
+    let mut metadata = inputs.metadata(name);
     let labels = metadata.labels.get_or_insert_with(BTreeMap::new);
     labels.insert(LABEL_SERVICE.to_owned(), which.to_owned());
     Service { metadata, ..Service::default() }

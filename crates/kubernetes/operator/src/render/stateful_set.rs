@@ -19,21 +19,21 @@ use k8s_openapi::{
     },
 };
 
-use super::{Basis, DATA, LABEL_TEMPLATE, PlacedZone, claim_metadata, pod, template};
+use super::{DATA, LABEL_TEMPLATE, PlacedZone, RenderInputs, claim_metadata, pod, template};
 
 /// Renders a zone's StatefulSet. Pods from the number `partition` on may be recreated, and new volumes get
 /// `storage_bytes`.
 pub fn stateful_set(
-    basis: &Basis<'_>,
+    inputs: &RenderInputs<'_>,
     zone: &PlacedZone,
     replicas: u32,
     partition: u32,
     storage_bytes: u64,
 ) -> StatefulSet {
-    let cluster = basis.resource();
+    let cluster = inputs.resource();
     let labels = names::zone_labels(&cluster, &zone.name);
-    let mut metadata = basis.metadata(names::stateful_set(&cluster, &zone.name));
-    metadata.labels = Some(labels.clone().into_iter().chain([(LABEL_TEMPLATE.to_owned(), template(basis))]).collect());
+    let mut metadata = inputs.metadata(names::stateful_set(&cluster, &zone.name));
+    metadata.labels = Some(labels.clone().into_iter().chain([(LABEL_TEMPLATE.to_owned(), template(inputs))]).collect());
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
@@ -57,8 +57,8 @@ pub fn stateful_set(
                 when_scaled: Some("Retain".to_owned()),
             }),
             revision_history_limit: Some(10),
-            template: pod::pods(basis, zone, &labels),
-            volume_claim_templates: Some(vec![claim(basis, &labels, zone, size(basis.cluster, storage_bytes))]),
+            template: pod::pods(inputs, zone, &labels),
+            volume_claim_templates: Some(vec![claim(inputs, &labels, zone, size(inputs.cluster, storage_bytes))]),
             ..StatefulSetSpec::default()
         }),
         ..StatefulSet::default()
@@ -72,12 +72,12 @@ fn selector(cluster: &str, labels: &BTreeMap<String, String>) -> BTreeMap<String
 }
 
 fn claim(
-    basis: &Basis<'_>,
+    inputs: &RenderInputs<'_>,
     labels: &BTreeMap<String, String>,
     zone: &PlacedZone,
     size: Quantity,
 ) -> PersistentVolumeClaim {
-    let storage = &basis.cluster.spec.storage;
+    let storage = &inputs.cluster.spec.storage;
     let requests = BTreeMap::from([("storage".to_owned(), size)]);
     PersistentVolumeClaim {
         metadata: ObjectMeta {
@@ -122,7 +122,7 @@ mod tests {
         let sample = Sample::of(json!({"storage": {"size": "10G"}, "zones": zones}));
         let of = |bytes| size(&sample.cluster, bytes).0;
         assert_eq!([of(10_000_000_000), of(1 << 39), of(20 << 30)], ["10G", "0.5Ti", "20Gi"]);
-        let set = stateful_set(&sample.basis(), &sample.zones[0], 1, 0, 10_000_000_000);
+        let set = stateful_set(&sample.inputs(), &sample.zones[0], 1, 0, 10_000_000_000);
         let claim = set.spec.unwrap().volume_claim_templates.unwrap().remove(0).spec.unwrap();
         assert_eq!(claim.resources.unwrap().requests.unwrap()["storage"].0, "10G");
     }

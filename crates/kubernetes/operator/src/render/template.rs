@@ -12,14 +12,14 @@ use dynamo_crd::{ClientAuth, Clients, DynamoClusterSpec, DynamoDb, Maintenance, 
 use serde::Serialize;
 use serde_json::Value;
 
-use super::Basis;
+use super::RenderInputs;
 use crate::{status::tag_of, undecided::is_release_0_5};
 
 const TABLE_LIMITS: &str = "dynamodb.tableLimits";
 
 /// The name of the template for the cluster's pods.
-pub fn template(basis: &Basis<'_>) -> String {
-    template_in(&basis.cluster.spec, is_release_0_5(&basis.release.version))
+pub fn template(inputs: &RenderInputs<'_>) -> String {
+    template_in(&inputs.cluster.spec, is_release_0_5(&inputs.release.version))
 }
 
 /// The name of the template for the pods of a cluster with this spec, which was founded with release 0.5.
@@ -239,7 +239,7 @@ mod tests {
 
     /// The template's name for this spec.
     fn of(spec: Value) -> String {
-        template(&Sample::of(spec).basis())
+        template(&Sample::of(spec).inputs())
     }
 
     #[test]
@@ -316,11 +316,11 @@ mod tests {
     #[test]
     fn what_this_operator_brings_restarts_nobody() {
         let mut sample = Sample::of(json!({}));
-        let before = template(&sample.basis());
+        let before = template(&sample.inputs());
         sample.release.version = "99.0.0".to_owned();
         sample.release.image_repository = "elsewhere.example/node".to_owned();
         sample.release.signer_url = "https://elsewhere:1/sign".to_owned();
-        assert_eq!(template(&sample.basis()), before);
+        assert_eq!(template(&sample.inputs()), before);
     }
 
     #[test]

@@ -9,7 +9,9 @@ use std::collections::BTreeSet;
 use dynamo_crd::{DynamoCluster, names};
 use dynamo_operator::{
     apply::{APPLIED, ApplyError, Changed, Live, beside, difference, mounted_by},
-    render::{Basis, Kind, PlacedZone, Release, Rendered, budget, config_map_name, objects, stateful_set, template},
+    render::{
+        Kind, PlacedZone, Release, RenderInputs, Rendered, budget, config_map_name, objects, stateful_set, template,
+    },
 };
 use dynamo_test_apiserver::{ControlPlane, Mark, Writes};
 use k8s_openapi::api::{
@@ -110,8 +112,8 @@ impl World {
     /// Runs one pass of the operator.
     async fn pass(&self, sample: &Sample) -> Result<Changed, ApplyError> {
         let live = self.fresh(sample).await;
-        let basis = Basis { service_monitors: false, ..sample.basis() };
-        let applied = beside(&self.operator, &live, &basis).await;
+        let inputs = RenderInputs { service_monitors: false, ..sample.basis() };
+        let applied = beside(&self.operator, &live, &inputs).await;
         applied.failed.into_iter().next().map_or(Ok(applied.changed), Err)
     }
 

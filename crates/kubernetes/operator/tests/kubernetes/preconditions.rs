@@ -97,7 +97,7 @@ impl<'a> Led<'a> {
             };
             self.memory.observe(&seen.observed);
             let plan = plan(&seen.wanted, &seen.observed, &self.memory);
-            let applied = apply::beside(&self.context.client, &self.context.caches, &seen.basis(&cluster)).await;
+            let applied = apply::beside(&self.context.client, &self.context.caches, &seen.inputs(&cluster)).await;
             assert!(applied.failed.is_empty(), "{:?}", applied.failed);
             return (cluster, seen, plan);
         }

@@ -132,7 +132,7 @@ async fn keys_of_a_cluster_that_was_deleted_do_not_come_back() {
     })
     .await;
     context.authority.mend(&cluster, &seen.authority).await.unwrap();
-    apply::beside(&context.client, &context.caches, &seen.basis(&cluster)).await;
+    apply::beside(&context.client, &context.caches, &seen.inputs(&cluster)).await;
     for name in &keys {
         assert!(world.api::<Secret>().get_opt(name).await.unwrap().is_none(), "{name} came back");
     }
@@ -167,7 +167,7 @@ async fn what_was_kept_of_a_cluster_is_not_given_back_to_it_and_deleted() {
     })
     .await;
     let seen = seen.unwrap();
-    apply::beside(&context.client, &context.caches, &seen.basis(&cluster)).await;
+    apply::beside(&context.client, &context.caches, &seen.inputs(&cluster)).await;
     let claims: Vec<PersistentVolumeClaim> = world.claims().await;
     assert_eq!(claims.len(), 3);
     assert!(claims.iter().all(|claim| claim.owner_references().is_empty()), "{claims:?}");

@@ -21,7 +21,8 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_bucket_requests::{Class, hinted_handoff};
 use dynamo_maintenance::{
-    Answer, BucketResult, ChangeError, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, StoreDone,
+    Answer, BucketResult, ChangeError, DriverContext, Effect, Effects, Limits, Maintenance, Question, Settings,
+    StoreDone,
     driver::{self, MARK, OnDisk, OpenCalls, Sampler, Start, Verdict},
 };
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
@@ -305,7 +306,7 @@ impl MaintenanceTask {
         }
     }
 
-    fn drive(&mut self, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
+    fn drive(&mut self, step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects)) {
         let node = self.node.clone();
         let trees = LocalTrees(&node.store);
         let now = node.clock.now_us();
@@ -313,12 +314,12 @@ impl MaintenanceTask {
             self.maintenance.on_founding(self.membership.founding());
         }
         let mut effects = Effects::new();
-        step(&mut self.maintenance, &Situation { now, random: rand::random(), trees: &trees }, &mut effects);
+        step(&mut self.maintenance, &DriverContext { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
         // Questions that could not be sent count as unanswered. Maintenance may react to each with another question.
         while let Some(call) = self.calls.close_unsent() {
             let mut effects = Effects::new();
-            let at = Situation { now, random: rand::random(), trees: &trees };
+            let at = DriverContext { now, random: rand::random(), trees: &trees };
             self.maintenance.on_answer(call, None, &at, &mut effects);
             self.carry_out(effects);
         }

@@ -3,7 +3,7 @@
 use dynamo_merkle::Tree;
 
 /// What the driver knows and maintenance does not.
-pub struct Situation<'a> {
+pub struct DriverContext<'a> {
     /// Microseconds since any moment. Never goes back.
     pub now: u64,
     /// Any number, a new one each time.

@@ -48,7 +48,7 @@ pub mod topology;
 
 pub use consensus::buckets::{BucketChange, BucketError, BucketResult};
 pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
-pub use input::{Situation, Trees, with_tree};
+pub use input::{DriverContext, Trees, with_tree};
 pub use message::{Answer, Question};
 pub use repair::completeness::COMPLETE_KEY;
 pub use router::{Kept, Maintenance};

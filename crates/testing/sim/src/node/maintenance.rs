@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::Class;
 pub use dynamo_maintenance::driver::MARK;
 use dynamo_maintenance::{
-    Answer, Effect, Effects, Limits, Maintenance, Question, Settings, Situation, Trees,
+    Answer, DriverContext, Effect, Effects, Limits, Maintenance, Question, Settings, Trees,
     driver::{self, OnDisk, OpenCalls, Sampler, Start, Verdict},
     loss::PossibleLoss,
     store::Task,
@@ -202,7 +202,7 @@ impl Node {
     pub(super) fn drive_maintenance(
         &mut self,
         kernel: &mut Kernel,
-        step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects),
+        step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects),
     ) {
         let mut effects = Effects::new();
         self.step_maintenance(kernel, &mut effects, step);
@@ -247,10 +247,10 @@ impl Node {
         &mut self,
         kernel: &Kernel,
         effects: &mut Effects,
-        step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects),
+        step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects),
     ) {
         let trees = LocalTrees { store: &self.store, known_bad: kernel.known_bad };
-        let at = Situation { now: kernel.clock_us(), random: self.chance.next(), trees: &trees };
+        let at = DriverContext { now: kernel.clock_us(), random: self.chance.next(), trees: &trees };
         step(&mut self.maintenance.machine, &at, effects);
         if self.maintenance.machine.is_sealing() {
             self.maintenance.sealed_version = Some(self.maintenance.machine.version());

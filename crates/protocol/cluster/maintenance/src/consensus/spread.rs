@@ -4,7 +4,7 @@ use dynamo_ring::{NodeId, register::Value};
 
 use crate::{
     cluster::{NodeView, Peers},
-    input::Situation,
+    input::DriverContext,
     message::Question,
     outbox::{Asked, Outbox},
 };
@@ -41,7 +41,7 @@ impl Spread {
     }
 
     /// Asks other nodes for newer values that they seem to know.
-    pub(crate) fn pull(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn pull(&mut self, node: &NodeView, peers: &Peers, at: &DriverContext<'_>, out: &mut Outbox) {
         if at.now < self.next_pull || node.adopting {
             return;
         }

@@ -10,7 +10,7 @@ use dynamo_transfer::{Ended, RootsQuestion, RootsReply, Schedule, ScheduleEffect
 
 use crate::{
     cluster::NodeView,
-    input::{Situation, Trees, with_tree},
+    input::{DriverContext, Trees, with_tree},
     repair::jobs::Job,
 };
 
@@ -35,7 +35,7 @@ impl AntiEntropy {
         self.schedule.set_ring(ring.epoch(), replicas, now);
     }
 
-    pub(crate) fn compare_replicas(&mut self, node: &NodeView, at: &Situation<'_>) -> ScheduleEffects {
+    pub(crate) fn compare_replicas(&mut self, node: &NodeView, at: &DriverContext<'_>) -> ScheduleEffects {
         if node.quarantined {
             return ScheduleEffects::new();
         }
@@ -44,7 +44,12 @@ impl AntiEntropy {
         out
     }
 
-    pub(crate) fn roots_answered(&mut self, from: NodeId, reply: RootsReply, at: &Situation<'_>) -> ScheduleEffects {
+    pub(crate) fn roots_answered(
+        &mut self,
+        from: NodeId,
+        reply: RootsReply,
+        at: &DriverContext<'_>,
+    ) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
         let root_of = |partition| Some(with_tree(at.trees, partition, |tree| tree.root()));
         // The schedule learns nothing from a reply that makes no sense. The next round asks again.
@@ -52,7 +57,7 @@ impl AntiEntropy {
         out
     }
 
-    pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) -> ScheduleEffects {
+    pub(crate) fn replicas_compared(&mut self, job: Job, ended: Ended, at: &DriverContext<'_>) -> ScheduleEffects {
         let mut out = ScheduleEffects::new();
         self.schedule.on_compared(job.partition, job.peer, &ended, at.now, &mut out);
         out

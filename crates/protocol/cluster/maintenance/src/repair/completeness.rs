@@ -10,7 +10,7 @@ use dynamo_transfer::Ended;
 use crate::{
     cluster::{NodeView, Peers},
     effect::{Effect, StoreAsk},
-    input::Situation,
+    input::DriverContext,
     outbox::{Outbox, PendingIo},
     repair::{
         fill::Fill,
@@ -108,7 +108,7 @@ impl Completeness {
         peers: &Peers,
         job: Job,
         ended: Ended,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         let Some(fill) = self.refills.get_mut(&job.partition) else { return };

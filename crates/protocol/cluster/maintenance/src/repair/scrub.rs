@@ -12,7 +12,7 @@ use crate::{
     cluster::NodeView,
     deadlines,
     effect::{StoreAsk, StoreDone},
-    input::Situation,
+    input::DriverContext,
     outbox::{Outbox, PendingIo},
     repair::completeness::Completeness,
 };
@@ -59,7 +59,7 @@ impl Scrub {
         &mut self,
         node: &NodeView,
         slices: &mut Slices,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if self.reading || at.now < self.not_before {
@@ -85,7 +85,7 @@ impl Scrub {
         node: &NodeView,
         slices: &mut Slices,
         done: StoreDone,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
     ) -> Vec<Bytes> {
         self.reading = false;
         let StoreDone::Scrubbed { go_on, damaged, bytes } = done else {

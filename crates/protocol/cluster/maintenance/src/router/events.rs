@@ -11,7 +11,7 @@ use crate::{
     BucketChange, TableReport,
     consensus::spread,
     effect::{Effect, Effects, StoreDone},
-    input::Situation,
+    input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, PendingIo},
     repair::throttle::Incoming,
@@ -22,7 +22,7 @@ use crate::{
 
 impl Maintenance {
     /// Time has passed. Call this some ten times a second, and more often while a change is under way.
-    pub fn on_time(&mut self, at: &Situation<'_>, effects: &mut Effects) {
+    pub fn on_time(&mut self, at: &DriverContext<'_>, effects: &mut Effects) {
         let mut out = Vec::new();
         self.registry.on_time(at.now, at.random, &mut out);
         self.registered(out, at);
@@ -60,7 +60,7 @@ impl Maintenance {
         from: NodeId,
         call: u64,
         question: Question,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         let mut out = Vec::new();
@@ -136,7 +136,7 @@ impl Maintenance {
     }
 
     /// The answer to an [`Effect::Ask`]. `None` means that there will be none.
-    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, at: &Situation<'_>, effects: &mut Effects) {
+    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, at: &DriverContext<'_>, effects: &mut Effects) {
         let Some((from, asked)) = self.outbox.answered(call) else { return };
         let mut out = Vec::new();
         match (asked, answer) {
@@ -197,7 +197,7 @@ impl Maintenance {
     }
 
     /// The store has done what [`Effect::Store`] asked for.
-    pub fn on_stored(&mut self, io_id: u64, done: StoreDone, at: &Situation<'_>, effects: &mut Effects) {
+    pub fn on_stored(&mut self, io_id: u64, done: StoreDone, at: &DriverContext<'_>, effects: &mut Effects) {
         let Some(owner) = self.outbox.stored(io_id) else { return };
         let kept = done == StoreDone::Kept;
         match owner {
@@ -238,7 +238,7 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    fn round_stored(&mut self, pending: RoundIo, done: StoreDone, at: &Situation<'_>) {
+    fn round_stored(&mut self, pending: RoundIo, done: StoreDone, at: &DriverContext<'_>) {
         let node = &self.view();
         match pending {
             RoundIo::Page(round) => {
@@ -263,7 +263,7 @@ impl Maintenance {
         request: u64,
         expected: u64,
         ring_config: RingConfig,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         self.propose(request, expected, ring_config, at);
@@ -271,7 +271,13 @@ impl Maintenance {
     }
 
     /// Asks for a change of the buckets. [`Effect::BucketsChanged`] tells the result.
-    pub fn change_buckets(&mut self, request: u64, change: BucketChange, at: &Situation<'_>, effects: &mut Effects) {
+    pub fn change_buckets(
+        &mut self,
+        request: u64,
+        change: BucketChange,
+        at: &DriverContext<'_>,
+        effects: &mut Effects,
+    ) {
         self.bucket_changes.begin(&self.view(), &self.peers, request, change, at.now);
         self.drive_bucket_changes(at);
         self.outbox.flush(effects);
@@ -284,7 +290,7 @@ impl Maintenance {
 
     /// Asks whether the ring by which this node goes is the newest. [`Effect::QuorumRead`] tells the result within some
     /// two seconds.
-    pub fn quorum_read(&mut self, request: u64, at: &Situation<'_>, effects: &mut Effects) {
+    pub fn quorum_read(&mut self, request: u64, at: &DriverContext<'_>, effects: &mut Effects) {
         let mut out = Vec::new();
         self.registry.quorum_read(request, at.now, &mut out);
         self.registered(out, at);
@@ -297,7 +303,7 @@ impl Maintenance {
         &mut self,
         reachable: BTreeSet<NodeId>,
         needed: usize,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         self.anti_entropy.on_reachable(self.peers.reachable(), &reachable);

@@ -8,7 +8,7 @@ use super::{Maintenance, wiring::OWN_REQUEST};
 use crate::{
     driver::Verdict,
     effect::{Effect, Effects},
-    input::Situation,
+    input::DriverContext,
     loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
     message::Answer,
 };
@@ -80,7 +80,7 @@ impl Maintenance {
         self.outbox.push(Effect::Answer { call, answer: report.map_or(Answer::Unable, Answer::Disk) });
     }
 
-    pub(super) fn watch_for_losses(&mut self, at: &Situation<'_>) {
+    pub(super) fn watch_for_losses(&mut self, at: &DriverContext<'_>) {
         let (node, has_records) = (self.view(), self.completeness.refilling() == 0);
         if self.quarantine.is_to_be_emptied() {
             self.losses.on_outlived(&node, at.now, &mut self.outbox);

@@ -7,7 +7,7 @@ use dynamo_transfer::{Ended, Outcome, Purpose, ScheduleEffect, ScheduleEffects};
 use crate::{
     consensus::{registry::RegistryEffect, spread},
     effect::{ChangeError, Effect, StoreAsk},
-    input::Situation,
+    input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, PendingIo},
     repair::{
@@ -32,7 +32,7 @@ const OWN_CALL: u64 = u64::MAX;
 
 impl Maintenance {
     /// Continues everything that can continue.
-    pub(super) fn advance(&mut self, at: &Situation<'_>) {
+    pub(super) fn advance(&mut self, at: &DriverContext<'_>) {
         self.drive_step(at);
         self.drive_bucket_changes(at);
         self.begin_jobs(at);
@@ -47,13 +47,13 @@ impl Maintenance {
     }
 
     /// Proposes what a part wants as the next ring configuration, if it wants one.
-    pub(super) fn propose_own(&mut self, proposal: Option<RingConfig>, at: &Situation<'_>) {
+    pub(super) fn propose_own(&mut self, proposal: Option<RingConfig>, at: &DriverContext<'_>) {
         if let Some(ring_config) = proposal {
             self.propose(OWN_REQUEST, self.version(), ring_config, at);
         }
     }
 
-    pub(super) fn propose(&mut self, request: u64, expected: u64, ring_config: RingConfig, at: &Situation<'_>) {
+    pub(super) fn propose(&mut self, request: u64, expected: u64, ring_config: RingConfig, at: &DriverContext<'_>) {
         if self.version() == 1 && self.founding == Founding::Unknown {
             // A first change without an id would leave a new cluster without one for ever.
             let why = "this node has not heard of most first members yet: nothing was changed".to_owned();
@@ -77,7 +77,7 @@ impl Maintenance {
     }
 
     /// The first change of a new cluster also founds it, whatever that change is.
-    pub(super) fn founded_if_due(&self, ring_config: RingConfig, at: &Situation<'_>) -> RingConfig {
+    pub(super) fn founded_if_due(&self, ring_config: RingConfig, at: &DriverContext<'_>) -> RingConfig {
         if self.version() == 1 && self.founding == Founding::Due {
             ring_config.founded(ClusterId::from_random(at.random))
         } else {
@@ -85,7 +85,7 @@ impl Maintenance {
         }
     }
 
-    pub(super) fn drive_bucket_changes(&mut self, at: &Situation<'_>) {
+    pub(super) fn drive_bucket_changes(&mut self, at: &DriverContext<'_>) {
         if self.bucket_changes.is_idle() {
             return;
         }
@@ -97,7 +97,7 @@ impl Maintenance {
         self.bucket_changes.advance(&self.view(), &self.peers, at.now, &mut self.outbox);
     }
 
-    pub(super) fn registered(&mut self, mut out: Vec<RegistryEffect>, at: &Situation<'_>) {
+    pub(super) fn registered(&mut self, mut out: Vec<RegistryEffect>, at: &DriverContext<'_>) {
         let mut next = 0;
         while next < out.len() {
             let effect = out[next].clone();
@@ -143,7 +143,7 @@ impl Maintenance {
     }
 
     /// A value is chosen. Its adoption begins if the quarantine allows it.
-    pub(super) fn learn(&mut self, value: Value, at: &Situation<'_>) {
+    pub(super) fn learn(&mut self, value: Value, at: &DriverContext<'_>) {
         let Some((value, ring_config)) = self.adoption.offer(value, self.registry.known(), at.now) else { return };
         if value.is_recovered_since(self.version()) {
             self.losses.on_recovered_ring(&self.view(), &ring_config, &mut self.outbox);
@@ -157,7 +157,7 @@ impl Maintenance {
     }
 
     /// The write of a chosen value has ended. If the value is durable, all parts go by it.
-    pub(super) fn adopt(&mut self, kept: bool, at: &Situation<'_>) {
+    pub(super) fn adopt(&mut self, kept: bool, at: &DriverContext<'_>) {
         let Some((value, next)) = self.adoption.on_value_stored(kept, at.now) else { return };
         let before = self.ring_config().clone();
         if self.registry.on_known(value) == Ok(true) {
@@ -168,7 +168,7 @@ impl Maintenance {
         }
     }
 
-    fn adopted(&mut self, before: &Ring, at: &Situation<'_>) {
+    fn adopted(&mut self, before: &Ring, at: &DriverContext<'_>) {
         let epoch = self.ring_config().ring().epoch();
         let switched = epoch != before.epoch();
         self.outbox.push(Effect::Adopt { version: self.version(), ring_config: self.ring_config().clone() });
@@ -195,7 +195,7 @@ impl Maintenance {
         self.completeness.plan_refills(&self.view());
     }
 
-    fn drive_step(&mut self, at: &Situation<'_>) {
+    fn drive_step(&mut self, at: &DriverContext<'_>) {
         if !self.change_driver.is_active(&self.view(), &self.peers, &self.handover, at.now) {
             return;
         }
@@ -213,7 +213,7 @@ impl Maintenance {
     }
 
     /// Begins comparisons that are due, as many as are allowed at once.
-    fn begin_jobs(&mut self, at: &Situation<'_>) {
+    fn begin_jobs(&mut self, at: &DriverContext<'_>) {
         if self.adoption.is_busy() || (!self.handover.is_sealing() && self.jobs.is_full()) {
             return;
         }
@@ -226,7 +226,7 @@ impl Maintenance {
     }
 
     /// Begins a comparison. Returns whether it did.
-    fn begin(&mut self, job: Job, at: &Situation<'_>) -> bool {
+    fn begin(&mut self, job: Job, at: &DriverContext<'_>) -> bool {
         if !self.jobs.has_room(job, self.handover.is_sealing()) || self.surrendered.is_deleting(job.partition) {
             return false;
         }
@@ -243,7 +243,7 @@ impl Maintenance {
     }
 
     /// A comparison has ended.
-    fn job_ended(&mut self, job: Job, outcome: Outcome, at: &Situation<'_>) {
+    fn job_ended(&mut self, job: Job, outcome: Outcome, at: &DriverContext<'_>) {
         if let Ended::Refused { epoch, .. } = outcome.ended
             && epoch > self.ring_config().ring().epoch()
         {
@@ -259,7 +259,7 @@ impl Maintenance {
         }
     }
 
-    pub(super) fn job_effects(&mut self, out: Vec<JobEffect>, at: &Situation<'_>) {
+    pub(super) fn job_effects(&mut self, out: Vec<JobEffect>, at: &DriverContext<'_>) {
         for effect in out {
             match effect {
                 JobEffect::Ask { to, job, question } => {
@@ -278,7 +278,7 @@ impl Maintenance {
         }
     }
 
-    pub(super) fn scheduled(&mut self, out: ScheduleEffects, at: &Situation<'_>) {
+    pub(super) fn scheduled(&mut self, out: ScheduleEffects, at: &DriverContext<'_>) {
         for effect in out {
             match effect {
                 ScheduleEffect::Ask { peer, question } => {
@@ -295,12 +295,12 @@ impl Maintenance {
         }
     }
 
-    fn replicas_compared(&mut self, job: Job, ended: Ended, at: &Situation<'_>) {
+    fn replicas_compared(&mut self, job: Job, ended: Ended, at: &DriverContext<'_>) {
         let due = self.anti_entropy.replicas_compared(job, ended, at);
         self.scheduled(due, at);
     }
 
-    fn answer_waiting(&mut self, at: &Situation<'_>) {
+    fn answer_waiting(&mut self, at: &DriverContext<'_>) {
         let mut pass = Pass::default();
         while let Some(incoming) =
             self.waiting.next_ready(&self.view(), &self.handover, &mut self.slices, &mut pass, at.now, &mut self.outbox)
@@ -309,7 +309,7 @@ impl Maintenance {
         }
     }
 
-    pub(super) fn answer_comparison(&mut self, incoming: Incoming, at: &Situation<'_>) {
+    pub(super) fn answer_comparison(&mut self, incoming: Incoming, at: &DriverContext<'_>) {
         let node = &self.view();
         let complete = self.completeness.has(node, incoming.partition());
         let sealed = self.handover.gives_all(node, incoming.partition(), complete);
@@ -318,7 +318,7 @@ impl Maintenance {
         self.job_effects(out, at);
     }
 
-    fn collect_tombstones(&mut self, at: &Situation<'_>) {
+    fn collect_tombstones(&mut self, at: &DriverContext<'_>) {
         let barrier = self.rounds.call_round(
             &self.view(),
             &self.peers,
@@ -335,7 +335,7 @@ impl Maintenance {
         self.removal.advance(node, at, &mut self.outbox);
     }
 
-    pub(super) fn detect_rollback(&mut self, at: &Situation<'_>) {
+    pub(super) fn detect_rollback(&mut self, at: &DriverContext<'_>) {
         let others = self.quarantine.other_members(&self.view());
         let away = others.iter().any(|id| !self.peers.reachable().contains(id));
         self.rollback.set_urgent(away && self.ring_config().has_tables());
@@ -346,7 +346,7 @@ impl Maintenance {
         self.rollback.announce(&others, at, &mut self.outbox);
     }
 
-    pub(super) fn review_quarantine(&mut self, at: &Situation<'_>) {
+    pub(super) fn review_quarantine(&mut self, at: &DriverContext<'_>) {
         if !self.rollback.is_verified() || self.quarantine.is_to_be_emptied() {
             return;
         }
@@ -359,7 +359,7 @@ impl Maintenance {
     }
 
     /// Rollback detection has verified the disk, or has found that it is an old copy.
-    pub(super) fn verdict_changed(&mut self, at: &Situation<'_>) {
+    pub(super) fn verdict_changed(&mut self, at: &DriverContext<'_>) {
         self.update_vote();
         if let Some(by) = self.rollback.superseded().map(|superseded| superseded.by) {
             self.losses.on_superseded(&self.view(), by, at.now, &mut self.outbox);

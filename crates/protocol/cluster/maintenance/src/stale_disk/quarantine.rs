@@ -25,7 +25,7 @@ use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use crate::{
     cluster::{NodeView, Peers},
     effect::StoreAsk,
-    input::Situation,
+    input::DriverContext,
     message::Question,
     outbox::{Asked, Outbox, PendingIo},
 };
@@ -131,7 +131,7 @@ impl Quarantine {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         if self.suspect && !self.to_be_emptied {
@@ -167,7 +167,7 @@ impl Quarantine {
         &mut self,
         node: &NodeView,
         peers: &Peers,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let version = node.version;

@@ -26,7 +26,7 @@ use dynamo_ring::NodeId;
 
 use crate::{
     effect::{Effect, StoreAsk},
-    input::Situation,
+    input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, Outbox, PendingIo},
     stale_disk::nonces::{NONCES_KEY, Nonces},
@@ -330,7 +330,7 @@ impl RollbackDetector {
     }
 
     /// Writes the counts that have risen, if it is time.
-    pub(crate) fn flush_marks(&mut self, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn flush_marks(&mut self, at: &DriverContext<'_>, out: &mut Outbox) {
         if self.unwritten && (self.urgent || at.now >= self.next_flush) {
             self.next_flush = at.now.saturating_add(FLUSH_US);
             self.store_marks(out);
@@ -338,7 +338,7 @@ impl RollbackDetector {
     }
 
     /// Stores the start nonce, then reports this start to the other members.
-    pub(crate) fn announce(&mut self, others: &[NodeId], at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn announce(&mut self, others: &[NodeId], at: &DriverContext<'_>, out: &mut Outbox) {
         let Some(own) = self.own.filter(|_| self.superseded.is_none()) else { return };
 
         if self.nonce_kept.is_none() {

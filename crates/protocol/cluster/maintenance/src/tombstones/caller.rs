@@ -8,7 +8,7 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 
 use crate::{
     cluster::{NodeView, Peers},
-    input::Situation,
+    input::DriverContext,
     message::Question,
     outbox::{Asked, Outbox},
     settings::Settings,
@@ -205,7 +205,7 @@ impl Rounds {
         peers: &Peers,
         participant: &mut Participant,
         removal: &mut Removal,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<RingConfig> {
         let Some(mut caller) = self.caller.take() else {
@@ -255,7 +255,7 @@ impl Rounds {
         None
     }
 
-    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, at: &Situation<'_>) {
+    fn begin_round_if_due(&mut self, node: &NodeView, peers: &Peers, at: &DriverContext<'_>) {
         let due = self.collect_every_us > 0 && at.now >= self.not_before;
         if !due || !peers.leads(node) || node.quarantined {
             return;
@@ -276,7 +276,7 @@ impl Rounds {
 
     /// Waits for the epoch switch. The barrier is up once the register has this round's own switch: then all members
     /// had agreed before any node went by it.
-    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &Situation<'_>) {
+    fn wait_for_switch(&mut self, node: &NodeView, mut caller: Caller, at: &DriverContext<'_>) {
         let version = node.version;
         if version == caller.version {
             if at.now.saturating_sub(caller.since) > TIMEOUT_US {
@@ -297,7 +297,7 @@ impl Rounds {
         peers: &Peers,
         caller: &mut Caller,
         members: &[NodeId],
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if at.now < caller.next_ask {
@@ -312,7 +312,7 @@ impl Rounds {
         }
     }
 
-    pub(crate) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &Situation<'_>) {
+    pub(crate) fn round_replied(&mut self, from: NodeId, reply: RoundReply, at: &DriverContext<'_>) {
         let Some(mut caller) = self.caller.take() else { return };
         if caller.on_reply(from, reply, at.now) {
             self.caller = Some(caller);

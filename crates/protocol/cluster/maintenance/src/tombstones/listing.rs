@@ -10,7 +10,7 @@ use dynamo_transfer::{Class, Slices};
 use crate::{
     cluster::NodeView,
     effect::{Effect, StoreAsk, StoreDone},
-    input::Situation,
+    input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, Outbox, PendingIo},
     tombstones::{Item, Items, RoundIo, RoundReply, retired},
@@ -90,7 +90,7 @@ impl Listing {
         &mut self,
         node: &NodeView,
         slices: &mut Slices,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if self.version != node.version {

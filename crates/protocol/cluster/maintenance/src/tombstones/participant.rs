@@ -7,7 +7,7 @@ use dynamo_ring::Partition;
 use crate::{
     cluster::NodeView,
     effect::{StoreAsk, StoreDone},
-    input::{Situation, with_tree},
+    input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     tombstones::{RoundAsk, RoundIo, RoundReply, Stage, listing::Listing, removal::Removal},
     topology::surrendered::SurrenderedPartitions,
@@ -177,7 +177,7 @@ impl Participant {
         surrendered: &SurrenderedPartitions,
         round: u64,
         done: StoreDone,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
     ) {
         let mut clear = empty_handed(node, surrendered, at);
         let version = node.version;
@@ -198,7 +198,7 @@ impl Participant {
         surrendered: &SurrenderedPartitions,
         round: u64,
         done: StoreDone,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
     ) {
         let mut still = empty_handed(node, surrendered, at);
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
@@ -213,7 +213,7 @@ impl Participant {
 }
 
 /// The partitions of which this node has nothing except what it has as a replica.
-fn empty_handed(node: &NodeView, surrendered: &SurrenderedPartitions, at: &Situation<'_>) -> BTreeSet<u16> {
+fn empty_handed(node: &NodeView, surrendered: &SurrenderedPartitions, at: &DriverContext<'_>) -> BTreeSet<u16> {
     let ring = node.ring_config.ring();
     let free = |partition: &Partition| {
         let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);

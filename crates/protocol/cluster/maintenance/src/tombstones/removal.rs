@@ -7,7 +7,7 @@ use dynamo_ring::{NodeId, Partition};
 use crate::{
     cluster::NodeView,
     effect::{Effect, StoreAsk, StoreDone},
-    input::Situation,
+    input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, Outbox, PendingIo},
     tombstones::{Figures, Item, Items, RoundIo, retired},
@@ -63,7 +63,7 @@ impl Removal {
 
     /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a
     /// replica that compared with one that still had a tombstone has it again.
-    pub(crate) fn advance(&mut self, node: &NodeView, at: &Situation<'_>, out: &mut Outbox) {
+    pub(crate) fn advance(&mut self, node: &NodeView, at: &DriverContext<'_>, out: &mut Outbox) {
         let Some(sweep) = &mut self.sweep else { return };
         if sweep.done || !sweep.waiting.is_empty() || at.now < sweep.not_before {
             return;

@@ -6,7 +6,7 @@ use dynamo_ring::{Partition, ring_config::RingConfig};
 use crate::{
     cluster::NodeView,
     effect::{StoreAsk, StoreDone},
-    input::{Situation, with_tree},
+    input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     topology::surrendered::SurrenderedPartitions,
 };
@@ -26,7 +26,7 @@ impl Release {
         &mut self,
         node: &NodeView,
         surrendered: &SurrenderedPartitions,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
         if at.now >= self.next_release && may_be_released(node, surrendered, at) {
@@ -41,13 +41,13 @@ pub(crate) fn proposal(
     node: &NodeView,
     surrendered: &SurrenderedPartitions,
     done: &StoreDone,
-    at: &Situation<'_>,
+    at: &DriverContext<'_>,
 ) -> Option<RingConfig> {
     let nothing = matches!(done, StoreDone::Hinted { held, .. } if held.is_empty());
     if nothing && may_be_released(node, surrendered, at) { node.ring_config.release(&[node.me]) } else { None }
 }
 
-fn may_be_released(node: &NodeView, surrendered: &SurrenderedPartitions, at: &Situation<'_>) -> bool {
+fn may_be_released(node: &NodeView, surrendered: &SurrenderedPartitions, at: &DriverContext<'_>) -> bool {
     let ring_config = &node.ring_config;
     let empty = |partition: Partition| with_tree(at.trees, partition.0, |tree: &Tree| tree.root() == 0);
     ring_config.leavers().contains(&node.me)

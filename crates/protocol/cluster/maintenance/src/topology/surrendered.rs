@@ -13,7 +13,7 @@ use dynamo_transfer::{Class, Ended, Purpose, Slices};
 use crate::{
     cluster::{NodeView, Peers},
     effect::{StoreAsk, StoreDone},
-    input::{Situation, with_tree},
+    input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     repair::jobs::{Job, Why},
     topology::handover::Handover,
@@ -83,7 +83,7 @@ impl SurrenderedPartitions {
     }
 
     /// Looks for surrendered partitions.
-    pub(crate) fn scan(&mut self, node: &NodeView, handover: &Handover, at: &Situation<'_>) {
+    pub(crate) fn scan(&mut self, node: &NodeView, handover: &Handover, at: &DriverContext<'_>) {
         if at.now < self.next_scan {
             return;
         }
@@ -138,7 +138,7 @@ impl SurrenderedPartitions {
         handover: &Handover,
         partition: u16,
         done: StoreDone,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
     ) {
         let Some(entry) = self.partitions.get_mut(&partition) else { return };
         entry.forgetting = false;
@@ -161,7 +161,7 @@ impl SurrenderedPartitions {
         node: &NodeView,
         peers: &Peers,
         slices: &mut Slices,
-        at: &Situation<'_>,
+        at: &DriverContext<'_>,
         out: &mut Outbox,
     ) -> Option<u16> {
         let version = node.version;

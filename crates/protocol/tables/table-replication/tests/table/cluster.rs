@@ -13,7 +13,7 @@ use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
     codec::Codec,
 };
-use dynamo_maintenance::{Kept, Limits, Maintenance, Situation, Trees};
+use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
@@ -250,7 +250,8 @@ impl Cluster {
 
     /// The ring-change driver asks the node to seal.
     pub fn seal(&mut self, node: usize) {
-        let (maintenance, at) = (&mut self.nodes[node].maintenance, Situation { now: 0, random: 0, trees: &NoTrees });
+        let (maintenance, at) =
+            (&mut self.nodes[node].maintenance, DriverContext { now: 0, random: 0, trees: &NoTrees });
         let seal = dynamo_maintenance::Question::Seal { version: maintenance.version() };
         maintenance.on_question(id(node), 0, seal, &at, &mut Vec::new());
     }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use clients::{Read, Write};
 use disk::digest;
 use dynamo_maintenance::{
-    Effect, Effects, Found, Kept, Maintenance, Question, Settings, Situation, Started, StoreDone, Superseded,
+    DriverContext, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Started, StoreDone, Superseded,
     consensus::registry,
 };
 use dynamo_merkle::Shape;
@@ -312,12 +312,12 @@ impl World {
         Some(100 + self.chance.below(self.weather.slow_us))
     }
 
-    fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &Situation<'_>, &mut Effects)) {
+    fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects)) {
         let (now, random) = (self.now, self.chance.draw());
         let entry = self.nodes.get_mut(&node).unwrap();
         let Some(maintenance) = &mut entry.maintenance else { return };
         let mut effects = Effects::new();
-        step(maintenance, &Situation { now, random, trees: &entry.disk }, &mut effects);
+        step(maintenance, &DriverContext { now, random, trees: &entry.disk }, &mut effects);
         let (superseded, empty) = (maintenance.superseded().copied(), maintenance.is_to_be_emptied());
         self.watch.asked(node, &effects);
         for effect in effects {

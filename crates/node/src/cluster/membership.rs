@@ -429,7 +429,7 @@ pub fn endpoint(address: &str, connect_timeout: Duration) -> Result<Endpoint, St
         .keep_alive_while_idle(true))
 }
 
-/// The node's figures, in the form that gossip and `status` report.
+/// The node's statistics, in the form that gossip and `status` report.
 pub fn load(node: &LocalNode) -> Load {
     let counters = node.store.counters();
     Load {

@@ -162,7 +162,7 @@ pub async fn serve(
         prestop(drain_hook, ends, query, headers)
     };
     let app = Router::new()
-        .route("/metrics", get(move || std::future::ready(figures(metrics.as_ref()))))
+        .route("/metrics", get(move || std::future::ready(statistics(metrics.as_ref()))))
         .route("/healthz", get(|| std::future::ready("ok\n")))
         .route("/readyz", get(async move || readiness.answer().await))
         .route("/prestop", post(ask))
@@ -171,7 +171,7 @@ pub async fn serve(
     axum::serve(listener, app).with_graceful_shutdown(async move { drop(stop.wait_for(|stop| *stop).await) }).await
 }
 
-fn figures(metrics: Option<&Metrics>) -> Response {
+fn statistics(metrics: Option<&Metrics>) -> Response {
     match metrics {
         Some(metrics) => ([(header::CONTENT_TYPE, CONTENT_TYPE)], metrics.render()).into_response(),
         None => (StatusCode::FORBIDDEN, ELSEWHERE).into_response(),

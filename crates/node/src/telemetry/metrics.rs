@@ -323,11 +323,11 @@ impl NodeMetrics {
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
         self.leftovers.set(status.surrendered as f64);
         self.refilling.set(status.refilling as f64);
-        let figures = &status.collecting.figures;
-        self.collected.absolute(figures.collected);
-        self.pruned.absolute(figures.pruned);
-        self.collect_rounds.absolute(figures.rounds);
-        self.collect_given_up.absolute(figures.given_up);
+        let statistics = &status.collecting.statistics;
+        self.collected.absolute(statistics.collected);
+        self.pruned.absolute(statistics.pruned);
+        self.collect_rounds.absolute(statistics.rounds);
+        self.collect_given_up.absolute(statistics.given_up);
         self.collect_waiting.set(status.collecting.waiting_for.len() as f64);
     }
 

@@ -27,7 +27,7 @@ impl NodeService {
         let me = info.id == self.node.cluster.me;
         let now = self.node.clock.now_us();
         let last_heard_ms = if me { 0 } else { now.saturating_sub(heard_us) / 1000 };
-        // Gossip's copy of this node's own figures is a round old.
+        // Gossip's copy of this node's own statistics is a round old.
         let load = if me { membership::load(&self.node) } else { info.load };
         NodeStatus {
             id: info.id.to_string(),

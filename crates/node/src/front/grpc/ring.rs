@@ -75,7 +75,7 @@ impl RingService {
                 .chain(self.membership.unheard(machine))
                 .collect()
         });
-        // Gossip's copy of this node's own figures is a round old.
+        // Gossip's copy of this node's own statistics is a round old.
         if let Some(known) = known.iter_mut().find(|known| known.info.id == me) {
             known.info.load = membership::load(&self.node);
         }

@@ -19,7 +19,7 @@ const ALONE_FLOOR: u64 = 512;
 /// A peer's report counts for this long.
 const REPORT_US: u64 = 2_000_000;
 
-/// The delay that the window keeps. The figures were found with `dynamo-bench neighbours`.
+/// The delay that the window keeps. The statistics were found with `dynamo-bench neighbours`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
     /// A light flow shares the cluster with a busy one that reads.

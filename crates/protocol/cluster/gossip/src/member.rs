@@ -26,7 +26,7 @@ pub enum Disk {
     Failing,
 }
 
-/// A node's load, in round figures, because every change is news for all nodes.
+/// A node's load, in round statistics, because every change is news for all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Load {
     /// Live keys.

@@ -350,15 +350,15 @@ fn counters_and_epochs_survive_a_clean_end() {
     assert!(opened.new && opened.clean && !opened.lost_tail);
     let first = applied(&store, put(key("a"), "1")).dot.unwrap();
     applied(&store, hinted(put(key("h"), "1"), OTHER));
-    let figures = |store: &Store<Tell>| {
+    let statistics = |store: &Store<Tell>| {
         let counters = store.counters();
         (counters.keys(), counters.bytes(), counters.hints(), counters.hint_bytes())
     };
-    let before = figures(&store);
+    let before = statistics(&store);
     store.close();
     let (store, opened) = open(dir.path(), small());
     assert!(!opened.new && opened.clean && !opened.lost_tail, "{opened:?}");
-    assert_eq!(figures(&store), before);
+    assert_eq!(statistics(&store), before);
     let second = applied(&store, put(key("a"), "2")).dot.unwrap();
     assert_eq!((second.actor, second.counter), (first.actor, first.counter + 1), "memory is unbroken");
     let other = applied(&store, put(key("b"), "1")).dot.unwrap();

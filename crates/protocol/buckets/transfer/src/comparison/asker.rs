@@ -1,4 +1,4 @@
-//! What all questions of a comparison share: the name, the budget, and the figures so far.
+//! What all questions of a comparison share: the name, the budget, and the statistics so far.
 
 use dynamo_merkle::Call;
 

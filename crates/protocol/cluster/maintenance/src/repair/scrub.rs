@@ -45,7 +45,7 @@ pub(crate) struct Scrub {
 
 impl Scrub {
     /// The numbers of damaged records and of completed passes.
-    pub(crate) fn figures(&self) -> (u64, u64) {
+    pub(crate) fn statistics(&self) -> (u64, u64) {
         (self.damaged, self.passes)
     }
 

@@ -233,7 +233,7 @@ impl Maintenance {
 
     /// How many damaged records were found since the start, and how many passes over the disk were completed.
     pub fn scrubbing(&self) -> (u64, u64) {
-        self.scrub.figures()
+        self.scrub.statistics()
     }
 
     /// The partitions that the scrubber has read. `None` between two passes.

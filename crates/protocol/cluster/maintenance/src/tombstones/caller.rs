@@ -12,7 +12,7 @@ use crate::{
     message::Question,
     outbox::{Asked, Outbox},
     settings::Settings,
-    tombstones::{CollectStatus, Figures, RoundAsk, RoundReply, Stage, participant::Participant, removal::Removal},
+    tombstones::{CollectStatus, RoundAsk, RoundReply, Stage, Statistics, participant::Participant, removal::Removal},
 };
 
 /// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
@@ -173,7 +173,7 @@ impl Rounds {
     /// The state of tombstone collection.
     pub(crate) fn status(&self, removal: &Removal) -> CollectStatus {
         CollectStatus {
-            figures: Figures { rounds: self.rounds, given_up: self.given_up, ..removal.figures() },
+            statistics: Statistics { rounds: self.rounds, given_up: self.given_up, ..removal.statistics() },
             stage: self.caller.as_ref().map_or("", Caller::stage),
             given_up_at: self.given_up_at,
             waiting_for: self.waiting_for.clone(),

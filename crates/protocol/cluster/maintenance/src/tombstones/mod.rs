@@ -45,7 +45,7 @@ pub(crate) enum RoundIo {
 
 /// What collection has done since the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Figures {
+pub struct Statistics {
     /// Rounds that this node called and that ended with something removed.
     pub rounds: u64,
     /// Rounds that this node called and gave up.
@@ -60,7 +60,7 @@ pub struct Figures {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CollectStatus {
     /// What was done so far.
-    pub figures: Figures,
+    pub statistics: Statistics,
     /// The stage of the round that this node calls. Empty if it calls none.
     pub stage: &'static str,
     /// The stage in which the last round was given up. Empty if none was.

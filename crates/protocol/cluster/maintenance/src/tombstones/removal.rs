@@ -10,7 +10,7 @@ use crate::{
     input::DriverContext,
     message::{Answer, Question},
     outbox::{Asked, Outbox, PendingIo},
-    tombstones::{Figures, Item, Items, RoundIo, retired},
+    tombstones::{Item, Items, RoundIo, Statistics, retired},
 };
 
 /// The pause between two passes over what is to be removed, in microseconds.
@@ -57,8 +57,8 @@ impl Removal {
         self.sweep.as_ref().is_none_or(|sweep| sweep.done)
     }
 
-    pub(super) fn figures(&self) -> Figures {
-        Figures { collected: self.collected, pruned: self.pruned, ..Figures::default() }
+    pub(super) fn statistics(&self) -> Statistics {
+        Statistics { collected: self.collected, pruned: self.pruned, ..Statistics::default() }
     }
 
     /// Continues the removal page by page, until a pass finds nothing to remove. More than one pass may be needed: a

@@ -140,7 +140,7 @@ fn a_quarantined_node_makes_no_promise_and_serves_no_records() {
     world.run_for(20 * S);
     let maintenance = world.maintenance(2).unwrap();
     assert!(maintenance.is_verified() && maintenance.is_quarantined() && !maintenance.votes());
-    let lacks = |world: &World| world.maintenance(1).unwrap().collecting().figures.rounds;
+    let lacks = |world: &World| world.maintenance(1).unwrap().collecting().statistics.rounds;
     assert_eq!(lacks(&world), 0);
     world.cut.clear();
     world.run_until(30 * S, "most say that nothing is newer", |world| !world.maintenance(2).unwrap().is_quarantined());

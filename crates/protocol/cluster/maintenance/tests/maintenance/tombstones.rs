@@ -36,9 +36,9 @@ fn tombstones_go_while_writes_go_on_and_an_idle_cluster_switches_no_epoch() {
     assert!(epoch > 1);
     world.run_for(60 * S);
     assert_eq!(world.newest().ring().epoch(), epoch, "there is nothing to collect");
-    let figures = (1..=4).map(|number| world.maintenance(number).unwrap().collecting().figures);
+    let statistics = (1..=4).map(|number| world.maintenance(number).unwrap().collecting().statistics);
     let (rounds, collected) =
-        figures.fold((0, 0), |(rounds, collected), one| (rounds + one.rounds, collected + one.collected));
+        statistics.fold((0, 0), |(rounds, collected), one| (rounds + one.rounds, collected + one.collected));
     assert!(rounds > 0 && collected as usize == world.deletes.collected);
 }
 
@@ -142,10 +142,10 @@ fn at_the_switch(seed: u64) -> World {
 
 /// What the round had found is not removed, and the status says that the round was given up.
 fn removes_nothing(world: &mut World) {
-    let before = (world.deletes.collected, world.maintenance(1).unwrap().collecting().figures.given_up);
+    let before = (world.deletes.collected, world.maintenance(1).unwrap().collecting().statistics.given_up);
     world.run_until(60 * S, "the round ends", |world| world.maintenance(1).unwrap().collecting().stage.is_empty());
-    let figures = world.maintenance(1).unwrap().collecting().figures;
-    assert_eq!((world.deletes.collected, figures.given_up), (before.0, before.1 + 1));
+    let statistics = world.maintenance(1).unwrap().collecting().statistics;
+    assert_eq!((world.deletes.collected, statistics.given_up), (before.0, before.1 + 1));
 }
 
 /// The hint's second copy may be on its way under the new epoch.

@@ -50,7 +50,7 @@ pub struct Report {
 }
 
 impl Plan {
-    /// The plan in figures, if it is carried out in [`steps`] of at most `tokens_max` tokens.
+    /// The plan in statistics, if it is carried out in [`steps`] of at most `tokens_max` tokens.
     pub fn report(&self, tokens_max: usize) -> Report {
         Report {
             nodes: self.nodes.clone(),

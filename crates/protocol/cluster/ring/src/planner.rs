@@ -8,7 +8,7 @@
 //! - The ring has Q partitions, and each has one *token*. A token without an owner is *vacant*.
 //! - A *walk* builds a partition's preference list, clockwise from its token. The first N nodes are the *replicas*.
 //! - A walk *skips* a token if the owner does not fit, for example because the list already has that node or its zone.
-//! - A *gift* assigns one token to a new owner. A node is *due* the tokens that it still has to gain.
+//! - A *token move* assigns one token to a new owner. A node is *due* the tokens that it still has to gain.
 //! - H is the number of replicas: N, or the number of nodes if that is less.
 //!
 //! # Goals
@@ -40,7 +40,7 @@
 //! 1. Fair shares give each node a number of tokens to gain or lose (`fair`, `targets`). A node within one token of its
 //!    share stays as it is.
 //! 2. Tokens go from nodes with too many to nodes with too few, so that the tokens of one zone stay N apart
-//!    (`transfer`, `gifts`).
+//!    (`transfer`, `token_moves`).
 //! 3. Walks that skip leave some nodes with more or fewer than N replicas for each token. The planner brings these
 //!    nodes within bounds one by one (`polish`).
 
@@ -50,7 +50,6 @@ mod deal;
 mod fair;
 mod first;
 mod forced;
-mod gifts;
 mod least;
 mod lists;
 mod placement;
@@ -60,6 +59,7 @@ mod report;
 mod shape;
 mod steps;
 mod targets;
+mod token_moves;
 mod transfer;
 mod walker;
 

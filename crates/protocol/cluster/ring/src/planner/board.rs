@@ -1,4 +1,4 @@
-//! The tokens while the planner assigns them, and how each assignment (a *gift*) changes the walks around it.
+//! The tokens while the planner assigns them, and how each assignment (a *token move*) changes the walks around it.
 
 use super::shape::{Shape, VACANT};
 use crate::ring::REPLICAS_MAX;
@@ -45,14 +45,15 @@ impl<'a> Board<'a> {
         self.skips_if(token, &[(token, owner)])
     }
 
-    /// The same, if all of `gifts` were given.
-    pub fn skips_if(&self, token: usize, gifts: &[(usize, u16)]) -> usize {
+    /// The same, if all of `token_moves` were given.
+    pub fn skips_if(&self, token: usize, token_moves: &[(usize, u16)]) -> usize {
         let (tokens, replicas) = (self.owners.len(), self.shape.replicas);
         let mut around = [VACANT; AROUND];
         let around = &mut around[..2 * replicas - 1];
         let mut at = (token + tokens - (replicas - 1)) % tokens;
         for owner in around.iter_mut() {
-            *owner = gifts.iter().find(|(gift, _)| *gift == at).map_or(self.owners[at], |(_, to)| *to);
+            *owner =
+                token_moves.iter().find(|(token_move, _)| *token_move == at).map_or(self.owners[at], |(_, to)| *to);
             at = if at + 1 == tokens { 0 } else { at + 1 };
         }
         around.windows(replicas).filter(|window| self.shape.skips(window)).count()

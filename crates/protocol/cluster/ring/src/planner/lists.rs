@@ -21,7 +21,7 @@ pub struct Lists<'a> {
     looked: Vec<u32>,
 }
 
-/// What a gift replaced: the walks that it changed, as they were before.
+/// What a token move replaced: the walks that it changed, as they were before.
 pub struct Replaced {
     token: usize,
     owner: u16,
@@ -99,7 +99,8 @@ impl<'a> Lists<'a> {
         replaced
     }
 
-    /// Takes back the last gift that was not taken back yet. This works only if all nodes own tokens or are about to.
+    /// Takes back the last token move that was not taken back yet. This works only if all nodes own tokens or are about
+    /// to.
     pub fn undo(&mut self, replaced: &Replaced) {
         self.count(self.owners[replaced.token], replaced.owner);
         self.owners[replaced.token] = replaced.owner;

@@ -6,7 +6,7 @@ use super::{
 };
 
 /// Tokens and their new owners.
-pub type Gifts = Vec<(usize, u16)>;
+pub type TokenMoves = Vec<(usize, u16)>;
 
 /// The cost that the planner keeps as low as it can.
 #[derive(Clone, Copy, PartialEq)]
@@ -129,16 +129,16 @@ impl<'a> Placement<'a> {
     }
 
     /// Gives tokens away.
-    pub fn give_all(&mut self, gifts: &[(usize, u16)]) {
-        for (token, to) in gifts {
+    pub fn give_all(&mut self, token_moves: &[(usize, u16)]) {
+        for (token, to) in token_moves {
             self.give(*token, *to);
         }
     }
 
     /// The cost if these tokens were given away.
-    pub fn cost_of(&mut self, gifts: &[(usize, u16)]) -> Cost {
+    pub fn cost_of(&mut self, token_moves: &[(usize, u16)]) -> Cost {
         let before = self.cost;
-        let replaced: Vec<Replaced> = gifts.iter().map(|(token, to)| self.give(*token, *to)).collect();
+        let replaced: Vec<Replaced> = token_moves.iter().map(|(token, to)| self.give(*token, *to)).collect();
         let cost = self.cost;
         for replaced in replaced.iter().rev() {
             for (partition, replicas, _) in replaced.walks(self.shape.replicas) {

@@ -3,7 +3,7 @@
 //! walks that skip, as far as the budget of moved replicas allows.
 
 use super::{
-    placement::{Cost, Gifts, Placement},
+    placement::{Cost, Placement, TokenMoves},
     shape::mix,
 };
 
@@ -15,7 +15,7 @@ const TOKENS: usize = 48;
 const EXCHANGED: usize = 16;
 /// How often the cost may rise on the way to a lower one.
 const DETOURS: usize = 60;
-/// For how many gifts a token stays where it was put on such a detour.
+/// For how many token moves a token stays where it was put on such a detour.
 const RESTS: usize = 12;
 /// The most walks that are examined for mending.
 const MENDED: usize = 400;
@@ -34,10 +34,10 @@ pub fn balance(placement: &mut Placement) {
         let Some(worst) = worst(placement, &[]) else { break };
         let mut candidates = single(placement, worst);
         candidates.extend(exchanges(placement, worst));
-        candidates.retain(|gifts| gifts.iter().all(|(token, _)| !resting.contains(token)));
-        let Some((_, gifts)) = cheapest(placement, candidates) else { break };
-        placement.give_all(&gifts);
-        resting.extend(gifts.iter().map(|(token, _)| *token));
+        candidates.retain(|token_moves| token_moves.iter().all(|(token, _)| !resting.contains(token)));
+        let Some((_, token_moves)) = cheapest(placement, candidates) else { break };
+        placement.give_all(&token_moves);
+        resting.extend(token_moves.iter().map(|(token, _)| *token));
         resting.drain(..resting.len().saturating_sub(RESTS));
         if worth(placement.cost) < worth(best.0) {
             best = (placement.cost, placement.owners().to_vec());
@@ -55,10 +55,10 @@ fn descend(placement: &mut Placement) {
     for _ in 0..8 * placement.shape.nodes() + 64 {
         let Some(worst) = worst(placement, &hopeless) else { return };
         let least = worth(placement.cost) - 1e-3;
-        let better = |best: &(f64, Gifts)| best.0 < least;
+        let better = |best: &(f64, TokenMoves)| best.0 < least;
         let one = cheapest(placement, single(placement, worst)).filter(better);
         match one.or_else(|| cheapest(placement, exchanges(placement, worst)).filter(better)) {
-            Some((_, gifts)) => placement.give_all(&gifts),
+            Some((_, token_moves)) => placement.give_all(&token_moves),
             None => hopeless.push(worst),
         }
     }
@@ -74,12 +74,12 @@ fn worth(cost: Cost) -> f64 {
     cost.excess * 1e4 + cost.gained as f64 + cost.skips as f64 * 0.5
 }
 
-fn cheapest(placement: &mut Placement, candidates: Vec<Gifts>) -> Option<(f64, Gifts)> {
-    let mut best: Option<(f64, Gifts)> = None;
-    for gifts in candidates {
-        let worth = worth(placement.cost_of(&gifts));
+fn cheapest(placement: &mut Placement, candidates: Vec<TokenMoves>) -> Option<(f64, TokenMoves)> {
+    let mut best: Option<(f64, TokenMoves)> = None;
+    for token_moves in candidates {
+        let worth = worth(placement.cost_of(&token_moves));
         if best.as_ref().is_none_or(|best| worth < best.0) {
-            best = Some((worth, gifts));
+            best = Some((worth, token_moves));
         }
     }
     best
@@ -114,30 +114,30 @@ fn tokens(placement: &Placement, node: u16) -> Vec<usize> {
     tokens
 }
 
-/// Gifts of one token from or to a node.
-fn single(placement: &Placement, node: usize) -> Vec<Gifts> {
+/// Token moves of one token from or to a node.
+fn single(placement: &Placement, node: usize) -> Vec<TokenMoves> {
     let over = placement.off(node) > 0.0;
-    let mut gifts = Vec::new();
+    let mut token_moves = Vec::new();
     for partner in partners(placement, node) {
         let (from, to) = if over { (node as u16, partner) } else { (partner, node as u16) };
         if placement.owned(from) > 1 {
-            gifts.extend(tokens(placement, from).into_iter().map(|token| vec![(token, to)]));
+            token_moves.extend(tokens(placement, from).into_iter().map(|token| vec![(token, to)]));
         }
     }
-    gifts
+    token_moves
 }
 
 /// Exchanges of one token between a node and another.
-fn exchanges(placement: &Placement, node: usize) -> Vec<Gifts> {
+fn exchanges(placement: &Placement, node: usize) -> Vec<TokenMoves> {
     let mine = tokens(placement, node as u16);
-    let mut gifts = Vec::new();
+    let mut token_moves = Vec::new();
     for partner in partners(placement, node) {
         let theirs = tokens(placement, partner);
         for one in mine.iter().take(EXCHANGED) {
-            gifts.extend(theirs.iter().take(EXCHANGED).map(|other| vec![(*other, node as u16), (*one, partner)]));
+            token_moves.extend(theirs.iter().take(EXCHANGED).map(|other| vec![(*other, node as u16), (*one, partner)]));
         }
     }
-    gifts
+    token_moves
 }
 
 /// Reduces the number of walks that skip. At most `budget` replicas move in all, and no node gets further outside of
@@ -151,17 +151,17 @@ pub fn mend(placement: &mut Placement, budget: usize) {
         }
         looked += 1;
         let before = placement.cost;
-        let mut best: Option<(Cost, Gifts)> = None;
-        for gifts in mends(placement, partition) {
-            let cost = placement.cost_of(&gifts);
+        let mut best: Option<(Cost, TokenMoves)> = None;
+        for token_moves in mends(placement, partition) {
+            let cost = placement.cost_of(&token_moves);
             let may = cost.gained <= budget.max(before.gained) && (cost.fair() || cost.excess <= before.excess);
             let rank = |cost: &Cost| (cost.skips, cost.gained);
             if may && cost.skips < before.skips && best.as_ref().is_none_or(|(best, _)| rank(&cost) < rank(best)) {
-                best = Some((cost, gifts));
+                best = Some((cost, token_moves));
             }
         }
         match best {
-            Some((_, gifts)) => placement.give_all(&gifts),
+            Some((_, token_moves)) => placement.give_all(&token_moves),
             None => partition += 1,
         }
     }
@@ -169,22 +169,22 @@ pub fn mend(placement: &mut Placement, budget: usize) {
 
 /// Changes that may keep a walk from skipping. A token near the walk's start goes to a node that has too little, or is
 /// exchanged for another.
-fn mends(placement: &Placement, partition: usize) -> Vec<Gifts> {
+fn mends(placement: &Placement, partition: usize) -> Vec<TokenMoves> {
     let (tokens, reach) = (placement.shape.tokens, placement.shape.replicas);
     let owner = |token: usize| placement.owners()[token];
     let poorest = placement.shape.zones.iter().map(|nodes| by_share(placement, nodes.clone())[0]).collect();
     let mut poorest = by_share(placement, poorest);
     poorest.truncate(PARTNERS + 2);
-    let mut gifts = Vec::new();
+    let mut token_moves = Vec::new();
     for token in (0..=reach).map(|step| (partition + step) % tokens) {
         if placement.owned(owner(token)) > 1 {
             let others = poorest.iter().filter(|to| **to != owner(token));
-            gifts.extend(others.map(|to| vec![(token, *to)]));
+            token_moves.extend(others.map(|to| vec![(token, *to)]));
         }
         let near = (1..=2 * reach).map(|step| (token + step) % tokens);
         let far = (0..4 * PARTNERS).map(|turn| mix((token * 32 + turn) as u64) as usize % tokens);
         let others = near.chain(far).filter(|other| owner(*other) != owner(token));
-        gifts.extend(others.map(|other| vec![(token, owner(other)), (other, owner(token))]));
+        token_moves.extend(others.map(|other| vec![(token, owner(other)), (other, owner(token))]));
     }
-    gifts
+    token_moves
 }

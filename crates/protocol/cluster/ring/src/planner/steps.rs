@@ -207,7 +207,7 @@ impl<'a> Sweep<'a> {
         standing && self.gained + self.lacking == self.lacked
     }
 
-    /// Takes back the gifts that were made after the tokens had these owners.
+    /// Takes back the token moves that were made after the tokens had these owners.
     fn back_to(&mut self, crowd: &'a Crowd, owners: Vec<u16>) {
         if self.lists.owners != owners {
             self.lists = Lists::new(&crowd.zones, crowd.n, owners, false);

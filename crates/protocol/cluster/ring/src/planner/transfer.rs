@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use super::{
     board::Board,
-    gifts::Receiver,
     shape::{VACANT, mix},
+    token_moves::Receiver,
 };
 
 /// How many zones are compared for each vacant token at most.

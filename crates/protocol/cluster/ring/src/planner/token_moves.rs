@@ -1,9 +1,9 @@
 //! Chooses the token to give to a zone or node that is due one.
 //!
-//! A *gift* assigns one token to a new owner. It is *clean* if no walk that passes the token skips afterwards. Among
-//! clean gifts, the planner prefers vacant and surplus tokens, because no former owner then needs a replacement. For a
-//! zone it also prefers a token that continues a *row*: the zone already owns the N-th token before or after it. Zones
-//! that stay in rows leave whole stretches free, into which other zones can grow.
+//! A *token move* assigns one token to a new owner. It is *clean* if no walk that passes the token skips afterwards.
+//! Among clean token moves, the planner prefers vacant and surplus tokens, because no former owner then needs a
+//! replacement. For a zone it also prefers a token that continues a *row*: the zone already owns the N-th token before
+//! or after it. Zones that stay in rows leave whole stretches free, into which other zones can grow.
 
 use std::cmp::Reverse;
 
@@ -12,7 +12,7 @@ use super::{
     shape::{VACANT, mix},
 };
 
-/// How many pairs of tokens are tried for a gift through a third node.
+/// How many pairs of tokens are tried for a token move through a third node.
 const WAYS: usize = 20_000;
 
 /// How many nodes of a zone are compared for a token.
@@ -197,8 +197,8 @@ impl Receiver {
         });
         let clean = |(from, way): &(usize, usize)| {
             let (to, owner) = (self.some_node(board, *way), board.owners[*way]);
-            let gifts = [(*from, owner), (*way, to)];
-            to != owner && board.skips_if(*way, &gifts) == 0 && board.skips_if(*from, &gifts) == 0
+            let token_moves = [(*from, owner), (*way, to)];
+            to != owner && board.skips_if(*way, &token_moves) == 0 && board.skips_if(*from, &token_moves) == 0
         };
         let Some((from, way)) = pairs.take(WAYS).filter(|(_, way)| third(way)).find(clean) else { return 0 };
         let (to, owner) = (self.some_node(board, way), board.owners[way]);

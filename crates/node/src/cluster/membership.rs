@@ -145,9 +145,9 @@ impl Membership {
         self.publish_states();
     }
 
-    /// Sets what this node publishes about surrendered partitions and those that are being filled.
-    pub fn set_upkeep(&self, surrendered: u32, refilling: u32) {
-        self.machine.lock().set_self(|info| (info.surrendered, info.refilling) = (surrendered, refilling));
+    /// Sets what this node publishes about handed-off partitions and those that are being filled.
+    pub fn set_upkeep(&self, handed_off: u32, refilling: u32) {
+        self.machine.lock().set_self(|info| (info.handed_off, info.refilling) = (handed_off, refilling));
     }
 
     /// Sets whether this node's store falls behind its writes.

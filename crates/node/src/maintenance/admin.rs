@@ -61,8 +61,8 @@ pub struct MaintenanceStatus {
     pub votes: bool,
     /// The progress of the current step of a ring change, as far as this node has asked.
     pub progress: Option<StepProgress>,
-    /// The number of surrendered partitions: this node still has their records, and is no longer a replica of them.
-    pub surrendered: usize,
+    /// The number of handed-off partitions: this node still has their records, and is no longer a replica of them.
+    pub handed_off: usize,
     /// The number of partitions that other nodes are filling on this node, after its disk was emptied.
     pub refilling: usize,
     /// The status of tombstone collection.
@@ -80,7 +80,7 @@ impl MaintenanceStatus {
             progress: maintenance.progress(|id| name(&ring_config, id)),
             ring_config,
             votes: maintenance.votes(),
-            surrendered: maintenance.surrendered(),
+            handed_off: maintenance.handed_off(),
             refilling: maintenance.refilling(),
             collecting: maintenance.collecting(),
             scrubbing: maintenance.scrub_position(),

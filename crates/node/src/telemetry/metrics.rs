@@ -321,7 +321,7 @@ impl NodeMetrics {
         self.ring_epoch.set(status.ring_config.ring().epoch() as f64);
         self.ring_changing.set(if status.ring_config.change().is_some() { 1.0 } else { 0.0 });
         self.ring_votes.set(if status.votes { 1.0 } else { 0.0 });
-        self.leftovers.set(status.surrendered as f64);
+        self.leftovers.set(status.handed_off as f64);
         self.refilling.set(status.refilling as f64);
         let statistics = &status.collecting.statistics;
         self.collected.absolute(statistics.collected);

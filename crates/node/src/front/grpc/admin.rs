@@ -53,7 +53,7 @@ impl NodeService {
             certificate_problem: info.certificate_problem.clone(),
             peer_protocol: info.protocol,
             refilling: info.refilling,
-            leftovers: info.surrendered,
+            leftovers: info.handed_off,
             given_up_files: if me { self.node.losses.files() } else { Vec::new() },
             compaction: me.then(|| own.clone()),
         }

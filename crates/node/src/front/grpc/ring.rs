@@ -212,11 +212,11 @@ fn bytes_moved(ring: &Ring, replicas: usize, known: &[Known]) -> u64 {
     (u128::from(stored) * replicas as u128 / held.max(1) as u128) as u64
 }
 
-/// The number of surrendered partitions on all nodes.
+/// The number of handed-off partitions on all nodes.
 pub fn leftovers(ring: &Ring, known: &[Known]) -> u32 {
     // The last news of a node that has left and was switched off no longer counts.
     let there = |known: &&Known| known.state != PeerState::Down || ring.member(known.info.id).is_some();
-    known.iter().filter(there).map(|known| known.info.surrendered).sum()
+    known.iter().filter(there).map(|known| known.info.handed_off).sum()
 }
 
 /// The ring change under way, and its progress.
@@ -425,7 +425,7 @@ impl RingAdmin for RingService {
         let DecommissionProof {
             tokens,
             replicas,
-            surrendered: leftovers,
+            handed_off: leftovers,
             hints,
             incarnation,
             left,

@@ -87,7 +87,7 @@ impl TasksService {
         let left = [
             ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),
             ("refill", status.refilling as u64, "partitions"),
-            ("clean-up", status.surrendered.max(tables.untidy) as u64, "partitions"),
+            ("clean-up", status.handed_off.max(tables.untidy) as u64, "partitions"),
             ("handoff", self.node.store.counters().hints(), "hints"),
         ];
         let open = left.into_iter().filter(|(_, left, _)| *left > 0);

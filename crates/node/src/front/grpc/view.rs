@@ -78,7 +78,7 @@ impl View<'_> {
             incarnation: info.incarnation,
             state: state_name(state, info.phase).to_owned(),
             refilling: info.refilling,
-            leftovers: info.surrendered,
+            leftovers: info.handed_off,
             hints: info.load.hints_held,
             keys: info.load.keys,
             disk: disk_name(info.disk).to_owned(),

@@ -31,7 +31,7 @@ pub enum Class {
     AntiEntropy,
     /// The scrubber, which reads the whole disk to find damage.
     Scrub,
-    /// Deletion of surrendered partitions. No node waits for this, and it would hold up work for which others may wait.
+    /// Deletion of handed-off partitions. No node waits for this, and it would hold up work for which others may wait.
     Forget,
     /// Listings, exports and backups.
     Scans,

@@ -70,8 +70,8 @@ pub struct NodeInfo {
     pub ring_epoch: u64,
     /// Its version of the ring's register. If two nodes have different versions, one of them has news for the other.
     pub ring_version: u64,
-    /// Surrendered partitions: it has records of them and is no replica of them any more.
-    pub surrendered: u32,
+    /// Handed-off partitions: it has records of them and is no replica of them any more.
+    pub handed_off: u32,
     /// Partitions that are still being filled. The node is one of their replicas.
     pub refilling: u32,
     /// Whether its store falls behind its writes: they wait long, or its merges are late.

@@ -47,7 +47,7 @@ pub struct Settings {
     pub schedule: ScheduleSettings,
     /// How much may be moved in the background.
     pub slices: SliceSettings,
-    /// How many records of a surrendered partition are deleted at once.
+    /// How many records of a handed-off partition are deleted at once.
     pub forget_max: usize,
     /// How often the nodes that take part in a step are asked, in microseconds.
     pub ask_us: u64,

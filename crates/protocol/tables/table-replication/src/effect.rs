@@ -99,7 +99,7 @@ pub enum Event {
     Reverted(usize),
     /// As the leader, it has handed the partition over to the replicas of the next ring.
     HandedOver,
-    /// It has deleted the items of a surrendered partition.
+    /// It has deleted the items of a handed-off partition.
     Forgot,
     /// It has refused a forwarded write that came too late.
     RefusedLate,

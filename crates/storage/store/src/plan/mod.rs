@@ -229,7 +229,7 @@ impl<'a> Planner<'a> {
         self.fences.get(&partition).copied().unwrap_or(0).max(self.live.fences.of(partition)).max(self.watermark)
     }
 
-    /// A replica accepts nothing from an epoch in which it may have surrendered the partition. A hint is checked again
+    /// A replica accepts nothing from an epoch in which it may have handed-off the partition. A hint is checked again
     /// when it is delivered to its target, so only the watermark applies to it here.
     fn check_fence(&self, key: &RecordKey, hint_for: Option<NodeId>, epoch: u64) -> Result<(), StoreError> {
         let fence = match hint_for {

@@ -1,4 +1,4 @@
-//! Remembers how far the deletion of a whole range has come: a table's purge, a surrendered partition, or undo
+//! Remembers how far the deletion of a whole range has come: a table's purge, a handed-off partition, or undo
 //! records.
 //!
 //! The engine keeps a marker for each deleted key, and a scan has to pass over them. If each step of a deletion began

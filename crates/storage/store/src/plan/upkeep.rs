@@ -1,4 +1,4 @@
-//! Removes and repairs records: those of surrendered partitions (§4.9), tombstones and actors that are no longer
+//! Removes and repairs records: those of handed-off partitions (§4.9), tombstones and actors that are no longer
 //! needed, and damaged ones.
 //!
 //! The caller must know that a removal is safe with respect to the other replicas. Here each operation is only

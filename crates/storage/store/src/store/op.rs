@@ -107,7 +107,7 @@ pub enum Op {
         /// The lowest epoch that is still accepted for anything: all partitions, and hints. 0 leaves it unchanged.
         watermark: u64,
     },
-    /// Deletes records of a partition that this node has surrendered (§4.9). Notes that refer to them become copies.
+    /// Deletes records of a partition that this node has handed off (§4.9). Notes that refer to them become copies.
     ///
     /// Refused with [`StoreError::Serving`] unless the partition's fence is `epoch`. A node that becomes a replica
     /// again raises the fence before it accepts anything. So a deletion that is still under way can't remove the new
@@ -115,7 +115,7 @@ pub enum Op {
     Forget {
         /// Which partition.
         partition: Partition,
-        /// The fence that was raised when the partition was surrendered. Not 0.
+        /// The fence that was raised when the partition was handed-off. Not 0.
         epoch: u64,
         /// At most about this many records.
         limit: usize,

@@ -133,8 +133,8 @@ impl Node {
             self.maintenance.machine.on_foreground(None, now);
         }
         self.exchange_with_tables(kernel);
-        let (surrendered, refilling) = self.upkeep();
-        self.gossip.set_self(|info| (info.surrendered, info.refilling) = (surrendered as u32, refilling as u32));
+        let (handed_off, refilling) = self.upkeep();
+        self.gossip.set_self(|info| (info.handed_off, info.refilling) = (handed_off as u32, refilling as u32));
         let after = driver::tick_us(&self.maintenance.machine);
         kernel.node_after(after, self.me, self.boot, NodeEvent::MaintenanceTick);
     }

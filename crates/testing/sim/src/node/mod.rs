@@ -486,14 +486,14 @@ impl Node {
             .collect();
         Some(format!(
             "node-{} (version {}, sealed {}, lets go {}, is filled with {fills:?}, blocked by {blocked:?} {})",
-            self.me, report.version, report.sealed, report.surrendered, report.blocked
+            self.me, report.version, report.sealed, report.handed_off, report.blocked
         ))
     }
 
-    /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
+    /// How many partitions the node has handed off but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
         let behind = self.tables.machine.summary().behind;
-        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling().max(behind))
+        (self.maintenance.machine.handed_off(), self.maintenance.machine.refilling().max(behind))
     }
 
     /// The partitions for whose tables this replica knows no leader.

@@ -12,8 +12,8 @@ pub struct DecommissionProof {
     pub tokens: usize,
     /// Partitions of which it is a replica.
     pub replicas: usize,
-    /// Surrendered partitions: it has records of them and hands them over.
-    pub surrendered: u32,
+    /// Handed-off partitions: it has records of them and hands them over.
+    pub handed_off: u32,
     /// Hints that it holds for others.
     pub hints: u64,
     /// The incarnation of its disk.
@@ -33,7 +33,7 @@ impl DecommissionProof {
         let (ring, id) = (ring_config.ring(), known.info.id);
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, id)).count();
-        let (surrendered, hints) = (known.info.surrendered, known.info.load.hints_held);
+        let (handed_off, hints) = (known.info.handed_off, known.info.load.hints_held);
         let incarnation = known.info.incarnation;
         let last_gone = ring_config.gone().iter().filter(|gone| gone.id == id).map(|gone| gone.incarnation).max();
         if known.state != PeerState::Up && !ring_config.takes_from(id) && (last_gone.is_some() || incarnation > 0) {
@@ -45,7 +45,7 @@ impl DecommissionProof {
         let mut proof = DecommissionProof {
             tokens,
             replicas,
-            surrendered,
+            handed_off,
             hints,
             incarnation,
             left,
@@ -61,7 +61,7 @@ impl DecommissionProof {
     }
 
     fn missing(&self, ring_config: &RingConfig, version: u64, known: &Known, last_gone: u64) -> Vec<String> {
-        let DecommissionProof { tokens, replicas, surrendered, hints, incarnation, left, .. } = *self;
+        let DecommissionProof { tokens, replicas, handed_off, hints, incarnation, left, .. } = *self;
         let id = known.info.id;
         let joining = ring_config.change().is_some_and(|change| change.members.iter().any(|member| member.id == id));
         let mut missing = Vec::new();
@@ -69,7 +69,7 @@ impl DecommissionProof {
         lacks(tokens + replicas > 0, format!("it is home of {replicas} partitions: let it leave first"));
         lacks(joining, "the change under way gives it partitions".to_owned());
         lacks(known.info.ring_version < version, "it has not said yet that it knows the present ring".to_owned());
-        lacks(surrendered > 0, format!("it still has records of {surrendered} partitions that it hands over"));
+        lacks(handed_off > 0, format!("it still has records of {handed_off} partitions that it hands over"));
         lacks(hints > 0, format!("it still holds {hints} hints for others"));
         let waited_for = ring_config.leavers().contains(&id);
         lacks(waited_for, "it has not yet told the register that it holds nothing for others".to_owned());

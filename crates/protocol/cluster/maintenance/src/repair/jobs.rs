@@ -32,8 +32,8 @@ pub enum Why {
     Fill,
     /// This node's disk was emptied.
     Refill,
-    /// The partition is surrendered: this node is no replica of it any more.
-    Surrendered,
+    /// The partition is handed off: this node is no replica of it any more.
+    HandedOff,
     /// Replicas compare all the time.
     AntiEntropy,
 }

@@ -41,12 +41,12 @@ impl Maintenance {
         let due = self.anti_entropy.compare_replicas(&self.view(), at);
         self.scheduled(due, at);
         self.scrub.read_next_page(&self.view(), &mut self.slices, at, &mut self.outbox);
-        self.surrendered.scan(&self.view(), &self.handover, at);
+        self.handed_off.scan(&self.view(), &self.handover, at);
         self.completeness.complete_unreplicated(&self.view(), &self.peers, &mut self.outbox);
         let admissible = self.completeness.refilling() == 0 && !self.losses.lacks_majority();
         let admission = self.admission.proposal(&self.view(), &self.registry, admissible, at.now);
         self.propose_own(admission, at);
-        self.release.ask_to_be_released(&self.view(), &self.surrendered, at, &mut self.outbox);
+        self.release.ask_to_be_released(&self.view(), &self.handed_off, at, &mut self.outbox);
         let renewal = self.adoption.recover_fenced_ring(&self.view(), at.now);
         self.propose_own(renewal, at);
         self.bucket_changes.poll(&self.view(), &self.peers, &mut self.outbox);
@@ -225,9 +225,9 @@ impl Maintenance {
                 self.jobs.on_stored(owner, done, at.trees, at.now, &mut out);
                 self.job_effects(out, at);
             }
-            PendingIo::Forgot(partition) => self.surrendered.forgot(&self.view(), &self.handover, partition, done, at),
+            PendingIo::Forgot(partition) => self.handed_off.forgot(&self.view(), &self.handover, partition, done, at),
             PendingIo::Round(pending) => self.round_stored(pending, done, at),
-            PendingIo::Release => self.propose_own(release::proposal(&self.view(), &self.surrendered, &done, at), at),
+            PendingIo::Release => self.propose_own(release::proposal(&self.view(), &self.handed_off, &done, at), at),
             PendingIo::Scrubbed => {
                 for key in self.scrub.scrubbed(&self.view(), &mut self.slices, done, at) {
                     self.scrub.mend(&self.view(), &mut self.completeness, key, &mut self.outbox);
@@ -250,8 +250,8 @@ impl Maintenance {
             RoundIo::Held { call, version, partition, digests } => {
                 listing::held_here(node, call, (version, partition, digests), done, &mut self.outbox);
             }
-            RoundIo::Promise(round) => self.participant.promised(node, &self.surrendered, round, done, at),
-            RoundIo::Passed(round) => self.participant.passed(node, &self.surrendered, round, done, at),
+            RoundIo::Promise(round) => self.participant.promised(node, &self.handed_off, round, done, at),
+            RoundIo::Passed(round) => self.participant.passed(node, &self.handed_off, round, done, at),
             RoundIo::Removed(call) => self.removal.removed(node, call, done, &mut self.outbox),
         }
     }
@@ -373,7 +373,7 @@ impl Maintenance {
         self.slices.paced_items(Class::Transfers, bytes, now)
     }
 
-    /// The same for surrendered items that were deleted.
+    /// The same for handed-off items that were deleted.
     pub fn items_deleted(&mut self, bytes: u64, now: u64) -> u64 {
         self.slices.paced_items(Class::Forget, bytes, now)
     }

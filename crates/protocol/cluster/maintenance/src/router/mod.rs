@@ -33,8 +33,8 @@ use crate::{
     },
     tombstones::{CollectStatus, caller::Rounds, participant::Participant, removal::Removal},
     topology::{
-        handover::Handover, join_leave::ChangeDriver, release::Release, report::Report, step_tracker::StepProgress,
-        surrendered::SurrenderedPartitions,
+        handed_off::HandedOffPartitions, handover::Handover, join_leave::ChangeDriver, release::Release,
+        report::Report, step_tracker::StepProgress,
     },
 };
 
@@ -69,7 +69,7 @@ pub struct Maintenance {
     // Topology.
     change_driver: ChangeDriver,
     handover: Handover,
-    surrendered: SurrenderedPartitions,
+    handed_off: HandedOffPartitions,
     release: Release,
 
     // Repair.
@@ -120,7 +120,7 @@ impl Maintenance {
             founding: Founding::default(),
             change_driver: ChangeDriver::new(&settings),
             handover: Handover::new(&kept.fences, ring.epoch()),
-            surrendered: SurrenderedPartitions::new(settings.forget_max),
+            handed_off: HandedOffPartitions::new(settings.forget_max),
             release: Release::default(),
             anti_entropy: AntiEntropy::new(me, settings.schedule, now, random),
             completeness: Completeness::new(kept.complete.as_deref(), incarnation, ring.partitions().get() as usize),
@@ -185,9 +185,9 @@ impl Maintenance {
         self.registry.votes()
     }
 
-    /// Surrendered partitions: this node has records of them and is no replica of them.
-    pub fn surrendered(&self) -> usize {
-        self.surrendered.len()
+    /// Handed-off partitions: this node has records of them and is no replica of them.
+    pub fn handed_off(&self) -> usize {
+        self.handed_off.len()
     }
 
     /// By partition: whether this node is complete and knows it. Complete means that it has everything that it
@@ -214,7 +214,7 @@ impl Maintenance {
 
     /// This node's part in the present step.
     pub fn report(&self) -> Report {
-        self.handover.report(&self.view(), &self.surrendered, &self.completeness)
+        self.handover.report(&self.view(), &self.handed_off, &self.completeness)
     }
 
     /// Whether the old replicas of the present step were asked to seal.
@@ -224,7 +224,7 @@ impl Maintenance {
 
     /// Whether there is something to do. Then maintenance has to be told the time more often.
     pub fn is_busy(&self) -> bool {
-        let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.surrendered.is_empty();
+        let filling = self.handover.step().is_some() || self.refilling() > 0 || !self.handed_off.is_empty();
         let deciding = self.registry.is_changing() || self.registry.is_reading() || self.adoption.is_busy();
         let collecting = self.rounds.is_calling() || self.participant.is_listing() || !self.removal.is_done();
         let has_work = !self.jobs.is_empty() || !self.waiting.is_empty() || !self.bucket_changes.is_idle();

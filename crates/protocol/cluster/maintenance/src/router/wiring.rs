@@ -36,7 +36,7 @@ impl Maintenance {
         self.drive_step(at);
         self.drive_bucket_changes(at);
         self.begin_jobs(at);
-        let deleting = self.surrendered.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
+        let deleting = self.handed_off.delete_next(&self.view(), &self.peers, &mut self.slices, at, &mut self.outbox);
         if let Some(partition) = deleting {
             self.participant.forgets(partition);
         }
@@ -180,7 +180,7 @@ impl Maintenance {
             self.jobs.on_epoch(epoch, &mut out);
             self.job_effects(out, at);
         }
-        self.surrendered.on_new_ring();
+        self.handed_off.on_new_ring();
         self.losses.on_new_ring(&self.view(), at.now, &mut self.outbox);
         self.begin_step();
         if switched {
@@ -219,7 +219,7 @@ impl Maintenance {
         }
         let mut jobs = self.handover.due(&self.peers, at.now);
         jobs.extend(self.completeness.due(&self.peers, at.now));
-        jobs.extend(self.surrendered.due_pushes(&self.view(), &self.peers, at.now));
+        jobs.extend(self.handed_off.due_pushes(&self.view(), &self.peers, at.now));
         for job in jobs {
             self.begin(job, at);
         }
@@ -227,13 +227,13 @@ impl Maintenance {
 
     /// Begins a comparison. Returns whether it did.
     fn begin(&mut self, job: Job, at: &DriverContext<'_>) -> bool {
-        if !self.jobs.has_room(job, self.handover.is_sealing()) || self.surrendered.is_deleting(job.partition) {
+        if !self.jobs.has_room(job, self.handover.is_sealing()) || self.handed_off.is_deleting(job.partition) {
             return false;
         }
         match job.why {
             Why::Fill => self.handover.on_begun(job),
             Why::Refill => self.completeness.on_begun(job),
-            Why::Surrendered | Why::AntiEntropy => {}
+            Why::HandedOff | Why::AntiEntropy => {}
         }
         let epoch = self.ring_config().ring().epoch();
         let mut out = Vec::new();
@@ -254,7 +254,7 @@ impl Maintenance {
             Why::Refill => {
                 self.completeness.refilled(&self.view(), &self.peers, job, outcome.ended, at, &mut self.outbox)
             }
-            Why::Surrendered => self.surrendered.handed_over(job, outcome.ended, at.now),
+            Why::HandedOff => self.handed_off.handed_over(job, outcome.ended, at.now),
             Why::AntiEntropy => self.replicas_compared(job, outcome.ended, at),
         }
     }

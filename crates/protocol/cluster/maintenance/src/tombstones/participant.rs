@@ -10,7 +10,7 @@ use crate::{
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     tombstones::{RoundAsk, RoundIo, RoundReply, Stage, listing::Listing, removal::Removal},
-    topology::surrendered::SurrenderedPartitions,
+    topology::handed_off::HandedOffPartitions,
 };
 
 /// This node as a member in rounds of collection.
@@ -174,12 +174,12 @@ impl Participant {
     pub(crate) fn promised(
         &mut self,
         node: &NodeView,
-        surrendered: &SurrenderedPartitions,
+        handed_off: &HandedOffPartitions,
         round: u64,
         done: StoreDone,
         at: &DriverContext<'_>,
     ) {
-        let mut clear = empty_handed(node, surrendered, at);
+        let mut clear = empty_handed(node, handed_off, at);
         let version = node.version;
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.promise = match done {
@@ -195,12 +195,12 @@ impl Participant {
     pub(crate) fn passed(
         &mut self,
         node: &NodeView,
-        surrendered: &SurrenderedPartitions,
+        handed_off: &HandedOffPartitions,
         round: u64,
         done: StoreDone,
         at: &DriverContext<'_>,
     ) {
-        let mut still = empty_handed(node, surrendered, at);
+        let mut still = empty_handed(node, handed_off, at);
         let Some(part) = self.part.as_mut().filter(|part| part.round == round) else { return };
         part.passed = match (done, &part.promise) {
             (StoreDone::Hinted { kept, .. }, Promise::Given { clear, kept: before }) => {
@@ -213,11 +213,11 @@ impl Participant {
 }
 
 /// The partitions of which this node has nothing except what it has as a replica.
-fn empty_handed(node: &NodeView, surrendered: &SurrenderedPartitions, at: &DriverContext<'_>) -> BTreeSet<u16> {
+fn empty_handed(node: &NodeView, handed_off: &HandedOffPartitions, at: &DriverContext<'_>) -> BTreeSet<u16> {
     let ring = node.ring_config.ring();
     let free = |partition: &Partition| {
         let empty = || with_tree(at.trees, partition.0, |tree| tree.root() == 0);
-        !surrendered.contains(partition.0) && (ring.is_replica(*partition, node.me) || empty())
+        !handed_off.contains(partition.0) && (ring.is_replica(*partition, node.me) || empty())
     };
     ring.partitions().iter().filter(free).map(|partition| partition.0).collect()
 }

@@ -17,9 +17,9 @@ use crate::{
     },
     topology::{
         error,
+        handed_off::HandedOffPartitions,
         report::{FillReport, Report},
         step::{Affected, Step},
-        surrendered::SurrenderedPartitions,
     },
 };
 
@@ -160,7 +160,7 @@ impl Handover {
     pub(crate) fn report(
         &self,
         node: &NodeView,
-        surrendered: &SurrenderedPartitions,
+        handed_off: &HandedOffPartitions,
         completeness: &Completeness,
     ) -> Report {
         // The leader may have handed the items to an earlier disk of this node. The step then has to be tried again.
@@ -182,7 +182,7 @@ impl Handover {
             lacking: replicas().map(|affected| affected.partition).filter(lacks).collect(),
             fills: self.fills.values().map(fill).collect(),
             bytes: self.fetched,
-            surrendered: surrendered.len() as u32,
+            handed_off: handed_off.len() as u32,
             refilling: completeness.refilling() as u32,
             blocked: self.error(node),
             tables: self.tables.clone(),

@@ -8,7 +8,7 @@ use crate::{
     effect::{StoreAsk, StoreDone},
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
-    topology::surrendered::SurrenderedPartitions,
+    topology::handed_off::HandedOffPartitions,
 };
 
 /// How often a node that left asks to be released, in microseconds.
@@ -25,11 +25,11 @@ impl Release {
     pub(crate) fn ask_to_be_released(
         &mut self,
         node: &NodeView,
-        surrendered: &SurrenderedPartitions,
+        handed_off: &HandedOffPartitions,
         at: &DriverContext<'_>,
         out: &mut Outbox,
     ) {
-        if at.now >= self.next_release && may_be_released(node, surrendered, at) {
+        if at.now >= self.next_release && may_be_released(node, handed_off, at) {
             self.next_release = at.now.saturating_add(RELEASE_US);
             out.store(PendingIo::Release, StoreAsk::Hinted);
         }
@@ -39,21 +39,21 @@ impl Release {
 /// The store has said which hints it holds. Returns the ring configuration that releases this node, if it holds none.
 pub(crate) fn proposal(
     node: &NodeView,
-    surrendered: &SurrenderedPartitions,
+    handed_off: &HandedOffPartitions,
     done: &StoreDone,
     at: &DriverContext<'_>,
 ) -> Option<RingConfig> {
     let nothing = matches!(done, StoreDone::Hinted { held, .. } if held.is_empty());
-    if nothing && may_be_released(node, surrendered, at) { node.ring_config.release(&[node.me]) } else { None }
+    if nothing && may_be_released(node, handed_off, at) { node.ring_config.release(&[node.me]) } else { None }
 }
 
-fn may_be_released(node: &NodeView, surrendered: &SurrenderedPartitions, at: &DriverContext<'_>) -> bool {
+fn may_be_released(node: &NodeView, handed_off: &HandedOffPartitions, at: &DriverContext<'_>) -> bool {
     let ring_config = &node.ring_config;
     let empty = |partition: Partition| with_tree(at.trees, partition.0, |tree: &Tree| tree.root() == 0);
     ring_config.leavers().contains(&node.me)
         && ring_config.change().is_none()
         && !node.adopting
         && !node.proposing
-        && surrendered.is_empty()
+        && handed_off.is_empty()
         && ring_config.ring().partitions().iter().all(empty)
 }

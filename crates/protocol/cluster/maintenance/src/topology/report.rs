@@ -32,8 +32,8 @@ pub struct Report {
     pub fills: Vec<FillReport>,
     /// Bytes that it received for this step.
     pub bytes: u64,
-    /// Surrendered partitions: it has records of them and is no replica of them.
-    pub surrendered: u32,
+    /// Handed-off partitions: it has records of them and is no replica of them.
+    pub handed_off: u32,
     /// Partitions of which it is a replica and that are not filled yet.
     pub refilling: u32,
     /// Why it makes no progress, in a sentence. Empty if it does.
@@ -60,7 +60,7 @@ impl Report {
         for number in [self.version, self.incarnation, self.bytes] {
             out.extend_from_slice(&number.to_be_bytes());
         }
-        for number in [self.surrendered, self.refilling] {
+        for number in [self.handed_off, self.refilling] {
             out.extend_from_slice(&number.to_be_bytes());
         }
         out.push(self.sealed.into());
@@ -92,7 +92,7 @@ impl Report {
     pub fn decode(bytes: &[u8]) -> Result<Report, Malformed> {
         let mut input = Input::new(bytes);
         let [version, incarnation, bytes] = [input.u64()?, input.u64()?, input.u64()?];
-        let [surrendered, refilling] = [input.u32()?, input.u32()?];
+        let [handed_off, refilling] = [input.u32()?, input.u32()?];
         let sealed = match input.array()? {
             [0] => false,
             [1] => true,
@@ -118,7 +118,7 @@ impl Report {
         if !input.rest().is_empty() {
             return Err(Malformed("bytes after a report's end".into()));
         }
-        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, surrendered, refilling, blocked, tables })
+        Ok(Report { version, incarnation, sealed, lacking, fills, bytes, handed_off, refilling, blocked, tables })
     }
 }
 

@@ -33,7 +33,7 @@ fn report() -> Report {
         lacking,
         fills,
         bytes: 5,
-        surrendered: 6,
+        handed_off: 6,
         refilling: 7,
         blocked,
         ..Report::default()

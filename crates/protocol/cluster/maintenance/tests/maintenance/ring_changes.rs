@@ -24,7 +24,7 @@ fn a_founded_cluster_votes_and_is_complete() {
 
 #[long]
 #[test]
-fn a_node_joins_in_steps_and_the_old_replicas_delete_what_they_surrendered() {
+fn a_node_joins_in_steps_and_the_old_replicas_delete_what_they_handed_off() {
     let mut world = World::new(2, 4);
     world.run_for(2 * S);
     world.add(5);

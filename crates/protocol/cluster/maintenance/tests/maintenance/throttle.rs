@@ -82,7 +82,7 @@ fn sealed_partitions_are_compared_all_at_once() {
 
 #[long]
 #[test]
-fn surrendered_partitions_are_deleted_one_at_a_time_and_block_no_change() {
+fn handed_off_partitions_are_deleted_one_at_a_time_and_block_no_change() {
     [3, 13, 43].into_iter().for_each(two_joins);
 }
 
@@ -92,7 +92,7 @@ fn two_joins(seed: u64) {
     let moved = |world: &World| world.watch.given.iter().map(|(_, _, bytes, _)| bytes).sum::<u64>();
     let first_moved = moved(&world);
     world.run_for(10 * S);
-    let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().surrendered()).sum::<usize>();
+    let left = |world: &World| (1..=4).map(|number| world.maintenance(number).unwrap().handed_off()).sum::<usize>();
     let before = left(&world);
     world.add(6);
     world.run_for(S);

@@ -71,8 +71,8 @@ pub(crate) struct Replica {
     handed_over: Option<u64>,
     /// Whether the store has an operation of [`Replica::tidy`].
     tidying: bool,
-    /// Whether this run has looked for the first surrendered item.
-    has_found_surrendered: bool,
+    /// Whether this run has looked for the first handed-off item.
+    has_found_handed_off: bool,
     /// Whether the disk had no room for a copy since the replica last caught up.
     lacked_room: bool,
 }
@@ -100,7 +100,7 @@ impl Replica {
             sealed_for: None,
             handed_over: None,
             tidying: false,
-            has_found_surrendered: false,
+            has_found_handed_off: false,
             lacked_room: false,
         }
     }
@@ -357,24 +357,24 @@ impl Replica {
     }
 
     /// Whether the disk has items that this node need not keep. The next replicas had them before the epoch switched.
-    fn is_surrendered(&self, node: &Node) -> bool {
+    fn is_handed_off(&self, node: &Node) -> bool {
         node.verified && !self.group.keeps(node.me()) && self.durable.0.applied != LogPosition::default()
     }
 
     /// Whether the disk has something to delete.
     pub fn is_untidy(&self, node: &Node) -> bool {
-        self.is_surrendered(node) || self.durable.0.has_stale_undo()
+        self.is_handed_off(node) || self.durable.0.has_stale_undo()
     }
 
-    /// Deletes some of the surrendered items, or else of the stale undo records.
+    /// Deletes some of the handed-off items, or else of the stale undo records.
     pub fn tidy(&mut self, node: &mut Node) {
         if std::mem::replace(&mut self.tidying, true) {
             return;
         }
-        if !self.is_surrendered(node) {
+        if !self.is_handed_off(node) {
             return node.submit(self.partition, TableOp::DiscardUndo, Waiter::Tidy);
         }
-        if !std::mem::replace(&mut self.has_found_surrendered, true) {
+        if !std::mem::replace(&mut self.has_found_handed_off, true) {
             // An earlier run may have deleted millions. A read passes their markers without holding up the writes.
             let first = TableRead::Scrub { from: ScrubFrom::Start, bytes: 1024 };
             return node.read(self.partition, first, Waiter::BeforeTidy);

@@ -81,7 +81,7 @@ fn a_node_that_still_hands_over_may_not_go() {
     let mut cluster = Cluster::of(4, 0);
     cluster.make(&[leave(4)]);
     let info = &mut cluster.node(4).info;
-    (info.surrendered, info.load.hints_held) = (7, 11);
+    (info.handed_off, info.load.hints_held) = (7, 11);
     let decommission_proof = proof(&mut cluster, 4);
     lacks(
         &decommission_proof,
@@ -93,7 +93,7 @@ fn a_node_that_still_hands_over_may_not_go() {
         ],
     );
     assert!(decommission_proof.left);
-    assert_eq!((decommission_proof.surrendered, decommission_proof.hints), (7, 11));
+    assert_eq!((decommission_proof.handed_off, decommission_proof.hints), (7, 11));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn each_missing_condition_blocks_a_proof() {
     type Breaks = fn(&mut Cluster);
     let cases: [(Breaks, &str); 5] = [
         (|cluster| cluster.node(4).info.ring_version = VERSION - 1, "knows the present ring"),
-        (|cluster| cluster.node(4).info.surrendered = 1, "records of 1 partitions"),
+        (|cluster| cluster.node(4).info.handed_off = 1, "records of 1 partitions"),
         (|cluster| cluster.node(4).info.load.hints_held = 1, "1 hints"),
         (|cluster| cluster.node(4).info.incarnation = incarnation_of(4) - 1, "an older disk"),
         (
@@ -147,7 +147,7 @@ fn the_register_decides_for_a_node_that_does_not_answer() {
     given_up.make(&[remove(4)]);
     for mut cluster in [left().with(4, PeerState::Down), given_up] {
         let info = &mut cluster.node(4).info;
-        (info.ring_version, info.surrendered, info.incarnation) = (0, 7, 0);
+        (info.ring_version, info.handed_off, info.incarnation) = (0, 7, 0);
         let decommission_proof = proof(&mut cluster, 4);
         lacks(&decommission_proof, &[]);
         assert_eq!(

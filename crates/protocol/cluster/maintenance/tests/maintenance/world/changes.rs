@@ -95,7 +95,7 @@ impl World {
             && members.iter().all(|id| {
                 let node = &self.nodes[id];
                 node.maintenance.as_ref().is_some_and(|maintenance| {
-                    Some(node.version) == newest && maintenance.surrendered() == 0 && maintenance.refilling() == 0
+                    Some(node.version) == newest && maintenance.handed_off() == 0 && maintenance.refilling() == 0
                 })
             })
     }
@@ -110,7 +110,7 @@ impl World {
                 format!(
                     "votes {} surrendered {} refilling {} progress {:?} report {:?}",
                     maintenance.votes(),
-                    maintenance.surrendered(),
+                    maintenance.handed_off(),
                     maintenance.refilling(),
                     maintenance.progress(|id| id.0.to_string()),
                     maintenance.report()

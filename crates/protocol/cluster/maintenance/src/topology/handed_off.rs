@@ -1,5 +1,5 @@
-//! Surrendered partitions: the node has records of them and is no replica of them any more. It hands the records over
-//! to all replicas, then deletes them.
+//! Handed-off partitions: the node has records of them and is no replica of them any more. It hands the records over to
+//! all replicas, then deletes them.
 //!
 //! No node waits for the deletion, and a deletion holds up the requests behind it. So the node deletes from one
 //! partition at a time, a few records at a time, out of a small share of its own. Otherwise the rest of a ring change
@@ -22,7 +22,7 @@ use crate::{
 /// How long after a failure the node tries again, in microseconds.
 const RETRY_US: u64 = 500_000;
 
-/// How often the node looks for surrendered partitions, in microseconds. It also does so after each newer ring
+/// How often the node looks for handed-off partitions, in microseconds. It also does so after each newer ring
 /// configuration.
 const CHECK_US: u64 = 2_000_000;
 
@@ -30,9 +30,9 @@ const CHECK_US: u64 = 2_000_000;
 /// the tree and a table.
 const FORGET_BYTES: u64 = 1024;
 
-/// One surrendered partition.
+/// One handed-off partition.
 #[derive(Debug)]
-struct Surrendered {
+struct HandedOff {
     /// Replicas that may not have everything yet.
     lacking: BTreeSet<NodeId>,
     not_before: u64,
@@ -41,21 +41,21 @@ struct Surrendered {
     fenced: u64,
 }
 
-impl Surrendered {
+impl HandedOff {
     /// Whether a deletion is under way. What is compared meanwhile may be gone the next moment.
     fn is_forgetting(&self) -> bool {
         self.forgetting
     }
 }
 
-/// The surrendered partitions of this node.
-pub(crate) struct SurrenderedPartitions {
-    partitions: BTreeMap<u16, Surrendered>,
+/// The handed-off partitions of this node.
+pub(crate) struct HandedOffPartitions {
+    partitions: BTreeMap<u16, HandedOff>,
     next_scan: u64,
     forget_max: usize,
 }
 
-impl SurrenderedPartitions {
+impl HandedOffPartitions {
     pub(crate) fn new(forget_max: usize) -> Self {
         Self { partitions: BTreeMap::new(), next_scan: 0, forget_max }
     }
@@ -73,7 +73,7 @@ impl SurrenderedPartitions {
     }
 
     pub(crate) fn is_deleting(&self, partition: u16) -> bool {
-        self.partitions.get(&partition).is_some_and(Surrendered::is_forgetting)
+        self.partitions.get(&partition).is_some_and(HandedOff::is_forgetting)
     }
 
     /// The replicas may have changed, so the handing over begins again. A deletion that is under way goes on.
@@ -82,7 +82,7 @@ impl SurrenderedPartitions {
         self.partitions.retain(|_, entry| entry.is_forgetting());
     }
 
-    /// Looks for surrendered partitions.
+    /// Looks for handed-off partitions.
     pub(crate) fn scan(&mut self, node: &NodeView, handover: &Handover, at: &DriverContext<'_>) {
         if at.now < self.next_scan {
             return;
@@ -101,24 +101,18 @@ impl SurrenderedPartitions {
             }
             if with_tree(at.trees, partition.0, |tree| tree.root() != 0) {
                 let lacking = ring.preference_list(partition).into_iter().collect();
-                self.partitions
-                    .insert(partition.0, Surrendered { lacking, not_before: 0, forgetting: false, fenced: 0 });
+                self.partitions.insert(partition.0, HandedOff { lacking, not_before: 0, forgetting: false, fenced: 0 });
             }
         }
     }
 
     pub(crate) fn due_pushes(&self, node: &NodeView, peers: &Peers, now: u64) -> Vec<Job> {
-        let ready = |entry: &Surrendered| entry.not_before <= now && !entry.forgetting;
+        let ready = |entry: &HandedOff| entry.not_before <= now && !entry.forgetting;
         // The records of a quarantined disk may be older than what was collected since.
         let sure = !node.quarantined;
         let jobs = self.partitions.iter().filter(|(_, entry)| sure && ready(entry)).flat_map(|(partition, entry)| {
             let replicas = entry.lacking.iter().filter(|id| peers.reachable().contains(id));
-            replicas.map(|peer| Job {
-                partition: *partition,
-                peer: *peer,
-                purpose: Purpose::Push,
-                why: Why::Surrendered,
-            })
+            replicas.map(|peer| Job { partition: *partition, peer: *peer, purpose: Purpose::Push, why: Why::HandedOff })
         });
         jobs.collect()
     }
@@ -170,10 +164,10 @@ impl SurrenderedPartitions {
         if node.adopting || !ring_config.ring().members().iter().all(|member| known(&member.id)) {
             return None;
         }
-        if self.partitions.values().any(Surrendered::is_forgetting) {
+        if self.partitions.values().any(HandedOff::is_forgetting) {
             return None;
         }
-        let ready = |entry: &Surrendered| entry.lacking.is_empty() && entry.not_before <= at.now;
+        let ready = |entry: &HandedOff| entry.lacking.is_empty() && entry.not_before <= at.now;
         let next = self.partitions.iter().find(|(_, entry)| ready(entry)).map(|(partition, _)| *partition);
         let (epoch, limit) = (ring_config.ring().epoch(), self.forget_max);
         let partition = next?;

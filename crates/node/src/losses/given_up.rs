@@ -17,7 +17,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_dynamodb_server::portable::{self, PortableTable};
 use dynamo_item::{Item, Key, TableId};
-use dynamo_store::{Op, Outcome, Read, tables::SetAside};
+use dynamo_store::{Op, Outcome, Read, tables::QuarantinedItem};
 use serde_json::{Value, json};
 use tokio::{
     sync::{oneshot, watch},
@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The key under which the store keeps up to which accepted loss this node has saved its items.
 const SAVED_KEY: &str = "losses-saved";
 
-/// Looks after the items that are set aside, until `stop` turns true.
+/// Looks after the items that are quarantined, until `stop` turns true.
 pub async fn save_given_up(node: Arc<LocalNode>, api: Arc<NodeApi>, mut stop: watch::Receiver<bool>) {
     loop {
         if let Err(error) = reconcile(&node, &api).await {
@@ -57,7 +57,7 @@ async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
         Ok((page(node, None)?, saved_losses(node)?))
     });
     let (mut items, saved) = stored.await?;
-    // Called after the items are read, so that it covers the doubt under which they were set aside.
+    // Called after the items are read, so that it covers the doubt under which they were quarantined.
     let judge = move |node: &LocalNode| {
         let known = node.losses.known.lock();
         (known.open.is_some() || known.accepted > saved, known.trusts_all)
@@ -106,14 +106,14 @@ fn files_in(folder: &Path) -> Vec<String> {
     files
 }
 
-fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<SetAside>> {
-    let Outcome::SetAside(items) = node.store.read_now(&Read::SetAside { after })? else {
+fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<QuarantinedItem>> {
+    let Outcome::Quarantine(items) = node.store.read_now(&Read::Quarantine { after })? else {
         unreachable!("the store answers in kind")
     };
     Ok(items)
 }
 
-fn for_each_page(node: &LocalNode, mut take: impl FnMut(Vec<SetAside>) -> io::Result<()>) -> anyhow::Result<()> {
+fn for_each_page(node: &LocalNode, mut take: impl FnMut(Vec<QuarantinedItem>) -> io::Result<()>) -> anyhow::Result<()> {
     let mut items = page(node, None)?;
     while let Some(last) = items.last().map(|item| item.meta_key.clone()) {
         take(items)?;
@@ -148,7 +148,7 @@ fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<
     let (folder, mut exports, mut done) = (&node.losses.folder, BTreeMap::new(), Vec::new());
     fs::create_dir_all(folder)?;
     for_each_page(node, |items| {
-        for SetAside { meta_key, found } in items {
+        for QuarantinedItem { meta_key, found } in items {
             done.push(meta_key);
             let is_data = |(table, ..): &(TableId, _, _)| !table.is_metadata() && !table.is_derived();
             let Some((table, key, item)) = found.filter(is_data) else { continue };

@@ -81,8 +81,8 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let unanswered = world.last_table_requests(unsettled.is_none());
     let of_calls = world.check_api(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
-    let (terms, set_aside) = (plan.terms(), world.set_aside());
-    check_losses(&mut world.kernel, &endings, &set_aside);
+    let (terms, quarantine) = (plan.terms(), world.quarantine());
+    check_losses(&mut world.kernel, &endings, &quarantine);
     let of_types = (0..plan.keys).find_map(|key| check_typed(&mut world, key));
     count_excuses(&terms, &mut world.kernel.history, &endings);
     let history = &world.kernel.history;

@@ -54,7 +54,7 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
             tables::answer(engine, live, *partition, read).map(|outcome| Outcome::Table(Box::new(outcome)))
         }
         Read::Hinted => hinted(engine, live).map(Outcome::Hinted),
-        Read::SetAside { after } => tables::aside::page(engine, after.as_deref()).map(Outcome::SetAside),
+        Read::Quarantine { after } => tables::quarantine::page(engine, after.as_deref()).map(Outcome::Quarantine),
         Read::Meta { key } => get(engine, Space::Meta, &node_meta_key(key)).map(Outcome::Meta),
     };
     counted(live, answer)

@@ -16,7 +16,7 @@ use crate::{
     error::StoreError,
     key::RecordKey,
     space::Room,
-    tables::{SetAside, TableOp, TableOutcome, TableRead, layout},
+    tables::{QuarantinedItem, TableOp, TableOutcome, TableRead, layout},
 };
 
 /// A change. All changes go through one thread, in the order in which they were submitted.
@@ -321,8 +321,8 @@ pub enum Read {
     /// A question about the tables of a partition.
     Table(u16, Box<TableRead>),
     /// A page of the items that were set aside.
-    SetAside {
-        /// Begin after the item with this [`SetAside::meta_key`].
+    Quarantine {
+        /// Begin after the item with this [`Quarantine::meta_key`].
         after: Option<Bytes>,
     },
     /// A value set by `PutMeta`.
@@ -455,8 +455,8 @@ pub enum Outcome {
     Hinted(Hinted),
     /// `Op::Table` and `Read::Table`.
     Table(Box<TableOutcome>),
-    /// `Read::SetAside`. Empty if there are no more.
-    SetAside(Vec<SetAside>),
+    /// `Read::Quarantine`. Empty if there are no more.
+    Quarantine(Vec<QuarantinedItem>),
     /// `Read::Meta`.
     Meta(Option<Bytes>),
 }

@@ -6,18 +6,17 @@
 //! may fail. Every operation is done only when it is durable, whatever the store's durability is.
 //!
 //! `layout` has the keys, `state` the book-keeping, `query` the reads of clients, and `compare` those of the protocol.
-//! `aside` keeps items that a replica had to give up, `undo` the records from before a catch-up, and `history` the keys
-//! of the latest changes. The operations are planned in `plan::tables`.
+//! `quarantine` keeps items that a replica had to give up, `undo` the records from before a catch-up, and `history` the
+//! keys of the latest changes. The operations are planned in `plan::tables`.
 
-pub(crate) mod aside;
 mod compare;
 pub(crate) mod history;
 pub(crate) mod layout;
+pub(crate) mod quarantine;
 mod query;
 pub(crate) mod state;
 pub(crate) mod undo;
 
-pub use aside::SetAside;
 use bytes::Bytes;
 use dynamo_item::{
     Action, Ballot, Count, Error, Evaluate, Item, LogPosition, PartitionRun, Request, Response, TableId, WallClock,
@@ -26,6 +25,7 @@ use dynamo_item::{
 };
 pub use history::{HistoryCursor, HistoryFiles, HistoryInMemory, HistoryPage, Transition};
 pub use layout::key_at;
+pub use quarantine::QuarantinedItem;
 pub use state::ReplicaState;
 
 use crate::{
@@ -46,7 +46,7 @@ pub enum TableOp {
         /// The promised ballot.
         ballot: Ballot,
         /// As in [`TableOp::Copy`].
-        set_aside: bool,
+        quarantine: bool,
     },
     /// Deletes some undo records that are [of no more use](ReplicaState::has_stale_undo).
     DiscardUndo,
@@ -88,7 +88,7 @@ pub enum TableOp {
         /// What it changed.
         changes: Vec<Change>,
         /// As in [`TableOp::Copy`].
-        set_aside: bool,
+        quarantine: bool,
         /// As in [`TableOp::Copy`].
         undo: bool,
     },
@@ -100,8 +100,8 @@ pub enum TableOp {
         changes: Vec<Change>,
         /// Whether clients wait for this node. It may then use the disk's reserve: their deletions need a majority.
         urgent: bool,
-        /// Whether to keep the items of earlier leaders that these replace, as [`SetAside`].
-        set_aside: bool,
+        /// Whether to keep the items of earlier leaders that these replace, as [`QuarantinedItem`].
+        quarantine: bool,
         /// Whether this node may still be elected with its last complete state. Only then it saves undo records.
         undo: bool,
     },

@@ -162,7 +162,7 @@ fn a_follower_deletes_what_its_leader_purges_also_if_that_has_changed_in_the_sam
     let Ok(Outcome::Table(purged)) = leader.apply(vec![purge()]).remove(0) else { panic!() };
     let Detail::Served { changes, .. } = purged.detail else { panic!() };
     let position = BALLOT.at(u64::from(RECORDS) + 2);
-    let append = TableOp::Append { position, changes, set_aside: false, undo: false };
+    let append = TableOp::Append { position, changes, quarantine: false, undo: false };
     follower.apply(vec![Op::Table(0, deletion), Op::Table(0, append)]);
     assert_eq!([leader.counters().keys(), follower.counters().keys()], [u64::from(RECORDS) - 256; 2]);
 }

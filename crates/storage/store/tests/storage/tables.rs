@@ -109,7 +109,7 @@ fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
             items.into_iter().filter(|(storage_key, _)| after.as_ref().is_none_or(|reached| storage_key <= reached));
         let surplus = compared.filter(|(_, sum)| difference.unmatched.contains(sum));
         let deletions = surplus.map(|(storage_key, _)| Change { storage_key, record: None }).collect();
-        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside: false, undo: true };
+        let copy = |changes| TableOp::Copy { ballot: SECOND, changes, urgent: false, quarantine: false, undo: true };
         apply_all(follower, [deletions, difference.changes].map(copy));
         if after.is_none() {
             return travelled;
@@ -141,7 +141,7 @@ fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
             TableOp::Append {
                 position: FIRST.at(n as u64),
                 changes: made[n - 1].clone(),
-                set_aside: false,
+                quarantine: false,
                 undo: true,
             },
         )
@@ -274,12 +274,12 @@ fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
 }
 
 #[test]
-fn an_item_of_an_earlier_leader_is_set_aside_on_request_and_survives_a_power_failure() {
+fn an_item_of_an_earlier_leader_is_quarantine_on_request_and_survives_a_power_failure() {
     let (engine, store) = memory();
     lead(&store);
     let written = |name: &[u8]| changes(apply(&store, write(TABLE, key(name, b""), Some(b"v")))).remove(0);
     let [kept, dropped] = [&b"kept"[..], b"dropped"].map(|name| vec![Change { record: None, ..written(name) }]);
-    let copy = |changes, set_aside| TableOp::Copy { ballot: SECOND, changes, urgent: false, set_aside, undo: true };
+    let copy = |changes, quarantine| TableOp::Copy { ballot: SECOND, changes, urgent: false, quarantine, undo: true };
     let follow = [TableOp::Promise(SECOND), TableOp::Follow(SECOND.at(0))];
     apply_all(&store, follow.into_iter().chain([copy(kept, true), copy(dropped, false)]));
     assert_eq!(stored(&engine, Space::Data), []);
@@ -288,15 +288,15 @@ fn an_item_of_an_earlier_leader_is_set_aside_on_request_and_survives_a_power_fai
     drop(store);
     engine.lose_power();
     let (store, _) = in_memory(&engine, small());
-    let aside = || match store.read_now(&Read::SetAside { after: None }) {
-        Ok(Outcome::SetAside(items)) => items,
+    let quarantine = || match store.read_now(&Read::Quarantine { after: None }) {
+        Ok(Outcome::Quarantine(items)) => items,
         other => panic!("{other:?}"),
     };
-    let [item] = &aside()[..] else { panic!("{:?}", aside()) };
+    let [item] = &quarantine()[..] else { panic!("{:?}", quarantine()) };
     let (table, found, Item { value, .. }) = item.found.clone().unwrap();
     assert_eq!((table, found, value), (TABLE, key(b"kept", b""), "v".into()));
     run(&store, Op::PutMeta { key: item.meta_key.clone(), value: None }).unwrap();
-    assert_eq!(aside(), []);
+    assert_eq!(quarantine(), []);
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
         &follower,
         [
             TableOp::Follow(FIRST.at(0)),
-            TableOp::Append { position: FIRST.at(1), changes, set_aside: false, undo: true },
+            TableOp::Append { position: FIRST.at(1), changes, quarantine: false, undo: true },
         ],
     );
     assert_eq!(serve(&follower, TABLE, Action::Get(key(b"k", b""))), Err(Error::NewerFormat));
@@ -425,7 +425,7 @@ fn undo_records(engine: &MemoryEngine) -> Vec<(Bytes, Bytes)> {
 /// Returns whether there is more to revert.
 fn revert(store: &Store<Tell>) -> bool {
     apply(store, TableOp::Promise(THIRD));
-    let detail = apply(store, TableOp::Revert { ballot: THIRD, set_aside: false }).detail;
+    let detail = apply(store, TableOp::Revert { ballot: THIRD, quarantine: false }).detail;
     let Detail::Reverted { left, .. } = detail else { panic!("{detail:?}") };
     left
 }

@@ -161,7 +161,7 @@ pub fn check_report(kernel: &mut Kernel, node: u8, loss: &PossibleLoss) {
 }
 
 /// Ends a run: takes the promises that accepted losses have voided out of its histories.
-pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], set_aside: &[i64]) {
+pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], quarantine: &[i64]) {
     if kernel.losses.lost_together.is_empty() {
         return;
     }
@@ -170,7 +170,7 @@ pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], set_aside: &[i64]) 
     kernel.table_clients.history.drain(..).for_each(|its| by_item.entry(its.item).or_default().push(its));
     for (item, mut operations) in by_item {
         if let Some(before_us) = kernel.losses.excused.get(&partition_of(item, &kernel.shape)).copied() {
-            check_set_aside(kernel, &operations, set_aside);
+            check_quarantine(kernel, &operations, quarantine);
             operations = after(operations, before_us);
         }
         kernel.table_clients.history.extend(operations);
@@ -228,7 +228,7 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
 }
 
 /// With a single rolled-back disk, another replica had each acknowledged write.
-fn check_set_aside(kernel: &mut Kernel, operations: &[Operation], set_aside: &[i64]) {
+fn check_quarantine(kernel: &mut Kernel, operations: &[Operation], quarantine: &[i64]) {
     let may_write =
         |its: &&Operation| its.command.is_write() && matches!(its.outcome, Outcome::Done(_) | Outcome::Unknown);
     let (Some(last), Some(end)) = (operations.iter().rfind(may_write), operations.last()) else { return };
@@ -237,7 +237,7 @@ fn check_set_aside(kernel: &mut Kernel, operations: &[Operation], set_aside: &[i
     if !is_last || left == Some(written) || kernel.losses.lost_together.iter().any(|lost| lost.len() > 1) {
         return;
     }
-    if set_aside.contains(&written) {
+    if quarantine.contains(&written) {
         cover!("loss.set_aside");
     } else if kernel.shape.plan.cluster.replication > 1 {
         kernel.broken("losses", format!("item-{}: {last} is lost, and no home has set it aside", last.item));

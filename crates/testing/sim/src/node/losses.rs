@@ -66,9 +66,9 @@ impl Node {
     }
 
     /// The numbers in the items that this node has set aside.
-    pub fn set_aside(&self) -> Vec<i64> {
+    pub fn quarantine(&self) -> Vec<i64> {
         let (mut numbers, mut after) = (Vec::new(), None);
-        while let Ok(Outcome::SetAside(items)) = self.read_now(&Read::SetAside { after })
+        while let Ok(Outcome::Quarantine(items)) = self.read_now(&Read::Quarantine { after })
             && let Some(last) = items.last()
         {
             after = Some(last.meta_key.clone());

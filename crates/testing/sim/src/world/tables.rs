@@ -84,8 +84,8 @@ impl World {
     }
 
     /// The numbers in all items that running nodes have set aside.
-    pub fn set_aside(&self) -> Vec<i64> {
-        self.hosts.iter().filter_map(|host| host.node.as_ref()).flat_map(|node| node.set_aside()).collect()
+    pub fn quarantine(&self) -> Vec<i64> {
+        self.hosts.iter().filter_map(|host| host.node.as_ref()).flat_map(|node| node.quarantine()).collect()
     }
 
     /// The first partition whose replicas have different items, or that has items at another node.

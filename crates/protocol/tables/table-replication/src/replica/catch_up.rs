@@ -252,8 +252,8 @@ impl Replica {
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
                     let (urgent, ballot) = (catch_up.urgent, self.promised);
-                    let (set_aside, undo) = (self.may_give_up_acknowledged(node), self.needs_undo());
-                    let op = TableOp::Copy { ballot, changes, urgent, set_aside, undo };
+                    let (quarantine, undo) = (self.may_give_up_acknowledged(node), self.needs_undo());
+                    let op = TableOp::Copy { ballot, changes, urgent, quarantine, undo };
                     return node.submit(self.partition, op, Waiter::CatchUp { session });
                 }
             }

@@ -269,7 +269,7 @@ impl Replica {
     fn take_office(&mut self, reverts: bool, node: &mut Node) {
         let (ballot, incarnation) = (self.promised, node.settings.incarnation);
         let (phase, op) = match reverts {
-            true => (Phase::Revert, TableOp::Revert { ballot, set_aside: self.may_give_up_acknowledged(node) }),
+            true => (Phase::Revert, TableOp::Revert { ballot, quarantine: self.may_give_up_acknowledged(node) }),
             false => (Phase::Lead, TableOp::Lead { ballot, incarnation }),
         };
         let election = self.enter(phase, Nodes::new(), node);

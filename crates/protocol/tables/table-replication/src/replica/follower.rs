@@ -87,8 +87,8 @@ impl Replica {
             Some(follower) if position == follower.received.next() => {
                 follower.received = position;
                 follower.catch_up.iter_mut().for_each(|catch_up| catch_up.on_write(&changes));
-                let set_aside = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
-                let op = TableOp::Append { position, changes, set_aside, undo: self.needs_undo() };
+                let quarantine = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
+                let op = TableOp::Append { position, changes, quarantine, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, reply_id });
                 return self.use_early_answer(node);
             }

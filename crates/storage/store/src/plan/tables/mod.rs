@@ -15,7 +15,7 @@ use crate::{
     engine::{Effort, Scan, Space},
     key::{ENCODED_BYTES_MAX, tree_hash},
     record::Record,
-    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, Transition, aside, layout, state},
+    tables::{self, Change, Detail, Failure, ReplicaState, TableOp, Transition, layout, quarantine, state},
     trees::plan::PlannedLeaf,
 };
 
@@ -63,9 +63,9 @@ impl Planner<'_> {
     fn plan_table_op(&mut self, partition: u16, op: TableOp, state: &mut ReplicaState) -> Result<Detail, Failure> {
         match op {
             TableOp::Promise(ballot) => promise(state, ballot)?,
-            TableOp::Revert { ballot, set_aside } => {
+            TableOp::Revert { ballot, quarantine } => {
                 require(state.promised == ballot && state.applied.ballot < ballot)?;
-                return self.revert_some(partition, state.complete, set_aside.then_some(ballot));
+                return self.revert_some(partition, state.complete, quarantine.then_some(ballot));
             }
             TableOp::DiscardUndo => {
                 require(!state.keeps_undo())?;
@@ -102,19 +102,19 @@ impl Planner<'_> {
                 require(from >= state.applied)?;
                 state.applied = from;
             }
-            TableOp::Append { position, changes, set_aside, undo } => {
+            TableOp::Append { position, changes, quarantine, undo } => {
                 require(state.promised == position.ballot && position == state.applied.next())?;
                 self.take_changes(
                     partition,
                     &changes,
-                    set_aside.then_some(position.ballot),
+                    quarantine.then_some(position.ballot),
                     undo.then_some(&mut *state),
                 )?;
                 advance(state);
             }
-            TableOp::Copy { ballot, changes, set_aside, undo, .. } => {
+            TableOp::Copy { ballot, changes, quarantine, undo, .. } => {
                 require(state.promised == ballot && state.applied.ballot == ballot)?;
-                self.take_changes(partition, &changes, set_aside.then_some(ballot), undo.then_some(&mut *state))?;
+                self.take_changes(partition, &changes, quarantine.then_some(ballot), undo.then_some(&mut *state))?;
             }
             TableOp::Complete { received, incarnation } => {
                 require(state.promised == received.ballot && state.applied == received)?;
@@ -142,7 +142,7 @@ impl Planner<'_> {
         &mut self,
         partition: u16,
         changes: &[Change],
-        aside_below: Option<Ballot>,
+        quarantine_below: Option<Ballot>,
         undo_for: Option<&mut ReplicaState>,
     ) -> Result<(), Failure> {
         let is_valid = |Change { storage_key, record }: &Change| {
@@ -159,7 +159,7 @@ impl Planner<'_> {
             self.save_undo(partition, state.complete, changes, &stored)?;
             state.has_undo = true;
         }
-        self.replace_all(partition, changes, stored, aside_below);
+        self.replace_all(partition, changes, stored, quarantine_below);
         Ok(())
     }
 
@@ -190,14 +190,14 @@ impl Planner<'_> {
         partition: u16,
         changes: &[Change],
         stored: Vec<Option<Bytes>>,
-        aside_below: Option<Ballot>,
+        quarantine_below: Option<Ballot>,
     ) {
         for (stored, change) in stored.into_iter().zip(changes) {
-            let version = |record: Bytes| aside::item_in(&change.storage_key, record).map(|item| item.version);
-            if let (Some(stored), Some(ballot)) = (&stored, aside_below)
+            let version = |record: Bytes| quarantine::item_in(&change.storage_key, record).map(|item| item.version);
+            if let (Some(stored), Some(ballot)) = (&stored, quarantine_below)
                 && let Some(replaced) = version(stored.clone()).filter(|replaced| replaced.ballot < ballot)
                 && !is_same(change, stored)
-                && let place = aside::place_of(&change.storage_key)
+                && let place = quarantine::place_of(&change.storage_key)
                 // The newest one stays: a leader's outdated item may be replaced later, too.
                 && self.raw(Space::Meta, &place).ok().flatten().and_then(version) < Some(replaced)
             {

@@ -41,14 +41,14 @@ impl Planner<'_> {
         &mut self,
         partition: u16,
         complete: LogPosition,
-        aside_below: Option<Ballot>,
+        quarantine_below: Option<Ballot>,
     ) -> Result<Detail, Failure> {
         let prefix = undo::back_to(partition, complete);
         let (found, go_on) = self.some_records(Space::Meta, &prefix, DELETIONS_MAX)?;
         let back = |(key, saved): &(Bytes, Bytes)| undo::change_back(key.slice(prefix.len()..), saved.clone());
         let changes: Vec<Change> = found.iter().map(back).collect();
         let stored = self.stored_for(&changes)?;
-        self.replace_all(partition, &changes, stored, aside_below);
+        self.replace_all(partition, &changes, stored, quarantine_below);
         Ok(Detail::Reverted { records: changes.len(), left: self.delete_undo(&prefix, found, go_on) })
     }
 

@@ -59,8 +59,8 @@ impl Tamper {
         match (variant, effect) {
             (
                 BadTable::NotSetAside,
-                Effect::Submit { op: TableOp::Copy { set_aside, .. } | TableOp::Append { set_aside, .. }, .. },
-            ) => *set_aside = false,
+                Effect::Submit { op: TableOp::Copy { quarantine, .. } | TableOp::Append { quarantine, .. }, .. },
+            ) => *quarantine = false,
             (
                 BadTable::NoHandover,
                 Effect::Ask { question: Question::Replica { ask: Ask::Follow { vouched, .. }, .. }, .. },

@@ -1,4 +1,4 @@
-//! Items that were set aside: a replica has replaced them by its leader's, although they may have been acknowledged.
+//! Items that were quarantined: a replica has replaced them by its leader's, although they may have been acknowledged.
 //!
 //! The batch that replaces an item keeps its record among the node program's values. The node program reads them here,
 //! and removes each with [`Op::PutMeta`](crate::Op::PutMeta).
@@ -16,16 +16,16 @@ use crate::{
 
 const PREFIX: &[u8] = b"aside/";
 
-/// An item that was set aside.
+/// An item that was quarantined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SetAside {
+pub struct QuarantinedItem {
     /// Its key among the node program's values.
     pub meta_key: Bytes,
     /// Its table, its key and the item. `None` if the record is damaged.
     pub found: Option<(TableId, Key, Item)>,
 }
 
-/// The key in the engine under which the item of this storage key is set aside.
+/// The key in the engine under which the item of this storage key is quarantined.
 pub(crate) fn place_of(storage_key: &[u8]) -> Bytes {
     node_meta_key(&[PREFIX, storage_key].concat())
 }
@@ -34,7 +34,7 @@ pub(crate) fn item_in(storage_key: &[u8], stored: Bytes) -> Option<Item> {
     Item::from_record(Record::decode(storage_key, stored).ok()?.set).ok()
 }
 
-pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<SetAside>, StoreError> {
+pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<QuarantinedItem>, StoreError> {
     let (prefix, after) = (node_meta_key(PREFIX), after.map(node_meta_key));
     let (space, after) = (Space::Meta, after.as_deref());
     let scan = Scan { space, prefix: &prefix, after, until: None, limit: 256, bytes_max: 1 << 20 };
@@ -43,7 +43,7 @@ pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<Set
         let storage_key = place.slice(prefix.len()..);
         let found =
             || Some((layout::table_of(&storage_key)?, layout::key_of(&storage_key)?, item_in(&storage_key, stored)?));
-        SetAside { meta_key: place.slice(prefix.len() - PREFIX.len()..), found: found() }
+        QuarantinedItem { meta_key: place.slice(prefix.len() - PREFIX.len()..), found: found() }
     };
     Ok(entries.into_iter().map(read).collect())
 }

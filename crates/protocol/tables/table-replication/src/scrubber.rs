@@ -21,8 +21,8 @@ const PASS_US: u64 = 60_000_000;
 #[derive(Default)]
 pub(crate) struct Scrubber {
     has_begun: bool,
-    /// The random number for the one leap of this run, within the first large partition key.
-    leap: Option<u64>,
+    /// The random number for the one random seek of this run, within the first large partition key.
+    random_seek: Option<u64>,
     in_pass: bool,
     partition: u16,
     from: ScrubFrom,
@@ -50,11 +50,15 @@ impl Scrubber {
             let first = replicas.keys().nth((random >> 48) as usize % replicas.len().max(1));
             self.partition = first.copied().unwrap_or(0);
             self.from = ScrubFrom::Anywhere(random);
-            self.leap = Some(random);
+            self.random_seek = Some(random);
         }
         let Some((&partition, _)) = replicas.range(self.partition..).next() else {
-            *self =
-                Scrubber { has_begun: true, leap: self.leap, not_before: node.now + PASS_US, ..Scrubber::default() };
+            *self = Scrubber {
+                has_begun: true,
+                random_seek: self.random_seek,
+                not_before: node.now + PASS_US,
+                ..Scrubber::default()
+            };
             return;
         };
         if !std::mem::replace(&mut self.in_pass, true) {
@@ -74,8 +78,8 @@ impl Scrubber {
             self.unreported = Some((*bytes, damaged.len() as u64));
             self.bytes_left = self.bytes_left.saturating_sub(*bytes);
             if let Some(storage_key) = go_on.clone() {
-                self.from = match self.leap.take_if(|_| began.shares_key_with(&storage_key)) {
-                    Some(random) => ScrubFrom::Leap(storage_key, random),
+                self.from = match self.random_seek.take_if(|_| began.shares_key_with(&storage_key)) {
+                    Some(random) => ScrubFrom::RandomSeek(storage_key, random),
                     None => ScrubFrom::After(storage_key),
                 };
             }

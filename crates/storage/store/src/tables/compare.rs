@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, ops::Range, sync::atomic::Ordering};
 use bytes::Bytes;
 use dynamo_item::{
     Count, Error, TableId,
-    leap::{Leap, Probe},
+    random_seek::{Probe, RandomSeek},
 };
 use dynamo_merkle::entry_sum;
 
@@ -127,16 +127,16 @@ impl Reader<'_> {
         None
     }
 
-    fn leap(&self, storage_key: &Bytes, random: u64) -> Result<Bytes, Failure> {
+    fn random_seek(&self, storage_key: &Bytes, random: u64) -> Result<Bytes, Failure> {
         let prefix = layout::collection_of(storage_key);
-        let mut leap = Leap::new(storage_key.clone(), random);
-        while let Some(Probe { from, until, backward }) = leap.probe() {
+        let mut random_seek = RandomSeek::new(storage_key.clone(), random);
+        while let Some(Probe { from, until, backward }) = random_seek.probe() {
             let scan =
                 Scan { space: Space::Data, prefix, after: None, until: until.as_deref(), limit: 1, bytes_max: 1 };
             let Some((found, _)) = self.engine.range(scan, &from, backward)?.entries.pop() else { break };
-            leap.on_found(found);
+            random_seek.on_found(found);
         }
-        Ok(leap.place())
+        Ok(random_seek.place())
     }
 
     pub fn scrub(&self, from: &ScrubFrom, bytes_max: usize) -> Result<Detail, Failure> {
@@ -144,7 +144,7 @@ impl Reader<'_> {
             ScrubFrom::Start => None,
             ScrubFrom::After(storage_key) => Some(storage_key.clone()),
             ScrubFrom::Anywhere(random) => self.random_storage_key(*random),
-            ScrubFrom::Leap(storage_key, random) => Some(self.leap(storage_key, *random)?),
+            ScrubFrom::RandomSeek(storage_key, random) => Some(self.random_seek(storage_key, *random)?),
         };
         let prefix = &layout::partition_prefix(self.partition);
         let limit = bytes_max / ITEM_BYTES_MIN;

@@ -210,7 +210,7 @@ pub enum ScrubFrom {
     /// At a place that this random number chooses.
     Anywhere(u64),
     /// The same, in the rest of this storage key's partition key.
-    Leap(Bytes, u64),
+    RandomSeek(Bytes, u64),
 }
 
 impl ScrubFrom {

@@ -23,7 +23,7 @@ pub(super) struct Expiry {
     attribute: String,
     /// The pass under way, or else the last one.
     pass: Option<Pass>,
-    has_leapt: bool,
+    has_sought: bool,
     units_kept: u64,
     undeleted: u64,
     /// The deletions that writes have paid for, and the last write that was counted.
@@ -46,7 +46,7 @@ struct Pass {
 
 impl Expiry {
     pub fn new(attribute: String) -> Expiry {
-        Expiry { attribute, pass: None, has_leapt: false, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
+        Expiry { attribute, pass: None, has_sought: false, units_kept: 0, undeleted: 0, prepaid: 0, counted: None }
     }
 
     async fn read_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
@@ -67,7 +67,8 @@ impl Expiry {
         let after = self.pass.as_ref().map_or_else(|| context.first_place(), |pass| pass.after.clone());
         let scan = Action::Scan { after: after.clone(), size: context.page_size(PAGE) };
         let (items, end) = context.request(context.table, scan).await.page()?;
-        let leap = if end || self.has_leapt { None } else { context.leap(context.table, &items).await? };
+        let random_seek =
+            if end || self.has_sought { None } else { context.random_seek(context.table, &items).await? };
         let writes = self.counted.replace(chosen.sequence).map_or(0, |counted| chosen.sequence - counted);
         self.prepaid = (self.prepaid + writes).min(context.items);
 
@@ -108,10 +109,10 @@ impl Expiry {
         let going_on = self.pass.take().filter(|_| after.is_some());
         let pass = self.pass.insert(going_on.unwrap_or(new));
         pass.after = items.last().filter(|_| !end).map(|(key, _)| key.clone());
-        if leap.is_some() {
-            self.has_leapt = true;
+        if random_seek.is_some() {
+            self.has_sought = true;
             pass.began_at = None;
-            pass.after = leap;
+            pass.after = random_seek;
         }
         pass.next_seconds = pass.next_seconds.min(next_seconds);
         (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);

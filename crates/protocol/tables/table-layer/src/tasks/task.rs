@@ -3,7 +3,7 @@
 use dynamo_item::{
     Action, Ballot, Error, Item, Key, Leadership, PageSize, Query, Request, Response, TableId,
     codec::Codec,
-    leap::{Leap, Probe},
+    random_seek::{Probe, RandomSeek},
 };
 use futures_util::future::BoxFuture;
 
@@ -150,20 +150,20 @@ impl<S> StepContext<'_, S> {
     }
 
     /// The same within a large partition key, if this page has no other one. A task leaps only once.
-    pub async fn leap(&self, table: TableId, page: &[(Key, Item)]) -> Result<Option<Key>> {
+    pub async fn random_seek(&self, table: TableId, page: &[(Key, Item)]) -> Result<Option<Key>> {
         let [(first, _), .., (Key { partition_key, sort_key }, _)] = page else { return Ok(None) };
         if self.items <= LONG_PASS_ITEMS || first.partition_key != *partition_key {
             return Ok(None);
         }
-        let mut leap = Leap::new(sort_key.clone(), self.backend.random());
-        while let Some(Probe { from, until, backward }) = leap.probe() {
+        let mut random_seek = RandomSeek::new(sort_key.clone(), self.backend.random());
+        while let Some(Probe { from, until, backward }) = random_seek.probe() {
             let size = PageSize { items: 1, bytes: 1 };
             let query = Query { partition_key: partition_key.clone(), index: None, from, until, backward, size };
             let (mut found, _) = self.request(table, Action::Query(query)).await.page()?;
             let Some((key, _)) = found.pop() else { break };
-            leap.on_found(key.sort_key);
+            random_seek.on_found(key.sort_key);
         }
-        Ok(Some(Key { partition_key: partition_key.clone(), sort_key: leap.place() }))
+        Ok(Some(Key { partition_key: partition_key.clone(), sort_key: random_seek.place() }))
     }
 
     /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's log

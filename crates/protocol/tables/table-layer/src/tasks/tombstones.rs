@@ -33,7 +33,7 @@ pub(super) struct Tombstones {
     low_watermark_us: u64,
     after: Option<Key>,
     has_begun: bool,
-    has_leapt: bool,
+    has_sought: bool,
     /// Whether the pass has left some out. A whole one follows at once.
     is_partial: bool,
     kept: u64,
@@ -49,7 +49,7 @@ impl Tombstones {
             low_watermark_us: 0,
             after: None,
             has_begun: false,
-            has_leapt: false,
+            has_sought: false,
             is_partial: false,
             kept: 0,
             units_kept: 0,
@@ -90,7 +90,8 @@ impl Tombstones {
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
         let (records, end) = context.request(self.table.tombstones(), scan).await.page()?;
-        let leap = if end || self.has_leapt { None } else { context.leap(self.table.tombstones(), &records).await? };
+        let random_seek =
+            if end || self.has_sought { None } else { context.random_seek(self.table.tombstones(), &records).await? };
         let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
         for (key, record) in records {
             old.extend((log::decode::<WriteTimestamp>(record)?.kept_us <= self.low_watermark_us).then_some(key));
@@ -100,10 +101,10 @@ impl Tombstones {
             return Err(DatabaseError::StrangeResponse);
         }
         (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
-        if leap.is_some() {
-            self.has_leapt = true;
+        if random_seek.is_some() {
+            self.has_sought = true;
             self.is_partial = true;
-            self.after = leap;
+            self.after = random_seek;
         }
         let next = if self.after.is_some() || self.is_partial {
             Next::Work(Progress { left: context.items.saturating_sub(self.kept), backlog: 0 })

@@ -1,7 +1,7 @@
 //! Finds a random place in the rest of a large partition key.
 //!
 //! A pass that restarts often must not always read the same part. Sort keys are not spread evenly, so random bytes
-//! would mostly fall before or behind all of them. A leap halves the range between two keys that exist instead.
+//! would mostly fall before or behind all of them. A random seek halves the range between two keys that exist instead.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const HALVINGS: u32 = 32;
 
 /// The search. The caller answers its probes until there is none, or one finds nothing.
-pub struct Leap {
+pub struct RandomSeek {
     low: Bytes,
     high: Option<Bytes>,
     random: u64,
@@ -26,10 +26,10 @@ pub struct Probe {
     pub backward: bool,
 }
 
-impl Leap {
-    /// A leap from this key.
-    pub fn new(from: Bytes, seed: u64) -> Leap {
-        Leap { low: from, high: None, random: xxh3_64(&seed.to_be_bytes()), halvings: 0 }
+impl RandomSeek {
+    /// A random seek from this key.
+    pub fn new(from: Bytes, seed: u64) -> RandomSeek {
+        RandomSeek { low: from, high: None, random: xxh3_64(&seed.to_be_bytes()), halvings: 0 }
     }
 
     /// What it has to know next.

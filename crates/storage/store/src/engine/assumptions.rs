@@ -2,8 +2,8 @@
 //!
 //! [`journal`](super::journal), `preallocate`, `new_journal`, `gradual_sync`, `presence` and `stored_settings` work
 //! directly on fjall's files. Another version of fjall could change these files without changing its interface, and
-//! nodes would then lose acknowledged writes. `compaction`, `steps`, `blob_files` and `stretch` use calls that fjall
-//! hides, and `room` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
+//! nodes would then lose acknowledged writes. `compaction`, `steps`, `blob_files` and `tombstone_run` use calls that
+//! fjall hides, and `room` predicts its merges. So `Cargo.toml` names exact versions. To upgrade:
 //!
 //! 1. Read the places in fjall and lsm-tree that are named here.
 //! 2. Run these tests and `tests/storage/{recovery,memtable_size,compaction,little_room,conversion}.rs`.

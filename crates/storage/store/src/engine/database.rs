@@ -46,7 +46,7 @@ use super::{
     large_tree::LevelLocks,
     large_values::{self, LargeValues},
     new_journal, presence, room, stored_settings,
-    stretch::Memtables,
+    tombstone_run::Memtables,
     view::View,
 };
 use crate::space::{SpaceProbe, disk_probe};

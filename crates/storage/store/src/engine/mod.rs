@@ -34,7 +34,7 @@ mod room;
 mod runs;
 mod steps;
 mod stored_settings;
-mod stretch;
+mod tombstone_run;
 mod view;
 
 use std::io;

@@ -11,12 +11,12 @@ use super::{
     effort::{self, LONG_RUN},
     gaps::{Watch, behind},
     large_values,
-    stretch::{Limits, Stretch},
+    tombstone_run::{Limits, TombstoneRun},
 };
 
 /// The dead entries in a read's first stretch. The number doubles with each stretch, up to the second one.
-const FIRST_STRETCH: usize = 64;
-const LONGEST_STRETCH: usize = 4096;
+const FIRST_TOMBSTONE_RUN: usize = 64;
+const LONGEST_TOMBSTONE_RUN: usize = 4096;
 
 /// It holds no handle of the database. A handle that outlives a reopening would keep the old journal writer alive.
 /// Dropping that writer would flush old bytes into a file that is in use again.
@@ -52,24 +52,24 @@ impl View {
         let all = keys_of(scan, from);
         let (mut page, mut bytes, mut rest) = (Page::default(), 0, all.clone());
         // The dead entries since the last one that was found, and the limit for the next stretch.
-        let (mut run, mut dead) = (0, FIRST_STRETCH);
+        let (mut run, mut dead) = (0, FIRST_TOMBSTONE_RUN);
         loop {
             open.gaps.lock().jump(&mut rest, backward, self.snapshot.seqno());
             if rest.is_empty() {
                 break;
             }
-            let mut stretch = Stretch::whole(rest.clone(), backward);
+            let mut tombstone_run = TombstoneRun::whole(rest.clone(), backward);
             if Effort::of_this_thread().is_some() {
                 // One more entry than is wanted shows whether the page is the last one.
-                let wanted = (scan.limit - page.entries.len()).min(LONGEST_STRETCH) + 1;
+                let wanted = (scan.limit - page.entries.len()).min(LONGEST_TOMBSTONE_RUN) + 1;
                 let limits = match dead {
-                    FIRST_STRETCH => Limits { dead, live: wanted, bytes: scan.bytes_max },
+                    FIRST_TOMBSTONE_RUN => Limits { dead, live: wanted, bytes: scan.bytes_max },
                     _ => Limits { dead, live: dead, bytes: usize::MAX },
                 };
-                stretch.shorten(&open.records, &open.memtables, limits);
+                tombstone_run.shorten(&open.records, &open.memtables, limits);
             }
             let before = page.entries.len();
-            let mut entries = self.snapshot.range(&open.records, stretch.keys.clone());
+            let mut entries = self.snapshot.range(&open.records, tombstone_run.keys.clone());
             while let Some(entry) = if backward { entries.next_back() } else { entries.next() } {
                 let (key, stored) = entry.into_inner().map_err(engine_error)?;
                 if std::mem::take(&mut run) >= LONG_RUN {
@@ -83,15 +83,15 @@ impl View {
                 bytes += key.len() + value.len();
                 page.entries.push((Bytes::from(key).slice(1..), value));
             }
-            let reached = if backward { stretch.keys.start } else { stretch.keys.end };
+            let reached = if backward { tombstone_run.keys.start } else { tombstone_run.keys.end };
             *(if backward { &mut rest.end } else { &mut rest.start }) = reached.clone();
             let found = page.entries.len() - before;
-            run += if found == 0 { stretch.entries } else { 0 };
+            run += if found == 0 { tombstone_run.entries } else { 0 };
             if run >= LONG_RUN {
                 self.note_gap(open, since_last(&page, scan.space, &all, reached, backward));
             }
-            effort::spend(stretch.entries, found, run >= LONG_RUN)?;
-            dead = (2 * dead).min(LONGEST_STRETCH);
+            effort::spend(tombstone_run.entries, found, run >= LONG_RUN)?;
+            dead = (2 * dead).min(LONGEST_TOMBSTONE_RUN);
         }
         page.end = true;
         Ok(page)

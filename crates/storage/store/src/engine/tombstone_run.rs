@@ -57,17 +57,17 @@ impl Memtables {
 }
 
 /// The first part of a range.
-pub(super) struct Stretch {
+pub(super) struct TombstoneRun {
     pub keys: Range<Bytes>,
     /// The entries that were looked at.
     pub entries: usize,
     backward: bool,
 }
 
-impl Stretch {
+impl TombstoneRun {
     /// The whole range, which must not be empty.
-    pub(super) fn whole(keys: Range<Bytes>, backward: bool) -> Stretch {
-        Stretch { keys, entries: 0, backward }
+    pub(super) fn whole(keys: Range<Bytes>, backward: bool) -> TombstoneRun {
+        TombstoneRun { keys, entries: 0, backward }
     }
 
     /// Shortens it to the limits. At least one key stays in it.

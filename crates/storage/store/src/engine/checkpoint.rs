@@ -16,7 +16,7 @@ use std::{
 use fjall::compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{compaction::Merging, database::LID_KEY, large_values};
+use super::{compaction::Merging, database::COMPACTION_BARRIER_KEY, large_values};
 use crate::space::{SpaceProbe, disk_probe};
 
 /// The work between two checkpoints.
@@ -42,7 +42,7 @@ impl MovedKeys {
 #[derive(Default)]
 pub(super) struct Edits {
     pub moved: MovedKeys,
-    pub drops_lid_key: bool,
+    pub drops_barrier_key: bool,
 }
 
 thread_local! {
@@ -128,7 +128,7 @@ impl CompactionFilter for Filter {
         if self.entries.is_multiple_of(ENTRIES_AT_ONCE) {
             self.check()?;
         }
-        if self.edits.drops_lid_key && **item.key() == LID_KEY {
+        if self.edits.drops_barrier_key && **item.key() == COMPACTION_BARRIER_KEY {
             return Ok(Verdict::Destroy);
         }
         if !self.edits.moved.has(item.key()) {

@@ -367,7 +367,7 @@ impl Run {
         let (run, merged, mut began) = (self.clone(), keyspace.clone(), Instant::now());
         self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
         let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
-        let edits = Edits { moved: moved.clone(), drops_lid_key: upper > 0 };
+        let edits = Edits { moved: moved.clone(), drops_barrier_key: upper > 0 };
         self.open.merging.running.fetch_add(1, Ordering::AcqRel);
         let (result, has_begun) = watched(checkpoint, edits, || merge(&self.open.database, keyspace, strategy));
         self.open.merging.running.fetch_sub(1, Ordering::AcqRel);

@@ -58,7 +58,7 @@ pub(super) const NOBODYS_KEY: [u8; 1] = [0];
 const HIGHEST_KEY: [u8; 1] = [0xff];
 /// Only level 1 of a [large tree](super::large_tree) has this key. Its file is then beyond the range of level 2, so
 /// fjall can't merge it, and never empties the level.
-pub(super) const LID_KEY: [u8; 2] = [0xff, 0xff];
+pub(super) const COMPACTION_BARRIER_KEY: [u8; 2] = [0xff, 0xff];
 /// Another one, for [`Open::mark_end`].
 const MARK_KEY: [u8; 2] = [0, 2];
 /// fjall itself sleeps at 4. A flush that was already requested can still add one after our check.
@@ -134,7 +134,7 @@ impl Open {
         // A node with a full disk has to start all the same. fjall reports damage by itself.
         let changed = stored_settings::set(path, memtable_bytes, settings.compressed)
             .inspect_err(|error| tracing::warn!(%error, "the engine keeps its settings until the next start"));
-        if let Err(error) = stored_settings::while_closed(path, |_| room::put_lid_on_closed(settings)) {
+        if let Err(error) = stored_settings::while_closed(path, |_| room::put_barrier_on_closed(settings)) {
             tracing::warn!(%error, "the engine's next merge may have too little room");
         }
         let (merging, floor_bytes) = (Arc::<Merging>::default(), settings.floor_bytes);

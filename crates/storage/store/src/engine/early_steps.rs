@@ -40,7 +40,7 @@ const LEAST_PART: u64 = 4;
 pub(super) fn early_step(open: &Open) -> Option<(u8, Step)> {
     let sizes = level_sizes(&open.records.tree);
     let top = (1..LAST_LEVEL).find(|level| sizes[usize::from(*level)] > 0)?;
-    // A lid stays on. And beside another merge, fjall might choose a larger step than this one.
+    // A compaction barrier stays on. And beside another merge, fjall might choose a larger step than this one.
     if sizes[usize::from(top) + 1] == 0 || open.database.active_compactions() > 0 {
         return None;
     }

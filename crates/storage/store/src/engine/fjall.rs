@@ -237,7 +237,7 @@ impl FjallEngine {
     /// # Errors
     /// The disk failed.
     pub fn keep_merges_small(&self, room_bytes: u64) -> Result<(), EngineError> {
-        self.with(|open| room::put_lid_on(open, room_bytes))
+        self.with(|open| room::put_barrier_on(open, room_bytes))
     }
 
     /// Deletes the old journals, by flushing what they have. If the newest one has `worth_bytes`, it goes too, by a

@@ -2,8 +2,8 @@
 //!
 //! After each merge, lsm-tree compares each file of a level with all others, under the lock that every request needs.
 //! fjall writes files of one size, so its levels would get too many. In a *large tree* it therefore merges only into
-//! levels 1 and 2, under [a lid](super::room). We keep the deeper levels far below its limits, and merge them
-//! [in steps](super::steps) whose files grow with their level. Nothing about this is stored.
+//! levels 1 and 2, under [a compaction barrier](super::room). We keep the deeper levels far below its limits, and merge
+//! them [in steps](super::steps) whose files grow with their level. Nothing about this is stored.
 //!
 //! A level that is over its limit is *drained*: all of it goes into the next one. Stopping at the limit would double
 //! the writes, because fjall chooses the smallest step, which then moves the least.
@@ -17,7 +17,7 @@ use super::{
     EngineError,
     checkpoint::MovedKeys,
     compaction::{LAST_LEVEL, Run, WAIT},
-    database::{LID_KEY, Open},
+    database::{COMPACTION_BARRIER_KEY, Open},
     room::level_sizes,
     steps::{PIECES, Step, smallest_step},
 };
@@ -59,9 +59,11 @@ pub(super) fn needs_drains(open: &Open) -> bool {
     is_large(open) || has_large_file()
 }
 
-fn has_lid_key(open: &Open) -> bool {
+fn has_barrier_key(open: &Open) -> bool {
     let version = open.records.tree.current_version();
-    version.level(1).is_some_and(|level| !level.is_empty() && **level.aggregate_key_range().max() == LID_KEY)
+    version
+        .level(1)
+        .is_some_and(|level| !level.is_empty() && **level.aggregate_key_range().max() == COMPACTION_BARRIER_KEY)
 }
 
 fn largest_file(open: &Open, level: u8) -> u64 {
@@ -118,7 +120,7 @@ impl Run {
         if !needs_drains(&self.open) {
             return Ok(false);
         }
-        self.keep_lid()?;
+        self.keep_barrier()?;
         for level in (2..LAST_LEVEL).rev() {
             let Some(mut locked) = self.open.levels.try_lock(level..=level + 1) else { continue };
             let sizes = level_sizes(&self.open.records.tree);
@@ -141,7 +143,7 @@ impl Run {
             let mut locked = self.lock(level..=level + 1)?;
             if level == 2 && round > 0 {
                 let _top = self.lock(1..=1)?;
-                lacked.extend(self.renew_lid()?);
+                lacked.extend(self.renew_barrier()?);
             }
             lacked.extend(self.drain(level, &mut locked, WIDENINGS, |bytes| self.has_room(bytes))?);
         }
@@ -173,7 +175,7 @@ impl Run {
     ) -> Result<Option<u64>, EngineError> {
         let records = &self.open.records;
         let mut lacked = None;
-        self.keep_lid()?;
+        self.keep_barrier()?;
         // fjall may add files meanwhile, so the level need not ever be empty.
         for _ in 0..2 * records.tree.level_table_count(level.into()).unwrap_or(0) {
             let Some(step) = next_step(&self.open, level, widenings) else { break };
@@ -189,26 +191,27 @@ impl Run {
             self.merge(records, level, Arc::new(step.strategy), &MovedKeys::default())?;
         }
         *locked[0] = level_sizes(&records.tree)[usize::from(level)];
-        self.keep_lid()?;
+        self.keep_barrier()?;
         Ok(lacked)
     }
 
-    /// Levels 1 and 2 must have files. fjall would move all of level 1 into an empty level 2, and so take the lid off.
-    fn keep_lid(self: &Rc<Run>) -> Result<(), EngineError> {
+    /// Levels 1 and 2 must have files. fjall would move all of level 1 into an empty level 2, and so take the
+    /// compaction barrier off.
+    fn keep_barrier(self: &Rc<Run>) -> Result<(), EngineError> {
         let Some(_top) = self.open.levels.try_lock(1..=1) else { return Ok(()) };
         let sizes = level_sizes(&self.open.records.tree);
-        if has_lid_key(&self.open) && sizes[2] > 0 || !self.has_room(sizes[0] + sizes[1])? {
+        if has_barrier_key(&self.open) && sizes[2] > 0 || !self.has_room(sizes[0] + sizes[1])? {
             return Ok(());
         }
         if sizes[2] > 0 {
-            self.open.flush_with(&self.open.records, Some(&LID_KEY))?;
+            self.open.flush_with(&self.open.records, Some(&COMPACTION_BARRIER_KEY))?;
             return self.merge_top(0);
         }
-        self.renew_lid().map(|_| ())
+        self.renew_barrier().map(|_| ())
     }
 
-    /// Brings all writes so far into level 2, with the lowest and the highest key, and leaves a new lid.
-    fn renew_lid(self: &Rc<Run>) -> Result<Option<u64>, EngineError> {
+    /// Brings all writes so far into level 2, with the lowest and the highest key, and leaves a new compaction barrier.
+    fn renew_barrier(self: &Rc<Run>) -> Result<Option<u64>, EngineError> {
         let records = &self.open.records;
         let bytes = 2 * level_sizes(&records.tree)[..=2].iter().sum::<u64>();
         if !self.has_room(bytes)? {
@@ -216,8 +219,9 @@ impl Run {
         }
         self.open.flush(records)?;
         self.merge_top(0)?;
-        // fjall looks for merges after each flush. So the flush for the new lid comes while the old one is still on.
-        self.open.flush_with(records, Some(&LID_KEY))?;
+        // fjall looks for merges after each flush. So the flush for the new compaction barrier comes while the old one
+        // is still on.
+        self.open.flush_with(records, Some(&COMPACTION_BARRIER_KEY))?;
         self.merge_top(1)?;
         self.merge_top(0).map(|()| None)
     }

@@ -4,8 +4,8 @@
 //! works out the largest merge that fjall may begin next. In lsm-tree: `compaction/leveled/mod.rs`.
 //!
 //! It can also make that merge small. fjall merges level 0 into the highest level with files, and counts the limits of
-//! all levels from there. With a few files in level 1, the *lid*, fjall leaves the deeper levels alone. Only
-//! [our compactions](super::compaction) then bring data down.
+//! all levels from there. With a few files in level 1, the *compaction barrier*, fjall leaves the deeper levels alone.
+//! Only [our compactions](super::compaction) then bring data down.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -115,24 +115,25 @@ fn bytes_in(folder: &Path, mut except: Vec<u64>) -> u64 {
     files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum()
 }
 
-/// Whether a lid makes fjall's next merge smaller, and `room` is enough to put it on.
-fn takes_lid(tree: &AnyTree, room: u64) -> bool {
+/// Whether a compaction barrier makes fjall's next merge smaller, and `room` is enough to put it on.
+fn takes_barrier(tree: &AnyTree, room: u64) -> bool {
     let levels = level_sizes(tree);
     levels[1] == 0 && levels[0] < room && merge_bytes(&levels) > levels[0] + step_bytes(tree)
 }
 
-/// Puts a lid on the records, if that helps.
-pub(super) fn put_lid_on(open: &Open, room: u64) -> Result<(), EngineError> {
+/// Puts a compaction barrier on the records, if that helps.
+pub(super) fn put_barrier_on(open: &Open, room: u64) -> Result<(), EngineError> {
     let room = room.saturating_sub(open.database.write_buffer_size());
-    if open.database.active_compactions() > 0 || !takes_lid(&open.records.tree, room) {
+    if open.database.active_compactions() > 0 || !takes_barrier(&open.records.tree, room) {
         return Ok(());
     }
     open.flush(&open.records)?;
     merge(&open.database, &open.records, Arc::new(PullDown(0, 1)))
 }
 
-/// Puts a lid on the records of a closed database, if fjall's next merge has no room. fjall begins it as it opens.
-pub(super) fn put_lid_on_closed(settings: &FjallSettings) -> lsm_tree::Result<()> {
+/// Puts a compaction barrier on the records of a closed database, if fjall's next merge has no room. fjall begins it as
+/// it opens.
+pub(super) fn put_barrier_on_closed(settings: &FjallSettings) -> lsm_tree::Result<()> {
     let Some(folder) = presence::tree_of_records(&settings.path) else { return Ok(()) };
     let mut probe = disk_probe(&folder);
     let mut room = || probe.free_bytes().map(|free| free.saturating_sub(settings.floor_bytes));

@@ -94,7 +94,7 @@ fn next_step(keyspace: &Keyspace, level: u8, mut table_bytes: u64) -> Option<Ste
 impl Run {
     /// Takes all steps from a level below level 1 that have room. Returns the room for the next one, if there is one.
     pub(super) fn merge_in_steps(self: &Rc<Run>, keyspace: &Keyspace, level: u8) -> Result<Option<u64>, EngineError> {
-        self.put_lid_on(keyspace)?;
+        self.put_barrier_on(keyspace)?;
         self.split(keyspace, level)?;
         let lower = level_sizes(&keyspace.tree)[usize::from(level) + 1];
         self.take_steps(keyspace, level, (lower / TABLE_PART).clamp(TABLE_BYTES_MIN, TABLE_BYTES))
@@ -131,7 +131,7 @@ impl Run {
         Ok(lacked)
     }
 
-    fn put_lid_on(self: &Rc<Run>, keyspace: &Keyspace) -> Result<(), EngineError> {
+    fn put_barrier_on(self: &Rc<Run>, keyspace: &Keyspace) -> Result<(), EngineError> {
         if keyspace.tree.level_table_count(1) > Some(0) {
             return Ok(());
         }
@@ -150,7 +150,7 @@ impl Run {
         for upper in 1..level - 1 {
             self.merge_levels(keyspace, upper, upper + 1)?;
         }
-        self.put_lid_on(keyspace)?;
+        self.put_barrier_on(keyspace)?;
         self.take_steps(keyspace, level - 1, (sizes[at] / PIECES).max(1024)).map(|_| ())
     }
 }

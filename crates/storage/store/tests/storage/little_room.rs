@@ -93,7 +93,7 @@ fn small_values_give_their_space_back_in_steps() {
 
 #[long]
 #[test]
-fn a_lid_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
+fn a_barrier_keeps_the_merges_of_fjall_away_from_the_data_below_it() {
     let dir = tempfile::tempdir().unwrap();
     let engine = FjallEngine::open(FjallSettings::new(dir.path())).unwrap();
     let value = noise(0, 100_000);

@@ -14,13 +14,13 @@ use clap::{
     builder::{BoolishValueParser, PathBufValueParser, TypedValueParser},
 };
 use dynamo_client::{CallerFiles, Client, Config, Routing};
-pub use dynamo_terminal::shown::shown;
+pub use dynamo_terminal::formatting::shown;
 use dynamo_version::text;
 use serde::Deserialize;
 
 use crate::{
-    called,
     failure::Failure,
+    hints,
     local::{control, layout::Layout},
     output::Format,
     progress::Progress,
@@ -251,7 +251,7 @@ impl Endpoint {
     /// A command that the user can copy, for the same cluster: with the name of this program, and the flags that were
     /// given.
     pub fn command(&self, command: &str) -> String {
-        let mut line = format!("{} {command}", called::program());
+        let mut line = format!("{} {command}", hints::program());
         let tls = &self.tls;
         let via = self.via_endpoint.then(|| OsString::from("true"));
         let flags = [
@@ -271,7 +271,7 @@ impl Endpoint {
             };
             line = match flag {
                 "--via-endpoint" => format!("{line} {flag}"),
-                _ => format!("{line} {flag} {}", called::word(value)),
+                _ => format!("{line} {flag} {}", hints::word(value)),
             };
         }
         line
@@ -356,10 +356,10 @@ fn local_endpoints(dir: &Path) -> Vec<String> {
 pub fn to_copy(bucket: &str, key: &[u8]) -> String {
     let bucket = match bucket {
         "" | dynamo_wire::DEFAULT_BUCKET => String::new(),
-        other => format!("--bucket {} ", called::word(other)),
+        other => format!("--bucket {} ", hints::word(other)),
     };
     let apart = if key.starts_with(b"-") { "-- " } else { "" };
-    format!("{bucket}{apart}{}", called::word(OsString::from_vec(key.to_vec())))
+    format!("{bucket}{apart}{}", hints::word(OsString::from_vec(key.to_vec())))
 }
 
 /// Decodes a context as it was printed.

@@ -21,7 +21,7 @@ mod typed;
 use std::process::ExitCode;
 
 use dynamo_import_export as exchange;
-use dynamo_terminal::{called, failure, progress};
+use dynamo_terminal::{failure, hints, progress};
 
 /// Runs the command that the arguments of this process name.
 pub fn main() -> ExitCode {

@@ -8,7 +8,7 @@ use std::{
 use clap::ValueEnum;
 use comfy_table::{Attribute, Cell, CellAlignment, ContentArrangement, Table, presets};
 pub use dynamo_json::bytes_to_json;
-pub use dynamo_terminal::shown::{bytes_for_people, key_line};
+pub use dynamo_terminal::formatting::{bytes_for_people, key_line};
 use serde::Serialize;
 
 use crate::failure::Failure;

@@ -6,7 +6,7 @@ use dynamo_wire::v1::{
     ring_edit::Edit::{self, Join, Leave, Remove, Replace, Update},
 };
 
-use crate::{called::word, failure::Failure};
+use crate::{failure::Failure, hints::word};
 
 /// The highest weight that the ring accepts.
 const WEIGHT_MAX: u32 = 1_000_000;

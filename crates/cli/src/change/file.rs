@@ -10,7 +10,7 @@ use dynamo_wire::v1::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::meant::Meant;
+use super::confirmation::Meant;
 use crate::failure::Failure;
 
 const HEAD: &str =

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 use super::{
     confirm::{self, Question},
-    meant::Meant,
+    confirmation::Meant,
     preview,
     tracker::Over,
     watch::{self, Waited},
 };
-use crate::{called, failure::Failure, output};
+use crate::{failure::Failure, hints, output};
 
 /// How a change is made.
 #[derive(Debug, Clone, Args)]
@@ -164,7 +164,7 @@ pub async fn wait_for(client: &Client, change: u64) -> Result<Over, Failure> {
         Waited::Over(over) if over.was_cancelled => Err(Failure::unavailable(format!(
             "change {change} was taken back while it was under way; the ring has epoch {}. See `{} ring`",
             over.epoch,
-            called::program()
+            hints::program()
         ))),
         Waited::Over(over) => Ok(over),
     }
@@ -190,7 +190,7 @@ impl Made {
                  is, \
                  `{dynamo} ring cancel` takes it back",
                 preview::counted(self.steps, "step"),
-                dynamo = called::program()
+                dynamo = hints::program()
             ),
             (Some(Over { epoch, followed_by: None, .. }), change) => {
                 format!("Change {change} is done: the ring is settled at epoch {epoch}.")

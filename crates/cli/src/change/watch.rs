@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::tracker::{Heard, Over, Tracker, UnderWay};
 use crate::{
-    called,
     failure::{Exit, Failure},
+    hints,
 };
 
 /// The pause between two questions.
@@ -97,7 +97,7 @@ fn given_up(error: &dynamo_client::Error) -> Failure {
         "no node has answered for {} s, so this command stops waiting ({error}). The change goes on by itself once \
          they are back: see `{} ring status`",
         TIMEOUT.as_secs(),
-        called::program()
+        hints::program()
     ))
 }
 
@@ -107,7 +107,7 @@ pub fn stopped() -> Failure {
         "\nStopped waiting. The change goes on by itself:\n  \
          {dynamo} ring status --watch   # how far it is\n  \
          {dynamo} ring cancel           # takes it back",
-        dynamo = called::program()
+        dynamo = hints::program()
     );
     Failure::Silent(Exit::Unavailable)
 }

@@ -14,10 +14,10 @@ use super::{
     items::{self, Item},
 };
 use crate::{
-    args, called,
+    args,
     failure::Exit,
     failure::Failure,
-    output,
+    hints, output,
     tables::find::ApiEndpoint,
     typed::{self, Content},
 };
@@ -79,7 +79,7 @@ impl Command {
                 .get(self.r != Some(1), self.typed)
                 .await;
         }
-        let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(called::word)).join(" "));
+        let advice = format!("get --table TABLE {}", Vec::from_iter(values.map(hints::word)).join(" "));
         items::or_table(self.get().await, &self.endpoint, &self.bucket.bucket, &advice).await
     }
 

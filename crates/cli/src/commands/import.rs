@@ -6,14 +6,14 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::{
-    args, called,
+    args,
     exchange::{
         Name,
         definitions::Definitions,
         import::{Import, Imported, TYPES, Winner},
     },
     failure::{Exit, Failure},
-    output,
+    hints, output,
     progress::{Progress, counted},
     tables::{find::ApiEndpoint, store::Listeners},
     timeout::Timeout,
@@ -143,7 +143,7 @@ fn or_definition(failure: Failure, paths: &[PathBuf], endpoint: &ApiEndpoint) ->
     };
     match (&failure, paths) {
         (Failure::Told(Exit::Usage, _), [path]) if (path.is_file() || path.is_dir()) && defines(path) => {
-            let create = endpoint.command(&format!("table create --from {}", called::word(path)));
+            let create = endpoint.command(&format!("table create --from {}", hints::word(path)));
             failure.and(&format!("The input defines tables. To create them, use\n  {create}"))
         }
         _ => failure,

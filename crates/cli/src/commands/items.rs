@@ -7,10 +7,10 @@ use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use crate::{
-    args, called,
+    args,
     exchange::plain,
     failure::{Exit, Failure},
-    output,
+    hints, output,
     tables::{
         api::Api,
         cells::{self, inert},
@@ -118,7 +118,7 @@ impl Item {
 /// Refuses a word too many for a bucket.
 pub fn check_no_sort_key(given: Option<&OsStr>) -> Result<(), Failure> {
     let why = |word| {
-        format!("unexpected argument {}: only a DynamoDB table has a sort key, and needs --table", called::word(word))
+        format!("unexpected argument {}: only a DynamoDB table has a sort key, and needs --table", hints::word(word))
     };
     given.map_or(Ok(()), |word| Err(Failure::usage(why(word))))
 }
@@ -140,7 +140,7 @@ pub async fn or_table(
     if !is_refused || Box::pin(is_table).await.is_none() {
         return ended;
     }
-    let command = endpoint.command(&advice.replace("TABLE", &called::word(bucket)));
+    let command = endpoint.command(&advice.replace("TABLE", &hints::word(bucket)));
     Err(Failure::usage(format!(
         "{} is a DynamoDB table, and no bucket: nothing was read or written. Use\n  {command}",
         inert(bucket)

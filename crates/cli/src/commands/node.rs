@@ -9,9 +9,9 @@ use crate::{
     args,
     change::{
         confirm::Question,
+        confirmation::Meant,
         decommission_proof, edits,
         flow::{self, Change, How, Made},
-        meant::Meant,
     },
     failure::{Exit, Failure},
     output,

@@ -12,8 +12,8 @@ use tokio::{
 
 use super::layout::Layout;
 use crate::{
-    called,
     failure::{Exit, Failure},
+    hints,
 };
 
 /// The longest request.
@@ -186,7 +186,7 @@ pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failur
         Err(_) => layout.control_socket(),
     };
     let not_running = |_| {
-        let (dynamo, dir) = (called::program(), layout.to_copy());
+        let (dynamo, dir) = (hints::program(), layout.to_copy());
         Failure::usage(format!("no cluster is running in {dir}. Start it with `{dynamo} local --dir {dir}`"))
     };
     let stream = UnixStream::connect(&socket).await.map_err(not_running)?;

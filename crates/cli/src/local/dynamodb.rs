@@ -8,7 +8,7 @@ use std::{net::TcpListener, path::PathBuf};
 use serde_yaml::Value;
 
 use super::layout::{Layout, address};
-use crate::{args::LOCAL_PORT, called, failure::Failure};
+use crate::{args::LOCAL_PORT, failure::Failure, hints};
 
 /// The range begins above the ports that Linux gives to outgoing connections.
 const FIRST: i32 = 61_000;
@@ -74,7 +74,7 @@ impl Endpoint {
         let accepts = match &self.keys_dir {
             None => "any access key".to_owned(),
             Some(dir) if *dir == layout.access_keys_dir() => {
-                format!("the access key of AWS_SHARED_CREDENTIALS_FILE={}", called::word(layout.access_key_file()))
+                format!("the access key of AWS_SHARED_CREDENTIALS_FILE={}", hints::word(layout.access_key_file()))
             }
             Some(dir) => format!("the access keys in {}", dir.display()),
         };

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::roster::id_of;
-use crate::{called, failure::Failure};
+use crate::{failure::Failure, hints};
 
 /// A node's peer port is its client port plus this number.
 const PEER_PORTS: u16 = 1000;
@@ -93,8 +93,8 @@ impl Layout {
             Err(_) => Err(Failure::usage(format!(
                 "no cluster is running in {}: there is no such directory. Start one with `{} local --dir {}`",
                 dir.display(),
-                called::program(),
-                called::word(dir)
+                hints::program(),
+                hints::word(dir)
             ))),
         }
     }
@@ -111,7 +111,7 @@ impl Layout {
 
     /// The same, quoted for a shell, for commands to copy.
     pub fn to_copy(&self) -> String {
-        called::word(&self.given)
+        hints::word(&self.given)
     }
 
     /// The settings with which the directory was created.

@@ -14,7 +14,7 @@ use super::{
     settings::Settings,
     supervisor::{Event, Node, STOP_WITHIN, Supervisor, Then},
 };
-use crate::{called, failure::Failure};
+use crate::{failure::Failure, hints};
 
 type Answer = oneshot::Sender<Reply>;
 
@@ -104,7 +104,7 @@ impl Supervisor {
             let same =
                 zone.is_none_or(|zone| zone == joining.zone) && weight.is_none_or(|weight| weight == joining.weight);
             if !same {
-                let (dynamo, dir) = (called::program(), self.layout.to_copy());
+                let (dynamo, dir) = (hints::program(), self.layout.to_copy());
                 return tell(
                     reply,
                     Reply::Refused(format!(
@@ -156,7 +156,7 @@ impl Supervisor {
             None => self.stop_one(id, Then::Replace, reply),
             Some(replacing) if replacing.id == id => self.go_on_with(id, reply),
             Some(Replacing { id: other, .. }) => {
-                let (dynamo, dir) = (called::program(), self.layout.to_copy());
+                let (dynamo, dir) = (hints::program(), self.layout.to_copy());
                 let refusal = format!(
                     "{other} is being filled anew: with two empty disks at once, data could be lost. Finish that \
                      first, with\n  \
@@ -209,7 +209,7 @@ impl Supervisor {
         if self.settings.joining().is_none_or(|added| id_of(added.number) != id) {
             return String::new();
         }
-        let (dynamo, dir) = (called::program(), self.layout.to_copy());
+        let (dynamo, dir) = (hints::program(), self.layout.to_copy());
         format!("\nIt has not joined, and can be taken away with\n  {dynamo} local remove-node {id} --dir {dir}")
     }
 

@@ -21,7 +21,7 @@ use super::{
     roster::id_of,
     settings::{Flags, Settings, node_yaml},
 };
-use crate::{called, change::preview::counted, failure::Failure};
+use crate::{change::preview::counted, failure::Failure, hints};
 
 /// A node that has not ended this long after SIGTERM is killed.
 pub(super) const STOP_WITHIN: Duration = Duration::from_secs(10);
@@ -186,7 +186,7 @@ impl Supervisor {
         if let Some(node) = self.node(id) {
             node.process.signal(Signal::KILL);
         }
-        let (dynamo, dir) = (called::program(), self.layout.to_copy());
+        let (dynamo, dir) = (hints::program(), self.layout.to_copy());
         dynamo_output::errln!("{id} is missing: {}", failure.message());
         if self.settings.joining().is_some_and(|added| id_of(added.number) == id) {
             return dynamo_output::errln!(
@@ -259,7 +259,7 @@ impl Supervisor {
     fn on_end(&mut self, id: &str, pid: u32, how: &str) {
         let is_news = self.node(id).is_some_and(|node| node.process.pid == pid && !node.stopping);
         if is_news {
-            let (dynamo, dir) = (called::program(), self.layout.to_copy());
+            let (dynamo, dir) = (hints::program(), self.layout.to_copy());
             dynamo_output::errln!(
                 "{id} (pid {pid}) has ended: {how}. Bring it back with\n  {dynamo} local restart-node {id} --dir {dir}"
             );

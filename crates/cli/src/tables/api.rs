@@ -21,8 +21,8 @@ use reqwest::{Certificate, Client, ClientBuilder, Url, redirect::Policy};
 use serde_json::Value;
 
 use crate::{
-    called,
     failure::{Exit, Failure},
+    hints,
     tables::signer::Signer,
 };
 
@@ -61,7 +61,7 @@ impl From<CallError> for Failure {
                 Self::Told(Exit::ConditionFailed, format!("{error}. Nothing was changed"))
             }
             _ if error.is_not_found() => {
-                Self::usage(format!("{error}. `{} table list` shows the tables", called::program()))
+                Self::usage(format!("{error}. `{} table list` shows the tables", hints::program()))
             }
             _ if error.is_wrong_key() => Self::usage(format!(
                 "{error}. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to an access key of this cluster"

@@ -17,9 +17,10 @@ use super::{
     description,
 };
 use crate::{
-    args, called,
+    args,
     exchange::{Name, definitions::Definitions, import::Import},
     failure::Failure,
+    hints,
     progress::{Progress, counted},
 };
 
@@ -121,7 +122,7 @@ impl Seeds {
         };
         let advice = |path: &Path| match tables {
             [] => "Give its table's definition with another --seed".to_owned(),
-            _ => format!("Name one of {} as in --seed TABLE={}", tables.join(", "), called::word(path)),
+            _ => format!("Name one of {} as in --seed TABLE={}", tables.join(", "), hints::word(path)),
         };
         for (table, path) in &self.named {
             let unknown =

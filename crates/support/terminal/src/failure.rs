@@ -73,7 +73,7 @@ impl Failure {
     pub fn report(self) -> ExitCode {
         match self {
             Self::Told(exit, message) => {
-                dynamo_output::errln!("error: {}", crate::shown::inert_lines(&message));
+                dynamo_output::errln!("error: {}", crate::formatting::inert_lines(&message));
                 ExitCode::from(exit as u8)
             }
             Self::Silent(exit) => ExitCode::from(exit as u8),

@@ -10,7 +10,7 @@ use std::{
 pub use dynamo_text::counted;
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 
-use crate::shown::{bytes_for_people, inert_lines};
+use crate::formatting::{bytes_for_people, inert_lines};
 
 /// The time between two lines without a terminal, and between two notes that the command waits.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,7 +5,8 @@
 //! '+47,41.5,,"[""a""]"                 an apostrophe guards a text that would be misread
 //! ```
 //!
-//! The header tells this format from other CSV, in which an apostrophe is part of the text. `import::sheet` reads both.
+//! The header tells this format from other CSV, in which an apostrophe is part of the text. `import::csv_rows` reads
+//! both.
 
 use std::collections::BTreeSet;
 

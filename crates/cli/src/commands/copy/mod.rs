@@ -19,10 +19,11 @@ use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
 use crate::{
-    args, called, confirm,
+    args, confirm,
     consumers::{HttpServer, Process, StateFolder, failure},
     exchange::checkpoint::Pace,
     failure::Failure,
+    hints,
     moment::{self, time},
     progress::Progress,
     tables::{
@@ -173,8 +174,8 @@ fn since_ms(text: &str) -> Result<u64, String> {
 fn words(flags: &ServerFlags<'_>, role: Role) -> String {
     let texts =
         [("", Some(flags.place)), ("-profile", flags.profile), ("-region", flags.region), ("-streams", flags.streams)];
-    let texts = texts.into_iter().map(|(name, text)| (name, text.map(called::word)));
-    let all = texts.chain([("-ca", flags.ca.map(called::word))]);
+    let texts = texts.into_iter().map(|(name, text)| (name, text.map(hints::word)));
+    let all = texts.chain([("-ca", flags.ca.map(hints::word))]);
     all.filter_map(|(name, word)| Some(format!(" {}{name} {}", role.flag(), word?))).collect()
 }
 
@@ -373,7 +374,7 @@ impl Command {
     }
 
     fn way_back(&self, cut_ms: u64) -> String {
-        let mut command = format!("{} copy", called::program());
+        let mut command = format!("{} copy", hints::program());
         for TableNames { source, target } in &self.tables {
             command +=
                 &if source == target { format!(" --table {source}") } else { format!(" --table {target}={source}") };
@@ -381,12 +382,12 @@ impl Command {
         command += &words(&self.flags(Role::Target), Role::Source);
         command += &words(&self.flags(Role::Source), Role::Target);
         let mut folder = self.state.components().as_path().as_os_str().to_owned();
-        command += &format!(" --back-from {}", called::word(&folder));
+        command += &format!(" --back-from {}", hints::word(&folder));
         if self.cut.keep_definition {
             command += " --keep-definition";
         }
         folder.push(BACK_SUFFIX);
-        command + &format!(" --state {} --since {} --follow --yes", called::word(folder), time(cut_ms))
+        command + &format!(" --state {} --since {} --follow --yes", hints::word(folder), time(cut_ms))
     }
 }
 

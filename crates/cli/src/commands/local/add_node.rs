@@ -11,14 +11,14 @@ use super::{
     members::{EVERY, connect, is_member},
 };
 use crate::{
-    called,
     change::{
         confirm::Question,
+        confirmation::Meant,
         flow::{self, Change, How},
-        meant::Meant,
         preview, watch,
     },
     failure::Failure,
+    hints,
     local::{
         control::{self, Request},
         layout::Layout,
@@ -93,7 +93,7 @@ async fn check_member(client: &Client, id: &str, layout: &Layout) -> Result<(), 
 
 /// The command that removes the node.
 fn removal(id: &str, layout: &Layout) -> String {
-    format!("{} local remove-node {id} --dir {}", called::program(), layout.to_copy())
+    format!("{} local remove-node {id} --dir {}", hints::program(), layout.to_copy())
 }
 
 /// Adds to an error how to remove the node. If its join was cancelled, it may never be able to join with its present

@@ -15,10 +15,11 @@ use dynamo_wire::v1::ProgressResponse;
 use tokio::sync::mpsc;
 
 use crate::{
-    args, called,
+    args,
     change::watch,
     console::{self, Source},
     failure::Failure,
+    hints,
     local::{
         archiver,
         balancer::{self, Target},
@@ -354,12 +355,12 @@ fn show(supervisor: &Supervisor, layout: &Layout, (port, replicas): (u16, u8), c
     }
     dynamo_output::outln!("\nThe console is at {console}");
     let endpoint = match port {
-        _ if layout.caller().is_some() => format!(" --profile {}", called::word(layout.given().join("profile.json"))),
+        _ if layout.caller().is_some() => format!(" --profile {}", hints::word(layout.given().join("profile.json"))),
         args::LOCAL_PORT => String::new(),
         _ => format!(" --endpoint {first}"),
     };
     // Uses the name by which this program was called: after a build alone, `dynamo` is not on the PATH.
-    let (dynamo, dir) = (called::program(), layout.to_copy());
+    let (dynamo, dir) = (hints::program(), layout.to_copy());
     dynamo_output::outln!(
         "\nReady. Ctrl-C stops all nodes; their data stays in {dir}.\n\nIn another terminal, try:\n  \
          {dynamo} table list{endpoint}\n  \

@@ -9,14 +9,14 @@ use super::{
     members::{connect, is_member},
 };
 use crate::{
-    called,
     change::{
         confirm::Question,
+        confirmation::Meant,
         decommission_proof,
         flow::{self, Change, How},
-        meant::Meant,
     },
     failure::{Exit, Failure},
+    hints,
     local::{
         control::{self, Reply, Request},
         layout::Layout,
@@ -81,7 +81,7 @@ async fn check_proof(client: &Client, id: &str, layout: &Layout) -> Result<(), F
     if proof.complete {
         return Ok(());
     }
-    let (dynamo, dir) = (called::program(), layout.to_copy());
+    let (dynamo, dir) = (hints::program(), layout.to_copy());
     dynamo_output::errln!(
         "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started \
          any more, \

@@ -9,9 +9,9 @@ use tokio::time::Duration;
 
 use super::{Dir, members::connect};
 use crate::{
-    called,
     change::{preview::counted, watch},
     failure::Failure,
+    hints,
     local::{
         control::{self, Reply, Request},
         layout::Layout,
@@ -99,11 +99,11 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
         return refuse(format!(
             "the ring is changing ({}). Try again when it is settled: `{} ring status --watch`",
             change.what,
-            called::program()
+            hints::program()
         ));
     }
     if progress.refilling > 0 {
-        let (dynamo, dir) = (called::program(), layout.to_copy());
+        let (dynamo, dir) = (hints::program(), layout.to_copy());
         return refuse(format!(
             "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not \
              end \
@@ -135,7 +135,7 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
     .await;
     bar.finish_and_clear();
     if seen?.is_none() {
-        let (dynamo, dir) = (called::program(), layout.to_copy());
+        let (dynamo, dir) = (hints::program(), layout.to_copy());
         dynamo_output::errln!(
             "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} \
              --dir {dir}"

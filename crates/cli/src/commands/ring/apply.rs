@@ -8,10 +8,10 @@ use crate::{
     args,
     change::{
         confirm::Question,
+        confirmation::Meant,
         edits::Edits,
         file,
         flow::{self, Change, How},
-        meant::Meant,
     },
     failure::Failure,
     output,

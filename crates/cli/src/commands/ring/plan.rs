@@ -6,10 +6,10 @@ use clap::Args;
 use dynamo_wire::v1::PlanRequest;
 
 use crate::{
-    args, called,
-    change::{edits, edits::Edits, file, meant::Meant, preview},
+    args,
+    change::{confirmation::Meant, edits, edits::Edits, file, preview},
     failure::Failure,
-    output,
+    hints, output,
 };
 
 const EXAMPLES: &str = "\
@@ -59,7 +59,7 @@ impl Command {
         preview::print(&plan)?;
         let apply = self.endpoint.command("ring apply");
         match &self.out {
-            Some(path) => output::line(format!("\nKept. Apply it with\n  {apply} --plan {}", called::word(path))),
+            Some(path) => output::line(format!("\nKept. Apply it with\n  {apply} --plan {}", hints::word(path))),
             None if plan.blocked_by.is_empty() => {
                 output::line(format!("\nApply it with\n  {apply} {flags}{}", meant.flags()))
             }

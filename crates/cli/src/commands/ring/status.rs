@@ -6,7 +6,7 @@ use dynamo_wire::v1::{ProgressResponse, RingChange};
 use serde_json::{Value, json};
 
 use crate::{
-    args, called,
+    args,
     change::{
         preview::counted,
         tracker,
@@ -14,7 +14,7 @@ use crate::{
     },
     commands::accept_loss,
     failure::{Exit, Failure},
-    output,
+    hints, output,
 };
 
 const EXAMPLES: &str = "\
@@ -96,10 +96,10 @@ fn text(progress: &ProgressResponse) -> String {
     }
     if !progress.collecting_waits_for.is_empty() {
         let waited_for = progress.collecting_waits_for.join(", ");
-        let way_out = match called::by_kubectl() {
+        let way_out = match hints::by_kubectl() {
             Some(_) => "one that will never return is replaced by the operator".to_owned(),
             None => {
-                format!("one that has left and will never return is given up with `{} node remove`", called::program())
+                format!("one that has left and will never return is given up with `{} node remove`", hints::program())
             }
         };
         lines.push(format!(

@@ -8,13 +8,13 @@
 //! | `backlog` | the records of a shard that are read and not yet passed, in lanes |
 //! | `delivery` | batches and retries |
 //! | `session` | one process while it holds the lease |
-//! | `store`, `letters` | the lease, the position and the dead letters, in a table beside the source |
+//! | `store`, `dead_letters` | the lease, the position and the dead letters, in a table beside the source |
 
 mod backlog;
+mod dead_letters;
 mod delivery;
 pub mod filter;
 mod handler;
-mod letters;
 mod session;
 mod store;
 
@@ -31,12 +31,12 @@ use dynamo_dynamodb_server::{
 };
 use serde_json::json;
 
-use self::{filter::Pattern, session::Session};
 pub use self::{
+    dead_letters::Letter,
     handler::{BODY_BYTES_MAX, Event, Handler},
-    letters::Letter,
     store::{Gap, State, Store},
 };
+use self::{filter::Pattern, session::Session};
 use crate::{
     Error, Result, Rule,
     calls::Client,

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeSet,
 };
 
-use dynamo_terminal::called;
+use dynamo_terminal::hints;
 
 /// References can multiply each other's work. Each reference, and each value or 64 bytes that it yields, is a step.
 const STEPS_MAX: usize = 1_000_000;
@@ -54,7 +54,7 @@ impl<'a> References<'a> {
         missing.sort_by(|one, other| one.1.cmp(&other.1));
         missing.dedup_by(|one, other| one.1 == other.1);
         let line = |(reference, name): &(String, String)| {
-            format!("\n  {reference} has no value: give --param {}", called::word(format!("{name}=VALUE")))
+            format!("\n  {reference} has no value: give --param {}", hints::word(format!("{name}=VALUE")))
         };
         let lines = String::from_iter(missing.iter().map(line));
         if lines.is_empty() { Ok(()) } else { Err(format!("the tables depend on values that only you know:{lines}")) }

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use dynamo_terminal::{
-    called,
     failure::Failure,
+    formatting::shown,
+    hints,
     progress::{Progress, counted},
-    shown::shown,
 };
 use dynamo_wire::v1::{Coverage, Dataset, ScanRequest};
 use jiff::Timestamp;
@@ -148,7 +148,7 @@ impl Export {
     /// Refuses a path by which the user would take the file for something else.
     fn check_path(&self, datasets: &[Dataset]) -> Result<(), Failure> {
         let Some(path) = &self.path else { return Ok(()) };
-        let word = called::word(path);
+        let word = hints::word(path);
         if self.format == Format::Jsonl && ["csv", "tsv"].contains(&ending(path).as_str()) {
             return Err(Failure::usage(format!(
                 "an export has JSON lines, and {word} is a name for CSV. Nothing was written. End the name with \

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use dynamo_terminal::{failure::Failure, shown::shown};
+use dynamo_terminal::{failure::Failure, formatting::shown};
 use dynamo_wire::v1::ScanRequest;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;

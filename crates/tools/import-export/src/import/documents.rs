@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
-use super::sheet::Declared;
+use super::csv_rows::Declared;
 use crate::{input::Text, line::without_line, plain};
 
 /// What one JSON object of the input holds.

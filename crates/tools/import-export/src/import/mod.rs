@@ -1,17 +1,17 @@
 //! Reads an export into a bucket or table. A file is read twice: first to check all of it, then to write it. A stream
 //! can be read only once, so its import stops at the first bad line.
 
+mod csv_rows;
 mod decode;
 mod documents;
 mod files;
-mod looks;
 pub mod object;
 mod resume;
 #[cfg(test)]
 mod round_trips;
-mod sheet;
 mod source;
 mod target;
+mod type_inference;
 mod writer;
 
 use std::{collections::BTreeSet, path::PathBuf};
@@ -25,17 +25,17 @@ use dynamo_terminal::{
 use dynamo_wire::v1::{Coverage, DescribeDatasetsResponse, DynamoDbTable};
 use serde::{Deserialize, Serialize};
 
-pub use self::sheet::TYPES;
+pub use self::csv_rows::TYPES;
+pub(crate) use self::{
+    csv_rows::{COLUMNS_MAX, HEAD_BYTES},
+    files::ending,
+};
 use self::{
     decode::{Decoder, Entry},
     resume::Resume,
     source::{Batches, Source},
     target::Target,
     writer::Writer,
-};
-pub(crate) use self::{
-    files::ending,
-    sheet::{COLUMNS_MAX, HEAD_BYTES},
 };
 use super::{Name, definitions::TableDefinition, store::Stores};
 

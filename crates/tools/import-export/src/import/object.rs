@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::value::RawValue;
 
-use super::sheet::{Declared, Header, Rows, Style};
+use super::csv_rows::{Declared, Header, Rows, Style};
 use crate::{
     input::{self, Text},
     line::without_line,

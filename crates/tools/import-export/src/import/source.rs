@@ -18,9 +18,9 @@ use flate2::read::MultiGzDecoder;
 use tokio::sync::mpsc;
 
 use super::{
+    csv_rows::{self, Declared},
     documents::Document,
     files, refusal,
-    sheet::{self, Declared},
 };
 use crate::{
     check_local,
@@ -237,10 +237,10 @@ impl Reader {
         let mut pages = self.pages;
         let ended = decompressed(input.into_bytes()).and_then(|bytes| {
             let mut text = BufReader::with_capacity(BEGIN_BYTES, dynamo_text::text(bytes));
-            let is_csv = sheet::is_csv(path, text.fill_buf()?);
+            let is_csv = csv_rows::is_csv(path, text.fill_buf()?);
             if let Some(declared) = self.declared.as_ref().filter(|_| is_csv) {
                 let note = |what| self.note(format_args!("note: {}: {what}", input::name(path)));
-                return sheet::read(text, declared, note, |line, row| add(place(line), row));
+                return csv_rows::read(text, declared, note, |line, row| add(place(line), row));
             }
             let text = Strings {
                 from: text,

@@ -1,13 +1,14 @@
 //! Chooses the bucket or table that an import writes to: by the flags, or else by what the input says about itself.
 
 use dynamo_dynamodb_server::portable::{self, ItemFormat};
-use dynamo_terminal::{called, failure::Failure, progress::Progress, shown::key_line};
+use dynamo_terminal::{failure::Failure, formatting::key_line, hints, progress::Progress};
 use dynamo_wire::v1::{Bucket, Dataset, DescribeDatasetsResponse, DynamoDbTable, Record};
 use serde_json::Value;
 
 use super::{
-    Import, refusal,
-    sheet::Declared,
+    Import,
+    csv_rows::Declared,
+    refusal,
     source::{RecordPosition, Source},
 };
 use crate::{Name, check_prefix, header, input::Text, item_format, line::Line, store::Store};
@@ -80,8 +81,8 @@ impl Target {
             progress.note(format_args!(
                 "note: the new table has TTL off, so that it keeps all items. To let them expire, run `dynamo table \
                  update {} --ttl {}`",
-                called::word(self.dataset.name()),
-                called::word(attribute)
+                hints::word(self.dataset.name()),
+                hints::word(attribute)
             ));
         }
         Ok(response.created)
@@ -173,7 +174,7 @@ fn drop_ttl(dataset: &mut Dataset) -> Result<Option<String>, String> {
 fn how_to_create(name: &Name, settings: Option<&Dataset>) -> String {
     match (name, settings.map(Name::of)) {
         (_, Some(own)) => format!("The input is an export of the {own}, so name its copy with --{}", own.parts().0),
-        (Name::Bucket(name), None) => format!("Create it with `dynamo bucket create {}`", called::word(name)),
+        (Name::Bucket(name), None) => format!("Create it with `dynamo bucket create {}`", hints::word(name)),
         (Name::Table(_), None) => HOW_TO_CREATE.to_owned(),
     }
 }

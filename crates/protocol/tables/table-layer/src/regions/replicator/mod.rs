@@ -6,7 +6,7 @@
 //! | `flow` | one link's part in that |
 //! | `disk_age` | whether its partitions are recent enough to send |
 //! | `reports` | what it tells others about that table |
-//! | `meeting` | reports to its cluster, greets the other regions, and relays calls |
+//! | `schema_sync` | reports to its cluster, greets the other regions, and relays calls |
 //! | `rounds` | writes to each partition now and then |
 //! | `sending` | sends entries and copies |
 //! | `checking` | compares the regions |
@@ -18,9 +18,9 @@ mod checking;
 mod disk_age;
 mod flow;
 mod followed;
-mod meeting;
 mod reports;
 mod rounds;
+mod schema_sync;
 mod sending;
 
 use std::collections::BTreeMap;

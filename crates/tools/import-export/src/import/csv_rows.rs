@@ -16,7 +16,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     files::ending,
-    looks::{Looks, unguarded},
+    type_inference::{TypeInference, unguarded},
 };
 use crate::{
     input::Text,
@@ -117,7 +117,7 @@ pub fn read(
             note(format!("the column {column:?} is taken as the attribute {name:?}"));
         }
     }
-    let mut looks = Looks::new(header.columns.len());
+    let mut looks = TypeInference::new(header.columns.len());
     let mut rows = Rows::new(head.as_slice().chain(text), header.separator);
     while let Some(row) = rows.next_filled()? {
         let line = row.line;

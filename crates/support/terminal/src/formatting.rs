@@ -2,13 +2,13 @@
 
 use std::{borrow::Cow, ffi::OsStr, os::unix::ffi::OsStrExt};
 
-use crate::called;
+use crate::hints;
 
 /// A key in a form for users.
 pub fn shown(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
         Ok(text) => text.to_owned(),
-        Err(_) => called::word(OsStr::from_bytes(key)),
+        Err(_) => hints::word(OsStr::from_bytes(key)),
     }
 }
 
@@ -16,7 +16,7 @@ pub fn shown(key: &[u8]) -> String {
 pub fn key_line(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
         Ok(text) if !text.contains(char::is_control) && !text.starts_with("$'") => text.into(),
-        _ => called::escaped(key).into(),
+        _ => hints::escaped(key).into(),
     }
 }
 

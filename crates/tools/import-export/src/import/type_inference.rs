@@ -1,7 +1,7 @@
 //! Notices the cells of CSV that are taken as strings, and may have been something else.
 
 use csv::ByteRecord;
-use dynamo_terminal::called;
+use dynamo_terminal::hints;
 
 use crate::{plain, typed_csv::is_formula};
 
@@ -10,14 +10,14 @@ pub fn unguarded(cell: &str) -> Option<&str> {
     cell.strip_prefix('\'').filter(|rest| is_formula(rest))
 }
 
-pub struct Looks {
+pub struct TypeInference {
     /// For each column, the type that all its cells look like. `None` while they are empty.
     types: Vec<Option<&'static str>>,
     /// The first line with an apostrophe before a formula.
     guarded: Option<u64>,
 }
 
-impl Looks {
+impl TypeInference {
     pub fn new(columns: usize) -> Self {
         Self { types: vec![None; columns], guarded: None }
     }
@@ -43,7 +43,7 @@ impl Looks {
             let untyped = attributes.iter().zip(&self.types).filter(|((_, given), _)| given.is_none());
             let columns = untyped
                 .filter_map(|((name, _), kind)| Some(format!("{name}:{}", kind.filter(|kind| wanted.contains(kind))?)));
-            Some(String::from_iter(columns.map(|column| format!("--type {} ", called::word(column)))))
+            Some(String::from_iter(columns.map(|column| format!("--type {} ", hints::word(column)))))
                 .filter(|flags| !flags.is_empty())
         };
         let numbers = flags(&["N"]).map(|flags| {
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn the_advised_type_is_one_that_takes_the_cell() {
         let cells = [("set", r#"{"a","b"}"#), ("map", r#"{ "a": 1 }"#), ("list", "[1]"), ("text", "[draft]")];
-        let mut looks = Looks::new(cells.len());
+        let mut looks = TypeInference::new(cells.len());
         looks.add(2, &cells.iter().map(|(_, cell)| cell).collect());
         let notes = Vec::from_iter(looks.notes(&cells.map(|(name, _)| (name.to_owned(), None)), false));
         assert!(notes[0].ends_with("with --type set:SS --type map:M --type list:L --winner file"), "{notes:?}");

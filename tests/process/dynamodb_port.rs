@@ -49,7 +49,7 @@ fn request(operation: &str, body: &Value) -> String {
 }
 
 #[derive(Debug)]
-struct Answer {
+struct HttpResponse {
     status: u16,
     headers: BTreeMap<String, String>,
     body: String,
@@ -73,7 +73,7 @@ impl Connection {
         self.0.get_mut().write_all(text.as_bytes())
     }
 
-    fn ask(&mut self, text: &str) -> Answer {
+    fn ask(&mut self, text: &str) -> HttpResponse {
         self.send(text).unwrap();
         let mut lines = self.0.by_ref().lines().map(Result::unwrap);
         let status = lines.next().expect("an answer")[9..12].parse().unwrap();
@@ -81,7 +81,7 @@ impl Connection {
         let headers: BTreeMap<_, _> = lines.map_while(header).collect();
         let mut body = vec![0; headers.get("content-length").map_or(0, |length| length.parse().unwrap())];
         self.0.read_exact(&mut body).unwrap();
-        Answer { status, headers, body: String::from_utf8(body).unwrap() }
+        HttpResponse { status, headers, body: String::from_utf8(body).unwrap() }
     }
 
     fn until_closed(mut self) {

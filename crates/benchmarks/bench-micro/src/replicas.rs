@@ -13,7 +13,7 @@ use dynamo_store::{
 };
 use dynamo_table_replication::{
     ClockReading, Effect, Fitness, Settings, Tables,
-    message::{Answer, Question},
+    message::{ReplicationRequest, ReplicationResponse},
 };
 
 use crate::parts;
@@ -122,18 +122,18 @@ impl Replicas {
         reply
     }
 
-    /// The place of a question names its call and the replica that has asked.
+    /// The place of a request names its call and the replica that has asked.
     fn carry_out(&mut self, at: usize, effect: Effect) -> Option<Result<Response, Error>> {
         let (Replica { id, core, tables, .. }, now, replicas) = (&mut self.replicas[at], self.now, u64::from(REPLICAS));
         match effect {
-            Effect::Ask { to, call, question } => {
-                let (from, question) = (*id, Question::decode(question.encode()).expect("just encoded"));
+            Effect::Request { to, call, request } => {
+                let (from, peer_request) = (*id, ReplicationRequest::decode(request.encode()).expect("just encoded"));
                 let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
-                asked.tables.on_question(from, call * replicas + at as u64, question, now);
+                asked.tables.on_request(from, call * replicas + at as u64, peer_request, now);
             }
-            Effect::Answer { reply_id: place, answer } => {
+            Effect::Response { reply_id: place, answer } => {
                 let asking = &mut self.replicas[(place % replicas) as usize];
-                asking.tables.on_answer(place / replicas, Answer::decode(answer.encode()), now);
+                asking.tables.on_answer(place / replicas, ReplicationResponse::decode(answer.encode()), now);
             }
             Effect::Submit { io_id, partition, op } => {
                 let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));

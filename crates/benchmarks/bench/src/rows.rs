@@ -202,7 +202,7 @@ mod tests {
     use crate::{
         costs::Costs,
         usage::Usage,
-        workload::{Answer, tally::Tally},
+        workload::{Completion, tally::Tally},
     };
 
     fn label() -> Label {
@@ -221,9 +221,9 @@ mod tests {
 
     fn tally() -> Tally {
         let mut tally = Tally::default();
-        (1..=1000).for_each(|ms| tally.count(&Ok(Answer::Read), ms * 1000));
-        (1..=1000).for_each(|ms| tally.count(&Ok(Answer::Written), ms * 1000));
-        tally.count(&Ok(Answer::Missing), 1);
+        (1..=1000).for_each(|ms| tally.count(&Ok(Completion::Read), ms * 1000));
+        (1..=1000).for_each(|ms| tally.count(&Ok(Completion::Written), ms * 1000));
+        tally.count(&Ok(Completion::Missing), 1);
         tally
     }
 

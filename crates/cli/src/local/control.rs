@@ -100,7 +100,7 @@ pub enum Reply {
 }
 
 /// A request, and the sender for its answer.
-pub type Asked = (Request, oneshot::Sender<Reply>);
+pub type PendingRequest = (Request, oneshot::Sender<Reply>);
 
 /// The supervisor's socket. It is removed when this is dropped.
 pub struct Control {
@@ -120,7 +120,7 @@ impl Control {
     ///
     /// # Errors
     /// The socket can't be created.
-    pub fn listen(layout: &Layout, requests: mpsc::Sender<Asked>) -> Result<Self, Failure> {
+    pub fn listen(layout: &Layout, requests: mpsc::Sender<PendingRequest>) -> Result<Self, Failure> {
         let socket = layout.control_socket();
         let cannot = |error: io::Error| Failure::file(format!("can't listen on {}", socket.display()), &error);
         let _ = fs::remove_file(&socket);
@@ -141,7 +141,7 @@ impl Control {
     }
 }
 
-async fn serve(stream: UnixStream, requests: mpsc::Sender<Asked>) {
+async fn serve(stream: UnixStream, requests: mpsc::Sender<PendingRequest>) {
     let (read, mut write) = stream.into_split();
     let mut lines = BufReader::new(read.take(REQUEST_BYTES_MAX)).lines();
     while let Ok(Some(line)) = lines.next_line().await {
@@ -236,7 +236,7 @@ mod tests {
         let short = tempfile::tempdir().unwrap();
         for dir in [short.path().to_owned(), short.path().join("x".repeat(120))] {
             let layout = Layout::new(&dir).unwrap();
-            let (sender, mut receiver) = mpsc::channel::<Asked>(1);
+            let (sender, mut receiver) = mpsc::channel::<PendingRequest>(1);
             let control = Control::listen(&layout, sender).unwrap();
             tokio::spawn(async move {
                 while let Some((request, reply)) = receiver.recv().await {

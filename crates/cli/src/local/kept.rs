@@ -162,7 +162,7 @@ fn anchored_link((region, dir): &(String, String)) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::Asked;
+    use crate::local::settings::GivenFlags;
 
     fn sets(sets: &[&str]) -> KeptFlags {
         KeptFlags { sets: sets.iter().map(|&set| set.to_owned()).collect(), ..KeptFlags::default() }
@@ -203,7 +203,7 @@ mod tests {
     fn a_copy_on_another_port_keeps_no_port_and_is_no_region() {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::new(dir.path()).unwrap();
-        let settings = Settings::open(&layout, &Asked::default()).unwrap();
+        let settings = Settings::open(&layout, &GivenFlags::default()).unwrap();
         let region = Some("eu".to_owned());
         let kept = KeptFlags { port: settings.port, api_port: Some(8000), region, ..sets(&["a.b=1"]) };
         kept.save(&layout).unwrap();

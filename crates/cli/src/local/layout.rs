@@ -243,12 +243,12 @@ pub fn is_free(layout: &Layout, port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::{Asked, Settings};
+    use crate::local::settings::{GivenFlags, Settings};
     use dynamo_files::{Readers, write_atomically};
 
     fn plans(dir: &Path, port: u16) -> Vec<NodePlan> {
         let layout = Layout::new(dir).unwrap();
-        let asked = Asked { port: Some(port), ..Default::default() };
+        let asked = GivenFlags { port: Some(port), ..Default::default() };
         Settings::open(&layout, &asked).unwrap().present(&layout)
     }
 

@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{failure::Failure, hints};
 
-type Answer = oneshot::Sender<Reply>;
+type ReplySender = oneshot::Sender<Reply>;
 
 impl Supervisor {
-    pub(super) fn on_request(&mut self, request: Request, reply: Answer) {
+    pub(super) fn on_request(&mut self, request: Request, reply: ReplySender) {
         match request {
             Request::Restart(id) => self.with_node(&id, reply, Self::restart),
             Request::Kill(id) => self.with_node(&id, reply, Self::kill),
@@ -40,7 +40,7 @@ impl Supervisor {
     }
 
     /// Runs `act` if the node exists. Otherwise answers that it does not.
-    fn with_node(&mut self, id: &str, reply: Answer, act: impl FnOnce(&mut Self, &str, Answer)) {
+    fn with_node(&mut self, id: &str, reply: ReplySender, act: impl FnOnce(&mut Self, &str, ReplySender)) {
         if self.node(id).is_some() {
             return act(self, id, reply);
         }
@@ -58,7 +58,7 @@ impl Supervisor {
         self.node(id).expect("with_node has found it")
     }
 
-    fn restart(&mut self, id: &str, reply: Answer) {
+    fn restart(&mut self, id: &str, reply: ReplySender) {
         let node = self.known(id);
         if node.process.is_running() {
             let pid = node.process.pid;
@@ -71,7 +71,7 @@ impl Supervisor {
         self.launch_for(plan, reply);
     }
 
-    fn kill(&mut self, id: &str, reply: Answer) {
+    fn kill(&mut self, id: &str, reply: ReplySender) {
         let node = self.known(id);
         if !node.process.is_running() {
             return tell(reply, Reply::Refused(format!("{id} is not running")));
@@ -84,7 +84,7 @@ impl Supervisor {
         });
     }
 
-    fn find(&mut self, id: &str, reply: Answer) {
+    fn find(&mut self, id: &str, reply: ReplySender) {
         let row = self.known(id).row();
         let Settings { replacing, .. } = &self.settings;
         tell(
@@ -99,7 +99,7 @@ impl Supervisor {
         );
     }
 
-    fn add(&mut self, zone: Option<String>, weight: Option<u32>, reply: Answer) {
+    fn add(&mut self, zone: Option<String>, weight: Option<u32>, reply: ReplySender) {
         if let Some(joining) = self.settings.joining() {
             let same =
                 zone.is_none_or(|zone| zone == joining.zone) && weight.is_none_or(|weight| weight == joining.weight);
@@ -131,7 +131,7 @@ impl Supervisor {
     }
 
     /// Answers once a node is ready. The node is in the settings already, and is started if it does not run.
-    fn go_on_with(&mut self, id: &str, reply: Answer) {
+    fn go_on_with(&mut self, id: &str, reply: ReplySender) {
         if let Some(node) = self.node(id).filter(|node| node.process.is_running()) {
             let (row, plan, mut process) = (node.row(), node.plan.clone(), node.process.clone());
             tokio::spawn(async move {
@@ -151,7 +151,7 @@ impl Supervisor {
         }
     }
 
-    fn replace(&mut self, id: &str, reply: Answer) {
+    fn replace(&mut self, id: &str, reply: ReplySender) {
         match &self.settings.replacing {
             None => self.stop_one(id, Then::Replace, reply),
             Some(replacing) if replacing.id == id => self.go_on_with(id, reply),
@@ -167,7 +167,7 @@ impl Supervisor {
         }
     }
 
-    fn launch_for(&mut self, plan: NodePlan, reply: Answer) {
+    fn launch_for(&mut self, plan: NodePlan, reply: ReplySender) {
         let id = plan.id.clone();
         if let Err(failure) = self.launch(plan.clone()) {
             return tell(reply, Reply::Failed(failure.message().to_owned()));
@@ -179,7 +179,7 @@ impl Supervisor {
         });
     }
 
-    pub(super) fn on_started(&mut self, id: &str, ended: Result<(), Failure>, reply: Answer) {
+    pub(super) fn on_started(&mut self, id: &str, ended: Result<(), Failure>, reply: ReplySender) {
         // The node may have been removed meanwhile.
         let Some(node) = self.node(id) else {
             return tell(reply, Reply::Failed(format!("{id} was removed while it was started")));
@@ -214,7 +214,7 @@ impl Supervisor {
     }
 
     /// Stops a node. If it does not stop in time, it is killed.
-    fn stop_one(&mut self, id: &str, then: Then, reply: Answer) {
+    fn stop_one(&mut self, id: &str, then: Then, reply: ReplySender) {
         let node = self.known(id);
         if node.stopping {
             return tell(reply, Reply::Refused(format!("{id} is being stopped by another command")));
@@ -231,7 +231,7 @@ impl Supervisor {
         });
     }
 
-    pub(super) fn on_stopped(&mut self, id: &str, then: Then, reply: Answer) {
+    pub(super) fn on_stopped(&mut self, id: &str, then: Then, reply: ReplySender) {
         let why = match then {
             Then::Remove => "left",
             Then::Replace => "replaced",
@@ -269,7 +269,7 @@ impl Supervisor {
         }
     }
 
-    fn record(&mut self, settings: Settings, id: &str, reply: Answer) {
+    fn record(&mut self, settings: Settings, id: &str, reply: ReplySender) {
         let row = self.known(id).row();
         let saved = self.save(settings);
         tell(reply, saved.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Done(row)));
@@ -284,6 +284,6 @@ impl Supervisor {
 }
 
 /// The command that asked may have ended.
-fn tell(reply: Answer, answer: Reply) {
+fn tell(reply: ReplySender, answer: Reply) {
     let _ = reply.send(answer);
 }

@@ -176,12 +176,12 @@ pub fn kept_as(layout: &Layout, id: &str, why: &str, unix_s: u64) -> (String, Pa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::Asked;
+    use crate::local::settings::GivenFlags;
 
     fn cluster() -> (tempfile::TempDir, Layout, Settings) {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::new(dir.path()).unwrap();
-        let settings = Settings::open(&layout, &Asked::default()).unwrap();
+        let settings = Settings::open(&layout, &GivenFlags::default()).unwrap();
         (dir, layout, settings)
     }
 
@@ -223,11 +223,11 @@ mod tests {
         let (_dir, layout, settings) = cluster();
         let changed = settings.with_added(None, 2, |_| true).unwrap().without("node-1", "node-1.left-5".into());
         changed.save(&layout).unwrap();
-        assert_eq!(Settings::open(&layout, &Asked::default()).unwrap(), changed);
+        assert_eq!(Settings::open(&layout, &GivenFlags::default()).unwrap(), changed);
         assert_eq!(changed.joining().unwrap().number, 6);
         let joined = changed.with_joined("node-6");
         joined.save(&layout).unwrap();
-        assert!(Settings::open(&layout, &Asked::default()).unwrap().joining().is_none());
+        assert!(Settings::open(&layout, &GivenFlags::default()).unwrap().joining().is_none());
     }
 
     #[test]

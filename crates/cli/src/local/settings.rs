@@ -79,7 +79,7 @@ fn first_name() -> String {
 
 /// The flags of the command. `None` for flags that were not given.
 #[derive(Debug, Clone, Default)]
-pub struct Asked {
+pub struct GivenFlags {
     /// `--nodes`
     pub nodes: Option<u16>,
     /// `--zones`
@@ -101,7 +101,7 @@ impl Settings {
     ///
     /// # Errors
     /// The directory was created with other settings, or can't be used.
-    pub fn open(layout: &Layout, asked: &Asked) -> Result<Self, Failure> {
+    pub fn open(layout: &Layout, asked: &GivenFlags) -> Result<Self, Failure> {
         let path = layout.settings_file();
         let settings = match fs::read(&path) {
             Ok(bytes) => {
@@ -135,7 +135,7 @@ impl Settings {
             .map_err(|error| Failure::file(format!("can't write {}", path.display()), &error))
     }
 
-    fn make(asked: &Asked) -> Self {
+    fn make(asked: &GivenFlags) -> Self {
         let nodes = asked.nodes.unwrap_or(NODES_DEFAULT);
         Self {
             name: new_name(),
@@ -179,7 +179,7 @@ impl Settings {
     }
 
     /// Turns a copy into another cluster with the same data. Its nodes must not talk to those of the original.
-    fn renamed(self, asked: &Asked) -> Result<Self, Failure> {
+    fn renamed(self, asked: &GivenFlags) -> Result<Self, Failure> {
         if self.tls {
             return Err(Failure::usage(format!(
                 "this directory is a copy of cluster {}, whose certificates are for that name: nothing was started. \
@@ -201,7 +201,7 @@ impl Settings {
     }
 
     /// Refuses flags that differ from the settings of the directory.
-    fn same_as(&self, asked: &Asked, dir: &Path) -> Result<(), Failure> {
+    fn same_as(&self, asked: &GivenFlags, dir: &Path) -> Result<(), Failure> {
         let differs = |name: &str, found: u64, asked: Option<u64>| match asked {
             Some(asked) if asked != found => Some(format!("--{name} {found}, not {asked}")),
             _ => None,
@@ -373,20 +373,20 @@ mod tests {
     #[test]
     fn a_directory_reopens_with_what_it_was_made_with_also_without_the_flags() {
         let dir = tempfile::tempdir().unwrap();
-        let asked = Asked { nodes: Some(4), port: Some(9000), ..Default::default() };
+        let asked = GivenFlags { nodes: Some(4), port: Some(9000), ..Default::default() };
         let made = Settings::open(&layout(&dir), &asked).unwrap();
         made.save(&layout(&dir)).unwrap();
         assert_eq!((made.nodes, made.zones, made.replication, made.port), (4, 3, 3, 9000));
         assert_eq!(made.secret.len(), 32);
-        assert_eq!(Settings::open(&layout(&dir), &Asked::default()).unwrap(), made);
+        assert_eq!(Settings::open(&layout(&dir), &GivenFlags::default()).unwrap(), made);
         assert_eq!(Settings::open(&layout(&dir), &asked).unwrap(), made);
     }
 
     #[test]
     fn other_settings_than_the_directorys_are_refused_and_named() {
         let dir = tempfile::tempdir().unwrap();
-        Settings::open(&layout(&dir), &Asked::default()).unwrap().save(&layout(&dir)).unwrap();
-        let asked = Asked { nodes: Some(3), port: Some(7500), ..Default::default() };
+        Settings::open(&layout(&dir), &GivenFlags::default()).unwrap().save(&layout(&dir)).unwrap();
+        let asked = GivenFlags { nodes: Some(3), port: Some(7500), ..Default::default() };
         let Err(Failure::Told(_, message)) = Settings::open(&layout(&dir), &asked) else { panic!("taken") };
         assert!(message.contains("--nodes 5, not 3") && message.contains("--port 7400, not 7500"), "{message}");
         assert!(message.contains("another --dir"), "{message}");
@@ -395,13 +395,14 @@ mod tests {
     #[test]
     fn a_directory_speaks_tls_for_ever_or_never() {
         let dir = tempfile::tempdir().unwrap();
-        let tls = Asked { tls: true, ..Default::default() };
+        let tls = GivenFlags { tls: true, ..Default::default() };
         Settings::open(&layout(&dir), &tls).unwrap().save(&layout(&dir)).unwrap();
         assert!(
-            Settings::open(&layout(&dir), &Asked::default()).unwrap().tls && dir.path().join("cluster.yaml").exists()
+            Settings::open(&layout(&dir), &GivenFlags::default()).unwrap().tls
+                && dir.path().join("cluster.yaml").exists()
         );
         let plain = tempfile::tempdir().unwrap();
-        Settings::open(&layout(&plain), &Asked::default()).unwrap().save(&layout(&plain)).unwrap();
+        Settings::open(&layout(&plain), &GivenFlags::default()).unwrap().save(&layout(&plain)).unwrap();
         assert!(!fs::read_to_string(plain.path().join("cluster.yaml")).unwrap().contains("tls"));
         let Err(Failure::Told(_, message)) = Settings::open(&layout(&plain), &tls) else { panic!("taken") };
         assert!(message.contains("plaintext, not --tls") && message.contains("another --dir"), "{message}");
@@ -410,40 +411,40 @@ mod tests {
     #[test]
     fn settings_that_were_not_saved_bind_nobody() {
         let dir = tempfile::tempdir().unwrap();
-        Settings::open(&layout(&dir), &Asked::default()).unwrap();
-        let asked = Asked { port: Some(7500), ..Default::default() };
+        Settings::open(&layout(&dir), &GivenFlags::default()).unwrap();
+        let asked = GivenFlags { port: Some(7500), ..Default::default() };
         assert_eq!(Settings::open(&layout(&dir), &asked).unwrap().port, 7500);
     }
 
     #[test]
     fn no_two_clusters_have_one_name_and_one_without_a_name_keeps_the_first() {
-        let (one, other) = (Settings::make(&Asked::default()), Settings::make(&Asked::default()));
+        let (one, other) = (Settings::make(&GivenFlags::default()), Settings::make(&GivenFlags::default()));
         assert_ne!(one.name, other.name);
         let dir = tempfile::tempdir().unwrap();
         let old = "nodes: 3\nzones: 3\nreplication: 3\npartitions: 256\nport: 7400\nsecret: abc\n";
         fs::write(dir.path().join("cluster.yaml"), old).unwrap();
-        assert_eq!(Settings::open(&layout(&dir), &Asked::default()).unwrap().name, "local");
+        assert_eq!(Settings::open(&layout(&dir), &GivenFlags::default()).unwrap().name, "local");
     }
 
     #[test]
     fn a_half_written_settings_file_is_told() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("cluster.yaml"), "nodes: 5\nzo").unwrap();
-        assert!(matches!(Settings::open(&layout(&dir), &Asked::default()), Err(Failure::Told(..))));
+        assert!(matches!(Settings::open(&layout(&dir), &GivenFlags::default()), Err(Failure::Told(..))));
     }
 
     #[test]
     fn small_clusters_get_settings_that_work_and_impossible_ones_are_refused() {
-        let one = Settings::make(&Asked { nodes: Some(1), ..Default::default() });
+        let one = Settings::make(&GivenFlags { nodes: Some(1), ..Default::default() });
         assert_eq!((one.zones, one.replication), (1, 1));
         assert!(one.check().is_ok());
         for asked in [
-            Asked { nodes: Some(0), ..Default::default() },
-            Asked { nodes: Some(2), replication: Some(3), ..Default::default() },
-            Asked { zones: Some(9), ..Default::default() },
-            Asked { partitions: Some(100), ..Default::default() },
-            Asked { partitions: Some(4), ..Default::default() },
-            Asked { port: Some(64000), ..Default::default() },
+            GivenFlags { nodes: Some(0), ..Default::default() },
+            GivenFlags { nodes: Some(2), replication: Some(3), ..Default::default() },
+            GivenFlags { zones: Some(9), ..Default::default() },
+            GivenFlags { partitions: Some(100), ..Default::default() },
+            GivenFlags { partitions: Some(4), ..Default::default() },
+            GivenFlags { port: Some(64000), ..Default::default() },
         ] {
             assert!(Settings::make(&asked).check().is_err(), "{asked:?}");
         }
@@ -459,7 +460,7 @@ mod tests {
     #[test]
     fn the_nodes_file_holds_all_members_and_what_was_set() {
         let dir = tempfile::tempdir().unwrap();
-        let (layout, settings) = (layout(&dir), Settings::make(&Asked::default()));
+        let (layout, settings) = (layout(&dir), Settings::make(&GivenFlags::default()));
         let plan = &settings.founders(&layout)[1];
         let document =
             written(&layout, &settings, plan, &["limits.key_bytes=100", "storage.durability=interval"]).unwrap();
@@ -478,7 +479,7 @@ mod tests {
     fn every_node_s_file_is_one_that_a_node_takes_and_members_are_the_founders_for_ever() {
         let dir = tempfile::tempdir().unwrap();
         let layout = layout(&dir);
-        let settings = Settings::make(&Asked::default()).with_added(Some("attic".into()), 2, |_| true).unwrap();
+        let settings = Settings::make(&GivenFlags::default()).with_added(Some("attic".into()), 2, |_| true).unwrap();
         let settings = settings.without("node-1", "x".into());
         let flags = Flags { durability: "fsync".into(), ..Flags::default() };
         for plan in settings.present(&layout) {

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    control::{Asked, Reply, Row},
+    control::{PendingRequest, Reply, Row},
     dynamodb::{self, Endpoint},
     layout::{Layout, NodePlan, address},
     node_process::NodeProcess,
@@ -214,7 +214,7 @@ impl Supervisor {
     }
 
     /// Reports nodes that end, and handles requests, for ever.
-    pub async fn supervise(&mut self, requests: &mut mpsc::Receiver<Asked>) -> Infallible {
+    pub async fn supervise(&mut self, requests: &mut mpsc::Receiver<PendingRequest>) -> Infallible {
         loop {
             tokio::select! {
                 event = self.events.recv() => self.on_event(event.expect("this holds a sender itself")),

@@ -29,7 +29,7 @@ pub struct RingChanges<'a> {
 }
 
 /// The result of asking one node.
-enum Asked<T> {
+enum NodeResult<T> {
     Answered(T),
     /// The node has begun nothing. Another one may be asked.
     Elsewhere(Error),
@@ -132,14 +132,14 @@ impl RingChanges<'_> {
             let timeout = until.min(Instant::now() + self.shared.attempt());
             let view = async |mut admin: Admin| admin.view(ViewRequest { confirm }).await;
             match self.ask(&address, timeout, timeout, &view).await {
-                Asked::Answered(view) if view.confirmed || !confirm => return Ok(view),
-                Asked::Answered(view) => {
+                NodeResult::Answered(view) if view.confirmed || !confirm => return Ok(view),
+                NodeResult::Answered(view) => {
                     unconfirmed += 1;
                     let newer = newest.as_ref().is_none_or(|newest| newest.version < view.version);
                     newest = if newer { Some(view) } else { newest };
                 }
-                Asked::Elsewhere(error) | Asked::Refused(error) => last = last.followed_by(error),
-                Asked::Lost(why) => last = silent(&why),
+                NodeResult::Elsewhere(error) | NodeResult::Refused(error) => last = last.followed_by(error),
+                NodeResult::Lost(why) => last = silent(&why),
             }
             // Each of these nodes takes a while to notice that it reaches no majority.
             if unconfirmed == UNCONFIRMED_MAX || Instant::now() >= until {
@@ -156,13 +156,13 @@ impl RingChanges<'_> {
         for address in self.shared.everyone() {
             let timeout = until.min(Instant::now() + self.shared.attempt());
             let error = match self.ask(&address, timeout, timeout, &call).await {
-                Asked::Answered(answer) => return Ok(answer),
+                NodeResult::Answered(answer) => return Ok(answer),
                 // This node may be the one that is cut off, if it reaches no majority, or not the node that it was
                 // asked about.
-                Asked::Refused(error) if error.code == Code::NoMajority => error,
-                Asked::Refused(error) => return Err(error),
-                Asked::Elsewhere(error) => error,
-                Asked::Lost(why) => silent(&why),
+                NodeResult::Refused(error) if error.code == Code::NoMajority => error,
+                NodeResult::Refused(error) => return Err(error),
+                NodeResult::Elsewhere(error) => error,
+                NodeResult::Lost(why) => silent(&why),
             };
             last = last.followed_by(error);
             if Instant::now() >= until {
@@ -185,10 +185,10 @@ impl RingChanges<'_> {
         for address in self.shared.everyone() {
             let to_connect = until.min(Instant::now() + self.shared.attempt());
             match self.ask(&address, to_connect, until, &call).await {
-                Asked::Answered(answer) => return Ok(Ok(answer)),
-                Asked::Refused(error) => return Ok(Err(error)),
-                Asked::Lost(why) => return Err(why),
-                Asked::Elsewhere(error) => last = last.followed_by(error),
+                NodeResult::Answered(answer) => return Ok(Ok(answer)),
+                NodeResult::Refused(error) => return Ok(Err(error)),
+                NodeResult::Lost(why) => return Err(why),
+                NodeResult::Elsewhere(error) => last = last.followed_by(error),
             }
             if Instant::now() >= until {
                 break;
@@ -203,24 +203,24 @@ impl RingChanges<'_> {
         to_connect: Instant,
         to_answer: Instant,
         call: &impl AsyncFn(Admin) -> Result<Response<T>, Status>,
-    ) -> Asked<T> {
+    ) -> NodeResult<T> {
         let nodes = &self.shared.nodes;
         let channel = match timeout_at(to_connect, nodes.channel(address)).await {
             Ok(Ok(channel)) => channel,
             failed => {
                 nodes.failed(address);
                 let in_time = failed.unwrap_or_else(|_| Err(unreachable(address, "not connected in time")));
-                return Asked::Elsewhere(in_time.err().unwrap_or_else(nobody));
+                return NodeResult::Elsewhere(in_time.err().unwrap_or_else(nobody));
             }
         };
         let admin = RingAdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
         let ended = match timeout_at(to_answer, call(admin)).await {
-            Ok(Ok(response)) => Asked::Answered(response.into_inner()),
+            Ok(Ok(response)) => NodeResult::Answered(response.into_inner()),
             Ok(Err(status)) => refused(&status, address),
-            Err(_) => Asked::Lost(format!("{address} did not answer in time")),
+            Err(_) => NodeResult::Lost(format!("{address} did not answer in time")),
         };
         match ended {
-            Asked::Lost(_) => nodes.failed(address),
+            NodeResult::Lost(_) => nodes.failed(address),
             _ => nodes.answered(address),
         }
         ended
@@ -239,24 +239,24 @@ const NOBODY_KNOWS: &str = "No other node could be asked.";
 
 /// Decides by a node's status whether another node may be asked. Errors that the client itself has created have a
 /// source. Only that distinguishes a broken connection from a node that reports a missing majority.
-fn refused<T>(status: &Status, address: &str) -> Asked<T> {
+fn refused<T>(status: &Status, address: &str) -> NodeResult<T> {
     use std::error::Error as _;
     if let Some(error) = Error::named_by(status, address) {
         return match error.code {
-            Code::NotReady | Code::Overloaded | Code::BadEndpoint => Asked::Elsewhere(error),
-            _ => Asked::Refused(error),
+            Code::NotReady | Code::Overloaded | Code::BadEndpoint => NodeResult::Elsewhere(error),
+            _ => NodeResult::Refused(error),
         };
     }
     let told = status.source().is_none() && !status.message().is_empty();
     let code = match status.code() {
-        tonic::Code::Unimplemented => return Asked::Elsewhere(Error::from_status(status, address)),
+        tonic::Code::Unimplemented => return NodeResult::Elsewhere(Error::from_status(status, address)),
         tonic::Code::FailedPrecondition => Code::RingConflict,
         tonic::Code::InvalidArgument => Code::InvalidArgument,
         tonic::Code::NotFound => Code::UnknownNode,
         tonic::Code::Unavailable => Code::NoMajority,
-        _ => return Asked::Lost(lost(address, status)),
+        _ => return NodeResult::Lost(lost(address, status)),
     };
-    if told { Asked::Refused(Error::new(code, status.message())) } else { Asked::Lost(lost(address, status)) }
+    if told { NodeResult::Refused(Error::new(code, status.message())) } else { NodeResult::Lost(lost(address, status)) }
 }
 
 fn silent(why: &str) -> Error {

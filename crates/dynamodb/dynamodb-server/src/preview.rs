@@ -44,7 +44,7 @@ const AUDITED: &[&str] = &[
 ];
 
 impl Operation {
-    /// What a listener knows about a call. A flood of questions takes turns, too. The changes of definitions are few,
+    /// What a listener knows about a call. A flood of requests takes turns, too. The changes of definitions are few,
     /// and must get through.
     pub fn intent(self, body: &[u8]) -> Intent<'_> {
         let (kind, dataset) = self.preview(body);

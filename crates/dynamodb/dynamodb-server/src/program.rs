@@ -20,7 +20,7 @@ use crate::{
 const VERSION: u8 = 1;
 /// The table's global indexes follow the program.
 const WITH_GLOBALS: u8 = 2;
-/// The same, and the sender can read [`Answer::Unmet`].
+/// The same, and the sender can read [`ProgramResponse::Unmet`].
 const WITH_FAILED_UNITS: u8 = 3;
 /// An item, and the values of expressions. Only the older parameters can ask for more.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
@@ -76,7 +76,7 @@ pub(crate) struct Written {
 }
 
 /// The answer to a successful write is empty unless the client wants something back.
-enum Answer {
+enum ProgramResponse {
     Written(Written),
     ConditionFailed(Option<Bytes>),
     Invalid(Bytes),
@@ -102,7 +102,7 @@ struct_codec!(Wanted { values, item_on_failure, units });
 struct_codec!(Written { attributes, units });
 enum_codec!(Change { 1 => Put { value, index_keys }, 2 => Delete, 3 => Update { key, sort_key, update }, 4 => Check });
 enum_codec!(ReturnValues { 1 => None, 2 => AllOld, 3 => UpdatedOld, 4 => AllNew, 5 => UpdatedNew });
-enum_codec!(Answer {
+enum_codec!(ProgramResponse {
     1 => Written(written),
     2 => ConditionFailed(item),
     3 => Invalid(message),
@@ -116,8 +116,10 @@ pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
     let tells_units = program.first() == Some(&WITH_FAILED_UNITS);
     match decode(program).map(|(program, globals)| program.run(&globals, item, tells_units)) {
         Some(Ok(evaluated)) => evaluated,
-        Some(Err(error)) if error.kind == ErrorKind::Validation => refusal(&Answer::Invalid(error.message.into())),
-        Some(Err(_)) | None => refusal(&Answer::Unreadable),
+        Some(Err(error)) if error.kind == ErrorKind::Validation => {
+            refusal(&ProgramResponse::Invalid(error.message.into()))
+        }
+        Some(Err(_)) | None => refusal(&ProgramResponse::Unreadable),
     }
 }
 
@@ -134,7 +136,7 @@ fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
     }
 }
 
-fn refusal(answer: &Answer) -> Evaluated {
+fn refusal(answer: &ProgramResponse) -> Evaluated {
     Evaluated { decision: Decision::Refuse, answer: answer.encode() }
 }
 
@@ -185,9 +187,9 @@ impl Program {
             let units = write_units(old.as_ref());
             let item = old.filter(|_| self.wanted.item_on_failure).map(|old| old.bytes().clone());
             return Ok(refusal(&if tells_units {
-                Answer::Unmet { item, units }
+                ProgramResponse::Unmet { item, units }
             } else {
-                Answer::ConditionFailed(item)
+                ProgramResponse::ConditionFailed(item)
             }));
         }
         let decision = self.decide(globals, old.as_ref())?;
@@ -211,7 +213,7 @@ impl Program {
         })
     }
 
-    fn report(&self, globals: &[GlobalIndex], old: Option<Document>, decision: &Decision) -> Result<Answer> {
+    fn report(&self, globals: &[GlobalIndex], old: Option<Document>, decision: &Decision) -> Result<ProgramResponse> {
         let new = match decision {
             Decision::Put { value, .. } => Some(Document::open(value.clone())?),
             Decision::Keep | Decision::Refuse => old.clone(),
@@ -242,7 +244,11 @@ impl Program {
         };
         let written =
             Written { attributes: attributes.filter(|its| its.size() > 0).map(|its| its.bytes().clone()), units };
-        Ok(if globals.is_empty() { Answer::Written(written) } else { Answer::Indexed { written, touches } })
+        Ok(if globals.is_empty() {
+            ProgramResponse::Written(written)
+        } else {
+            ProgramResponse::Indexed { written, touches }
+        })
     }
 }
 
@@ -271,15 +277,17 @@ impl Written {
         if answer.is_empty() {
             return Ok(Default::default());
         }
-        match Answer::decode(answer).ok_or_else(ApiError::strange_response)? {
-            Answer::Written(written) => Ok((written, Vec::new())),
-            Answer::Indexed { written, touches } => Ok((written, touches)),
-            Answer::ConditionFailed(item) => Err(ApiError::condition_failed(item.map(Document::open).transpose()?)),
-            Answer::Unmet { item, units } => {
+        match ProgramResponse::decode(answer).ok_or_else(ApiError::strange_response)? {
+            ProgramResponse::Written(written) => Ok((written, Vec::new())),
+            ProgramResponse::Indexed { written, touches } => Ok((written, touches)),
+            ProgramResponse::ConditionFailed(item) => {
+                Err(ApiError::condition_failed(item.map(Document::open).transpose()?))
+            }
+            ProgramResponse::Unmet { item, units } => {
                 Err(ApiError { item_units: units, ..ApiError::condition_failed(item.map(Document::open).transpose()?) })
             }
-            Answer::Invalid(message) => Err(ApiError::validation(text(&message))),
-            Answer::Unreadable => Err(ApiError::unavailable(
+            ProgramResponse::Invalid(message) => Err(ApiError::validation(text(&message))),
+            ProgramResponse::Unreadable => Err(ApiError::unavailable(
                 "the item's leader can't read the request or the item: nothing was written; upgrade all nodes",
             )),
         }

@@ -20,7 +20,7 @@ use crate::{
     events::Recorder,
     gauges::Gauges,
     render::Release,
-    ring::Asker,
+    ring::NodeConnector,
     rivals::Rivals,
     settings::Settings,
 };
@@ -42,7 +42,7 @@ pub struct Context {
     /// Sends Kubernetes events.
     pub recorder: Recorder,
     /// Asks the nodes.
-    pub rings: Asker,
+    pub rings: NodeConnector,
     /// The operator's clock.
     pub clock: Clock,
     /// Whether the API server knows the Prometheus operator's ServiceMonitor.
@@ -58,7 +58,7 @@ pub struct Context {
 impl Context {
     /// Creates the context of an operator that starts.
     pub fn new(client: Client, caches: Caches, settings: Settings, clock: Clock) -> Context {
-        let (release, rings) = (settings.release(), Asker::new(settings.node_port));
+        let (release, rings) = (settings.release(), NodeConnector::new(settings.node_port));
         let memories = Memories::default();
         let service_monitors = AtomicBool::new(false);
         let serving = Serving::new(client.clone(), &settings.namespace, &settings.signer_host());

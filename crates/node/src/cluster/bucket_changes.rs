@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     front::Permit,
-    maintenance::{self, Asked, MaintenanceEvent},
+    maintenance::{self, AdminRequest, MaintenanceEvent},
 };
 
 /// How long a member may take to send its table. A client waits a little longer for this node.
@@ -158,7 +158,7 @@ impl Membership {
 
     async fn ask_maintenance(&self, change: BucketChange) -> Result<bool, Refused> {
         let (reply, result) = oneshot::channel();
-        self.node.maintenance.send(MaintenanceEvent::Asked(Asked::ChangeBuckets { change, reply }));
+        self.node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::ChangeBuckets { change, reply }));
         result.await.unwrap_or(Err(BucketError::Unknown)).map_err(|error| self.refusal(error))
     }
 

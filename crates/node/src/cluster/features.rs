@@ -21,7 +21,7 @@ use super::membership::Membership;
 use crate::{
     lifecycle::startup_peers::FIRST_VERSION,
     local_node::LocalNode,
-    maintenance::{Asked, MaintenanceEvent, MaintenanceStatus},
+    maintenance::{AdminRequest, MaintenanceEvent, MaintenanceStatus},
 };
 
 /// How long a switch is tried. Nodes that have just started need a moment to hear of each other, and to vote.
@@ -64,7 +64,11 @@ impl Feature {
         }
         check(&status.ring_config)?;
         let (reply, made) = oneshot::channel();
-        node.maintenance.send(MaintenanceEvent::Asked(Asked::Change { expected: status.version, ring_config, reply }));
+        node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Change {
+            expected: status.version,
+            ring_config,
+            reply,
+        }));
         match made.await.map_err(|_| not_now("the node is stopping"))? {
             Ok(_) => Ok(()),
             Err(ChangeError::Outdated { .. }) => Err(not_now("the ring has just changed")),
@@ -143,7 +147,11 @@ pub async fn found(node: &LocalNode, membership: &Membership) -> Result<(), Refu
     }
     let ring_config = Box::new(RingConfig::clone(&status.ring_config));
     let (reply, made) = oneshot::channel();
-    node.maintenance.send(MaintenanceEvent::Asked(Asked::Change { expected: status.version, ring_config, reply }));
+    node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Change {
+        expected: status.version,
+        ring_config,
+        reply,
+    }));
     match made.await.map_err(|_| not_now("the node is stopping"))? {
         // The read ends once this node has adopted the result.
         Ok(_) | Err(ChangeError::Outdated { .. }) => newest(node).await.map(drop),
@@ -154,7 +162,7 @@ pub async fn found(node: &LocalNode, membership: &Membership) -> Result<(), Refu
 /// The ring configuration, as a majority of the members confirms it.
 pub async fn newest(node: &LocalNode) -> Result<Arc<MaintenanceStatus>, Refused> {
     let (reply, read) = oneshot::channel();
-    node.maintenance.send(MaintenanceEvent::Asked(Asked::QuorumRead { reply }));
+    node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::QuorumRead { reply }));
     let (result, status) = read.await.map_err(|_| not_now("the node is stopping"))?;
     result.map(|_| status).map_err(|_| not_now("no majority of the members answered in time"))
 }

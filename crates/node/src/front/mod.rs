@@ -36,7 +36,7 @@ mod usage;
 use std::sync::Arc;
 
 use dynamo_admission::{Caller, Denial, Intent, Kind, Limits, Right, Rights};
-use dynamo_bucket_requests::{Answer, ClientRequest, Refused};
+use dynamo_bucket_requests::{ClientRequest, ClientResult, Refused};
 use dynamo_dynamodb_server::TableLimits;
 use dynamo_wire::{
     DEFAULT_BUCKET,
@@ -235,7 +235,7 @@ pub async fn admit_request(
 }
 
 /// Admits a request to a bucket, and waits for its answer.
-async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: ClientRequest) -> Answer {
+async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: ClientRequest) -> ClientResult {
     let permit = admit_request(node, principal, &request).await?;
     requests::call(node, permit, request).await
 }

@@ -25,7 +25,7 @@ pub use self::given_up::save_given_up;
 use crate::{
     cluster::membership::Membership,
     front::grpc::admitted,
-    maintenance::{self, Asked, MaintenanceEvent},
+    maintenance::{self, AdminRequest, MaintenanceEvent},
     requests::reply::status,
     service::NodeService,
 };
@@ -168,7 +168,7 @@ impl Losses for NodeService {
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
         let ((permit, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
         permit.note_change(format!("loss {id}"));
-        self.node.maintenance.send(MaintenanceEvent::Asked(Asked::AcceptLoss { id, reply }));
+        self.node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::AcceptLoss { id, reply }));
         match done.await {
             Ok(Ok(_)) => {}
             Ok(Err(ChangeError::Refused(why))) => return Err(status(Refused::new(ErrorCode::InvalidArgument, why))),

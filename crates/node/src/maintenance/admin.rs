@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use super::MaintenanceTask;
 
 /// A request.
-pub enum Asked {
+pub enum AdminRequest {
     /// Replace the ring configuration, if it still has the expected version.
     Change {
         /// The version that the change was planned on.
@@ -96,33 +96,33 @@ pub fn name(ring_config: &RingConfig, id: NodeId) -> String {
 }
 
 impl MaintenanceTask {
-    pub(super) fn administer(&mut self, asked: Asked) {
+    pub(super) fn administer(&mut self, asked: AdminRequest) {
         match asked {
-            Asked::Change { expected, ring_config, reply } => {
+            AdminRequest::Change { expected, ring_config, reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.changes.insert(request, reply);
                 self.drive(|maintenance, at, effects| maintenance.change(request, expected, *ring_config, at, effects));
             }
-            Asked::ChangeBuckets { change, reply } => {
+            AdminRequest::ChangeBuckets { change, reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.bucket_changes.insert(request, reply);
                 self.drive(|maintenance, at, effects| maintenance.change_buckets(request, change, at, effects));
             }
-            Asked::QuorumRead { reply } => {
+            AdminRequest::QuorumRead { reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.quorum_reads.insert(request, reply);
                 self.drive(|maintenance, at, effects| maintenance.quorum_read(request, at, effects));
             }
-            Asked::AcceptLoss { id, reply } => {
+            AdminRequest::AcceptLoss { id, reply } => {
                 self.next_change += 1;
                 let request = self.next_change;
                 self.changes.insert(request, reply);
                 self.drive(|maintenance, _, effects| maintenance.accept_loss(request, &id, effects));
             }
-            Asked::Watch => {
+            AdminRequest::Watch => {
                 let until = self.node.clock.now_us() + WATCH_US;
                 self.maintenance.watch(until);
             }

@@ -1,7 +1,7 @@
 //! Drives the node's maintenance, the state machine [`Maintenance`]. It votes on the ring, changes it step by step, and
 //! fills, compares and surrenders partitions (§4.7, 4.9).
 //!
-//! One task owns it. Questions of peers, their answers over the background links, results of the engine and requests
+//! One task owns it. Requests of peers, their answers over the background links, results of the engine and requests
 //! of administrators come to this task. It sends, reads and writes what maintenance asks for, and switches requests to
 //! a newer ring.
 
@@ -15,14 +15,14 @@ use std::{
 };
 
 use admin::QuorumReadSender;
-pub use admin::{Asked, MaintenanceStatus, QuorumReadResult, name};
+pub use admin::{AdminRequest, MaintenanceStatus, QuorumReadResult, name};
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use dynamo_bucket_requests::{Class, hinted_handoff};
 use dynamo_maintenance::{
-    Answer, BucketResult, ChangeError, DriverContext, Effect, Effects, Limits, Maintenance, Question, Settings,
-    StoreDone,
+    BucketResult, ChangeError, DriverContext, Effect, Effects, Limits, Maintenance, MaintenanceRequest,
+    MaintenanceResponse, Settings, StoreDone,
     driver::{self, MARK, OnDisk, OpenCalls, Sampler, Start, Verdict},
 };
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
@@ -43,14 +43,14 @@ use crate::{
 
 /// An event for the task.
 pub enum MaintenanceEvent {
-    /// A peer has sent a question.
-    Question {
+    /// A peer has sent a request.
+    Request {
         /// The peer.
         from: NodeId,
         /// The peer's number for it.
         id: u64,
-        /// The question.
-        question: Bytes,
+        /// The request.
+        request: Bytes,
         /// The reserved place for the answer in the stream.
         permit: OwnedPermit<ReplicaReply>,
     },
@@ -61,7 +61,7 @@ pub enum MaintenanceEvent {
     /// The engine has finished an operation.
     Stored(u64, StoreDone),
     /// An administrator has sent a request.
-    Asked(Asked),
+    Asked(AdminRequest),
     /// This peer has a newer ring than this node.
     Newer(NodeId),
     /// This peer has an older ring.
@@ -72,7 +72,7 @@ pub enum MaintenanceEvent {
     Damaged(Bytes),
 }
 
-/// Sends events to the task. The queue needs no bound of its own. Questions of peers are bounded by the places in
+/// Sends events to the task. The queue needs no bound of its own. Requests of peers are bounded by the places in
 /// their streams, results of the engine by maintenance's own requests, and news of gossip by the number of members.
 #[derive(Clone)]
 pub struct MaintenanceQueue(mpsc::UnboundedSender<MaintenanceEvent>);
@@ -83,7 +83,7 @@ impl MaintenanceQueue {
         let _ = self.0.send(news);
     }
 
-    /// Whether a reply answers one of maintenance's questions.
+    /// Whether a reply answers one of maintenance's requests.
     pub fn is_own(reply: &ReplicaReply) -> bool {
         reply.id & MARK != 0
     }
@@ -106,7 +106,7 @@ pub struct MaintenanceTask {
     status: Arc<ArcSwap<MaintenanceStatus>>,
     verdict: watch::Sender<Verdict>,
     start: Start,
-    /// Questions of peers that are not answered yet.
+    /// Requests of peers that are not answered yet.
     places: HashMap<u64, (u64, OwnedPermit<ReplicaReply>)>,
     next_place: u64,
     calls: OpenCalls,
@@ -249,10 +249,10 @@ impl MaintenanceTask {
 
     fn take(&mut self, news: MaintenanceEvent) {
         match news {
-            MaintenanceEvent::Question { from, id, question, permit } => self.questioned(from, id, &question, permit),
+            MaintenanceEvent::Request { from, id, request, permit } => self.questioned(from, id, &request, permit),
             MaintenanceEvent::Reply(ReplicaReply { id, reply }) => {
                 let answer = match reply {
-                    Some(Reply::Keep(KeepAnswer { answer })) => Answer::decode(&answer).ok(),
+                    Some(Reply::Keep(KeepAnswer { answer })) => MaintenanceResponse::decode(&answer).ok(),
                     _ => None,
                 };
                 self.answered(id & !MARK, answer);
@@ -286,21 +286,21 @@ impl MaintenanceTask {
         }
     }
 
-    fn questioned(&mut self, from: NodeId, id: u64, question: &Bytes, permit: OwnedPermit<ReplicaReply>) {
-        let question = match Question::decode(question) {
-            Ok(question) => question,
+    fn questioned(&mut self, from: NodeId, id: u64, request: &Bytes, permit: OwnedPermit<ReplicaReply>) {
+        let peer_request = match MaintenanceRequest::decode(request) {
+            Ok(request) => request,
             Err(error) => {
                 tracing::warn!(target: "dynamo_node::keeping", %from, %error, "a peer's question can't be read");
-                return answer(id, permit, &Answer::Unable);
+                return answer(id, permit, &MaintenanceResponse::Unable);
             }
         };
         self.next_place += 1;
         let call = self.next_place;
         self.places.insert(call, (id, permit));
-        self.drive(|maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
+        self.drive(|maintenance, at, effects| maintenance.on_request(from, call, peer_request, at, effects));
     }
 
-    fn answered(&mut self, call: u64, answer: Option<Answer>) {
+    fn answered(&mut self, call: u64, answer: Option<MaintenanceResponse>) {
         if self.calls.close(call) {
             self.drive(|maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
         }
@@ -316,7 +316,7 @@ impl MaintenanceTask {
         let mut effects = Effects::new();
         step(&mut self.maintenance, &DriverContext { now, random: rand::random(), trees: &trees }, &mut effects);
         self.carry_out(effects);
-        // Questions that could not be sent count as unanswered. Maintenance may react to each with another question.
+        // Requests that could not be sent count as unanswered. Maintenance may react to each with another request.
         while let Some(call) = self.calls.close_unsent() {
             let mut effects = Effects::new();
             let at = DriverContext { now, random: rand::random(), trees: &trees };
@@ -340,8 +340,8 @@ impl MaintenanceTask {
     fn carry_out(&mut self, effects: Effects) {
         for effect in effects {
             match effect {
-                Effect::Ask { to, call, question } => self.ask(to, call, question),
-                Effect::Answer { call, answer: said } => {
+                Effect::Request { to, call, request } => self.ask(to, call, request),
+                Effect::Response { call, answer: said } => {
                     if let Some((id, permit)) = self.places.remove(&call) {
                         answer(id, permit, &said);
                     }
@@ -370,10 +370,10 @@ impl MaintenanceTask {
         }
     }
 
-    fn ask(&mut self, to: NodeId, call: u64, question: Question) {
+    fn ask(&mut self, to: NodeId, call: u64, request: MaintenanceRequest) {
         self.calls.open(call, to, self.node.clock.now_us());
         let view = self.node.cluster.view();
-        let keep = KeepQuestion { question: question.encode().into() };
+        let keep = KeepQuestion { question: request.encode().into() };
         let request = Some(replica_request::Request::Keep(keep));
         let request = ReplicaRequest { id: call | MARK, epoch: view.ring().epoch(), request };
         let links = view.peer(to).and_then(|peer| peer.links.as_ref());
@@ -433,7 +433,7 @@ pub fn view(network: &Network, membership: &Membership, version: u64, ring_confi
     View::new(ring_config.clone(), peers, network.me())
 }
 
-fn answer(id: u64, permit: OwnedPermit<ReplicaReply>, answer: &Answer) {
+fn answer(id: u64, permit: OwnedPermit<ReplicaReply>, answer: &MaintenanceResponse) {
     permit.send(ReplicaReply { id, reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })) });
 }
 

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use dynamo_maintenance::{
-    StoreAsk, Trees,
-    store::{Asked, Task},
+    StoreRequest, Trees,
+    store::{StoreOperation, Task},
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
@@ -44,10 +44,10 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, io_id: u64, ask: StoreAsk) {
+    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, io_id: u64, request: StoreRequest) {
         let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
         let may_be_spent = node.store.counters().tombstones() > 0 || node.cluster.view().config.has_types();
-        let (task, asked) = match Task::begin(ask, may_be_spent, mode_of) {
+        let (task, asked) = match Task::begin(request, may_be_spent, mode_of) {
             Ok(begun) => begun,
             Err(done) => return events.send(MaintenanceEvent::Stored(io_id, done)),
         };
@@ -55,8 +55,8 @@ impl Pending {
         for asked in asked {
             let done = Done::Maintenance(pending.clone());
             let taken = match asked {
-                Asked::Op(op) => node.store.submit(op, done),
-                Asked::Read(read) => node.store.read(read, done),
+                StoreOperation::Op(op) => node.store.submit(op, done),
+                StoreOperation::Read(read) => node.store.read(read, done),
             };
             if let Err((done, busy)) = taken {
                 done.not_taken(busy);

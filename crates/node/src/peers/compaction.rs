@@ -11,7 +11,7 @@ impl CompactionTurns for NodeService {
     async fn ask(&self, request: Request<CompactionTurnRequest>) -> Result<Response<CompactionTurnResponse>, Status> {
         let (_, extensions, request) = request.into_parts();
         let from = sender(&self.node.cluster.name, &extensions, &request.cluster, &request.from)?;
-        let claim = self.node.compaction_turn.lock().on_question(from, request.ticket);
+        let claim = self.node.compaction_turn.lock().on_request(from, request.ticket);
         let held = claim.is_some_and(|claim| claim.is_held);
         Ok(Response::new(CompactionTurnResponse { ticket: claim.map(|claim| claim.ticket), held }))
     }

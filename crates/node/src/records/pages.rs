@@ -6,7 +6,7 @@ use dynamo_admission::Access;
 use dynamo_bucket_requests::{Refused, memory::when_sent};
 use dynamo_item::TableId;
 use dynamo_ring::NodeId;
-use dynamo_scan::{Answer, BucketScan, Limits, Question, Step, TableScan};
+use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Step, TableScan};
 use dynamo_wire::v1::{Coverage, Dataset, ErrorCode, ScanRequest, ScanResponse, dataset::Kind};
 use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
@@ -92,13 +92,13 @@ impl NodeRecords {
         loop {
             let step = scan.step(answers, &mut self.surveys.lock(), &NodeHost::new(&self.node));
             answers = match step {
-                Step::Ask(questions) => join_all(questions.into_iter().map(|(to, what)| self.ask(to, what))).await,
+                Step::Request(requests) => join_all(requests.into_iter().map(|(to, what)| self.ask(to, what))).await,
                 Step::Done(page) => {
                     self.count_read(scan.bytes_read());
                     return page.map(Ok);
                 }
             };
-            answered_bytes += answers.iter().flat_map(|(_, answer)| answer).map(Answer::bytes).sum::<usize>();
+            answered_bytes += answers.iter().flat_map(|(_, answer)| answer).map(NodeScanResponse::bytes).sum::<usize>();
             let needed = when_sent(answered_bytes, 1);
             if needed > reserved_bytes {
                 drop(memory);
@@ -108,9 +108,9 @@ impl NodeRecords {
         }
     }
 
-    pub(super) async fn ask(&self, to: NodeId, question: Question) -> (NodeId, Option<Answer>) {
+    pub(super) async fn ask(&self, to: NodeId, request: NodeScanRequest) -> (NodeId, Option<NodeScanResponse>) {
         let is_me = to == self.node.cluster.me;
-        (to, if is_me { Some(self.answer(question).await.0) } else { self.peers.ask(to, question).await })
+        (to, if is_me { Some(self.answer(request).await.0) } else { self.peers.ask(to, request).await })
     }
 
     async fn page_of_table(&self, request: ScanRequest, table: TableId) -> Result<ScanResponse, Refused> {

@@ -1,11 +1,11 @@
-//! Sends the questions of scans to other nodes, over connections that carry nothing else (`scan_peer.proto`).
+//! Sends the requests of scans to other nodes, over connections that carry nothing else (`scan_peer.proto`).
 
 use std::time::Duration;
 
 use dynamo_gossip::Message;
 use dynamo_item::codec::Codec;
 use dynamo_ring::NodeId;
-use dynamo_scan::{Answer, Question};
+use dynamo_scan::{NodeScanRequest, NodeScanResponse};
 use dynamo_wire::v1::{KnownBucketsRequest, ScanMessage, scan_peer_client::ScanPeerClient};
 use tonic::{Status, transport::Channel};
 
@@ -22,10 +22,10 @@ const BUCKETS_TIME: Duration = Duration::from_secs(3);
 pub(super) struct Peers(pub PeerCalls);
 
 impl Peers {
-    pub async fn ask(&self, to: NodeId, question: Question) -> Option<Answer> {
-        let question = ScanMessage { body: question.encode() };
-        let call = async { self.client(to)?.ask(self.0.request(to, question)?).await };
-        Answer::decode(self.0.wait(to, ANSWER_TIME, call).await.ok()?.body)
+    pub async fn ask(&self, to: NodeId, request: NodeScanRequest) -> Option<NodeScanResponse> {
+        let peer_request = ScanMessage { body: request.encode() };
+        let call = async { self.client(to)?.ask(self.0.request(to, peer_request)?).await };
+        NodeScanResponse::decode(self.0.wait(to, ANSWER_TIME, call).await.ok()?.body)
     }
 
     /// The peer's table of buckets, as a message for gossip.

@@ -1,11 +1,11 @@
-//! Answers the questions of scans from this node's store: those of peers (`dynamo.v1.ScanPeer`), and its own.
+//! Answers the requests of scans from this node's store: those of peers (`dynamo.v1.ScanPeer`), and its own.
 
 use std::sync::Arc;
 
 use dynamo_bucket_requests::{Host, Notice, memory::when_sent};
 use dynamo_gossip::Message;
 use dynamo_item::codec::Codec;
-use dynamo_scan::{Answer, Question, Served, serve};
+use dynamo_scan::{NodeScanRequest, NodeScanResponse, Served, serve};
 use dynamo_store::{Outcome, Read, StoreError};
 use dynamo_wire::v1::{
     GossipMessage, KnownBucketsRequest, ScanMessage,
@@ -22,20 +22,20 @@ use crate::{
     store::Done,
 };
 
-/// The largest question names all keys of a range of a few MiB.
-const QUESTION_BYTES: usize = 16 << 20;
+/// The largest request names all keys of a range of a few MiB.
+const REQUEST_BYTES: usize = 16 << 20;
 
 /// The service for the peers' port.
 pub fn peer_service(records: Arc<NodeRecords>) -> ScanPeerServer<NodeRecords> {
-    ScanPeerServer::from_arc(records).max_decoding_message_size(QUESTION_BYTES)
+    ScanPeerServer::from_arc(records).max_decoding_message_size(REQUEST_BYTES)
 }
 
 impl NodeRecords {
     /// Also returns the reading thread's place. Keep it until the answer's memory is reserved.
-    pub(super) async fn answer(&self, question: Question) -> (Answer, Option<SemaphorePermit<'_>>) {
-        let served = serve(question, &NodeHost::new(&self.node), &*self.node.store);
+    pub(super) async fn answer(&self, request: NodeScanRequest) -> (NodeScanResponse, Option<SemaphorePermit<'_>>) {
+        let served = serve(request, &NodeHost::new(&self.node), &*self.node.store);
         let (read, reading) = match served {
-            Served::Answer(answer) => return (answer, None),
+            Served::Response(answer) => return (answer, None),
             Served::Read(read, reading) => (read, reading),
         };
         let thread = self.reads.acquire().await.ok();
@@ -58,9 +58,9 @@ impl NodeRecords {
 #[tonic::async_trait]
 impl ScanPeer for NodeRecords {
     async fn ask(&self, request: Request<ScanMessage>) -> Result<Response<ScanMessage>, Status> {
-        let question = Question::decode(admit_peer(&self.node, request)?.body);
-        let question = question.ok_or_else(|| Status::invalid_argument("the question can't be read"))?;
-        let (answer, _thread) = self.answer(question).await;
+        let peer_request = NodeScanRequest::decode(admit_peer(&self.node, request)?.body);
+        let request = peer_request.ok_or_else(|| Status::invalid_argument("the question can't be read"))?;
+        let (answer, _thread) = self.answer(request).await;
         let _memory =
             self.node.memory.wait_for_reply(when_sent(answer.bytes(), 1), ANSWER_TIME).await.map_err(status)?;
         Ok(Response::new(ScanMessage { body: answer.encode() }))

@@ -65,44 +65,47 @@ async fn limit(State(permits): State<Arc<Permits>>, call: http::Request<Body>, n
 
 struct RecordsService(Arc<NodeRecords>);
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl Records for RecordsService {
     type ListKeysStream = BoxStream<'static, Result<ListKeysResponse, Status>>;
 
-    async fn list_keys(&self, request: Request<ListKeysRequest>) -> Answer<Self::ListKeysStream> {
+    async fn list_keys(&self, request: Request<ListKeysRequest>) -> RpcResult<Self::ListKeysStream> {
         let (permit, request) = admitted(request);
         let listing = Listing::new(self.0.clone(), permit, request).map_err(status)?;
         Ok(Response::new(TryStreamExt::map_err(listing.into_stream(), status).boxed()))
     }
 
-    async fn describe_datasets(&self, request: Request<DescribeDatasetsRequest>) -> Answer<DescribeDatasetsResponse> {
+    async fn describe_datasets(
+        &self,
+        request: Request<DescribeDatasetsRequest>,
+    ) -> RpcResult<DescribeDatasetsResponse> {
         let (permit, request) = admitted(request);
         self.0.describe(&permit, request).await.map(Response::new).map_err(status)
     }
 
-    async fn create_dataset(&self, request: Request<CreateDatasetRequest>) -> Answer<CreateDatasetResponse> {
+    async fn create_dataset(&self, request: Request<CreateDatasetRequest>) -> RpcResult<CreateDatasetResponse> {
         let (permit, request) = admitted(request);
         self.0.create(&permit, request.dataset.unwrap_or_default()).await.map(Response::new).map_err(status)
     }
 
-    async fn scan(&self, request: Request<ScanRequest>) -> Answer<ScanResponse> {
+    async fn scan(&self, request: Request<ScanRequest>) -> RpcResult<ScanResponse> {
         let (permit, request) = admitted(request);
         self.0.page(&permit, request).await.map(Response::new).map_err(status)
     }
 
-    async fn archive(&self, request: Request<ArchiveRequest>) -> Answer<ArchiveResponse> {
+    async fn archive(&self, request: Request<ArchiveRequest>) -> RpcResult<ArchiveResponse> {
         let (permit, request) = admitted(request);
         self.0.archive(&permit, request).await.map(Response::new).map_err(status)
     }
 
-    async fn read_stream(&self, request: Request<ReadStreamRequest>) -> Answer<ReadStreamResponse> {
+    async fn read_stream(&self, request: Request<ReadStreamRequest>) -> RpcResult<ReadStreamResponse> {
         let (permit, request) = admitted(request);
         self.0.read_stream(&permit, request).await.map(Response::new).map_err(status)
     }
 
-    async fn store(&self, request: Request<StoreRequest>) -> Answer<StoreResponse> {
+    async fn store(&self, request: Request<StoreRequest>) -> RpcResult<StoreResponse> {
         let (permit, request) = admitted(request);
         self.0.store(&permit, request).await.map(Response::new).map_err(status)
     }

@@ -39,7 +39,7 @@ use crate::{
 pub(super) const RECORDS_MAX: usize = 1000;
 /// Records that have not begun after this time are refused, so that the caller gets an answer before it gives up.
 const CALL_TIME: Duration = Duration::from_secs(30);
-/// A bucket's group with fewer records is not worth a question to each replica.
+/// A bucket's group with fewer records is not worth a request to each replica.
 const SHARED_READ_MIN: usize = 8;
 /// Clients may write meanwhile, so an older answer is not used.
 const SHARED_READ_TIME: Duration = Duration::from_millis(500);
@@ -183,10 +183,10 @@ impl NodeRecords {
     async fn find_vacant(&self, group: &Group) -> Vec<bool> {
         let keys: Option<Vec<_>> = group.records.iter().map(|placed| placed.stored_as.clone()).collect();
         let keys = keys.filter(|keys| keys.len() >= SHARED_READ_MIN);
-        let Some((vacancy, questions)) = keys.and_then(|keys| Vacancy::new(&keys, &NodeHost::new(&self.node))) else {
+        let Some((vacancy, requests)) = keys.and_then(|keys| Vacancy::new(&keys, &NodeHost::new(&self.node))) else {
             return Vec::new();
         };
-        let answers = join_all(questions.into_iter().map(|(to, question)| self.ask(to, question)));
+        let answers = join_all(requests.into_iter().map(|(to, request)| self.ask(to, request)));
         timeout(SHARED_READ_TIME, answers).await.map_or(Vec::new(), |answers| vacancy.vacant(&answers))
     }
 

@@ -8,8 +8,8 @@ use std::{
 use arc_swap::Guard;
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, Class, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings, Standing,
-    Surroundings, Unsent, Waiter,
+    Class, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings,
+    Standing, Surroundings, Unsent, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
@@ -143,7 +143,7 @@ impl Host for NodeHost<'_> {
         self.node.requests.table.step(id, |request| request.step(news, &mut Self::new(self.node)));
     }
 
-    fn answer(&mut self, caller: ReplyTo, answer: Answer) {
+    fn answer(&mut self, caller: ReplyTo, answer: ClientResult) {
         self.explain(caller, answer, Vec::new());
     }
 
@@ -151,7 +151,7 @@ impl Host for NodeHost<'_> {
         matches!(caller, ReplyTo::Client(_, Destination::Explained(_)))
     }
 
-    fn explain(&mut self, caller: ReplyTo, answer: Answer, timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, caller: ReplyTo, answer: ClientResult, timeline: Vec<TimelineEvent>) {
         if let Err(refused) = &answer {
             self.node.metrics.refused(refused.code);
         }
@@ -176,12 +176,12 @@ impl Host for NodeHost<'_> {
         ReplyTo::Peer { id, permit }
     }
 
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, permit: Self::ReplyPermit) {
-        self.node.maintenance.send(MaintenanceEvent::Question { from, id, question, permit });
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, permit: Self::ReplyPermit) {
+        self.node.maintenance.send(MaintenanceEvent::Request { from, id, request, permit });
     }
 
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, permit: Self::ReplyPermit) {
-        tables::on_question(self.node, from, question, permit);
+    fn ask_tables(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit) {
+        tables::on_request(self.node, from, request, permit);
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>) {

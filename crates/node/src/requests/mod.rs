@@ -19,7 +19,8 @@ use std::{
 };
 
 use dynamo_bucket_requests::{
-    Answer, ClientRequest, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
+    ClientRequest, ClientResult, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator,
+    types::wrong_mode,
 };
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{WriteRequest, WriteResponse};
@@ -108,14 +109,14 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
 }
 
 /// The same for a caller that waits.
-pub async fn call(node: &Arc<LocalNode>, permit: Permit, request: ClientRequest) -> Answer {
+pub async fn call(node: &Arc<LocalNode>, permit: Permit, request: ClientRequest) -> ClientResult {
     let (caller, answer) = oneshot::channel();
     begin(node, request, ReplyTo::Client(permit, Destination::Call(caller)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// The same for a get whose caller holds the answers of other gets.
-pub async fn call_in_batch(node: &Arc<LocalNode>, permit: Permit, get: ClientRequest) -> Answer {
+pub async fn call_in_batch(node: &Arc<LocalNode>, permit: Permit, get: ClientRequest) -> ClientResult {
     let (caller, answer) = oneshot::channel();
     begin(node, get, ReplyTo::Client(permit, Destination::InBatch(caller)));
     answer.await.unwrap_or_else(|_| Err(Refused::lost()))

@@ -1,6 +1,6 @@
 //! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
-use dynamo_bucket_requests::{Answer, ClientResponse, Refused, forwarded_reply};
+use dynamo_bucket_requests::{ClientResponse, ClientResult, Refused, forwarded_reply};
 use dynamo_wire::v1::{
     DeleteResponse, ErrorCode, Failure, PutResponse, ReplicaReply, SessionResponse, TimelineEvent, UpdateResponse,
     WriteResponse, session_response,
@@ -29,11 +29,11 @@ pub enum ReplyTo {
 /// Where a client's answer goes.
 pub enum Destination {
     /// To a unary call, which waits for it.
-    Call(oneshot::Sender<Answer>),
+    Call(oneshot::Sender<ClientResult>),
     /// The same for a get of a batch.
-    InBatch(oneshot::Sender<Answer>),
+    InBatch(oneshot::Sender<ClientResult>),
     /// The same with the request's timeline.
-    Explained(oneshot::Sender<(Answer, Vec<TimelineEvent>)>),
+    Explained(oneshot::Sender<(ClientResult, Vec<TimelineEvent>)>),
     /// To a client's session.
     Session(ReplyPermit),
 }
@@ -69,7 +69,7 @@ impl ReplyPermit {
     }
 
     /// Answers the request.
-    pub fn fill(mut self, answer: Answer) {
+    pub fn fill(mut self, answer: ClientResult) {
         self.send(session_response(answer, self.kind));
     }
 
@@ -109,7 +109,7 @@ impl ReplyTo {
 
     /// Gives the answer, and returns the permit. The answer is dropped if the caller has closed its connection.
     /// The timeline is made only if the caller wants it.
-    pub fn give(self, answer: Answer, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
+    pub fn give(self, answer: ClientResult, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
         let (permit, destination) = match self {
             Self::Client(call_permit, destination) => (call_permit, destination),
             Self::Peer { id, permit: reply_permit } => {
@@ -129,7 +129,7 @@ impl ReplyTo {
     }
 }
 
-fn session_response(answer: Answer, kind: WriteKind) -> session_response::Response {
+fn session_response(answer: ClientResult, kind: WriteKind) -> session_response::Response {
     use session_response::Response;
     match answer {
         Ok(ClientResponse::Get(get)) => Response::Get(get),

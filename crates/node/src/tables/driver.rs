@@ -8,7 +8,7 @@ use dynamo_store::{
     Busy, Op, Outcome, Read, StoreError,
     tables::{TableOutcome, TableRead},
 };
-use dynamo_table_replication::{Attempts, Effect, Tables, message::Answer};
+use dynamo_table_replication::{Attempts, Effect, Tables, message::ReplicationResponse};
 use dynamo_wire::v1::ReplicaReply;
 use slab::Slab;
 use smallvec::SmallVec;
@@ -21,7 +21,7 @@ use crate::{local_node::LocalNode, store::Done};
 pub(super) struct Driver {
     pub machine: Tables,
     pub callers: Slab<Caller>,
-    /// For each open question of a peer: the peer's number for it, and the answer's place in the stream.
+    /// For each open request of a peer: the peer's number for it, and the answer's place in the stream.
     pub places: Slab<(u64, OwnedPermit<ReplicaReply>)>,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Caller {
 /// What is done after the lock is released, because it may take long and its order does not matter.
 enum Later {
     Reply(Caller, Result<Response, Error>, Option<Attempts>),
-    Answer((u64, OwnedPermit<ReplicaReply>), Answer),
+    Response((u64, OwnedPermit<ReplicaReply>), ReplicationResponse),
     Logged(Logged),
 }
 
@@ -72,7 +72,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
                 }
                 reply(result, Trip { partition, took_us, attempts });
             }
-            Later::Answer((call, permit), answer) => drop(permit.send(counted_reply(node, call, answer))),
+            Later::Response((call, permit), answer) => drop(permit.send(counted_reply(node, call, answer))),
             Later::Logged(logged) => node.tables.database.on_logged(logged, now / 1000),
         }
     }
@@ -95,20 +95,23 @@ impl Driver {
 
     fn carry_out(&mut self, effect: Effect, node: &Arc<LocalNode>, now: u64) -> Option<Later> {
         match effect {
-            Effect::Ask { to, call, question } => {
+            Effect::Request { to, call, request: peer_request } => {
                 let view = node.cluster.view();
-                let request = question.to_wire(call, view.ring().epoch());
-                if view.link(to, question.class()).is_none_or(|link| link.send(request).is_err()) {
+                let request = peer_request.to_wire(call, view.ring().epoch());
+                if view.link(to, peer_request.class()).is_none_or(|link| link.send(request).is_err()) {
                     self.machine.on_unsent(call, now);
                 }
             }
-            Effect::Answer {
+            Effect::Response {
                 reply_id,
-                answer: answer @ (Answer::Served(_) | Answer::Difference { .. } | Answer::History(_)),
+                answer:
+                    answer @ (ReplicationResponse::Served(_)
+                    | ReplicationResponse::Difference { .. }
+                    | ReplicationResponse::History(_)),
             } => {
-                return Some(Later::Answer(self.places.try_remove(reply_id as usize)?, answer));
+                return Some(Later::Response(self.places.try_remove(reply_id as usize)?, answer));
             }
-            Effect::Answer { reply_id, answer } => {
+            Effect::Response { reply_id, answer } => {
                 let (call, permit) = self.places.try_remove(reply_id as usize)?;
                 permit.send(answer.to_wire(call));
             }

@@ -24,7 +24,7 @@ use dynamo_ring::NodeId;
 use dynamo_store::DiskState;
 use dynamo_table_replication::{
     Fitness, Summary, Tables,
-    message::{Answer, Question},
+    message::{ReplicationRequest, ReplicationResponse},
 };
 use dynamo_wire::v1::{ReplicaReply, TableMessage};
 use parking_lot::Mutex;
@@ -165,20 +165,20 @@ pub fn step(node: &Arc<LocalNode>, event: impl FnOnce(&mut Tables, u64)) {
     drive(node, |driver, now| event(&mut driver.machine, now));
 }
 
-/// A peer has sent a question.
-pub fn on_question(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: OwnedPermit<ReplicaReply>) {
-    let Some(question) = Question::decode(message.body) else {
-        return drop(permit.send(Answer::Refused.to_wire(message.call)));
+/// A peer has sent a request.
+pub fn on_request(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: OwnedPermit<ReplicaReply>) {
+    let Some(request) = ReplicationRequest::decode(message.body) else {
+        return drop(permit.send(ReplicationResponse::Refused.to_wire(message.call)));
     };
     drive(node, |driver, now| {
         let place = driver.places.insert((message.call, permit));
-        driver.machine.on_question(from, place as u64, question, now);
+        driver.machine.on_request(from, place as u64, request, now);
     });
 }
 
 /// A peer has answered.
 pub fn on_answer(node: &Arc<LocalNode>, message: TableMessage) {
-    let answer = Answer::decode(message.body);
+    let answer = ReplicationResponse::decode(message.body);
     step(node, |machine, now| machine.on_answer(message.call, answer, now));
 }
 

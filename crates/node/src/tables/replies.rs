@@ -3,7 +3,7 @@
 
 use dynamo_item::{Error, Response};
 use dynamo_store::{Outcome, StoreError, tables::Detail};
-use dynamo_table_replication::message::{Answer, Served};
+use dynamo_table_replication::message::{ReplicationResponse, Served};
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use crate::local_node::LocalNode;
@@ -20,15 +20,17 @@ pub fn counted_item(node: &LocalNode, mut outcome: Outcome) -> Result<Outcome, S
 }
 
 /// Encodes the answer to a peer's `call`, and counts it until it is sent.
-pub(super) fn counted_reply(node: &LocalNode, call: u64, answer: Answer) -> ReplicaReply {
-    let is_read =
-        matches!(answer, Answer::Served(Served::Done { result: Ok(Response::Item(_) | Response::Page { .. }), .. }));
+pub(super) fn counted_reply(node: &LocalNode, call: u64, answer: ReplicationResponse) -> ReplicaReply {
+    let is_read = matches!(
+        answer,
+        ReplicationResponse::Served(Served::Done { result: Ok(Response::Item(_) | Response::Page { .. }), .. })
+    );
     let mut reply = answer.to_wire(call);
     drop(answer);
     if let (true, Some(Reply::Table(message))) = (is_read, &mut reply.reply)
         && !node.memory.hold_reply(&mut message.body)
     {
-        return Answer::Served(Served::Retry { leader: None, why: Error::Overloaded }).to_wire(call);
+        return ReplicationResponse::Served(Served::Retry { leader: None, why: Error::Overloaded }).to_wire(call);
     }
     reply
 }

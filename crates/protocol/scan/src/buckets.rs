@@ -9,7 +9,7 @@ use dynamo_store::RecordKey;
 use dynamo_wire::v1::{ErrorCode, Record, ScanRequest, ScanResponse};
 
 use crate::{
-    Answer, Limits, Question, Range, Surveys,
+    Limits, NodeScanRequest, NodeScanResponse, Range, Surveys,
     coverage::Needed,
     merge::States,
     page::{Page, invalid},
@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug)]
 pub enum Step {
     /// It asks all these nodes at once, and waits until each has answered or failed. This node may be one of them.
-    Ask(Vec<(NodeId, Question)>),
+    Request(Vec<(NodeId, NodeScanRequest)>),
     /// It answers the client, and makes no further step.
     Done(Result<ScanResponse, Refused>),
 }
@@ -58,10 +58,10 @@ impl BucketScan {
         self.bytes_read
     }
 
-    /// Takes the answers to the last step's questions: none at first. `None` stands for a call that failed.
+    /// Takes the answers to the last step's requests: none at first. `None` stands for a call that failed.
     pub fn step(
         &mut self,
-        mut answers: Vec<(NodeId, Option<Answer>)>,
+        mut answers: Vec<(NodeId, Option<NodeScanResponse>)>,
         surveys: &mut Surveys,
         node: &impl Surroundings,
     ) -> Step {
@@ -75,9 +75,9 @@ impl BucketScan {
             }
             let partial = round.missing.len() > needed.missing_max;
             let acceptable = !partial || needed.best_effort;
-            if acceptable && let Some(questions) = round.ask(node.now_us()) {
+            if acceptable && let Some(requests) = round.ask(node.now_us()) {
                 self.round = Some((round, needed));
-                return Step::Ask(questions);
+                return Step::Request(requests);
             }
             let missing = round.missing.iter().map(|id| name_of(*id, node)).collect();
             if !acceptable || !round.has_states {

@@ -4,7 +4,7 @@
 //! | to do this | the driver uses |
 //! | --- | --- |
 //! | make a page of some buckets | [`BucketScan`], with the node's [`Surveys`] |
-//! | answer a [`Question`] of a peer, or of this node | [`serve`] |
+//! | answer a [`NodeScanRequest`] of a peer, or of this node | [`serve`] |
 //! | make a page of a table | [`TableScan`] |
 //! | write a record back into a bucket | [`Restore`] |
 //! | spare the reads of many such records | [`Vacancy`] |
@@ -30,7 +30,7 @@ mod tables;
 mod vacancy;
 
 pub use buckets::{BucketScan, Step};
-pub use message::{Answer, Entry, Found, Question, Range, Wanted};
+pub use message::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted};
 pub use page::Limits;
 pub use replica::{Reading, Served, serve};
 pub use restore::{Restore, RestoreStep, Stored};

@@ -5,8 +5,8 @@ use dynamo_item::{enum_codec, struct_codec};
 
 /// What a coordinator asks a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Question {
-    /// The epoch of the coordinator's ring. A node with another epoch answers [`Answer::OtherEpoch`].
+pub struct NodeScanRequest {
+    /// The epoch of the coordinator's ring. A node with another epoch answers [`NodeScanResponse::OtherEpoch`].
     pub epoch: u64,
     /// The partition that is scanned.
     pub partition: u16,
@@ -14,10 +14,10 @@ pub struct Question {
     pub wanted: Wanted,
 }
 
-/// The kinds of questions, in the order in which a coordinator asks them.
+/// The kinds of requests, in the order in which a coordinator asks them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wanted {
-    /// The partitions for which the node is a holder: [`Answer::Holds`].
+    /// The partitions for which the node is a holder: [`NodeScanResponse::Holds`].
     Survey,
     /// The node's hints and, if it is no replica, its records.
     Held(Range),
@@ -27,14 +27,14 @@ pub enum Wanted {
     Digests {
         /// Which.
         range: Range,
-        /// A replica whose hash tree has this root answers [`Answer::Same`] instead.
+        /// A replica whose hash tree has this root answers [`NodeScanResponse::Same`] instead.
         unless_root: Option<u64>,
     },
     /// Some of a replica's records, by their keys in ascending order.
     Fetch(Vec<Bytes>),
 }
 
-/// The keys that a question is about.
+/// The keys that a request is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
     /// Only keys greater than this.
@@ -51,16 +51,16 @@ pub struct Range {
 
 /// What a node answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum NodeScanResponse {
     /// The partitions for which the node has hints, or has records and is no replica.
     Holds(Vec<u16>),
     /// What it has read.
     Found(Found),
-    /// It is a complete replica, and its hash tree has the root that the question names.
+    /// It is a complete replica, and its hash tree has the root that the request names.
     Same,
-    /// Its ring has this epoch, which is not that of the question.
+    /// Its ring has this epoch, which is not that of the request.
     OtherEpoch(u64),
-    /// Its disk failed, or the question makes no sense.
+    /// Its disk failed, or the request makes no sense.
     Failed,
 }
 
@@ -88,7 +88,7 @@ pub struct Entry {
     pub set: Bytes,
 }
 
-impl Answer {
+impl NodeScanResponse {
     /// The size of its records.
     pub fn bytes(&self) -> usize {
         let Self::Found(found) = self else { return 0 };
@@ -96,7 +96,7 @@ impl Answer {
     }
 }
 
-struct_codec!(Question { epoch, partition, wanted });
+struct_codec!(NodeScanRequest { epoch, partition, wanted });
 struct_codec!(Range { after, until, buckets, prefix, bytes });
 struct_codec!(Found { entries, cut, root, complete });
 struct_codec!(Entry { key, digest, set });
@@ -107,4 +107,4 @@ enum_codec!(Wanted {
     4 => Digests { range, unless_root },
     5 => Fetch(keys),
 });
-enum_codec!(Answer { 1 => Holds(partitions), 2 => Found(found), 3 => Same, 4 => OtherEpoch(epoch), 5 => Failed });
+enum_codec!(NodeScanResponse { 1 => Holds(partitions), 2 => Found(found), 3 => Same, 4 => OtherEpoch(epoch), 5 => Failed });

@@ -1,74 +1,76 @@
-//! Answers the questions of a scan from this node's store. The node keeps nothing between two questions.
+//! Answers the requests of a scan from this node's store. The node keeps nothing between two requests.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Surroundings;
 use dynamo_ring::Partition;
 use dynamo_store::{Hinted, Outcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
-use crate::{Answer, Entry, Found, Question, Range, Wanted};
+use crate::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted};
 
-/// A node reads about this much for one question at most, whatever the question asks for.
+/// A node reads about this much for one request at most, whatever the request asks for.
 const READ_BYTES_MAX: usize = 2 << 20;
 
-/// What the driver does with a question.
+/// What the driver does with a request.
 #[derive(Debug)]
 pub enum Served {
     /// It sends this answer.
-    Answer(Answer),
+    Response(NodeScanResponse),
     /// It asks the store, and passes the result to [`Reading::finish`].
     Read(Read, Reading),
 }
 
-/// A question that waits for the store.
+/// A request that waits for the store.
 #[derive(Debug)]
 pub struct Reading {
-    question: Box<Question>,
+    request: Box<NodeScanRequest>,
     root: u64,
     was_complete: bool,
 }
 
-/// Begins to answer a question.
-pub fn serve(question: Question, node: &impl Surroundings, disk: &impl PartitionFacts) -> Served {
-    let (ring, partition) = (node.ring(), Partition(question.partition));
-    if question.epoch != ring.epoch() {
-        return Served::Answer(Answer::OtherEpoch(ring.epoch()));
+/// Begins to answer a request.
+pub fn serve(request: NodeScanRequest, node: &impl Surroundings, disk: &impl PartitionFacts) -> Served {
+    let (ring, partition) = (node.ring(), Partition(request.partition));
+    if request.epoch != ring.epoch() {
+        return Served::Response(NodeScanResponse::OtherEpoch(ring.epoch()));
     }
     if !ring.partitions().contains(partition) {
-        return Served::Answer(Answer::Failed);
+        return Served::Response(NodeScanResponse::Failed);
     }
-    let was_complete = is_complete(&question, node, disk);
+    let was_complete = is_complete(&request, node, disk);
     let root = disk.root(partition);
     let read_range = |range: &Range, records, hints| {
         let (after, until) = (range.after.clone(), range.until.clone());
         let bytes_max = READ_BYTES_MAX.min(range.bytes as usize);
         Read::Range(Box::new(RangeRead { partition, after, until, records, hints, bytes_max }))
     };
-    let read = match &question.wanted {
+    let read = match &request.wanted {
         // An old copy of a disk can't promise that it has no hints. So the coordinator has to ask for each page.
         Wanted::Survey if node.is_quarantined() => {
-            return Served::Answer(Answer::Holds(ring.partitions().iter().map(|partition| partition.0).collect()));
+            return Served::Response(NodeScanResponse::Holds(
+                ring.partitions().iter().map(|partition| partition.0).collect(),
+            ));
         }
         Wanted::Survey => Read::Hinted,
         Wanted::Held(range) => read_range(range, !ring.is_replica(partition, node.me()), true),
         Wanted::Digests { unless_root, .. }
-            if *unless_root == Some(root) && was_complete && is_complete(&question, node, disk) =>
+            if *unless_root == Some(root) && was_complete && is_complete(&request, node, disk) =>
         {
-            return Served::Answer(Answer::Same);
+            return Served::Response(NodeScanResponse::Same);
         }
         Wanted::States(range) | Wanted::Digests { range, .. } => read_range(range, true, false),
         Wanted::Fetch(keys) => match keys.iter().map(|key| RecordKey::decode(key)).collect() {
             Ok(keys) => Read::Records { keys, bytes_max: READ_BYTES_MAX },
-            Err(_) => return Served::Answer(Answer::Failed),
+            Err(_) => return Served::Response(NodeScanResponse::Failed),
         },
     };
-    Served::Read(read, Reading { question: Box::new(question), root, was_complete })
+    Served::Read(read, Reading { request: Box::new(request), root, was_complete })
 }
 
-/// Whether the node has all that the question expects of it. Behind a fence, other replicas may take newer writes.
-fn is_complete(question: &Question, node: &impl Surroundings, disk: &impl PartitionFacts) -> bool {
-    let partition = Partition(question.partition);
-    let as_holder = matches!(question.wanted, Wanted::Survey | Wanted::Held(_));
-    !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= question.epoch
+/// Whether the node has all that the request expects of it. Behind a fence, other replicas may take newer writes.
+fn is_complete(request: &NodeScanRequest, node: &impl Surroundings, disk: &impl PartitionFacts) -> bool {
+    let partition = Partition(request.partition);
+    let as_holder = matches!(request.wanted, Wanted::Survey | Wanted::Held(_));
+    !node.is_quarantined() && (as_holder || node.is_complete(partition)) && disk.fence(partition) <= request.epoch
 }
 
 impl Reading {
@@ -80,10 +82,10 @@ impl Reading {
         result: Result<Outcome, StoreError>,
         node: &impl Surroundings,
         disk: &impl PartitionFacts,
-    ) -> (Answer, Vec<RecordKey>) {
-        let (entries, cut) = match (result, &self.question.wanted) {
-            _ if node.ring().epoch() != self.question.epoch => {
-                return (Answer::OtherEpoch(node.ring().epoch()), Vec::new());
+    ) -> (NodeScanResponse, Vec<RecordKey>) {
+        let (entries, cut) = match (result, &self.request.wanted) {
+            _ if node.ring().epoch() != self.request.epoch => {
+                return (NodeScanResponse::OtherEpoch(node.ring().epoch()), Vec::new());
             }
             (Ok(Outcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
             (
@@ -99,14 +101,19 @@ impl Reading {
                     records.into_iter().filter_map(|(key, state)| Some(ScanEntry { key, state: state.transpose()? }));
                 (found.collect(), cut)
             }
-            _ => return (Answer::Failed, Vec::new()),
+            _ => return (NodeScanResponse::Failed, Vec::new()),
         };
-        self.found(entries, cut, is_complete(&self.question, node, disk))
+        self.found(entries, cut, is_complete(&self.request, node, disk))
     }
 
-    fn found(&self, read: Vec<ScanEntry>, cut: Option<Bytes>, still_complete: bool) -> (Answer, Vec<RecordKey>) {
+    fn found(
+        &self,
+        read: Vec<ScanEntry>,
+        cut: Option<Bytes>,
+        still_complete: bool,
+    ) -> (NodeScanResponse, Vec<RecordKey>) {
         let complete = self.was_complete && still_complete && read.iter().all(|entry| entry.state.is_ok());
-        let digests_only = matches!(self.question.wanted, Wanted::Digests { .. });
+        let digests_only = matches!(self.request.wanted, Wanted::Digests { .. });
         let (mut entries, mut damaged) = (Vec::with_capacity(read.len()), Vec::new());
         for ScanEntry { key, state } in read {
             match state {
@@ -118,7 +125,7 @@ impl Reading {
                 Err(_) => {}
             }
         }
-        (Answer::Found(Found { entries, cut, root: self.root, complete }), damaged)
+        (NodeScanResponse::Found(Found { entries, cut, root: self.root, complete }), damaged)
     }
 }
 
@@ -127,8 +134,8 @@ fn selects(range: &Range, key: &RecordKey) -> bool {
     range.buckets.binary_search(&parts.bucket).is_ok() && parts.key.starts_with(&range.prefix)
 }
 
-fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> Answer {
+fn holds(hinted: &Hinted, node: &impl Surroundings, disk: &impl PartitionFacts) -> NodeScanResponse {
     let has_records = |partition| !node.ring().is_replica(partition, node.me()) && disk.root(partition) != 0;
     let held = node.ring().partitions().iter().filter(|one| hinted.held.contains(one) || has_records(*one));
-    Answer::Holds(held.map(|partition| partition.0).collect())
+    NodeScanResponse::Holds(held.map(|partition| partition.0).collect())
 }

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, ClientRequest, ClientResponse, Refused, Standing, Surroundings, buckets::BucketSettings, types,
+    ClientRequest, ClientResponse, ClientResult, Refused, Standing, Surroundings, buckets::BucketSettings, types,
 };
 use dynamo_ring::Position;
 use dynamo_version::Mode;
@@ -84,12 +84,12 @@ impl Restore {
 
     /// What its read would be answered, for a key that a [`Vacancy`](crate::Vacancy) has just found vacant. Pass it to
     /// the first step.
-    pub fn nothing_found() -> Answer {
+    pub fn nothing_found() -> ClientResult {
         Ok(ClientResponse::Get(GetResponse::default()))
     }
 
     /// Takes the answer to the last step's request: none at first.
-    pub fn step(&mut self, answer: Option<Answer>) -> RestoreStep {
+    pub fn step(&mut self, answer: Option<ClientResult>) -> RestoreStep {
         let was_wide = answer.is_some() && std::mem::take(&mut self.r) > 0;
         match answer {
             None if self.keep_existing || self.record.context.is_empty() => self.get(),

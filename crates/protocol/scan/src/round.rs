@@ -8,7 +8,9 @@ use std::{collections::BTreeSet, mem::take};
 use dynamo_bucket_requests::{Class, Standing, Surroundings};
 use dynamo_ring::{NodeId, Partition};
 
-use crate::{Answer, Entry, Found, Question, Range, Wanted, coverage::Needed, merge::Merge, survey::Survey};
+use crate::{
+    Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted, coverage::Needed, merge::Merge, survey::Survey,
+};
 
 /// What the coordinator has asked for last.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -94,12 +96,12 @@ impl Round {
         }
     }
 
-    /// The next questions. `None` if the round is over.
-    pub fn ask(&mut self, now_us: u64) -> Option<Vec<(NodeId, Question)>> {
+    /// The next requests. `None` if the round is over.
+    pub fn ask(&mut self, now_us: u64) -> Option<Vec<(NodeId, NodeScanRequest)>> {
         let (stage, nodes, wanted) = self.next_stage()?;
         (self.stage, self.asked, self.asked_us) = (stage, nodes.into_iter().collect(), now_us);
-        let question = Question { epoch: self.epoch, partition: self.partition, wanted };
-        Some(self.asked.iter().map(|node| (*node, question.clone())).collect())
+        let request = NodeScanRequest { epoch: self.epoch, partition: self.partition, wanted };
+        Some(self.asked.iter().map(|node| (*node, request.clone())).collect())
     }
 
     fn next_stage(&mut self) -> Option<(Stage, Vec<NodeId>, Wanted)> {
@@ -132,8 +134,8 @@ impl Round {
         }
     }
 
-    /// Takes the answers to the last questions. A node that is not among them has failed.
-    pub fn on_answers(&mut self, answers: Vec<(NodeId, Option<Answer>)>, survey: &mut Survey, now_us: u64) {
+    /// Takes the answers to the last requests. A node that is not among them has failed.
+    pub fn on_answers(&mut self, answers: Vec<(NodeId, Option<NodeScanResponse>)>, survey: &mut Survey, now_us: u64) {
         for (from, answer) in answers {
             if let Some(answer) = answer
                 && self.asked.remove(&from)
@@ -147,15 +149,15 @@ impl Round {
         }
     }
 
-    fn on_answer(&mut self, from: NodeId, answer: Answer, survey: &mut Survey) {
+    fn on_answer(&mut self, from: NodeId, answer: NodeScanResponse, survey: &mut Survey) {
         match answer {
-            Answer::Holds(held) if self.stage == Stage::Survey => {
+            NodeScanResponse::Holds(held) if self.stage == Stage::Survey => {
                 self.holders.extend(held.contains(&self.partition).then_some(from));
                 survey.answered(from, held);
             }
-            Answer::Found(found) if self.stage != Stage::Survey => self.on_found(from, found),
-            Answer::Same if self.stage == Stage::Digests => {}
-            Answer::OtherEpoch(epoch) if epoch > self.epoch => self.outdated = true,
+            NodeScanResponse::Found(found) if self.stage != Stage::Survey => self.on_found(from, found),
+            NodeScanResponse::Same if self.stage == Stage::Digests => {}
+            NodeScanResponse::OtherEpoch(epoch) if epoch > self.epoch => self.outdated = true,
             _ => self.give_up(from),
         }
     }

@@ -1,4 +1,4 @@
-//! Finds out with one question to each replica which of many keys have no record at all, not even a tombstone.
+//! Finds out with one request to each replica which of many keys have no record at all, not even a tombstone.
 //!
 //! A [`Restore`](crate::Restore) first reads its key from all replicas, which costs a third of its time. If all
 //! replicas lack the key, that read would find nothing, and can be left out. Backups and exports have their keys in the
@@ -9,7 +9,7 @@ use dynamo_bucket_requests::{Standing, Surroundings, buckets::BucketSettings};
 use dynamo_ring::{NodeId, Partition, Position};
 use dynamo_store::RecordKey;
 
-use crate::{Answer, Question, Range, Wanted};
+use crate::{NodeScanRequest, NodeScanResponse, Range, Wanted};
 
 /// A replica reads no more than this, if the range has other records.
 const READ_BYTES: u32 = 32 << 10;
@@ -28,8 +28,8 @@ pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -
 }
 
 impl Vacancy {
-    /// Returns the questions to ask. `None` if a replica is not up, because other nodes may then have its records.
-    pub fn new(keys: &[RecordKey], node: &impl Surroundings) -> Option<(Self, Vec<(NodeId, Question)>)> {
+    /// Returns the requests to ask. `None` if a replica is not up, because other nodes may then have its records.
+    pub fn new(keys: &[RecordKey], node: &impl Surroundings) -> Option<(Self, Vec<(NodeId, NodeScanRequest)>)> {
         let (ring, first, last) = (node.ring(), keys.iter().min()?, keys.iter().max()?);
         let partition @ Partition(number) = first.partition();
         let is_up = |index: &u16| node.member(usize::from(*index)).standing == Standing::Up;
@@ -44,17 +44,17 @@ impl Vacancy {
             bytes: READ_BYTES,
         };
         let wanted = Wanted::Digests { range, unless_root: None };
-        let question = Question { epoch: ring.epoch(), partition: number, wanted };
-        let questions: Vec<_> =
-            ring.preference_list(partition).into_iter().map(|replica| (replica, question.clone())).collect();
+        let request = NodeScanRequest { epoch: ring.epoch(), partition: number, wanted };
+        let requests: Vec<_> =
+            ring.preference_list(partition).into_iter().map(|replica| (replica, request.clone())).collect();
         let keys = keys.iter().map(|key| key.as_bytes().clone()).collect();
-        Some((Self { keys, replicas: questions.len() }, questions))
+        Some((Self { keys, replicas: requests.len() }, requests))
     }
 
     /// For each key, whether all replicas are known to lack it. `answers` has `None` for a call that has failed.
-    pub fn vacant(self, answers: &[(NodeId, Option<Answer>)]) -> Vec<bool> {
-        let lacks = |key: &Bytes, answer: &Option<Answer>| match answer {
-            Some(Answer::Found(found)) => {
+    pub fn vacant(self, answers: &[(NodeId, Option<NodeScanResponse>)]) -> Vec<bool> {
+        let lacks = |key: &Bytes, answer: &Option<NodeScanResponse>| match answer {
+            Some(NodeScanResponse::Found(found)) => {
                 let was_read = found.complete && found.cut.as_ref().is_none_or(|cut| key <= cut);
                 was_read && found.entries.iter().all(|entry| entry.key != key)
             }

@@ -337,7 +337,7 @@ impl Core {
         self.take_trees(loaded).map(|_| ())
     }
 
-    /// Answers a question.
+    /// Answers a request.
     ///
     /// # Errors
     /// Damaged records, refusals and engine errors; never "not found", which is an answer.

@@ -34,7 +34,7 @@ struct Opening {
 }
 
 #[derive(Clone, PartialEq, Message)]
-struct Answer {
+struct OpeningResponse {
     /// A gRPC status code plus one, because protocol buffers do not encode a 0.
     #[prost(uint32, tag = "1")]
     code: u32,
@@ -107,7 +107,7 @@ pub async fn open<T: AsyncRead + AsyncWrite + Unpin>(mut io: T, call: &Call) -> 
     io.write_all(&first).await.map_err(broke)?;
     io.flush().await.map_err(broke)?;
     let mut received = Received::default();
-    let Answer { code, message, headers } = next(&mut io, &mut received).await?;
+    let OpeningResponse { code, message, headers } = next(&mut io, &mut received).await?;
     let headers = from_wire(headers)?;
     match Code::from(code.wrapping_sub(1).cast_signed()) {
         Code::Ok => Ok((Opened { io, received }, headers)),
@@ -137,7 +137,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     /// # Errors
     /// The connection broke.
     pub async fn consent(mut self, headers: &HeaderMap) -> Result<Opened<T>, Status> {
-        self.answer(Answer { code: 1, message: String::new(), headers: to_wire(headers) }).await?;
+        self.answer(OpeningResponse { code: 1, message: String::new(), headers: to_wire(headers) }).await?;
         Ok(Opened { io: self.io, received: self.received })
     }
 
@@ -148,11 +148,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
     pub async fn refuse(mut self, why: &Status) -> Result<(), Status> {
         let code = (why.code() as i32).cast_unsigned() + 1;
         let headers = to_wire(&why.metadata().clone().into_headers());
-        self.answer(Answer { code, message: why.message().to_owned(), headers }).await?;
+        self.answer(OpeningResponse { code, message: why.message().to_owned(), headers }).await?;
         self.io.shutdown().await.map_err(broke)
     }
 
-    async fn answer(&mut self, answer: Answer) -> Result<(), Status> {
+    async fn answer(&mut self, answer: OpeningResponse) -> Result<(), Status> {
         let mut bytes = BytesMut::new();
         put(&answer, &mut bytes);
         self.io.write_all_buf(&mut bytes).await.map_err(broke)?;

@@ -7,7 +7,7 @@ use dynamo_operator_planner::{
     Action, ClaimView, Memory, Observed, PodView, SetView, Wanted, disruption_slot::VALID_S, plan,
 };
 
-use crate::{Asked, Store, Told, World, kube::Kube};
+use crate::{ChangeResult, Store, Told, World, kube::Kube};
 
 /// An operator's process.
 #[derive(Debug, Clone)]
@@ -127,9 +127,9 @@ impl<S: Store> World<S> {
             return;
         }
         match self.nodes.asked(at, self.now) {
-            Asked::Waits => return,
-            Asked::Failed => self.leaders[at].pending = None,
-            Asked::Done => {}
+            ChangeResult::Waits => return,
+            ChangeResult::Failed => self.leaders[at].pending = None,
+            ChangeResult::Done => {}
         }
         // The view of Kubernetes must not be newer than the nodes' answer, so the cache stands still while the
         // operator waits for that.
@@ -252,6 +252,6 @@ impl<S: Store> World<S> {
         } else if done.is_err() {
             return drop_all(self);
         }
-        self.nodes.asked(at, now) == Asked::Done
+        self.nodes.asked(at, now) == ChangeResult::Done
     }
 }

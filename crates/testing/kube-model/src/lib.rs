@@ -36,7 +36,7 @@ pub use kube::{Claim, Done, Kube, Pod};
 pub use leader::Leader;
 pub use nodes::Nodes;
 pub use sets::{Set, SetStatus};
-pub use store::{Asked, Harm, Store, Told};
+pub use store::{ChangeResult, Harm, Store, Told};
 
 /// Whether operators die, sleep, see old objects and lose answers.
 #[derive(Debug, Clone, Copy, Default)]

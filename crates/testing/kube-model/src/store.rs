@@ -20,7 +20,7 @@ pub struct Told {
 
 /// The result of a ring change that an operator requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
+pub enum ChangeResult {
     /// The change was made, or none was requested.
     Done,
     /// There is no answer yet.
@@ -81,8 +81,8 @@ pub trait Store {
     fn cancel(&mut self, operator: usize, id: u64, now: u64) -> Result<(), String>;
 
     /// The result of the last ring change that the operator requested.
-    fn asked(&mut self, _operator: usize, _now: u64) -> Asked {
-        Asked::Done
+    fn asked(&mut self, _operator: usize, _now: u64) -> ChangeResult {
+        ChangeResult::Done
     }
 
     /// Forgets the requests of an operator that died.

@@ -89,7 +89,7 @@ pub enum CallKind {
     Follow,
     /// Creates `bank`. The call's item is the number of its accounts.
     CreateBank,
-    /// The archiver of `bank` asks its next questions.
+    /// The archiver of `bank` asks its next requests.
     Archive,
     /// It crashes, and starts again.
     RestartArchiver,

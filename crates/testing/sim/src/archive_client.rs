@@ -21,14 +21,14 @@ use crate::{
     known_bad::{BadTable, KnownBad},
 };
 
-/// It gives a question up after this time. The node may have crashed.
+/// It gives a request up after this time. The node may have crashed.
 const TIMEOUT_US: u64 = 1_200_000;
 const ROUND_US: u64 = 150_000;
 const BASE_US: u64 = 1_000_000;
 
 /// What the archiver asks of a node.
 #[derive(Debug)]
-pub enum Question {
+pub enum ArchiveRequest {
     Table,
     /// With the archive's time.
     Collect(Collect, u64),
@@ -36,24 +36,24 @@ pub enum Question {
     Scan(TableId, u16),
 }
 
-pub enum Answer {
+pub enum ArchiveResponse {
     Table(Option<TableId>),
     Collected(u16, (Collected, ClockReport)),
     Scanned(u16, Vec<(Key, Bytes)>),
 }
 
-impl Question {
-    pub async fn ask(self, backend: &dyn Backend) -> Result<Answer, DatabaseError> {
+impl ArchiveRequest {
+    pub async fn ask(self, backend: &dyn Backend) -> Result<ArchiveResponse, DatabaseError> {
         match self {
             Self::Table => {
                 let entry = catalog::entries(backend, "").await?.0.into_iter().find(|(name, _)| name == BANK);
                 let key = Key { partition_key: Bytes::new(), sort_key: BANK.into() };
-                Ok(Answer::Table(
+                Ok(ArchiveResponse::Table(
                     entry.and_then(|(_, entry)| portable::table_in(&key, &entry)).map(|table| TableId(table.id)),
                 ))
             }
             Self::Collect(request, archived_us) => {
-                Ok(Answer::Collected(request.partition, collect(backend, request, archived_us).await?))
+                Ok(ArchiveResponse::Collected(request.partition, collect(backend, request, archived_us).await?))
             }
             Self::Scan(table, partition) => {
                 let scan = Action::Scan { after: None, size: PageSize { items: 256, bytes: 1 << 20 } };
@@ -61,7 +61,10 @@ impl Question {
                 let (items, end) =
                     backend.request(Request { partition, table, consistent: true, action }).await.page()?;
                 assert!(end, "the bank fits a page");
-                Ok(Answer::Scanned(partition, items.into_iter().map(|(key, item)| (key, item.value)).collect()))
+                Ok(ArchiveResponse::Scanned(
+                    partition,
+                    items.into_iter().map(|(key, item)| (key, item.value)).collect(),
+                ))
             }
         }
     }
@@ -97,7 +100,7 @@ pub struct ArchiveClient {
     /// What a crash loses.
     session: Option<Session>,
     table: Option<TableId>,
-    questions: u64,
+    requests: u64,
 }
 
 struct Session {
@@ -109,7 +112,7 @@ struct Session {
     base_us: u64,
     scanning: Option<Base>,
     scanned: Option<Base>,
-    /// By partition, with `None` for the backup: the number of the open question, and since when it is open.
+    /// By partition, with `None` for the backup: the number of the open request, and since when it is open.
     open: BTreeMap<Option<u16>, (u64, u64)>,
 }
 
@@ -118,11 +121,11 @@ impl ArchiveClient {
         self.session = None;
     }
 
-    /// The questions to ask now, each with its number.
-    pub fn tick(&mut self, partitions: u16, now_us: u64, known_bad: Option<KnownBad>) -> Vec<(u64, Question)> {
+    /// The requests to ask now, each with its number.
+    pub fn tick(&mut self, partitions: u16, now_us: u64, known_bad: Option<KnownBad>) -> Vec<(u64, ArchiveRequest)> {
         let Some(table) = self.table else {
-            self.questions += 1;
-            return vec![(self.questions, Question::Table)];
+            self.requests += 1;
+            return vec![(self.requests, ArchiveRequest::Table)];
         };
         let session = self.session.get_or_insert_with(|| {
             let mut collector = Collector::new(partitions.into(), self.archived_us);
@@ -158,21 +161,22 @@ impl ArchiveClient {
         }
         // Like the real one it does not ask all at once, so a crash can leave a new window without some cursors.
         let first = session.waiting.iter().take(partitions.div_ceil(2).into());
-        let collects = first.map(|at| (Some(*at), Question::Collect(session.collector.request(*at), self.archived_us)));
+        let collects =
+            first.map(|at| (Some(*at), ArchiveRequest::Collect(session.collector.request(*at), self.archived_us)));
         let scan = session.scanning.iter().filter(|base| base.scanned < partitions);
         let mut asked = Vec::new();
-        for (slot, question) in collects.chain(scan.map(|base| (None, Question::Scan(table, base.scanned)))) {
+        for (slot, request) in collects.chain(scan.map(|base| (None, ArchiveRequest::Scan(table, base.scanned)))) {
             if session.open.get(&slot).is_none_or(|(_, since_us)| now_us >= since_us + TIMEOUT_US) {
-                self.questions += 1;
-                session.open.insert(slot, (self.questions, now_us));
-                asked.push((self.questions, question));
+                self.requests += 1;
+                session.open.insert(slot, (self.requests, now_us));
+                asked.push((self.requests, request));
             }
         }
         asked
     }
 
-    pub fn answer(&mut self, number: u64, answer: Result<Answer, DatabaseError>, known_bad: Option<KnownBad>) {
-        if let Ok(Answer::Table(table)) = answer {
+    pub fn answer(&mut self, number: u64, answer: Result<ArchiveResponse, DatabaseError>, known_bad: Option<KnownBad>) {
+        if let Ok(ArchiveResponse::Table(table)) = answer {
             self.table = self.table.or(table);
         }
         let Some(session) = &mut self.session else { return };
@@ -180,11 +184,11 @@ impl ArchiveClient {
             return;
         }
         match (answer, &mut session.scanning) {
-            (Ok(Answer::Scanned(partition, items)), Some(base)) if base.scanned == partition => {
+            (Ok(ArchiveResponse::Scanned(partition, items)), Some(base)) if base.scanned == partition => {
                 base.items.extend(items);
                 base.scanned += 1;
             }
-            (Ok(Answer::Collected(partition, collected)), _) => {
+            (Ok(ArchiveResponse::Collected(partition, collected)), _) => {
                 self.losses = self.losses.max(collected.0.losses);
                 if collected.0.resolved_us.is_some_and(|resolved_us| resolved_us < collected.0.clock_us) {
                     cover!("archive.held_by_lock");

@@ -15,7 +15,7 @@ use crate::{
     coverage::cover,
     guarantee::guarantee_of,
     history::{Guarantee, ReadRecord, Seen, WriteId, WriteOutcome, WriteRecord, value_of},
-    message::{About, Answer, ClientRequest},
+    message::{About, ClientReply, ClientRequest},
     network::Fate,
     plan::{OpKind, PlannedOp},
     type_client,
@@ -174,7 +174,7 @@ impl Client {
     }
 
     /// Takes an answer. The client ignores one that comes too late.
-    pub fn on_answer(&mut self, attempt: u32, Answer { answer, covered }: Answer, kernel: &mut Kernel) {
+    pub fn on_answer(&mut self, attempt: u32, ClientReply { answer, covered }: ClientReply, kernel: &mut Kernel) {
         if attempt != self.attempt || self.current.is_none() {
             return;
         }

@@ -34,8 +34,8 @@ pub struct ClientRequest {
 
 /// The answer to a client.
 #[derive(Debug)]
-pub struct Answer {
-    pub answer: dynamo_bucket_requests::Answer,
+pub struct ClientReply {
+    pub answer: dynamo_bucket_requests::ClientResult,
     /// What a context covers beside values: the deletes among the siblings, or all updates of a typed key.
     pub covered: SmallVec<[WriteId; 1]>,
 }

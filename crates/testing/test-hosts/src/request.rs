@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, Class, ClientRequest, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
+    Class, ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
     RequestId, Settings, Standing, Surroundings, Unsent, Waiter,
     buckets::{BucketSettings, BucketTable},
     coordinator, forwarded_reply,
@@ -34,7 +34,7 @@ pub struct Cluster {
     pub queue: VecDeque<(usize, Work)>,
     /// The requests in flight, and their coordinators.
     pub requests: Vec<(RequestId, usize, Box<Request<Caller>>)>,
-    pub answers: Vec<Answer>,
+    pub answers: Vec<ClientResult>,
     /// That of the last request that has asked for one.
     pub timeline: Vec<TimelineEvent>,
     /// The replicas that slow requests have waited for.
@@ -123,7 +123,7 @@ impl Cluster {
     }
 
     /// Works until the queue is empty. Returns the client's answer, if there is one by then.
-    pub fn run(&mut self) -> Option<Answer> {
+    pub fn run(&mut self) -> Option<ClientResult> {
         while self.work() {}
         self.answers.pop()
     }
@@ -219,7 +219,7 @@ impl Host for Cluster {
             self.requests.push((id, node, request));
         }
     }
-    fn answer(&mut self, caller: Caller, answer: Answer) {
+    fn answer(&mut self, caller: Caller, answer: ClientResult) {
         match caller {
             Caller::Client | Caller::Explained => self.answers.push(answer),
             Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, answer)),
@@ -228,7 +228,7 @@ impl Host for Cluster {
     fn wants_timeline(caller: &Caller) -> bool {
         matches!(caller, Caller::Explained)
     }
-    fn explain(&mut self, caller: Caller, answer: Answer, timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, caller: Caller, answer: ClientResult, timeline: Vec<TimelineEvent>) {
         self.timeline = timeline;
         self.answer(caller, answer);
     }

@@ -17,7 +17,7 @@ use crate::{
     stores::{Store, check::Checked},
     usage::until_quiet,
     workload::{
-        Asking, Load,
+        Load, SharedLoad,
         closed::{self, Outcome, Run},
         open::{self, Arrived, Offer},
     },
@@ -285,7 +285,7 @@ impl Session {
         round: u32,
         seconds: u64,
         what: &str,
-    ) -> Result<Arc<Asking<Connected>>> {
+    ) -> Result<Arc<SharedLoad<Connected>>> {
         if !self.stores[store].is_loaded() {
             self.renew(store, load).await?;
         }

@@ -7,7 +7,7 @@ use super::{popularity::Popularity, published::OUT_OF_BALANCE};
 use crate::workload::draw::{Draws, key};
 
 /// A ring and the requests that it gets.
-pub struct Asked<'a> {
+pub struct RingLoad<'a> {
     ring: &'a Ring,
     popularity: &'a Popularity,
     /// The partition of each key.
@@ -19,7 +19,7 @@ pub fn partitions(ring: &Ring, keys: u64) -> Vec<u16> {
     (0..keys).map(|number| ring.partitions().partition_of(Position::of(&key(number))).0).collect()
 }
 
-impl<'a> Asked<'a> {
+impl<'a> RingLoad<'a> {
     /// `partitions` must have an entry for each key in `popularity`.
     pub fn new(ring: &'a Ring, popularity: &'a Popularity, partitions: &'a [u16]) -> Self {
         Self { ring, popularity, partitions }
@@ -53,9 +53,9 @@ mod tests {
     fn each_request_is_one_at_each_of_its_replicas() {
         let (ring, popularity) = (ring(10, 64, 3).unwrap(), Popularity::new(500, 0.8));
         let partitions = partitions(&ring, 500);
-        let loads = Asked::new(&ring, &popularity, &partitions).loads(&mut Draws::new(1), 1000);
+        let loads = RingLoad::new(&ring, &popularity, &partitions).loads(&mut Draws::new(1), 1000);
         assert_eq!((loads.len(), loads.iter().sum::<u64>()), (10, 3000));
-        let of_one = Asked::new(&ring, &Popularity::new(1, 0.0), &partitions).loads(&mut Draws::new(1), 100);
+        let of_one = RingLoad::new(&ring, &Popularity::new(1, 0.0), &partitions).loads(&mut Draws::new(1), 100);
         assert_eq!(of_one.iter().filter(|load| **load == 100).count(), 3, "{of_one:?}");
     }
 
@@ -63,7 +63,7 @@ mod tests {
     fn one_seed_gives_the_same_loads_again() {
         let (ring, popularity) = (ring(10, 64, 3).unwrap(), Popularity::new(500, 0.8));
         let partitions = partitions(&ring, 500);
-        let asked = Asked::new(&ring, &popularity, &partitions);
+        let asked = RingLoad::new(&ring, &popularity, &partitions);
         let loads = |seed| asked.loads(&mut Draws::new(seed), 1000);
         assert_eq!(loads(1), loads(1));
         assert_ne!(loads(1), loads(2));
@@ -81,7 +81,7 @@ mod tests {
     fn more_requests_are_spread_better() {
         let (ring, popularity) = (ring(30, 256, 3).unwrap(), Popularity::new(20_000, 0.5));
         let partitions = partitions(&ring, 20_000);
-        let asked = Asked::new(&ring, &popularity, &partitions);
+        let asked = RingLoad::new(&ring, &popularity, &partitions);
         let out = |requests| out_of_balance(&asked.loads(&mut Draws::new(4), requests));
         assert!(out(300) > out(30_000), "{} {}", out(300), out(30_000));
     }

@@ -28,7 +28,7 @@ use crate::{
         Connected, Interface,
         ours::{Bucket, Contexts},
     },
-    workload::{Asking, Load, draw::Values, ledger::Ledger, preload::preload},
+    workload::{Load, SharedLoad, draw::Values, ledger::Ledger, preload::preload},
 };
 
 /// A store's name and promise, as in the rows.
@@ -180,7 +180,7 @@ impl Store {
     ///
     /// # Errors
     /// The store can't be started.
-    pub async fn asking(&mut self, load: Load) -> Result<Arc<Asking<Connected>>> {
+    pub async fn asking(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
         let loaded = self.loaded.as_ref().expect("it is loaded before it is asked");
         match &mut self.kind {
             Kind::Ours { cluster, .. } => cluster.iter_mut().for_each(|cluster| cluster.wake()),
@@ -202,7 +202,7 @@ impl Store {
         };
         self.driver = Some(driver.clone());
         let (ledger, values) = (loaded.ledger.clone(), loaded.values.clone());
-        Ok(Arc::new(Asking { driver, ledger, values, load }))
+        Ok(Arc::new(SharedLoad { driver, ledger, values, load }))
     }
 
     /// Brings a store into the state that it has after a long run, by reading each key from each replica. This is only
@@ -210,7 +210,7 @@ impl Store {
     ///
     /// # Errors
     /// A key can't be read.
-    pub async fn warm(&mut self, asking: &Asking<Connected>) -> Result<()> {
+    pub async fn warm(&mut self, asking: &SharedLoad<Connected>) -> Result<()> {
         match &asking.driver {
             Connected::Ours(driver) if std::mem::take(&mut self.is_cold) => {
                 check::have_all_read(driver, asking.load.keys).await

@@ -128,13 +128,13 @@ fn is_within(slices: &[Slice], limit_ms: f64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::{Answer, tally::Tally};
+    use crate::workload::{Completion, tally::Tally};
 
     /// A second with 2,000 answered requests, twenty of them slower, and with some failed ones.
     fn second(slow_ms: u64, failed: u64) -> Slice {
         let mut tally = Tally::default();
-        (0..1980).for_each(|_| tally.count(&Ok(Answer::Read), 1000));
-        (0..20).for_each(|_| tally.count(&Ok(Answer::Written), slow_ms * 1000));
+        (0..1980).for_each(|_| tally.count(&Ok(Completion::Read), 1000));
+        (0..20).for_each(|_| tally.count(&Ok(Completion::Written), slow_ms * 1000));
         (0..failed).for_each(|_| tally.count(&Err(anyhow::anyhow!("refused")), 1));
         Slice { tally, due: 2000 + failed, unanswered: 0 }
     }

@@ -116,7 +116,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
-    use crate::workload::{Asking, Driver, Load, draw::Values, ledger::Ledger, preload::preload};
+    use crate::workload::{Driver, Load, SharedLoad, draw::Values, ledger::Ledger, preload::preload};
 
     /// A store in memory that can refuse every seventh key.
     #[derive(Default)]
@@ -145,10 +145,10 @@ mod tests {
         }
     }
 
-    fn asking(memory: &Arc<Memory>, read_percent: u32) -> Arc<Asking<Arc<Memory>>> {
+    fn asking(memory: &Arc<Memory>, read_percent: u32) -> Arc<SharedLoad<Arc<Memory>>> {
         let load = Load { keys: 1000, value_bytes: 100, read_percent, clients: 4 };
         let (ledger, values) = (Arc::new(Ledger::new(load.keys)), Values::new(100));
-        Arc::new(Asking { driver: memory.clone(), ledger, values, load })
+        Arc::new(SharedLoad { driver: memory.clone(), ledger, values, load })
     }
 
     /// Loads an empty store for a moment. If the machine was busy and too little was done, it tries again.
@@ -157,7 +157,7 @@ mod tests {
         read_percent: u32,
         seed: u64,
         enough: impl Fn(&Memory, &Outcome) -> bool,
-    ) -> (Arc<Memory>, Arc<Asking<Arc<Memory>>>, Outcome) {
+    ) -> (Arc<Memory>, Arc<SharedLoad<Arc<Memory>>>, Outcome) {
         for _ in 0..100 {
             let memory = Arc::new(Memory { refuses, ..Memory::default() });
             let asking = asking(&memory, read_percent);

@@ -39,7 +39,7 @@ pub trait Requests: Send + Sync + 'static {
     /// How many requests may be under way at once.
     fn clients(&self) -> usize;
     /// Sends the next request of a client.
-    fn send(&self, client: usize, draws: &mut Draws) -> impl Future<Output = Result<Answer>> + Send;
+    fn send(&self, client: usize, draws: &mut Draws) -> impl Future<Output = Result<Completion>> + Send;
 }
 
 /// The size and kind of the load.
@@ -57,7 +57,7 @@ pub struct Load {
 
 /// How a request ended, if not with an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum Completion {
     /// A read found a value of the right length.
     Read,
     /// A read found no value, or one of another length. All keys were written before.
@@ -67,7 +67,7 @@ pub enum Answer {
 }
 
 /// Shared by all clients of a run.
-pub struct Asking<D> {
+pub struct SharedLoad<D> {
     /// The store.
     pub driver: D,
     /// The acknowledged writes of all runs of this store.
@@ -78,30 +78,30 @@ pub struct Asking<D> {
     pub load: Load,
 }
 
-impl<D: Driver> Asking<D> {
+impl<D: Driver> SharedLoad<D> {
     /// Sends one request. A write that fails stays in doubt, because it may become visible later.
-    async fn ask(&self, client: usize, request: NextRequest, draws: &mut Draws) -> Result<Answer> {
+    async fn ask(&self, client: usize, request: NextRequest, draws: &mut Draws) -> Result<Completion> {
         match request {
             NextRequest::Read(key) => match self.driver.get(client, key).await? {
-                Some(length) if length == self.load.value_bytes => Ok(Answer::Read),
-                _ => Ok(Answer::Missing),
+                Some(length) if length == self.load.value_bytes => Ok(Completion::Read),
+                _ => Ok(Completion::Missing),
             },
             NextRequest::Write(key) => {
                 let write = self.ledger.begin(key);
                 self.driver.put(client, key, self.values.stamped(draws, key, write.stamp())).await?;
                 self.ledger.acknowledged(write);
-                Ok(Answer::Written)
+                Ok(Completion::Written)
             }
         }
     }
 }
 
-impl<D: Driver> Requests for Asking<D> {
+impl<D: Driver> Requests for SharedLoad<D> {
     fn clients(&self) -> usize {
         self.load.clients
     }
 
-    async fn send(&self, client: usize, draws: &mut Draws) -> Result<Answer> {
+    async fn send(&self, client: usize, draws: &mut Draws) -> Result<Completion> {
         self.ask(client, draws.request(self.load.keys, self.load.read_percent), draws).await
     }
 }

@@ -204,7 +204,7 @@ mod tests {
     use std::sync::OnceLock;
 
     use super::*;
-    use crate::workload::{Asking, Driver, Load, draw::Values, ledger::Ledger, tally::quantile_ms};
+    use crate::workload::{Driver, Load, SharedLoad, draw::Values, ledger::Ledger, tally::quantile_ms};
 
     /// A store that answers at once, except for one pause.
     #[derive(Default)]
@@ -228,9 +228,9 @@ mod tests {
         }
     }
 
-    fn asking(driver: Stalls, clients: usize) -> Arc<Asking<Stalls>> {
+    fn asking(driver: Stalls, clients: usize) -> Arc<SharedLoad<Stalls>> {
         let load = Load { keys: 1000, value_bytes: 100, read_percent: 100, clients };
-        Arc::new(Asking { driver, ledger: Arc::new(Ledger::new(load.keys)), values: Values::new(100), load })
+        Arc::new(SharedLoad { driver, ledger: Arc::new(Ledger::new(load.keys)), values: Values::new(100), load })
     }
 
     fn offer(rate: f64, warmup_ms: u64, measured_ms: u64, timeout_ms: u64) -> Offer {

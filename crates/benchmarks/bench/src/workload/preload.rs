@@ -6,7 +6,7 @@ use anyhow::{Context, Result, anyhow};
 use tokio::task::JoinSet;
 
 use super::{
-    Asking, Driver,
+    Driver, SharedLoad,
     draw::{Draws, NextRequest},
 };
 
@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// A key could not be written after all tries.
-pub async fn preload<D: Driver>(asking: Arc<Asking<D>>, done: impl Fn() + Clone + Send + 'static) -> Result<()> {
+pub async fn preload<D: Driver>(asking: Arc<SharedLoad<D>>, done: impl Fn() + Clone + Send + 'static) -> Result<()> {
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         let (asking, done) = (asking.clone(), done.clone());
@@ -39,7 +39,7 @@ pub async fn preload<D: Driver>(asking: Arc<Asking<D>>, done: impl Fn() + Clone 
     Ok(())
 }
 
-async fn with_retries<D: Driver>(asking: &Asking<D>, client: usize, key: u64, draws: &mut Draws) -> Result<()> {
+async fn with_retries<D: Driver>(asking: &SharedLoad<D>, client: usize, key: u64, draws: &mut Draws) -> Result<()> {
     let mut last = anyhow!("nothing was tried");
     for _ in 0..TRIES {
         match asking.ask(client, NextRequest::Write(key), draws).await {

@@ -7,7 +7,7 @@ use std::sync::{
 
 use anyhow::Result;
 
-use super::{Answer, Requests, draw::Draws};
+use super::{Completion, Requests, draw::Draws};
 
 /// A load that counts its requests.
 pub trait Counted: Requests {
@@ -26,17 +26,19 @@ pub fn repeated<S, F, R>(clients: usize, shared: S, request: F) -> Arc<impl Coun
 where
     S: Clone + Send + Sync + 'static,
     F: Fn(S, usize) -> R + Send + Sync + 'static,
-    R: Future<Output = Result<Answer>> + Send + 'static,
+    R: Future<Output = Result<Completion>> + Send + 'static,
 {
     Arc::new(Repeated { clients, request: move |client| request(shared.clone(), client), done: AtomicU64::new(0) })
 }
 
-impl<F: Fn(usize) -> R + Send + Sync + 'static, R: Future<Output = Result<Answer>> + Send> Requests for Repeated<F> {
+impl<F: Fn(usize) -> R + Send + Sync + 'static, R: Future<Output = Result<Completion>> + Send> Requests
+    for Repeated<F>
+{
     fn clients(&self) -> usize {
         self.clients
     }
 
-    async fn send(&self, client: usize, _: &mut Draws) -> Result<Answer> {
+    async fn send(&self, client: usize, _: &mut Draws) -> Result<Completion> {
         let answer = (self.request)(client).await?;
         self.done.fetch_add(1, Ordering::Relaxed);
         Ok(answer)

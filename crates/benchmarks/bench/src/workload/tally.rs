@@ -2,7 +2,7 @@
 
 use hdrhistogram::Histogram;
 
-use super::Answer;
+use super::Completion;
 
 /// Two minutes, in microseconds.
 const LATENCY_MAX_US: u64 = 120_000_000;
@@ -35,11 +35,11 @@ impl Default for Tally {
 
 impl Tally {
     /// Counts one request. Latencies above the maximum count as the maximum.
-    pub fn count(&mut self, ended: &anyhow::Result<Answer>, latency_us: u64) {
+    pub fn count(&mut self, ended: &anyhow::Result<Completion>, latency_us: u64) {
         match ended {
-            Ok(Answer::Read) => self.reads.saturating_record(latency_us.max(1)),
-            Ok(Answer::Written) => self.writes.saturating_record(latency_us.max(1)),
-            Ok(Answer::Missing) => self.missing += 1,
+            Ok(Completion::Read) => self.reads.saturating_record(latency_us.max(1)),
+            Ok(Completion::Written) => self.writes.saturating_record(latency_us.max(1)),
+            Ok(Completion::Missing) => self.missing += 1,
             Err(error) => {
                 self.failed += 1;
                 self.example.get_or_insert_with(|| format!("{error:#}"));
@@ -86,9 +86,9 @@ mod tests {
     #[test]
     fn a_read_of_nothing_and_a_failure_are_errors_and_no_latencies() {
         let mut tally = Tally::default();
-        tally.count(&Ok(Answer::Read), 1500);
-        tally.count(&Ok(Answer::Written), 2500);
-        tally.count(&Ok(Answer::Missing), 1);
+        tally.count(&Ok(Completion::Read), 1500);
+        tally.count(&Ok(Completion::Written), 2500);
+        tally.count(&Ok(Completion::Missing), 1);
         tally.count(&Err(anyhow::anyhow!("refused")), 1);
         let mut sum = Tally::default();
         sum.add(&tally);
@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn what_takes_too_long_to_tell_is_no_panic_and_not_forgotten() {
         let mut tally = Tally::default();
-        tally.count(&Ok(Answer::Read), u64::MAX);
-        tally.count(&Ok(Answer::Read), 0);
+        tally.count(&Ok(Completion::Read), u64::MAX);
+        tally.count(&Ok(Completion::Read), 0);
         assert_eq!(tally.reads.len(), 2);
         assert!(quantile_ms(&tally.reads, 1.0) >= 120_000.0);
     }

@@ -27,7 +27,7 @@ use crate::{
         kept::KeptFlags,
         layout::{Layout, check_ports},
         links,
-        settings::{Asked, Flags, REPLICAS_DEFAULT, Settings},
+        settings::{Flags, GivenFlags, REPLICAS_DEFAULT, Settings},
         supervisor::Supervisor,
     },
     output, replicator,
@@ -226,7 +226,7 @@ impl Command {
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
         layout.close_to_others()?;
-        let asked = Asked {
+        let asked = GivenFlags {
             nodes: self.nodes,
             zones: self.zones,
             replication: self.replication,

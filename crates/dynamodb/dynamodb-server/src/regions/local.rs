@@ -43,7 +43,7 @@ pub fn serve_local<'a>(
             LocalCall::Decide { table: (name, id), event } => {
                 decide(catalog, backend, (&name, id), &event.0).await?.is_some().encode()
             }
-            LocalCall::Answer(Json(relay)) => relay::answer(backend, relay).await?.encode(),
+            LocalCall::Response(Json(relay)) => relay::answer(backend, relay).await?.encode(),
             LocalCall::Round { table, partition, round } => {
                 partitions::round(backend, table, partition, round).await?.encode()
             }

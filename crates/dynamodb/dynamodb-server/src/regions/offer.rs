@@ -1,5 +1,5 @@
 //! Before a table rejoins, its region asks the others for an *offer*: the members and the settings of a whole table of
-//! that name. The question travels as a [relayed call](super::relay).
+//! that name. The request travels as a [relayed call](super::relay).
 
 use dynamo_table_layer::{
     regions::{Global, Member, Membership, REGIONS_MAX, Stage},
@@ -9,7 +9,7 @@ use futures_util::{FutureExt, future::join_all};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    relay::{self, Question, RelayTimeout, Reply},
+    relay::{self, RelayRequest, RelayResponse, RelayTimeout},
     settings::SharedSettings,
 };
 use crate::{
@@ -57,8 +57,8 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     };
     let links = Vec::from_iter(site.links.iter().filter(|link| from.is_none_or(|from| from == link.region)));
     ensure!(!links.is_empty(), "this region has no link to {:.32}: nothing was changed", from.unwrap_or("another one"));
-    let questions = links.iter().map(|link| ask(backend, table, &site.region, &link.region).boxed());
-    let answers = join_all(Vec::from_iter(questions)).await;
+    let requests = links.iter().map(|link| ask(backend, table, &site.region, &link.region).boxed());
+    let answers = join_all(Vec::from_iter(requests)).await;
 
     let mut offers = Vec::new();
     let mut refusals = Vec::new();
@@ -100,11 +100,11 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
 }
 
 async fn ask(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
-    let question = Question { table, region, operation: OPERATION, body: own.as_bytes() };
-    let offer: Offer = match relay::send(backend, question, RelayTimeout::WhileHeard).await? {
-        Reply::Answer(answer) => parse(answer.as_bytes())?,
-        Reply::Silence => refuse!("it does not answer"),
-        Reply::Refusal(error) => return Err(error),
+    let request = RelayRequest { table, region, operation: OPERATION, body: own.as_bytes() };
+    let offer: Offer = match relay::send(backend, request, RelayTimeout::WhileHeard).await? {
+        RelayResponse::Response(answer) => parse(answer.as_bytes())?,
+        RelayResponse::Silence => refuse!("it does not answer"),
+        RelayResponse::Refusal(error) => return Err(error),
     };
     ensure!(template::read(&offer.settings.template)?.keys() == table.definition.keys(), "its table has other keys");
     Ok(offer)

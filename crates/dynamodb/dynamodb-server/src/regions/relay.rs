@@ -2,7 +2,7 @@
 //! Without a relay it would change this region's tags, recovery or protection instead of that one's.
 //!
 //! An application that has failed over signs in the same way. So a description is always that of this cluster's table,
-//! and this cluster answers the other questions itself while that region is away. It never takes that region's changes.
+//! and this cluster answers the other requests itself while that region is away. It never takes that region's changes.
 //!
 //! Nodes can't reach other regions. So a call waits at the mailbox until the replicator has brought its answer.
 
@@ -32,7 +32,7 @@ use crate::{
 };
 
 const WAIT_MS: u64 = 8000;
-/// A question does not wait for a region that has answered no heartbeat for this long.
+/// A request does not wait for a region that has answered no heartbeat for this long.
 const SILENCE_MS: u64 = 5000;
 const PAUSE_MS: u64 = 100;
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -105,22 +105,25 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
     context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
     let region = setting.region;
     let timeout = if kind == Kind::Change { RelayTimeout::Full } else { RelayTimeout::WhileHeard };
-    let reply = send(backend, Question { table: &table, region, operation: operation.name(), body }, timeout).await?;
+    let reply =
+        send(backend, RelayRequest { table: &table, region, operation: operation.name(), body }, timeout).await?;
     context.used = vec![table.name.clone()];
     let theirs = match reply {
-        Reply::Answer(json) => Some(json),
-        Reply::Silence if kind == Kind::Change => {
+        RelayResponse::Response(json) => Some(json),
+        RelayResponse::Silence if kind == Kind::Change => {
             return Err(ApiError::unavailable(format!(
                 "the call is meant for the region {region}, which does not answer: a change may or may not have \
                  happened there; see `dynamo region status`, or sign the call for this region"
             )));
         }
-        Reply::Silence => None,
+        RelayResponse::Silence => None,
         // That region is away, or has lost the table. Any other refusal is its answer.
-        Reply::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. }) if kind != Kind::Change => {
+        RelayResponse::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. })
+            if kind != Kind::Change =>
+        {
             None
         }
-        Reply::Refusal(error) => return Err(error),
+        RelayResponse::Refusal(error) => return Err(error),
     };
     if *operation == Operation::DescribeTable {
         return describe(context, theirs).await.map(Some);
@@ -157,7 +160,7 @@ impl RelayTimeout {
 }
 
 /// A call for another region.
-pub(super) struct Question<'a> {
+pub(super) struct RelayRequest<'a> {
     pub table: &'a Table,
     pub region: &'a str,
     pub operation: &'a str,
@@ -165,21 +168,25 @@ pub(super) struct Question<'a> {
 }
 
 /// What has come back from another region.
-pub(super) enum Reply {
-    Answer(String),
+pub(super) enum RelayResponse {
+    Response(String),
     /// The region has refused the call, or the link to it has failed.
     Refusal(ApiError),
     Silence,
 }
 
 /// Has the replicator make a call in another region. An error is this cluster's own, and says nothing about that one.
-pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, timeout: RelayTimeout) -> Result<Reply> {
-    let Question { table, region, operation, body } = question;
+pub(super) async fn send(
+    backend: &dyn Backend,
+    request: RelayRequest<'_>,
+    timeout: RelayTimeout,
+) -> Result<RelayResponse> {
+    let RelayRequest { table, region, operation, body } = request;
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiError::too_large());
     }
     if !timeout.lasts(backend, region).await? {
-        return Ok(Reply::Silence);
+        return Ok(RelayResponse::Silence);
     }
     let relay = Relay {
         number: backend.random(),
@@ -197,16 +204,16 @@ pub(super) async fn send(backend: &dyn Backend, question: Question<'_>, timeout:
     reply
 }
 
-async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTimeout) -> Result<Reply> {
+async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTimeout) -> Result<RelayResponse> {
     let until_ms = backend.now_ms() + WAIT_MS;
-    let mut last_look = Ok(Reply::Silence);
+    let mut last_look = Ok(RelayResponse::Silence);
     while backend.now_ms() < until_ms && timeout.lasts(backend, &relay.region).await? {
         backend.sleep(PAUSE_MS).await;
         last_look = match mailbox::get::<Relay>(backend, &relay.name()).await {
             Ok(found) => match found.and_then(|(relay, _)| relay.answer) {
-                Some(Ok(json)) => return Ok(Reply::Answer(json)),
-                Some(Err((name, message))) => return Ok(Reply::Refusal(carried_error(&name, message))),
-                None => Ok(Reply::Silence),
+                Some(Ok(json)) => return Ok(RelayResponse::Response(json)),
+                Some(Err((name, message))) => return Ok(RelayResponse::Refusal(carried_error(&name, message))),
+                None => Ok(RelayResponse::Silence),
             },
             // A change is on its way by now, so this error must not say that nothing was changed.
             Err(_) => Err(ApiError::unavailable(format!(

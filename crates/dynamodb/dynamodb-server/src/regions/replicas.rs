@@ -14,7 +14,7 @@ use serde_json::{Map, Value as Json, json};
 
 use super::{
     SplitStatus,
-    relay::{self, Question, RelayTimeout, Reply},
+    relay::{self, RelayRequest, RelayResponse, RelayTimeout},
 };
 use crate::{
     Backend, Declarations, Operation,
@@ -295,11 +295,11 @@ async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Resul
 
 async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
-    let question = Question { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
-    let described = match relay::send(backend, question, RelayTimeout::Full).await? {
-        Reply::Answer(described) => parse::<Json>(described.as_bytes())?,
-        Reply::Refusal(error) if error.kind == ErrorKind::NotFound => Json::Null,
-        Reply::Silence | Reply::Refusal(_) => refuse!(
+    let request = RelayRequest { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
+    let described = match relay::send(backend, request, RelayTimeout::Full).await? {
+        RelayResponse::Response(described) => parse::<Json>(described.as_bytes())?,
+        RelayResponse::Refusal(error) if error.kind == ErrorKind::NotFound => Json::Null,
+        RelayResponse::Silence | RelayResponse::Refusal(_) => refuse!(
             "the region {region} does not answer, and has to send its last writes before it leaves: nothing was \
              changed; wait for it, or give these writes up with `dynamo region remove {region} --force`"
         ),

@@ -46,7 +46,7 @@ use crate::{
     identity, losses,
     old_release::{self, TooOld},
     render::{CONTAINER, PlacedZone, Release, RenderInputs, retired},
-    ring::{ForeignMemberError, Heard, Security, Target, by_own_word, ring_view},
+    ring::{ForeignMemberError, RingResponse, Security, Target, by_own_word, ring_view},
 };
 
 pub use views::{ANNOTATION_LEFT, host_view, is_ready, owns_template, pod_of_claim};
@@ -80,7 +80,7 @@ pub struct Seen {
     /// What the founders' record says about a restore.
     pub restore: Record,
     /// What the nodes answered about the ring, and which node answered.
-    pub ring: Option<Heard>,
+    pub ring: Option<RingResponse>,
     /// The nodes that can be asked.
     pub targets: Vec<Target>,
     /// The cluster's certificate authorities.
@@ -502,7 +502,7 @@ async fn ask(
     id: &ClusterId,
     (targets, security): (&[Target], &Security),
     observed: &mut Observed,
-) -> Result<Option<Heard>, ObserveError> {
+) -> Result<Option<RingResponse>, ObserveError> {
     let nodes = context.rings.nodes(id.clone(), targets.to_vec(), security.clone());
     let Some(heard) = nodes.view().await else { return Ok(None) };
     let sets = observed.sets.iter().flat_map(|(set, view)| (0..view.replicas).map(|ordinal| PodId::new(set, ordinal)));

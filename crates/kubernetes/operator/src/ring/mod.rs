@@ -56,7 +56,7 @@ const CHANGE: Duration = Duration::from_secs(5);
 const ANSWER_BYTES: usize = 64 << 20;
 
 /// Asks the nodes of all clusters.
-pub struct Asker {
+pub struct NodeConnector {
     port: u16,
     links: Links,
     identities: Identities,
@@ -68,7 +68,7 @@ pub struct Asker {
 
 /// The nodes of one cluster that can be asked now.
 pub struct Nodes<'a> {
-    asker: &'a Asker,
+    connector: &'a NodeConnector,
     cluster: ClusterId,
     /// The nodes' name for their cluster. `None`: it is not founded yet.
     name: Option<String>,
@@ -78,14 +78,14 @@ pub struct Nodes<'a> {
 
 /// A node's answer about the ring.
 #[derive(Debug, Clone)]
-pub struct Heard {
+pub struct RingResponse {
     /// The answer.
     pub view: ViewResponse,
     /// The node that gave it.
     pub asked: PodId,
 }
 
-impl Heard {
+impl RingResponse {
     /// Whether its node knows which others are up. One that has just started has not heard from all of them yet.
     fn knows_others(&self) -> bool {
         let is_starting = self.view.nodes.iter().any(|node| node.name == self.view.asked && node.state == "starting");
@@ -109,10 +109,10 @@ pub enum ChangeError {
     Lost(String),
 }
 
-impl Asker {
+impl NodeConnector {
     /// Asks nodes at this port.
-    pub fn new(port: u16) -> Asker {
-        Asker {
+    pub fn new(port: u16) -> NodeConnector {
+        NodeConnector {
             port,
             links: Links::default(),
             identities: Identities::default(),
@@ -143,7 +143,7 @@ impl Asker {
     pub fn last_seen(&self, cluster: ClusterId) -> Nodes<'_> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).get(&cluster).cloned();
         let ((targets, security), name) = (last.unwrap_or_default(), self.identities.name(&cluster));
-        Nodes { asker: self, cluster, name, targets, security }
+        Nodes { connector: self, cluster, name, targets, security }
     }
 
     /// Forgets a cluster that was deleted.
@@ -166,25 +166,25 @@ impl Nodes<'_> {
     }
 
     fn line(&self, target: &Target) -> Line {
-        let channel = self.asker.links.to(&self.cluster, target, self.asker.port, &self.security);
+        let channel = self.connector.links.to(&self.cluster, target, self.connector.port, &self.security);
         Line::new(channel, Names::new(self.name.as_deref()))
     }
 
     /// The ring as a majority of its members confirms it, or else the newest answer. `None`: no node answers.
-    pub async fn view(&self) -> Option<Heard> {
-        self.asker.identities.observe_again(&self.cluster);
+    pub async fn view(&self) -> Option<RingResponse> {
+        self.connector.identities.observe_again(&self.cluster);
         let began = Instant::now();
         let (until, mut next_wave) = (began + VIEW, began + NEXT_WAVE);
         let mut waiting = self.order().into_iter().take(ASKED_MAX);
         let mut asked: FuturesUnordered<_> = waiting.by_ref().take(WAVE).map(|target| self.ask_view(target)).collect();
-        let mut best: Option<Heard> = None;
+        let mut best: Option<RingResponse> = None;
         while !asked.is_empty() {
             tokio::select! {
                 answer = asked.next() => match answer {
                     Some(Some(heard)) if heard.view.confirmed && heard.knows_others() => return Some(heard),
                     Some(heard) => {
                         asked.extend(waiting.next().map(|target| self.ask_view(target)));
-                        best = best.into_iter().chain(heard).max_by_key(Heard::rank);
+                        best = best.into_iter().chain(heard).max_by_key(RingResponse::rank);
                     }
                     None => break,
                 },
@@ -201,16 +201,16 @@ impl Nodes<'_> {
     /// The order in which nodes are asked: ready ones first, beginning with another one each time.
     fn order(&self) -> Vec<&Target> {
         let (mut ready, others): (Vec<&Target>, Vec<&Target>) = self.targets.iter().partition(|target| target.ready);
-        let first = self.asker.next_node.fetch_add(1, Ordering::Relaxed) % ready.len().max(1);
+        let first = self.connector.next_node.fetch_add(1, Ordering::Relaxed) % ready.len().max(1);
         ready.rotate_left(first);
         ready.into_iter().chain(others).collect()
     }
 
-    async fn ask_view(&self, target: &Target) -> Option<Heard> {
+    async fn ask_view(&self, target: &Target) -> Option<RingResponse> {
         let mut admin = self.admin(target);
         match timeout(VIEW, admin.view(ViewRequest { confirm: true })).await {
             Ok(Ok(view)) => {
-                let heard = Heard { view: view.into_inner(), asked: target.pod.clone() };
+                let heard = RingResponse { view: view.into_inner(), asked: target.pod.clone() };
                 if self.name.as_ref().is_some_and(|name| *name != heard.view.cluster) {
                     self.foreign_node(target);
                     return None;
@@ -227,7 +227,7 @@ impl Nodes<'_> {
                 None
             }
             Err(_) => {
-                self.asker.links.drop_one(&self.cluster, &target.pod);
+                self.connector.links.drop_one(&self.cluster, &target.pod);
                 None
             }
         }
@@ -235,8 +235,8 @@ impl Nodes<'_> {
 
     /// Notes a node of another cluster, and drops the connection. A new connection may lead to the pod again.
     fn foreign_node(&self, target: &Target) {
-        self.asker.identities.foreign_node(&self.cluster, target);
-        self.asker.links.drop_one(&self.cluster, &target.pod);
+        self.connector.identities.foreign_node(&self.cluster, target);
+        self.connector.links.drop_one(&self.cluster, &target.pod);
     }
 
     /// Asks these nodes what data they still have. Nodes that do not answer are missing in the result.
@@ -316,7 +316,7 @@ impl Nodes<'_> {
     }
 
     fn late(&self, target: &Target) -> ChangeError {
-        self.asker.links.drop_one(&self.cluster, &target.pod);
+        self.connector.links.drop_one(&self.cluster, &target.pod);
         ChangeError::Lost(format!("{} did not answer in time", target.pod))
     }
 
@@ -324,7 +324,7 @@ impl Nodes<'_> {
     /// but one on which no answers arrive is not.
     fn failed(&self, target: &Target, status: &Status) {
         if matches!(status.code(), Code::Unavailable | Code::Unknown | Code::DeadlineExceeded) {
-            self.asker.links.drop_one(&self.cluster, &target.pod);
+            self.connector.links.drop_one(&self.cluster, &target.pod);
         }
     }
 }
@@ -354,7 +354,7 @@ mod tests {
                 |name: &str, state: &str| ViewNode { name: name.into(), state: state.into(), ..ViewNode::default() };
             let nodes = vec![node("c-a-0", own_state), node("c-b-0", "starting")];
             let view = ViewResponse { asked: "c-a-0".into(), confirmed, nodes, ..ViewResponse::default() };
-            Heard { view, asked: PodId::new("c-a", 0) }
+            RingResponse { view, asked: PodId::new("c-a", 0) }
         };
         let [serving, starting, unconfirmed] = [heard(true, "up"), heard(true, "starting"), heard(false, "up")];
         assert!(serving.knows_others() && !starting.knows_others());

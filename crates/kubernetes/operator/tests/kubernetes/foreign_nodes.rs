@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use dynamo_operator::{
     context::ClusterId,
-    ring::{Asker, ChangeError, Target},
+    ring::{ChangeError, NodeConnector, Target},
 };
 use dynamo_operator_planner::{Edit, Founders, PodId};
 
@@ -27,30 +27,30 @@ async fn founded() -> (Arc<Cluster>, Target) {
 #[tokio::test]
 async fn a_node_of_another_cluster_is_not_listened_to_and_is_told() {
     let (cluster, target) = founded().await;
-    let (asker, id): (_, ClusterId) = (Asker::new(cluster.port), ("shop".to_owned(), "c".to_owned()));
-    let view = async || asker.nodes(id.clone(), vec![target.clone()], None).view().await;
+    let (connector, id): (_, ClusterId) = (NodeConnector::new(cluster.port), ("shop".to_owned(), "c".to_owned()));
+    let view = async || connector.nodes(id.clone(), vec![target.clone()], None).view().await;
 
     assert!(view().await.is_some(), "a cluster that is being founded has no name yet");
     for is_older in [false, true] {
         cluster.is_older.store(is_older, Ordering::Relaxed);
-        asker.set_name(&id, Some(THEIRS.to_owned()));
+        connector.set_name(&id, Some(THEIRS.to_owned()));
         assert!(view().await.is_none(), "older nodes: {is_older}");
-        let told = asker.foreign_nodes(&id).unwrap();
+        let told = connector.foreign_nodes(&id).unwrap();
         for says in ["c-a-0 (127.3.97.10)", THEIRS, "nothing was changed"] {
             assert!(told.contains(says), "{told}");
         }
-        asker.set_name(&id, Some(OURS.to_owned()));
+        connector.set_name(&id, Some(OURS.to_owned()));
         assert_eq!(view().await.unwrap().view.cluster, OURS);
-        assert_eq!(asker.foreign_nodes(&id), None);
+        assert_eq!(connector.foreign_nodes(&id), None);
     }
 }
 
 #[tokio::test]
 async fn a_node_of_another_cluster_refuses_to_change_its_ring() {
     let (cluster, target) = founded().await;
-    let (asker, id): (_, ClusterId) = (Asker::new(cluster.port), ("shop".to_owned(), "c".to_owned()));
-    asker.set_name(&id, Some(THEIRS.to_owned()));
-    let nodes = asker.nodes(id, vec![target.clone()], None);
+    let (connector, id): (_, ClusterId) = (NodeConnector::new(cluster.port), ("shop".to_owned(), "c".to_owned()));
+    connector.set_name(&id, Some(THEIRS.to_owned()));
+    let nodes = connector.nodes(id, vec![target.clone()], None);
     let edits = [Edit::Reweigh { pod: target.pod.clone(), weight: 2 }];
     let refused = nodes.change(&target.pod, 1, &edits, false).await;
     assert!(matches!(refused, Err(ChangeError::Refused(_))), "{refused:?}");

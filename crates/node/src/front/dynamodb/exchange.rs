@@ -33,7 +33,7 @@ const REQUEST_ID: &str = "x-amzn-requestid";
 const CHECKSUM: &str = "x-amz-crc32";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
+type HttpResponse = Response<Either<Full<Bytes>, axum::body::Body>>;
 
 /// A whole request of a known caller.
 struct Received {
@@ -53,7 +53,7 @@ impl Port {
         request: Request<Incoming>,
         from: Option<SocketAddr>,
         expires: Instant,
-    ) -> Answer {
+    ) -> HttpResponse {
         let (head, incoming) = request.into_parts();
         let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
         let (origin, id) = (self.origins.check(&head), request_id());
@@ -85,12 +85,12 @@ impl Port {
         answer
     }
 
-    fn refuse(&self, error: &ApiError) -> Answer {
+    fn refuse(&self, error: &ApiError) -> HttpResponse {
         self.api.metrics.answered(None, &Outcome::refused(error.clone()), Duration::ZERO);
         answer(error.status(), JSON, error.to_json())
     }
 
-    fn health(&self, from: Option<SocketAddr>) -> Answer {
+    fn health(&self, from: Option<SocketAddr>) -> HttpResponse {
         let mut answer = match self.api.is_serving() {
             true => answer(200, TEXT, "healthy: dynamodb\n".into()),
             false => answer(503, TEXT, "the node is starting or stopping\n".into()),
@@ -104,7 +104,7 @@ impl Port {
         answer
     }
 
-    async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> Answer {
+    async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> HttpResponse {
         let (began, began_us) = (Instant::now(), self.api.node.clock.now_us());
         self.note_call(began);
         let operation = Operation::from_target(header(head, "x-amz-target"));
@@ -133,7 +133,7 @@ impl Port {
     }
 
     /// An answer that keeps its memory reserved until it is sent.
-    fn counted(&self, status: u16, json: Bytes, mut reservation: Reservation) -> Answer {
+    fn counted(&self, status: u16, json: Bytes, mut reservation: Reservation) -> HttpResponse {
         let calls = &self.budget.calls;
         if json.len() <= SMALL_BYTES || (is_whole_json(&json) && calls.grow(&mut reservation, json.len()).is_ok()) {
             return answer(status, JSON, reservation.attach(json));
@@ -238,7 +238,7 @@ fn header<'a>(head: &'a Parts, name: &str) -> &'a str {
     head.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-fn answer(status: u16, content_type: &'static str, body: Bytes) -> Answer {
+fn answer(status: u16, content_type: &'static str, body: Bytes) -> HttpResponse {
     Response::builder()
         .status(status)
         .header(CONTENT_TYPE, HeaderValue::from_static(content_type))

@@ -84,25 +84,25 @@ fn unknown(name: &str) -> Refused {
     Refused::new(ErrorCode::UnknownBucket, why)
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl Buckets for NodeService {
-    async fn list_states(&self, _: Request<ListBucketsRequest>) -> Answer<ListBucketStatesResponse> {
+    async fn list_states(&self, _: Request<ListBucketsRequest>) -> RpcResult<ListBucketStatesResponse> {
         let buckets = self.node.buckets.all().iter().map(|bucket| state(bucket)).collect();
         Ok(Response::new(ListBucketStatesResponse { buckets }))
     }
 
-    async fn plan_deletion(&self, request: Request<DescribeBucketRequest>) -> Answer<BucketState> {
+    async fn plan_deletion(&self, request: Request<DescribeBucketRequest>) -> RpcResult<BucketState> {
         self.plan(&request.into_inner().name).map(Response::new).map_err(status)
     }
 
-    async fn begin_deletion(&self, request: Request<BucketDeletionRequest>) -> Answer<BucketDeletionResponse> {
+    async fn begin_deletion(&self, request: Request<BucketDeletionRequest>) -> RpcResult<BucketDeletionResponse> {
         self.begin(request).await.map_err(status)?;
         Ok(Response::new(BucketDeletionResponse {}))
     }
 
-    async fn finish_deletion(&self, request: Request<BucketDeletionRequest>) -> Answer<BucketDeletionResponse> {
+    async fn finish_deletion(&self, request: Request<BucketDeletionRequest>) -> RpcResult<BucketDeletionResponse> {
         self.finish(request).await.map_err(status)?;
         Ok(Response::new(BucketDeletionResponse {}))
     }

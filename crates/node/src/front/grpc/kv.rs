@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use dynamo_bucket_requests::{Answer, ClientRequest, ClientResponse, Refused};
+use dynamo_bucket_requests::{ClientRequest, ClientResponse, ClientResult, Refused};
 use dynamo_wire::v1::{
     BatchGetRequest, BatchGetResponse, BatchPutRequest, BatchPutResponse, DeleteRequest, DeleteResponse,
     DescribeRingRequest, DescribeRingResponse, ErrorCode, GetRequest, GetResponse, PutRequest, PutResponse,
@@ -21,12 +21,12 @@ use crate::{
 };
 
 impl NodeService {
-    async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> Answer {
+    async fn call<T>(&self, request: Request<T>, kind: fn(T) -> ClientRequest) -> ClientResult {
         let (principal, message) = visit(request);
         front::call(&self.node, &principal, kind(message)).await
     }
 
-    async fn get_in_batch(&self, principal: &Arc<Principal>, get: GetRequest) -> Answer {
+    async fn get_in_batch(&self, principal: &Arc<Principal>, get: GetRequest) -> ClientResult {
         let request = ClientRequest::Get(get);
         let permit = front::admit_request(&self.node, principal, &request).await?;
         requests::call_in_batch(&self.node, permit, request).await
@@ -44,14 +44,14 @@ impl NodeService {
     }
 }
 
-fn written(answer: Answer) -> Result<PutResponse, Refused> {
+fn written(answer: ClientResult) -> Result<PutResponse, Refused> {
     match answer? {
         ClientResponse::Written { context, siblings } => Ok(PutResponse { context, siblings }),
         _ => unreachable!("a write is answered as a write"),
     }
 }
 
-fn found(answer: Answer) -> Result<GetResponse, Refused> {
+fn found(answer: ClientResult) -> Result<GetResponse, Refused> {
     match answer? {
         ClientResponse::Get(get) => Ok(get),
         _ => unreachable!("a get is answered as a get"),

@@ -57,9 +57,9 @@ impl LinkAdmission for LinkTurns<'_> {
     }
 }
 
-type Answer = Result<Response<RegionMessage>, Status>;
+type RpcResult = Result<Response<RegionMessage>, Status>;
 
-fn answer(result: Result<Bytes, ApiError>) -> Answer {
+fn answer(result: Result<Bytes, ApiError>) -> RpcResult {
     result.map(|body| Response::new(RegionMessage { body })).map_err(|error| status(api_refusal(error)))
 }
 
@@ -103,7 +103,7 @@ impl RegionsService {
 
 #[tonic::async_trait]
 impl Regions for RegionsService {
-    async fn describe(&self, request: Request<RegionMessage>) -> Answer {
+    async fn describe(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, _) = admitted(request);
         let status = regions::status(self.0.database(), &self.0.background()).await;
         let reads_tables =
@@ -111,7 +111,7 @@ impl Regions for RegionsService {
         answer(status.map(|status| shown(status, reads_tables)))
     }
 
-    async fn order(&self, request: Request<RegionOrder>) -> Answer {
+    async fn order(&self, request: Request<RegionOrder>) -> RpcResult {
         let (permit, RegionOrder { table, order }) = admitted(request);
         let (what, event) = match order {
             Some(Order::Remove(region)) => (format!("remove {region:.32} by force"), Event::Remove(region)),
@@ -124,12 +124,12 @@ impl Regions for RegionsService {
         answer(regions::order(self.0.database(), &self.0.background(), &table, &event).await.map(|()| Bytes::new()))
     }
 
-    async fn rejoin(&self, request: Request<RegionMessage>) -> Answer {
+    async fn rejoin(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, message) = admitted(request);
         answer(self.serve_rejoin(&permit, message).await)
     }
 
-    async fn replicate(&self, request: Request<RegionMessage>) -> Answer {
+    async fn replicate(&self, request: Request<RegionMessage>) -> RpcResult {
         let ((permit, message), scans) = (admitted(request), &self.0.node.scans);
         let run = async {
             let call = self.decoded(message)?;
@@ -148,7 +148,7 @@ impl Regions for RegionsService {
         answer(run.await)
     }
 
-    async fn link(&self, request: Request<RegionMessage>) -> Answer {
+    async fn link(&self, request: Request<RegionMessage>) -> RpcResult {
         let (permit, message) = admitted(request);
         let run = async {
             let call: LinkCall = self.decoded(message)?;

@@ -32,7 +32,7 @@ use crate::{
     },
     front::Permit,
     local_node::LocalNode,
-    maintenance::{Asked, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus, QuorumReadResult},
+    maintenance::{AdminRequest, MaintenanceEvent, MaintenanceQueue, MaintenanceStatus, QuorumReadResult},
 };
 
 /// How long a call that begins a change waits until the other nodes know it.
@@ -105,7 +105,7 @@ impl RingService {
 
     async fn change(&self, _: &Permit, expected: u64, ring_config: RingConfig) -> Result<u64, Status> {
         let (reply, made) = oneshot::channel();
-        self.maintenance.send(MaintenanceEvent::Asked(Asked::Change {
+        self.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Change {
             expected,
             ring_config: Box::new(ring_config),
             reply,
@@ -120,7 +120,7 @@ impl RingService {
     /// Asks a majority of the members whether this node knows the newest ring configuration.
     async fn look(&self) -> Result<QuorumReadResult, Status> {
         let (reply, looked) = oneshot::channel();
-        self.maintenance.send(MaintenanceEvent::Asked(Asked::QuorumRead { reply }));
+        self.maintenance.send(MaintenanceEvent::Asked(AdminRequest::QuorumRead { reply }));
         looked.await.map_err(|_| Status::unavailable("the node is stopping: ask another one"))
     }
 
@@ -354,7 +354,7 @@ impl RingAdmin for RingService {
     }
 
     async fn progress(&self, _: Request<ProgressRequest>) -> Result<Response<ProgressResponse>, Status> {
-        self.maintenance.send(MaintenanceEvent::Asked(Asked::Watch));
+        self.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Watch));
         let (status, known) = (self.status.load_full(), self.known());
         let ring = status.ring_config.ring();
         let members = || known.iter().filter(|known| ring.member(known.info.id).is_some());
@@ -379,7 +379,7 @@ impl RingAdmin for RingService {
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
-        self.maintenance.send(MaintenanceEvent::Asked(Asked::Watch));
+        self.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Watch));
         let (looked, status) = if request.into_inner().confirm {
             self.look().await?
         } else {

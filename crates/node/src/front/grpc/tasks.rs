@@ -50,7 +50,7 @@ impl Tasks for TasksService {
 }
 
 impl TasksService {
-    /// Notes the tasks' progress until `stop` turns true, so that the first question gets the time left.
+    /// Notes the tasks' progress until `stop` turns true, so that the first request gets the time left.
     pub async fn watch(self, mut stop: watch::Receiver<bool>) {
         while timeout(SAMPLE, stop.wait_for(|stop| *stop)).await.is_err() {
             self.estimated_tasks();

@@ -4,7 +4,9 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_admission::{Intent, Kind, Right};
-use dynamo_bucket_requests::{Answer, ClientRequest, ClientResponse, memory::BUFFERED_BYTES, types::MERGED_TIMES};
+use dynamo_bucket_requests::{
+    ClientRequest, ClientResponse, ClientResult, memory::BUFFERED_BYTES, types::MERGED_TIMES,
+};
 use dynamo_json::{Changes, bytes_to_json};
 use dynamo_version::text;
 use dynamo_wire::v1::{
@@ -40,7 +42,7 @@ type Served = Result<(StatusCode, Content), Problem>;
 
 /// The caller of a request, and the request's ids.
 #[derive(Clone, Copy)]
-struct Asker<'a> {
+struct HttpCaller<'a> {
     principal: &'a Arc<Principal>,
     ids: &'a RequestIds,
 }
@@ -59,7 +61,7 @@ pub(super) enum Content {
 impl HttpApi {
     pub(super) async fn call(&self, head: &Parts, line: &Line, body: &mut Upload, ids: &RequestIds) -> Served {
         let (operation, named) = route::parse(&head.method, &head.uri)?;
-        let asker = Asker { principal: &self.check(head, line, operation, &named.bucket)?, ids };
+        let asker = HttpCaller { principal: &self.check(head, line, operation, &named.bucket)?, ids };
         let context = if operation.right() == Right::Write { context_of(&head.headers)? } else { Bytes::new() };
         let document = match operation {
             Operation::DescribeApi => serde_yaml::from_str(OPENAPI).expect("a test reads it"),
@@ -77,7 +79,7 @@ impl HttpApi {
         Ok((StatusCode::OK, Content::Document(document)))
     }
 
-    async fn request(&self, request: ClientRequest, Asker { principal, ids }: Asker<'_>) -> Answer {
+    async fn request(&self, request: ClientRequest, HttpCaller { principal, ids }: HttpCaller<'_>) -> ClientResult {
         let began_us = self.node.clock.now_us();
         let permit = front::admit_request(&self.node, principal, &request).await?;
         permit.note_arrival(began_us, ids.clone());
@@ -88,7 +90,7 @@ impl HttpApi {
         self.node.buckets.get(bucket).is_ok_and(|bucket| bucket.data_type.is_some())
     }
 
-    async fn get(&self, Named { bucket, key, r, .. }: Named, asker: Asker<'_>) -> Served {
+    async fn get(&self, Named { bucket, key, r, .. }: Named, asker: HttpCaller<'_>) -> Served {
         let request = match self.is_typed(&bucket) {
             true => ClientRequest::Fetch(FetchRequest { bucket: bucket.clone(), key: key.clone(), r }),
             false => ClientRequest::Get(GetRequest { bucket: bucket.clone(), key: key.clone(), r }),
@@ -113,7 +115,7 @@ impl HttpApi {
         Named { bucket, key, w, .. }: Named,
         context: Bytes,
         body: &mut Upload,
-        asker: Asker<'_>,
+        asker: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
         let (value, reservation) = self.receive(body, self.node.limits.value_bytes).await?;
         let put = PutRequest { bucket, key, value: reservation.attach(value), context, w };
@@ -126,7 +128,7 @@ impl HttpApi {
         named: Named,
         in_header: Bytes,
         body: &mut Upload,
-        asker: Asker<'_>,
+        asker: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
         let (Named { bucket, key, r, w, .. }, limits) = (named, &self.node.limits);
         // With room for escapes, for the names to remove, and for the context.
@@ -145,7 +147,7 @@ impl HttpApi {
         named: Named,
         context: Bytes,
         body: &mut Upload,
-        asker: Asker<'_>,
+        asker: HttpCaller<'_>,
     ) -> Result<Value, Problem> {
         let Named { bucket, key, r, w, .. } = named;
         // A body may hold a context or names, and the caller would lose more than it meant to.
@@ -159,7 +161,7 @@ impl HttpApi {
         Ok(json!({ "context": context }))
     }
 
-    async fn write(&self, request: ClientRequest, asker: Asker<'_>) -> Result<(String, u32), Problem> {
+    async fn write(&self, request: ClientRequest, asker: HttpCaller<'_>) -> Result<(String, u32), Problem> {
         match self.request(request, asker).await? {
             ClientResponse::Written { context, siblings } => Ok((text::encode(&context), siblings)),
             _ => unreachable!("a write is answered as a write"),

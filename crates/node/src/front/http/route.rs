@@ -98,7 +98,7 @@ pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Named), Pr
 }
 
 impl Named {
-    /// An unknown parameter may be the rest of a key with a question mark, so it is refused.
+    /// An unknown parameter may be the rest of a key with a request mark, so it is refused.
     fn take(&mut self, (name, value): (&str, &str), known: &[&str]) -> Result<(), Problem> {
         let replicas = || {
             let wrong = || Problem::invalid(format!("{name}={value:.40} is no number of replicas"), "give 1 to N");

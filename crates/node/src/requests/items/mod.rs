@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, ClientRequest, ClientResponse, Refused, Surroundings,
+    ClientRequest, ClientResponse, ClientResult, Refused, Surroundings,
     buckets::BucketSettings,
     coordinator::{admit, quorum},
     memory::{UNCOUNTED_BYTES, holding, when_sent},
@@ -190,7 +190,7 @@ fn check_write(WriteRequest { bucket, key, change, condition }: WriteRequest, ho
     target.write(mutation, host)
 }
 
-fn plain_answer(response: Response, contexts: Contexts) -> Answer {
+fn plain_answer(response: Response, contexts: Contexts) -> ClientResult {
     match response {
         Response::Item(item) => {
             let context = contexts.encode(item.as_ref().map(|item| item.version));

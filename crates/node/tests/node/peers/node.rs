@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_frames::{Call, Exchange, Incoming, Opened, Queue};
-use dynamo_maintenance::{Answer, Question};
+use dynamo_maintenance::{MaintenanceRequest, MaintenanceResponse};
 use dynamo_node::config::{Config, Setting, load};
 use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 use dynamo_test_support::processes::{in_time, with_default_signals};
@@ -181,11 +181,11 @@ impl One {
         }
     }
 
-    async fn question(&self, question: &Question) -> Answer {
-        let question = Bytes::from(question.encode());
-        let ask = replica_request::Request::Keep(KeepQuestion { question });
+    async fn request(&self, request: &MaintenanceRequest) -> MaintenanceResponse {
+        let peer_request = Bytes::from(request.encode());
+        let ask = replica_request::Request::Keep(KeepQuestion { question: peer_request });
         match self.ask(self.id("b"), 1, ask).await {
-            Reply::Keep(keep) => Answer::decode(&keep.answer).unwrap(),
+            Reply::Keep(keep) => MaintenanceResponse::decode(&keep.answer).unwrap(),
             other => panic!("{other:?}"),
         }
     }
@@ -199,7 +199,7 @@ impl One {
             value = value.next(ring_config.voters(), ring_config.encode()).unwrap();
         }
         let epoch = ring_configs.last().unwrap().ring().epoch();
-        self.question(&Question::Tell(value)).await;
+        self.request(&MaintenanceRequest::Tell(value)).await;
         // The node shows that it has the new ring when it no longer refuses a member's write of that epoch as too new.
         until(async || {
             (self.write(self.id("b"), epoch).await.map_err(|why| why.0) != Err(Reason::Behind)).then_some(())

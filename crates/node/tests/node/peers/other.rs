@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use dynamo_frames::{Exchange, Incoming, Limits, Pending, Queue, is_ours};
-use dynamo_maintenance::Answer;
+use dynamo_maintenance::MaintenanceResponse;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     EXCHANGE_PATH, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA,
@@ -126,7 +126,7 @@ impl Other {
     async fn reply(&self, ReplicaRequest { id, epoch, request }: ReplicaRequest) -> ReplicaReply {
         let reply = match request {
             Some(replica_request::Request::Keep(_)) => {
-                Reply::Keep(KeepAnswer { answer: Answer::Unable.encode().into() })
+                Reply::Keep(KeepAnswer { answer: MaintenanceResponse::Unable.encode().into() })
             }
             Some(replica_request::Request::Write(write)) if self.takes.load(Ordering::Relaxed) => {
                 self.taken.lock().push((epoch, write));

@@ -119,14 +119,14 @@ impl Refused {
 }
 
 /// The outcome of a client's request.
-pub type Answer = Result<ClientResponse, Refused>;
+pub type ClientResult = Result<ClientResponse, Refused>;
 
 /// The reply to the write that a peer forwarded as its request `id`.
-pub fn forwarded_reply(id: u64, answer: Answer) -> ReplicaReply {
+pub fn forwarded_reply(id: u64, answer: ClientResult) -> ReplicaReply {
     ReplicaReply { id, reply: Some(Reply::Put(forwarded_result(answer))) }
 }
 
-fn forwarded_result(answer: Answer) -> ForwardedResult {
+fn forwarded_result(answer: ClientResult) -> ForwardedResult {
     match answer {
         Ok(ClientResponse::Written { context, siblings }) => {
             ForwardedResult { context, siblings, error: 0, message: String::new() }
@@ -139,7 +139,7 @@ fn forwarded_result(answer: Answer) -> ForwardedResult {
 }
 
 /// Reads a peer's answer to a forwarded write.
-pub(crate) fn forwarded_answer(result: ForwardedResult) -> Answer {
+pub(crate) fn forwarded_answer(result: ForwardedResult) -> ClientResult {
     if result.error == 0 {
         return Ok(ClientResponse::Written { context: result.context, siblings: result.siblings });
     }

@@ -9,7 +9,7 @@ use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent};
 
 use crate::{
-    Answer, Class, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
+    Class, ClientResult, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
     buckets::BucketSettings, hinted_handoff, memory::Lease,
 };
 
@@ -70,13 +70,13 @@ pub trait Host: Surroundings {
     /// Calls [`Request::step`], unless the request has ended.
     fn step(&mut self, id: RequestId, news: News<'_>);
     /// Answers a client. Each request is answered once.
-    fn answer(&mut self, caller: Self::Caller, answer: Answer);
+    fn answer(&mut self, caller: Self::Caller, answer: ClientResult);
     /// Whether the caller wants its request's timeline.
     fn wants_timeline(_: &Self::Caller) -> bool {
         false
     }
     /// Answers such a caller, when its request has ended.
-    fn explain(&mut self, caller: Self::Caller, answer: Answer, _timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, caller: Self::Caller, answer: ClientResult, _timeline: Vec<TimelineEvent>) {
         self.answer(caller, answer);
     }
 
@@ -87,10 +87,10 @@ pub trait Host: Surroundings {
     /// The caller of a write that a peer has forwarded. It is answered with
     /// [`forwarded_reply`](crate::forwarded_reply).
     fn forwarded_by(permit: Self::ReplyPermit, id: u64) -> Self::Caller;
-    /// Passes a peer's question to maintenance, which replies to it.
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, permit: Self::ReplyPermit);
-    /// Passes a peer's question to the tables, which reply to it.
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, permit: Self::ReplyPermit);
+    /// Passes a peer's request to maintenance, which replies to it.
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, permit: Self::ReplyPermit);
+    /// Passes a peer's request to the tables, which reply to it.
+    fn ask_tables(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit);
 
     /// Queues a change of the store. The waiter gets the result later, even if the queue is full.
     fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>);

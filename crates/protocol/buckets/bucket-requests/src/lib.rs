@@ -36,7 +36,7 @@ mod settings;
 pub mod types;
 mod waiter;
 
-pub use client::{Answer, ClientRequest, ClientResponse, Refused, forwarded_reply};
+pub use client::{ClientRequest, ClientResponse, ClientResult, Refused, forwarded_reply};
 pub use coordinator::{News, Progress, Request, RequestId};
 pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;

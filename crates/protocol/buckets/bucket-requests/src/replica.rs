@@ -70,7 +70,7 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, permit: H::ReplyPer
             let request = ClientRequest::ForwardedUpdate { update: update.unwrap_or_default(), restores };
             return coordinator::begin(request, H::forwarded_by(permit, id), host);
         }
-        Some(Request::Table(question)) => return host.ask_tables(from, question, permit),
+        Some(Request::Table(request)) => return host.ask_tables(from, request, permit),
         Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, permit),
         None => Rejection::Invalid("a replica request of a kind that this node does not know".to_owned()),
     };

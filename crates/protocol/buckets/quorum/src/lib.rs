@@ -29,7 +29,7 @@ mod settings;
 
 pub use candidate::{Candidate, NodeState};
 pub use error::{NotEnough, Operation, Refusal, Refusals};
-pub use get::{Answer, Found, Get, GetEffect, GetEffects};
+pub use get::{Found, Get, GetEffect, GetEffects, GetResult};
 pub use put::{Put, PutEffect, PutEffects};
 pub use resend::Resend;
 pub use settings::{Durability, GetSettings, PutSettings};

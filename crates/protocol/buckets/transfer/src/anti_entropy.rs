@@ -6,7 +6,7 @@
 //! difference is still there a round later, and not while the first one is comparing ([`Schedule::on_asked`]).
 //!
 //! A peer that is down is left out. After silence or a failed comparison the node waits longer and longer before it
-//! tries again. Bounds: one entry for each shared partition and peer, one question to each peer, `parallel`
+//! tries again. Bounds: one entry for each shared partition and peer, one request to each peer, `parallel`
 //! comparisons.
 
 mod roots;
@@ -18,16 +18,16 @@ use dynamo_ring::NodeId;
 use smallvec::SmallVec;
 
 use crate::comparison::Ended;
-pub use roots::{RootsQuestion, RootsReply, digest_of};
+pub use roots::{RootsReply, RootsRequest, digest_of};
 
 /// How often replicas compare.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ScheduleSettings {
-    /// The time between two questions for roots, in microseconds; at least 1.
+    /// The time between two requests for roots, in microseconds; at least 1.
     pub interval_us: u64,
     /// The most comparisons at once; at least 1.
     pub parallel: usize,
-    /// How long a peer may take to answer a question for roots, in microseconds. After that it is left alone for a
+    /// How long a peer may take to answer a request for roots, in microseconds. After that it is left alone for a
     /// while.
     pub reply_timeout_us: u64,
     /// The first pause after a failure, in microseconds. It doubles with each failure that follows.
@@ -39,12 +39,12 @@ pub struct ScheduleSettings {
 /// What the driver has to do for a [`Schedule`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ScheduleEffect {
-    /// Send the question. Pass the reply to [`Schedule::on_reply`].
-    Ask {
+    /// Send the request. Pass the reply to [`Schedule::on_reply`].
+    Request {
         /// The peer.
         peer: NodeId,
-        /// The question.
-        question: RootsQuestion,
+        /// The request.
+        request: RootsRequest,
     },
     /// Begin a [`crate::Comparison`] for [`crate::Purpose::Both`], and call [`Schedule::on_compared`] when it has
     /// ended.
@@ -88,7 +88,7 @@ struct Pair {
 }
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     round: u32,
     /// The roots that were sent. None if only the digest was.
     roots: Option<Roots>,
@@ -98,7 +98,7 @@ struct Asked {
 
 #[derive(Default, Debug)]
 struct Peer {
-    asked: Option<Asked>,
+    pending: Option<PendingRequest>,
     pause: Pause,
 }
 
@@ -157,8 +157,8 @@ impl Schedule {
         let replicas: BTreeSet<NodeId> = self.pairs.keys().map(|&(peer, _)| peer).collect();
         self.peers.retain(|peer, _| replicas.contains(peer));
         for peer in replicas {
-            // An answer by another ring would belong to another question.
-            self.peers.entry(peer).or_default().asked = None;
+            // An answer by another ring would belong to another request.
+            self.peers.entry(peer).or_default().pending = None;
         }
     }
 
@@ -169,7 +169,7 @@ impl Schedule {
         } else {
             self.up.remove(&peer);
             if let Some(peer) = self.peers.get_mut(&peer) {
-                peer.asked = None;
+                peer.pending = None;
             }
         }
     }
@@ -178,7 +178,7 @@ impl Schedule {
     /// or None if the partition has none at present.
     pub fn on_time(&mut self, now: u64, root_of: impl Fn(u16) -> Option<u64>, effects: &mut ScheduleEffects) {
         for peer in self.peers.values_mut() {
-            if peer.asked.take_if(|asked| asked.due <= now).is_some() {
+            if peer.pending.take_if(|pending| pending.due <= now).is_some() {
                 peer.pause.longer(&self.settings, now);
             }
         }
@@ -192,20 +192,20 @@ impl Schedule {
     /// When to call [`Schedule::on_time`] next. None while no peer is up with which this node shares anything.
     pub fn next_time(&self) -> Option<u64> {
         let round = self.peers.keys().any(|peer| self.up.contains(peer)).then_some(self.round_at);
-        let silence = self.peers.values().filter_map(|peer| peer.asked.as_ref()).map(|asked| asked.due).min();
+        let silence = self.peers.values().filter_map(|peer| peer.pending.as_ref()).map(|pending| pending.due).min();
         let room = self.running.len() < self.settings.parallel;
         let due = self.candidates().filter(|_| room).map(|(_, pair)| pair.pause.until).min();
         round.into_iter().chain(silence).chain(due).min()
     }
 
-    /// Answers a peer's question.
-    pub fn answer(&self, peer: NodeId, question: &RootsQuestion, root_of: impl Fn(u16) -> Option<u64>) -> RootsReply {
-        match question {
-            RootsQuestion::Digest { round, epoch, digest } => {
+    /// Answers a peer's request.
+    pub fn answer(&self, peer: NodeId, request: &RootsRequest, root_of: impl Fn(u16) -> Option<u64>) -> RootsReply {
+        match request {
+            RootsRequest::Digest { round, epoch, digest } => {
                 let same = *epoch == self.epoch && *digest == digest_of(self.roots(peer, root_of));
                 RootsReply::Digest { round: *round, epoch: self.epoch, same }
             }
-            RootsQuestion::Each(roots) => {
+            RootsRequest::Each(roots) => {
                 let shared = |partition: u16| self.pairs.contains_key(&(peer, partition));
                 let root_of = |partition: u16| root_of(partition).filter(|_| shared(partition));
                 RootsReply::Each(roots.answer(self.epoch, root_of))
@@ -227,22 +227,22 @@ impl Schedule {
             RootsReply::Each(answer) => (answer.round, answer.epoch, true),
         };
         let Some(entry) = self.peers.get_mut(&peer) else { return Ok(()) };
-        let waited_for = |asked: &mut Asked| asked.round == round && asked.roots.is_some() == of_each;
-        let Some(asked) = entry.asked.take_if(waited_for) else { return Ok(()) };
+        let waited_for = |pending: &mut PendingRequest| pending.round == round && pending.roots.is_some() == of_each;
+        let Some(pending) = entry.pending.take_if(waited_for) else { return Ok(()) };
         entry.pause = Pause::default();
         if epoch != self.epoch {
             // One of the two nodes will soon hear of the newer ring.
             return Ok(());
         }
-        match (reply, asked.roots) {
+        match (reply, pending.roots) {
             (RootsReply::Digest { same: true, .. }, _) => {
                 let all: Vec<u16> = self.shared_with(peer).map(|(partition, _)| partition).collect();
-                all.into_iter().for_each(|partition| self.equal(peer, partition, asked.at));
+                all.into_iter().for_each(|partition| self.equal(peer, partition, pending.at));
             }
             (RootsReply::Digest { same: false, .. }, _) => {
                 let roots = self.roots(peer, root_of);
                 let roots = Roots { round, epoch: self.epoch, roots };
-                self.ask(peer, RootsQuestion::Each(roots), now, effects);
+                self.ask(peer, RootsRequest::Each(roots), now, effects);
             }
             (RootsReply::Each(answer), Some(roots)) => {
                 if let Err(error) = answer.differing_of(&roots) {
@@ -253,7 +253,7 @@ impl Schedule {
                     if answer.differing.binary_search(&partition).is_ok() {
                         self.differs(peer, partition);
                     } else if answer.refused.binary_search(&partition).is_err() {
-                        self.equal(peer, partition, asked.at);
+                        self.equal(peer, partition, pending.at);
                     }
                 }
                 self.compare(now, effects);
@@ -323,7 +323,7 @@ impl Schedule {
 
     /// Asks the next peer in turn.
     fn ask_next(&mut self, now: u64, root_of: impl Fn(u16) -> Option<u64>, effects: &mut ScheduleEffects) {
-        let free = |(_, peer): &(&NodeId, &Peer)| peer.asked.is_none() && peer.pause.until <= now;
+        let free = |(_, peer): &(&NodeId, &Peer)| peer.pending.is_none() && peer.pause.until <= now;
         let free = self.peers.iter().filter(free).map(|(&peer, _)| peer).filter(|peer| self.up.contains(peer));
         let turn = self.turn;
         // The peer after the one that was asked last, or else the first.
@@ -331,17 +331,17 @@ impl Schedule {
         self.turn = Some(peer);
         self.round = self.round.wrapping_add(1);
         let digest = digest_of(self.roots(peer, root_of));
-        self.ask(peer, RootsQuestion::Digest { round: self.round, epoch: self.epoch, digest }, now, effects);
+        self.ask(peer, RootsRequest::Digest { round: self.round, epoch: self.epoch, digest }, now, effects);
     }
 
-    fn ask(&mut self, peer: NodeId, question: RootsQuestion, now: u64, effects: &mut ScheduleEffects) {
-        let (round, roots) = match &question {
-            RootsQuestion::Digest { round, .. } => (*round, None),
-            RootsQuestion::Each(roots) => (roots.round, Some(roots.clone())),
+    fn ask(&mut self, peer: NodeId, request: RootsRequest, now: u64, effects: &mut ScheduleEffects) {
+        let (round, roots) = match &request {
+            RootsRequest::Digest { round, .. } => (*round, None),
+            RootsRequest::Each(roots) => (roots.round, Some(roots.clone())),
         };
         let due = now.saturating_add(self.settings.reply_timeout_us);
-        self.peers.entry(peer).or_default().asked = Some(Asked { round, roots, at: now, due });
-        effects.push(ScheduleEffect::Ask { peer, question });
+        self.peers.entry(peer).or_default().pending = Some(PendingRequest { round, roots, at: now, due });
+        effects.push(ScheduleEffect::Request { peer, request });
     }
 
     fn equal(&mut self, peer: NodeId, partition: u16, at: u64) {

@@ -16,17 +16,19 @@
 //! A comparison does not look into states, does not find out which nodes are up, and does not retry. It ends at the
 //! first sign of trouble.
 
-mod asker;
 mod bulk;
 mod moves;
+mod requester;
 
 use dynamo_merkle::{self as merkle, Call, Cursor, Ending, Entry, Initiator, Key, LeafRead, PeerError, Shape, Tree};
 use smallvec::SmallVec;
 
-use crate::question::{Answer, Ask, MergeRefusal, Question, Record, Refused, Reply, StoreFailed, Stored};
-use asker::Asker;
+use crate::message::{
+    MergeRefusal, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
+};
 use bulk::Bulk;
 use moves::Moves;
+use requester::Requester;
 
 /// Bounds of a comparison.
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +45,7 @@ pub struct ComparisonSettings {
     pub fetch_bytes: u32,
     /// The most fetches and pushes at once, and the most pages that are being merged; at least 1.
     pub in_flight: usize,
-    /// How long the peer may take to answer any question, in microseconds. After that the comparison ends.
+    /// How long the peer may take to answer any request, in microseconds. After that the comparison ends.
     pub reply_timeout_us: u64,
 }
 
@@ -85,8 +87,8 @@ pub enum Purpose {
 /// What the driver of the asking side has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ComparisonEffect {
-    /// Send a question to the peer. Pass its answer to [`Comparison::on_reply`].
-    Ask(Question),
+    /// Send a request to the peer. Pass its answer to [`Comparison::on_reply`].
+    Request(SyncRequest),
     /// Read keys of a leaf, then call [`Comparison::on_leaf`].
     ReadLeaf(LeafRead),
     /// Read this node's own states of these keys, to push them. Then call [`Comparison::on_records`].
@@ -136,7 +138,7 @@ pub struct Moved {
     pub pushed: u64,
     /// Their bytes.
     pub pushed_bytes: u64,
-    /// Questions of any kind.
+    /// Requests of any kind.
     pub requests: u32,
 }
 
@@ -210,14 +212,14 @@ enum Phase {
 /// let mut comparison = Comparison::new(1, 7, 3, Purpose::Both, settings);
 /// let mut effects = ComparisonEffects::new();
 /// comparison.start(&mine, 0, &mut effects);
-/// let Some(ComparisonEffect::Ask(question)) = effects.pop() else { panic!("a question to the peer") };
+/// let Some(ComparisonEffect::Ask(request)) = effects.pop() else { panic!("a question to the peer") };
 ///
 /// let exchange = settings.exchange;
 /// let bounds = AnsweringSettings { exchange, jobs_max: 64, jobs_per_peer_max: 8, bytes_max: 1 << 20 };
 /// let mut answering = Answering::new(bounds);
 /// let mut answers = AnsweringEffects::new();
 /// let view = PartitionView { epoch: 3, sealed: true, whole: true, tree: Some(&theirs) };
-/// answering.on_question(NodeId(2), 0, question, view, &mut answers)?;
+/// answering.on_question(NodeId(2), 0, request, view, &mut answers)?;
 /// let Some(AnsweringEffect::Reply { answer, .. }) = answers.pop() else { panic!("its answer") };
 ///
 /// comparison.on_reply(answer, &mine, 10, &mut effects);
@@ -227,7 +229,7 @@ enum Phase {
 /// ```
 #[derive(Debug)]
 pub struct Comparison {
-    asker: Asker,
+    requester: Requester,
     purpose: Purpose,
     phase: Phase,
     initiator: Initiator,
@@ -254,7 +256,7 @@ impl Comparison {
         let call = Call { partition, exchange: id, step: 0 };
         Comparison {
             initiator: Initiator::new(partition, id, epoch, settings.shape, settings.exchange, Cursor::default()),
-            asker: Asker::new(call, epoch, settings),
+            requester: Requester::new(call, epoch, settings),
             purpose,
             phase: Phase::New { resume: None },
             step: None,
@@ -292,19 +294,19 @@ impl Comparison {
 
     /// Allows the comparison to move this many more bytes.
     pub fn grant(&mut self, bytes: u64, now: u64, effects: &mut ComparisonEffects) {
-        self.asker.budget.grant(bytes);
+        self.requester.budget.grant(bytes);
         self.hungry = false;
         self.fill(now, effects);
     }
 
     /// The budget that was granted and not used. After the end it can be given back.
     pub fn budget_left(&self) -> u64 {
-        self.asker.budget.left()
+        self.requester.budget.left()
     }
 
     /// What was moved so far.
     pub fn moved(&self) -> Moved {
-        self.asker.moved
+        self.requester.moved
     }
 
     /// All keys up to this one were copied in bulk and are durable here. This is set during a bulk copy, and if the
@@ -319,24 +321,24 @@ impl Comparison {
     }
 
     /// The peer's answer. An answer to another comparison, or one that is no longer awaited, is ignored.
-    pub fn on_reply(&mut self, answer: Answer, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        let Answer { call, epoch, sealed, whole, reply } = answer;
-        let own = self.asker.call();
+    pub fn on_reply(&mut self, answer: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
+        let SyncResponse { call, epoch, sealed, whole, body: reply } = answer;
+        let own = self.requester.call();
         if self.is_finished() || (call.partition, call.exchange) != (own.partition, own.exchange) {
             return;
         }
         self.sealed &= sealed;
         self.whole &= whole;
         let told = match reply {
-            Reply::Refused(reason) => return self.finish(Ended::Refused { epoch, reason }, effects),
-            _ if epoch != self.asker.epoch => {
+            SyncResponseBody::Refused(reason) => return self.finish(Ended::Refused { epoch, reason }, effects),
+            _ if epoch != self.requester.epoch => {
                 return self.finish(Ended::Refused { epoch, reason: Refused::Epoch }, effects);
             }
-            Reply::Tree(answer) => self.on_tree(call, answer, tree, now, effects),
-            Reply::Fetched(states) => self.moves.on_fetched(call.step, states, &mut self.asker, effects),
-            Reply::Pushed { refused } => self.moves.on_pushed(call.step, refused, &mut self.asker),
-            Reply::Page(page) => match &mut self.phase {
-                Phase::Bulk(bulk) => bulk.on_page(call.step, page, &mut self.asker, effects).map(|found| {
+            SyncResponseBody::Tree(answer) => self.on_tree(call, answer, tree, now, effects),
+            SyncResponseBody::Fetched(states) => self.moves.on_fetched(call.step, states, &mut self.requester, effects),
+            SyncResponseBody::Pushed { refused } => self.moves.on_pushed(call.step, refused, &mut self.requester),
+            SyncResponseBody::Page(page) => match &mut self.phase {
+                Phase::Bulk(bulk) => bulk.on_page(call.step, page, &mut self.requester, effects).map(|found| {
                     self.equal &= !found;
                 }),
                 _ => Ok(()),
@@ -382,7 +384,7 @@ impl Comparison {
         }
         match states {
             Ok(states) => {
-                self.moves.on_records(io_id, states, &mut self.asker, now, effects);
+                self.moves.on_records(io_id, states, &mut self.requester, now, effects);
                 self.advance(tree, now, effects);
             }
             Err(StoreFailed) => self.finish(Ended::Failed, effects),
@@ -406,20 +408,20 @@ impl Comparison {
             Err(MergeRefusal::DiskFull | MergeRefusal::Failed) => return self.finish(Ended::Failed, effects),
         };
         match &mut self.phase {
-            Phase::Bulk(bulk) => bulk.on_merged(io_id, refused, &mut self.asker),
-            _ => self.moves.on_merged(io_id, refused, &mut self.asker),
+            Phase::Bulk(bulk) => bulk.on_merged(io_id, refused, &mut self.requester),
+            _ => self.moves.on_merged(io_id, refused, &mut self.requester),
         }
         self.advance(tree, now, effects);
     }
 
-    /// The peer cannot be reached, or the connection that carried the questions broke.
+    /// The peer cannot be reached, or the connection that carried the requests broke.
     pub fn on_lost(&mut self, effects: &mut ComparisonEffects) {
         self.finish(Ended::Unreachable, effects);
     }
 
     /// This node has a ring of this epoch. If the comparison has another one, it ends.
     pub fn on_epoch(&mut self, epoch: u64, effects: &mut ComparisonEffects) {
-        if epoch != self.asker.epoch {
+        if epoch != self.requester.epoch {
             self.finish(Ended::Outdated, effects);
         }
     }
@@ -443,7 +445,7 @@ impl Comparison {
     fn on_tree(
         &mut self,
         call: Call,
-        answer: merkle::Answer,
+        answer: merkle::TreeResponseBody,
         tree: &Tree,
         now: u64,
         effects: &mut ComparisonEffects,
@@ -453,7 +455,7 @@ impl Comparison {
             return Ok(());
         }
         let mut told = merkle::Effects::new();
-        self.initiator.on_reply(merkle::Reply { call, answer }, tree, now, &mut told)?;
+        self.initiator.on_reply(merkle::TreeResponse { call, body: answer }, tree, now, &mut told)?;
         self.drive(told, effects);
         Ok(())
     }
@@ -470,9 +472,10 @@ impl Comparison {
         let (mut want, mut offer) = (Vec::new(), Vec::new());
         for effect in told {
             match effect {
-                merkle::Effect::Send(merkle::Request { call, epoch, shape, ask }) => {
+                merkle::Effect::Send(merkle::TreeRequest { call, epoch, shape, body }) => {
                     self.step = Some(call.step);
-                    self.asker.send(Question { call, epoch, ask: Ask::Tree { shape, ask } }, effects);
+                    self.requester
+                        .send(SyncRequest { call, epoch, body: SyncRequestBody::Tree { shape, body } }, effects);
                 }
                 merkle::Effect::ReadLeaf(read) => effects.push(ComparisonEffect::ReadLeaf(read)),
                 merkle::Effect::Want(found) => want = found,
@@ -527,11 +530,11 @@ impl Comparison {
     /// Asks for data and sends data, as far as slots and budget allow.
     fn fill(&mut self, now: u64, effects: &mut ComparisonEffects) {
         let wants_budget = match &mut self.phase {
-            Phase::Bulk(_) if self.asker.moved.requests >= self.asker.settings.exchange.requests_max => {
+            Phase::Bulk(_) if self.requester.moved.requests >= self.requester.settings.exchange.requests_max => {
                 return self.finish(Ended::TooLong, effects);
             }
-            Phase::Bulk(bulk) => bulk.advance(&mut self.asker, now, effects),
-            Phase::Exchange => self.moves.advance(&mut self.asker, now, effects),
+            Phase::Bulk(bulk) => bulk.advance(&mut self.requester, now, effects),
+            Phase::Exchange => self.moves.advance(&mut self.requester, now, effects),
             Phase::New { .. } | Phase::Finished => false,
         };
         if wants_budget && !self.hungry {
@@ -545,7 +548,7 @@ impl Comparison {
             self.interrupted_at = self.bulk_position().cloned();
             self.phase = Phase::Finished;
             self.moves = Moves::default();
-            effects.push(ComparisonEffect::Finished(Outcome { ended, moved: self.asker.moved }));
+            effects.push(ComparisonEffect::Finished(Outcome { ended, moved: self.requester.moved }));
         }
     }
 }

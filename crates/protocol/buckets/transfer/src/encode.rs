@@ -1,10 +1,10 @@
-//! The canonical encoding of questions and answers. Equal ones have equal bytes.
+//! The canonical encoding of requests and answers. Equal ones have equal bytes.
 //!
 //! A message is `format u8 | kind u8 | fields`.
 //! - Numbers are varints (LEB128 in the shortest form). Digests are 8 bytes, big-endian. Lists begin with their count.
 //! - Keys and states have their length before them. No key is empty, so length 0 means that there is no key.
-//! - A question is `partition | comparison | number | epoch`, then what is asked.
-//! - An answer is `epoch | sealed and whole u8`, then the question's name and what is answered.
+//! - A request is `partition | comparison | number | epoch`, then what is asked.
+//! - An answer is `epoch | sealed and whole u8`, then the request's name and what is answered.
 //! - A step down the tree and its answer are messages of `merkle`, which come last.
 //!
 //! Decoding accepts only what encoding produces, and never panics. It allocates at most a few times the reader. States
@@ -19,11 +19,11 @@ use bytes::Bytes;
 use dynamo_byte_reader::Unreadable;
 use dynamo_merkle::{self as merkle, Message};
 
-use crate::question::{Answer, Ask, Page, Question, Refused, Reply};
+use crate::message::{Page, Refused, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody};
 pub(crate) use input::MessageReader;
 pub(crate) use output::Output;
 
-/// The format of questions and answers that is written, and the newest that is read.
+/// The format of requests and answers that is written, and the newest that is read.
 pub const FORMAT: u8 = 1;
 
 const ASK_TREE: u8 = 1;
@@ -46,7 +46,7 @@ const REASONS: [Refused; 7] = [
     Refused::Failed,
 ];
 
-/// Why bytes are no question or answer. Nothing was done with them. Close the connection.
+/// Why bytes are no request or answer. Nothing was done with them. Close the connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DecodeError {
     /// They end too early.
@@ -96,30 +96,30 @@ impl From<merkle::DecodeError> for DecodeError {
     }
 }
 
-impl Question {
+impl SyncRequest {
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
-        let Question { call, epoch, ask } = self;
-        let out = match ask {
-            Ask::Tree { shape, ask } => {
-                let request = merkle::Request { call: *call, epoch: *epoch, shape: *shape, ask: ask.clone() };
+        let SyncRequest { call, epoch, body } = self;
+        let out = match body {
+            SyncRequestBody::Tree { shape, body } => {
+                let request = merkle::TreeRequest { call: *call, epoch: *epoch, shape: *shape, body: body.clone() };
                 let mut out = Output::begin(ASK_TREE);
                 out.0.extend(Message::Request(request).encode());
                 out
             }
-            Ask::Fetch { keys, bytes_max } => {
+            SyncRequestBody::Fetch { keys, bytes_max } => {
                 let mut out = Output::named(ASK_FETCH, call, *epoch);
                 out.number((*bytes_max).into());
                 out.number(keys.len() as u64);
                 keys.iter().for_each(|key| out.bytes(key));
                 out
             }
-            Ask::Push(records) => {
+            SyncRequestBody::Push(records) => {
                 let mut out = Output::named(ASK_PUSH, call, *epoch);
                 out.records(records);
                 out
             }
-            Ask::Page { after, bytes_max } => {
+            SyncRequestBody::Page { after, bytes_max } => {
                 let mut out = Output::named(ASK_PAGE, call, *epoch);
                 out.number((*bytes_max).into());
                 out.bytes(after.as_deref().unwrap_or_default());
@@ -130,66 +130,68 @@ impl Question {
     }
 
     /// Reads an encoding.
-    pub fn decode(bytes: &Bytes) -> Result<Question, DecodeError> {
+    pub fn decode(bytes: &Bytes) -> Result<SyncRequest, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         if kind == ASK_TREE {
             let Message::Request(request) = Message::decode(reader.input.rest())? else {
                 return Err(DecodeError::NotCanonical("no step down the tree"));
             };
-            let merkle::Request { call, epoch, shape, ask } = request;
-            return Ok(Question { call, epoch, ask: Ask::Tree { shape, ask } });
+            let merkle::TreeRequest { call, epoch, shape, body } = request;
+            return Ok(SyncRequest { call, epoch, body: SyncRequestBody::Tree { shape, body } });
         }
         let (call, epoch) = (reader.call()?, reader.input.varint()?);
-        let ask = match kind {
-            ASK_FETCH => Ask::Fetch { bytes_max: reader.input.narrow()?, keys: reader.list(2, MessageReader::key)? },
-            ASK_PUSH => Ask::Push(reader.records()?),
-            ASK_PAGE => Ask::Page { bytes_max: reader.input.narrow()?, after: reader.key_or_none()? },
+        let body = match kind {
+            ASK_FETCH => {
+                SyncRequestBody::Fetch { bytes_max: reader.input.narrow()?, keys: reader.list(2, MessageReader::key)? }
+            }
+            ASK_PUSH => SyncRequestBody::Push(reader.records()?),
+            ASK_PAGE => SyncRequestBody::Page { bytes_max: reader.input.narrow()?, after: reader.key_or_none()? },
             _ => return Err(DecodeError::NotCanonical("a question of unknown kind")),
         };
-        reader.input.end().map(|()| Question { call, epoch, ask })
+        reader.input.end().map(|()| SyncRequest { call, epoch, body })
     }
 }
 
-impl Answer {
+impl SyncResponse {
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
-        let Answer { call, epoch, sealed, whole, reply } = self;
+        let SyncResponse { call, epoch, sealed, whole, body: reply } = self;
         let mut out = Output::begin(match reply {
-            Reply::Tree(_) => TREE,
-            Reply::Fetched(_) => FETCHED,
-            Reply::Pushed { .. } => PUSHED,
-            Reply::Page(_) => PAGE,
-            Reply::Refused(_) => REFUSED,
+            SyncResponseBody::Tree(_) => TREE,
+            SyncResponseBody::Fetched(_) => FETCHED,
+            SyncResponseBody::Pushed { .. } => PUSHED,
+            SyncResponseBody::Page(_) => PAGE,
+            SyncResponseBody::Refused(_) => REFUSED,
         });
         out.number(*epoch);
         out.u8(u8::from(*sealed) | u8::from(*whole) << 1);
-        if let Reply::Tree(answer) = reply {
-            out.0.extend(Message::Reply(merkle::Reply { call: *call, answer: answer.clone() }).encode());
+        if let SyncResponseBody::Tree(answer) = reply {
+            out.0.extend(Message::Reply(merkle::TreeResponse { call: *call, body: answer.clone() }).encode());
             return out.0;
         }
         out.call(call);
         match reply {
-            Reply::Fetched(states) => {
+            SyncResponseBody::Fetched(states) => {
                 out.number(states.len() as u64);
                 states.iter().for_each(|stored| out.stored(stored));
             }
-            Reply::Pushed { refused } => out.number((*refused).into()),
-            Reply::Page(Page { records, damaged, go_on }) => {
+            SyncResponseBody::Pushed { refused } => out.number((*refused).into()),
+            SyncResponseBody::Page(Page { records, damaged, go_on }) => {
                 out.number((*damaged).into());
                 out.bytes(go_on.as_deref().unwrap_or_default());
                 out.records(records);
             }
-            Reply::Refused(reason) => {
+            SyncResponseBody::Refused(reason) => {
                 let at = REASONS.iter().position(|known| known == reason).expect("all are listed");
                 out.u8(at as u8);
             }
-            Reply::Tree(_) => unreachable!("returned above"),
+            SyncResponseBody::Tree(_) => unreachable!("returned above"),
         }
         out.0
     }
 
     /// Reads an encoding.
-    pub fn decode(bytes: &Bytes) -> Result<Answer, DecodeError> {
+    pub fn decode(bytes: &Bytes) -> Result<SyncResponse, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         let (epoch, bits) = (reader.input.varint()?, reader.input.u8()?);
         if bits > 3 {
@@ -198,29 +200,29 @@ impl Answer {
         let (sealed, whole) = (bits & 1 != 0, bits & 2 != 0);
         if kind == TREE {
             return match Message::decode(reader.input.rest())? {
-                Message::Reply(merkle::Reply { answer: merkle::Answer::Refused { .. }, .. }) => {
+                Message::Reply(merkle::TreeResponse { body: merkle::TreeResponseBody::Refused { .. }, .. }) => {
                     Err(DecodeError::NotCanonical("a refusal within an answer"))
                 }
-                Message::Reply(merkle::Reply { call, answer }) => {
-                    Ok(Answer { call, epoch, sealed, whole, reply: Reply::Tree(answer) })
+                Message::Reply(merkle::TreeResponse { call, body: answer }) => {
+                    Ok(SyncResponse { call, epoch, sealed, whole, body: SyncResponseBody::Tree(answer) })
                 }
                 _ => Err(DecodeError::NotCanonical("no answer to a step down the tree")),
             };
         }
         let call = reader.call()?;
         let reply = match kind {
-            FETCHED => Reply::Fetched(reader.list(1, MessageReader::stored)?),
-            PUSHED => Reply::Pushed { refused: reader.input.narrow()? },
+            FETCHED => SyncResponseBody::Fetched(reader.list(1, MessageReader::stored)?),
+            PUSHED => SyncResponseBody::Pushed { refused: reader.input.narrow()? },
             PAGE => {
                 let (damaged, go_on) = (reader.input.narrow()?, reader.key_or_none()?);
-                Reply::Page(Page { records: reader.records()?, damaged, go_on })
+                SyncResponseBody::Page(Page { records: reader.records()?, damaged, go_on })
             }
             REFUSED => {
                 let reason = REASONS.get(usize::from(reader.input.u8()?)).copied();
-                Reply::Refused(reason.ok_or(DecodeError::NotCanonical("an unknown reason"))?)
+                SyncResponseBody::Refused(reason.ok_or(DecodeError::NotCanonical("an unknown reason"))?)
             }
             _ => return Err(DecodeError::NotCanonical("an answer of unknown kind")),
         };
-        reader.input.end().map(|()| Answer { call, epoch, sealed, whole, reply })
+        reader.input.end().map(|()| SyncResponse { call, epoch, sealed, whole, body: reply })
     }
 }

@@ -2,8 +2,8 @@
 //! 4.9).
 //!
 //! - [`Delivery`] sends the hints for one target.
-//! - [`Comparison`] compares one partition with one peer and moves what differs. [`Answering`] is the other side. They
-//!   exchange [`Question`]s and [`Answer`]s.
+//! - [`Comparison`] compares one partition with one peer and moves what differs. [`SyncResponder`] is the other side.
+//!   They exchange [`SyncRequest`]s and [`SyncResponse`]s.
 //! - [`Schedule`] decides which partition is compared with which peer next (§4.7).
 //! - [`Slices`] limits how fast all of this may go (§6.5).
 //!
@@ -14,19 +14,18 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
-mod answering;
 mod anti_entropy;
 mod comparison;
 mod controller;
 mod delivery;
 mod encode;
-mod question;
+mod message;
 mod rate;
+mod responder;
 mod slices;
 
-pub use answering::{Answering, AnsweringEffect, AnsweringEffects, AnsweringSettings, PartitionView};
 pub use anti_entropy::{
-    RootsQuestion, RootsReply, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings, digest_of,
+    RootsReply, RootsRequest, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings, digest_of,
 };
 pub use comparison::{
     Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, Moved, Outcome, Purpose,
@@ -34,5 +33,9 @@ pub use comparison::{
 pub use controller::Watch;
 pub use delivery::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Progress, Refusal};
 pub use encode::{DecodeError, FORMAT};
-pub use question::{Answer, Ask, MergeRefusal, Page, Question, Record, Refused, Reply, StoreFailed, Stored};
+pub use message::{
+    MergeRefusal, Page, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse,
+    SyncResponseBody,
+};
+pub use responder::{PartitionView, ResponderEffect, ResponderEffects, ResponderSettings, SyncResponder};
 pub use slices::{CLASSES, Class, ClassState, SliceSettings, SliceState, Slices};

@@ -57,7 +57,7 @@ pub struct Claim {
 impl Claim {
     /// `room_bytes` is the memory in which the calls of its listener wait.
     pub fn new(caller: &Caller, intent: &Intent<'_>, room_bytes: usize) -> Self {
-        // A question about a table does not wait behind its data.
+        // A request about a table does not wait behind its data.
         let dataset = xxh3_64_with_seed(intent.dataset.as_bytes(), u64::from(intent.kind == Kind::Look));
         let &Intent { kind, cost, bytes, .. } = intent;
         Self { flow: FlowId { caller: caller.id(), dataset }, kind, cost, bytes, room_bytes }

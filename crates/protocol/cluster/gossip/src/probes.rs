@@ -15,12 +15,12 @@ pub(crate) struct Errand {
     target: NodeId,
 }
 
-/// The questions that this node asked, and those that it is answering. Each is remembered until the second tick after
-/// it began. So an answer has a whole round to arrive, however late in a round the question was sent.
+/// The requests that this node asked, and those that it is answering. Each is remembered until the second tick after
+/// it began. So an answer has a whole round to arrive, however late in a round the request was sent.
 #[derive(Default)]
 pub(crate) struct Probes {
     errands: BTreeMap<u64, Errand>,
-    questions: BTreeMap<u64, NodeId>,
+    requests: BTreeMap<u64, NodeId>,
     seq: u64,
     /// The first number that was given since the last tick.
     fresh: u64,
@@ -30,23 +30,23 @@ pub(crate) struct Probes {
 impl Probes {
     pub fn on_tick(&mut self) {
         self.errands = self.errands.split_off(&self.fresh);
-        self.questions = self.questions.split_off(&self.fresh);
+        self.requests = self.requests.split_off(&self.fresh);
         self.fresh = self.seq + 1;
     }
 
-    /// The next suspect in turn, and the question's number. One question a round is enough, because it only informs
+    /// The next suspect in turn, and the request's number. One request a round is enough, because it only informs
     /// people.
     pub fn ask(&mut self, suspects: &[NodeId]) -> Option<(NodeId, u64)> {
         let next = suspects.iter().find(|id| **id > self.last_asked).or(suspects.first());
         self.last_asked = *next?;
         self.seq += 1;
-        self.questions.insert(self.seq, self.last_asked);
+        self.requests.insert(self.seq, self.last_asked);
         Some((self.last_asked, self.seq))
     }
 
-    /// Whether this answers a question that was asked lately.
+    /// Whether this answers a request that was asked lately.
     pub fn was_asked(&self, target: NodeId, seq: u64) -> bool {
-        self.questions.get(&seq) == Some(&target)
+        self.requests.get(&seq) == Some(&target)
     }
 
     /// Accepts an errand, and returns the number of its ping.

@@ -59,7 +59,7 @@ impl CompactionTurn {
     /// Draws a ticket, takes the turn or gives it back, as the store needs. Returns the rivals to ask now.
     ///
     /// `rivals` lists those that are not down. It is called only while the node waits. Report the result of each
-    /// question with [`Self::on_answer`] or [`Self::on_silence`] before the next tick.
+    /// request with [`Self::on_answer`] or [`Self::on_silence`] before the next tick.
     pub fn on_tick(&mut self, store: &CompactionStatus, rivals: impl FnOnce() -> Vec<NodeId>, now: u64) -> Vec<NodeId> {
         let ended = store.completed + store.failed;
         let is_wanted = matches!(store.phase, CompactionPhase::Waiting | CompactionPhase::Running);
@@ -83,7 +83,7 @@ impl CompactionTurn {
     }
 
     /// A rival shows its ticket. Returns the answer.
-    pub fn on_question(&mut self, from: NodeId, ticket: u64) -> Option<Claim> {
+    pub fn on_request(&mut self, from: NodeId, ticket: u64) -> Option<Claim> {
         self.highest = self.highest.max(ticket);
         // A rival that has restarted has forgotten this node's ticket, and may have drawn an earlier one.
         if let Some(attempt) = self.attempt.as_mut().filter(|attempt| (ticket, from) < (attempt.ticket, self.me)) {

@@ -11,7 +11,7 @@ use dynamo_transfer::{Record, Stored};
 
 use crate::{
     BucketResult,
-    message::{Answer, Question},
+    message::{MaintenanceRequest, MaintenanceResponse},
     tombstones::Item,
 };
 
@@ -19,20 +19,20 @@ use crate::{
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
     /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Maintenance::on_answer), once.
-    Ask {
+    Request {
         /// The node.
         to: NodeId,
-        /// The question's number.
+        /// The request's number.
         call: u64,
-        /// The question.
-        question: Question,
+        /// The request.
+        request: MaintenanceRequest,
     },
-    /// Answer a question that [`Maintenance::on_question`](crate::Maintenance::on_question) was given.
-    Answer {
-        /// The driver's name for the question.
+    /// Answer a request that [`Maintenance::on_request`](crate::Maintenance::on_request) was given.
+    Response {
+        /// The driver's name for the request.
         call: u64,
         /// The answer.
-        answer: Answer,
+        answer: MaintenanceResponse,
     },
     /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once.
     /// Apply changes in the order in which they are given.
@@ -40,7 +40,7 @@ pub enum Effect {
         /// The number of this operation.
         io_id: u64,
         /// The operation.
-        what: StoreAsk,
+        what: StoreRequest,
     },
     /// A newer ring configuration is durable at this node. Requests go by it from now on.
     Adopt {
@@ -81,7 +81,7 @@ pub type Effects = Vec<Effect>;
 
 /// What maintenance asks of the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum StoreAsk {
+pub enum StoreRequest {
     /// Store a value under a name of maintenance's own, durably.
     Put {
         /// The name.
@@ -235,7 +235,7 @@ pub enum StoreDone {
         /// How many bytes were read.
         bytes: u64,
     },
-    /// Digests in the order of the question. None if there is no such record, or if it is damaged.
+    /// Digests in the order of the request. None if there is no such record, or if it is damaged.
     Digests(Vec<Option<u64>>),
     /// Hints, by the partition of their keys.
     Hinted {

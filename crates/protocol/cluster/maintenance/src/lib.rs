@@ -1,7 +1,7 @@
 //! Maintenance: what a node does in the background. It votes on the ring, takes part in ring changes, and keeps its
 //! partitions complete and equal to those of the other replicas (§4.7, 4.9).
 //!
-//! Each node has one [`Maintenance`], a state machine without I/O. Questions, answers, finished disk operations and the
+//! Each node has one [`Maintenance`], a state machine without I/O. Requests, answers, finished disk operations and the
 //! time go in, and [`Effect`]s come out.
 //!
 //! It consists of parts that each own their state. `router` passes events between them.
@@ -47,9 +47,9 @@ pub mod tombstones;
 pub mod topology;
 
 pub use consensus::buckets::{BucketChange, BucketError, BucketResult};
-pub use effect::{ChangeError, Effect, Effects, StoreAsk, StoreDone};
+pub use effect::{ChangeError, Effect, Effects, StoreDone, StoreRequest};
 pub use input::{DriverContext, Trees, with_tree};
-pub use message::{Answer, Question};
+pub use message::{MaintenanceRequest, MaintenanceResponse};
 pub use repair::completeness::COMPLETE_KEY;
 pub use router::{Kept, Maintenance};
 pub use settings::{Limits, Settings};

@@ -1,4 +1,4 @@
-//! The questions and answers that two nodes exchange for maintenance. They travel as bytes, each in one message.
+//! The requests and answers that two nodes exchange for maintenance. They travel as bytes, each in one message.
 
 use std::fmt;
 
@@ -9,20 +9,20 @@ use dynamo_ring::{
     NodeId,
     register::{self, Value},
 };
-use dynamo_transfer::{RootsQuestion, RootsReply};
+use dynamo_transfer::{RootsReply, RootsRequest};
 
 use crate::{
     loss::DiskReport,
     stale_disk::rollback::{Mark, Started},
-    tombstones::{Items, RoundAsk, RoundReply, decode_same, encode_same},
+    tombstones::{Items, RoundReply, RoundRequest, decode_same, encode_same},
     topology::report::Report,
 };
 
-/// A question of one node to another.
+/// A request of one node to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum MaintenanceRequest {
     /// To a voter of the ring's register.
-    Vote(register::Request),
+    Vote(register::RegisterRequest),
     /// Which incarnation of this node's disk did you hear of first?
     Attest {
         /// The present incarnation of the asking node.
@@ -46,13 +46,13 @@ pub enum Question {
         version: u64,
     },
     /// A step of a comparison of two replicas.
-    Compare(dynamo_transfer::Question),
+    Compare(dynamo_transfer::SyncRequest),
     /// Do the partitions that we share have the same roots?
-    Roots(RootsQuestion),
+    Roots(RootsRequest),
     /// This is how the asking node started. What do you remember of its incarnation?
     Boot(Started),
     /// To a member, from the caller of a round of tombstone collection.
-    Round(RoundAsk),
+    Round(RoundRequest),
     /// To another replica: do you have exactly these items?
     Held(Items),
     /// To another replica: these items have passed a round, so remove them.
@@ -63,50 +63,50 @@ pub enum Question {
 
 /// An answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
-    /// To [`Question::Vote`].
-    Vote(register::Reply),
-    /// To [`Question::Attest`]: the incarnation of the asking node's disk of which this node heard first.
+pub enum MaintenanceResponse {
+    /// To [`SyncRequest::Vote`].
+    Vote(register::RegisterResponse),
+    /// To [`SyncRequest::Attest`]: the incarnation of the asking node's disk of which this node heard first.
     Attested {
         /// Its incarnation.
         incarnation: u64,
     },
-    /// To [`Question::Pull`] and [`Question::Tell`]: a newer value, if there is one.
+    /// To [`MaintenanceRequest::Pull`] and [`MaintenanceRequest::Tell`]: a newer value, if there is one.
     Newer(Option<Value>),
-    /// To [`Question::Report`] and [`Question::Seal`].
+    /// To [`MaintenanceRequest::Report`] and [`MaintenanceRequest::Seal`].
     Report(Report),
-    /// To [`Question::Compare`].
-    Compare(dynamo_transfer::Answer),
-    /// To [`Question::Roots`].
+    /// To [`MaintenanceRequest::Compare`].
+    Compare(dynamo_transfer::SyncResponse),
+    /// To [`MaintenanceRequest::Roots`].
     Roots(RootsReply),
-    /// To [`Question::Boot`].
+    /// To [`MaintenanceRequest::Boot`].
     BootNoted {
         /// What was known of the same incarnation before. If this start can follow it, the start is noted durably.
         mark: Option<Mark>,
         /// The highest incarnation of the asking node that this node knows. 0 means none.
         newest_incarnation: u64,
     },
-    /// To [`Question::Round`].
+    /// To [`MaintenanceRequest::Round`].
     Round(RoundReply),
-    /// To [`Question::Held`].
+    /// To [`MaintenanceRequest::Held`].
     Held {
         /// The register's version by which the replica goes.
         version: u64,
         /// For each item, whether the replica has it. Empty if the replica can't say.
         same: Vec<bool>,
     },
-    /// To [`Question::Collect`].
+    /// To [`MaintenanceRequest::Collect`].
     Collected {
         /// How many records were removed, or lost names of actors.
         changed: u32,
     },
-    /// To [`Question::Disk`].
+    /// To [`MaintenanceRequest::Disk`].
     Disk(DiskReport),
     /// There is no answer: the node is starting or stopping, or its disk failed.
     Unable,
 }
 
-/// Why bytes are no question or answer. Nothing was done with them.
+/// Why bytes are no request or answer. Nothing was done with them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Malformed(pub String);
 
@@ -155,77 +155,79 @@ const HELD: u8 = 13;
 const COLLECT: u8 = 14;
 const DISK: u8 = 15;
 
-impl Question {
+impl MaintenanceRequest {
     /// As bytes: a byte for the kind, then its own encoding.
     pub fn encode(&self) -> Vec<u8> {
         let number = |kind: u8, number: u64| [&[kind][..], &number.to_be_bytes()].concat();
         match self {
-            Question::Vote(request) => kind(VOTE, request.encode()),
-            Question::Attest { incarnation } => number(ATTEST, *incarnation),
-            Question::Pull { version } => number(PULL, *version),
-            Question::Tell(value) => kind(TELL, value.encode()),
-            Question::Report { version } => number(REPORT, *version),
-            Question::Seal { version } => number(SEAL, *version),
-            Question::Compare(question) => kind(COMPARE, question.encode()),
-            Question::Roots(question) => kind(ROOTS, question.encode()),
-            Question::Boot(started) => {
+            MaintenanceRequest::Vote(request) => kind(VOTE, request.encode()),
+            MaintenanceRequest::Attest { incarnation } => number(ATTEST, *incarnation),
+            MaintenanceRequest::Pull { version } => number(PULL, *version),
+            MaintenanceRequest::Tell(value) => kind(TELL, value.encode()),
+            MaintenanceRequest::Report { version } => number(REPORT, *version),
+            MaintenanceRequest::Seal { version } => number(SEAL, *version),
+            MaintenanceRequest::Compare(request) => kind(COMPARE, request.encode()),
+            MaintenanceRequest::Roots(request) => kind(ROOTS, request.encode()),
+            MaintenanceRequest::Boot(started) => {
                 let Started { incarnation, boot, nonce, found, durable } = *started;
                 kind(BOOT, words(&[incarnation, boot, nonce, found, durable]))
             }
-            Question::Round(ask) => kind(ROUND, ask.encode()),
-            Question::Held(items) => kind(HELD, items.encode()),
-            Question::Collect(items) => kind(COLLECT, items.encode()),
-            Question::Disk(report) => kind(DISK, report.encode().into()),
+            MaintenanceRequest::Round(request) => kind(ROUND, request.encode()),
+            MaintenanceRequest::Held(items) => kind(HELD, items.encode()),
+            MaintenanceRequest::Collect(items) => kind(COLLECT, items.encode()),
+            MaintenanceRequest::Disk(report) => kind(DISK, report.encode().into()),
         }
     }
 
-    /// Reads a question.
+    /// Reads a request.
     ///
     /// # Errors
     /// The bytes are none, or belong to a newer version.
-    pub fn decode(bytes: &Bytes) -> Result<Question, Malformed> {
+    pub fn decode(bytes: &Bytes) -> Result<MaintenanceRequest, Malformed> {
         let (kind, rest) = split(bytes)?;
         Ok(match kind {
-            VOTE => Question::Vote(register::Request::decode(&rest).map_err(malformed)?),
-            ATTEST => Question::Attest { incarnation: number(&rest)? },
-            PULL => Question::Pull { version: number(&rest)? },
-            TELL => Question::Tell(Value::decode(&rest).map_err(malformed)?),
-            REPORT => Question::Report { version: number(&rest)? },
-            SEAL => Question::Seal { version: number(&rest)? },
-            COMPARE => Question::Compare(dynamo_transfer::Question::decode(&rest).map_err(malformed)?),
-            ROOTS => Question::Roots(RootsQuestion::decode(&rest).map_err(malformed)?),
+            VOTE => MaintenanceRequest::Vote(register::RegisterRequest::decode(&rest).map_err(malformed)?),
+            ATTEST => MaintenanceRequest::Attest { incarnation: number(&rest)? },
+            PULL => MaintenanceRequest::Pull { version: number(&rest)? },
+            TELL => MaintenanceRequest::Tell(Value::decode(&rest).map_err(malformed)?),
+            REPORT => MaintenanceRequest::Report { version: number(&rest)? },
+            SEAL => MaintenanceRequest::Seal { version: number(&rest)? },
+            COMPARE => MaintenanceRequest::Compare(dynamo_transfer::SyncRequest::decode(&rest).map_err(malformed)?),
+            ROOTS => MaintenanceRequest::Roots(RootsRequest::decode(&rest).map_err(malformed)?),
             BOOT => {
                 let [incarnation, boot, nonce, found, durable] = numbers(&rest)?;
-                Question::Boot(Started { incarnation, boot, nonce, found, durable })
+                MaintenanceRequest::Boot(Started { incarnation, boot, nonce, found, durable })
             }
-            ROUND => Question::Round(RoundAsk::decode(&rest)?),
-            HELD => Question::Held(Items::decode(&rest)?),
-            COLLECT => Question::Collect(Items::decode(&rest)?),
-            DISK => Question::Disk(disk_report(rest)?),
+            ROUND => MaintenanceRequest::Round(RoundRequest::decode(&rest)?),
+            HELD => MaintenanceRequest::Held(Items::decode(&rest)?),
+            COLLECT => MaintenanceRequest::Collect(Items::decode(&rest)?),
+            DISK => MaintenanceRequest::Disk(disk_report(rest)?),
             kind => return Err(Malformed(format!("a question of kind {kind}, which this version does not know"))),
         })
     }
 }
 
-impl Answer {
+impl MaintenanceResponse {
     /// As bytes.
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Answer::Vote(reply) => kind(VOTE, reply.encode()),
-            Answer::Attested { incarnation } => kind(ATTEST, incarnation.to_be_bytes().to_vec()),
-            Answer::Newer(value) => kind(PULL, value.as_ref().map(Value::encode).unwrap_or_default()),
-            Answer::Report(report) => kind(REPORT, report.encode()),
-            Answer::Compare(answer) => kind(COMPARE, answer.encode()),
-            Answer::Roots(reply) => kind(ROOTS, reply.encode()),
-            Answer::BootNoted { mark: None, newest_incarnation } => kind(UNHEARD, words(&[*newest_incarnation])),
-            Answer::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation } => {
+            MaintenanceResponse::Vote(reply) => kind(VOTE, reply.encode()),
+            MaintenanceResponse::Attested { incarnation } => kind(ATTEST, incarnation.to_be_bytes().to_vec()),
+            MaintenanceResponse::Newer(value) => kind(PULL, value.as_ref().map(Value::encode).unwrap_or_default()),
+            MaintenanceResponse::Report(report) => kind(REPORT, report.encode()),
+            MaintenanceResponse::Compare(answer) => kind(COMPARE, answer.encode()),
+            MaintenanceResponse::Roots(reply) => kind(ROOTS, reply.encode()),
+            MaintenanceResponse::BootNoted { mark: None, newest_incarnation } => {
+                kind(UNHEARD, words(&[*newest_incarnation]))
+            }
+            MaintenanceResponse::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation } => {
                 kind(BOOT, words(&[*newest_incarnation, *boot, *nonce, *durable]))
             }
-            Answer::Round(reply) => kind(ROUND, reply.encode()),
-            Answer::Held { version, same } => kind(HELD, encode_same(*version, same)),
-            Answer::Collected { changed } => kind(COLLECT, changed.to_be_bytes().to_vec()),
-            Answer::Disk(report) => kind(DISK, report.encode().into()),
-            Answer::Unable => vec![UNABLE],
+            MaintenanceResponse::Round(reply) => kind(ROUND, reply.encode()),
+            MaintenanceResponse::Held { version, same } => kind(HELD, encode_same(*version, same)),
+            MaintenanceResponse::Collected { changed } => kind(COLLECT, changed.to_be_bytes().to_vec()),
+            MaintenanceResponse::Disk(report) => kind(DISK, report.encode().into()),
+            MaintenanceResponse::Unable => vec![UNABLE],
         }
     }
 
@@ -233,26 +235,26 @@ impl Answer {
     ///
     /// # Errors
     /// The bytes are none, or belong to a newer version.
-    pub fn decode(bytes: &Bytes) -> Result<Answer, Malformed> {
+    pub fn decode(bytes: &Bytes) -> Result<MaintenanceResponse, Malformed> {
         let (kind, rest) = split(bytes)?;
         Ok(match kind {
-            VOTE => Answer::Vote(register::Reply::decode(&rest).map_err(malformed)?),
-            ATTEST => Answer::Attested { incarnation: number(&rest)? },
-            PULL if rest.is_empty() => Answer::Newer(None),
-            PULL => Answer::Newer(Some(Value::decode(&rest).map_err(malformed)?)),
-            REPORT => Answer::Report(Report::decode(&rest)?),
-            COMPARE => Answer::Compare(dynamo_transfer::Answer::decode(&rest).map_err(malformed)?),
-            ROOTS => Answer::Roots(RootsReply::decode(&rest).map_err(malformed)?),
-            UNHEARD => Answer::BootNoted { mark: None, newest_incarnation: number(&rest)? },
+            VOTE => MaintenanceResponse::Vote(register::RegisterResponse::decode(&rest).map_err(malformed)?),
+            ATTEST => MaintenanceResponse::Attested { incarnation: number(&rest)? },
+            PULL if rest.is_empty() => MaintenanceResponse::Newer(None),
+            PULL => MaintenanceResponse::Newer(Some(Value::decode(&rest).map_err(malformed)?)),
+            REPORT => MaintenanceResponse::Report(Report::decode(&rest)?),
+            COMPARE => MaintenanceResponse::Compare(dynamo_transfer::SyncResponse::decode(&rest).map_err(malformed)?),
+            ROOTS => MaintenanceResponse::Roots(RootsReply::decode(&rest).map_err(malformed)?),
+            UNHEARD => MaintenanceResponse::BootNoted { mark: None, newest_incarnation: number(&rest)? },
             BOOT => {
                 let [newest_incarnation, boot, nonce, durable] = numbers(&rest)?;
-                Answer::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation }
+                MaintenanceResponse::BootNoted { mark: Some(Mark { boot, nonce, durable }), newest_incarnation }
             }
-            ROUND => Answer::Round(RoundReply::decode(&rest)?),
-            HELD => decode_same(&rest).map(|(version, same)| Answer::Held { version, same })?,
-            COLLECT => Answer::Collected { changed: u32::from_be_bytes(number_of(&rest)?) },
-            DISK => Answer::Disk(disk_report(rest)?),
-            UNABLE if rest.is_empty() => Answer::Unable,
+            ROUND => MaintenanceResponse::Round(RoundReply::decode(&rest)?),
+            HELD => decode_same(&rest).map(|(version, same)| MaintenanceResponse::Held { version, same })?,
+            COLLECT => MaintenanceResponse::Collected { changed: u32::from_be_bytes(number_of(&rest)?) },
+            DISK => MaintenanceResponse::Disk(disk_report(rest)?),
+            UNABLE if rest.is_empty() => MaintenanceResponse::Unable,
             kind => return Err(Malformed(format!("an answer of kind {kind}, which this version does not know"))),
         })
     }
@@ -296,11 +298,11 @@ fn malformed(error: impl fmt::Display) -> Malformed {
     Malformed(error.to_string())
 }
 
-/// Names a question that is under way, to tell its answer from others.
+/// Names a request that is under way, to tell its answer from others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Call {
     /// The node that was asked.
     pub to: NodeId,
-    /// The question's number.
+    /// The request's number.
     pub number: u64,
 }

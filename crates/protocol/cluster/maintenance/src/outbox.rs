@@ -6,8 +6,8 @@ use dynamo_ring::NodeId;
 
 use crate::{
     consensus::registry::Write,
-    effect::{Effect, Effects, StoreAsk},
-    message::Question,
+    effect::{Effect, Effects, StoreRequest},
+    message::MaintenanceRequest,
     repair::jobs::Owner,
     tombstones::RoundIo,
 };
@@ -33,9 +33,9 @@ pub(crate) enum PendingIo {
     Losses(Option<u64>),
 }
 
-/// The purpose of a question to another node.
+/// The purpose of a request to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum PendingRequest {
     Vote,
     Attest,
     Newer,
@@ -49,35 +49,40 @@ pub(crate) enum Asked {
     Disk,
 }
 
-/// The effects of the present event, and the questions and disk operations that are still open.
+/// The effects of the present event, and the requests and disk operations that are still open.
 pub(crate) struct Outbox {
     effects: Effects,
     pending_io: BTreeMap<u64, PendingIo>,
-    asked: BTreeMap<u64, (NodeId, Asked)>,
+    pending: BTreeMap<u64, (NodeId, PendingRequest)>,
     next_number: u64,
 }
 
 impl Outbox {
-    /// Numbers begin at random, so that an answer to a question of an earlier boot matches no question of this one.
+    /// Numbers begin at random, so that an answer to a request of an earlier boot matches no request of this one.
     pub(crate) fn new(random: u64) -> Self {
-        Self { effects: Effects::new(), pending_io: BTreeMap::new(), asked: BTreeMap::new(), next_number: random >> 1 }
+        Self {
+            effects: Effects::new(),
+            pending_io: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            next_number: random >> 1,
+        }
     }
 
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
 
-    pub(crate) fn ask(&mut self, to: NodeId, asked: Asked, question: Question) {
+    pub(crate) fn ask(&mut self, to: NodeId, pending: PendingRequest, request: MaintenanceRequest) {
         self.next_number += 1;
-        self.asked.insert(self.next_number, (to, asked));
-        self.effects.push(Effect::Ask { to, call: self.next_number, question });
+        self.pending.insert(self.next_number, (to, pending));
+        self.effects.push(Effect::Request { to, call: self.next_number, request });
     }
 
-    pub(crate) fn is_asked(&self, to: NodeId, what: Asked) -> bool {
-        self.asked.values().any(|asked| *asked == (to, what))
+    pub(crate) fn is_asked(&self, to: NodeId, what: PendingRequest) -> bool {
+        self.pending.values().any(|pending| *pending == (to, what))
     }
 
-    pub(crate) fn store(&mut self, owner: PendingIo, what: StoreAsk) {
+    pub(crate) fn store(&mut self, owner: PendingIo, what: StoreRequest) {
         self.next_number += 1;
         self.pending_io.insert(self.next_number, owner);
         self.effects.push(Effect::Store { io_id: self.next_number, what });
@@ -87,9 +92,9 @@ impl Outbox {
         self.pending_io.values().any(|pending| matches!(pending, PendingIo::Sealed(..)))
     }
 
-    /// Closes a question. Returns the node that was asked, and the purpose.
-    pub(crate) fn answered(&mut self, call: u64) -> Option<(NodeId, Asked)> {
-        self.asked.remove(&call)
+    /// Closes a request. Returns the node that was asked, and the purpose.
+    pub(crate) fn answered(&mut self, call: u64) -> Option<(NodeId, PendingRequest)> {
+        self.pending.remove(&call)
     }
 
     /// Closes a disk operation. Returns its purpose.

@@ -1,7 +1,7 @@
 //! The limits and intervals of maintenance.
 
 use dynamo_merkle::Shape;
-use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
+use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
 
 use crate::driver::LOST_US;
 
@@ -38,7 +38,7 @@ pub struct Settings {
     /// For comparisons that this node begins.
     pub comparison: ComparisonSettings,
     /// For comparisons that this node answers.
-    pub answering: AnsweringSettings,
+    pub responder: ResponderSettings,
     /// The most comparisons at once.
     pub jobs_max: usize,
     /// The most comparisons at once with one peer.
@@ -61,7 +61,7 @@ impl Settings {
     /// The settings of a node whose hash trees have this shape.
     pub fn new(shape: Shape, limits: Limits, collect_every_us: u64) -> Settings {
         let comparison = ComparisonSettings::new(dynamo_store::tree_hash, shape);
-        let answering = AnsweringSettings {
+        let responder = ResponderSettings {
             exchange: comparison.exchange,
             jobs_max: 256,
             jobs_per_peer_max: 64,
@@ -69,7 +69,7 @@ impl Settings {
         };
         Settings {
             comparison,
-            answering,
+            responder,
             jobs_max: 8,
             jobs_per_peer_max: 4,
             schedule: ScheduleSettings {

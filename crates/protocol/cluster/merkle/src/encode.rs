@@ -17,7 +17,7 @@ mod output;
 
 use std::fmt;
 
-use crate::message::{Message, Reply, Request};
+use crate::message::{Message, TreeRequest, TreeResponse};
 use crate::roots::{Roots, RootsAnswer};
 use dynamo_byte_reader::Unreadable;
 use input::MessageReader;
@@ -123,10 +123,10 @@ impl Message {
             }
             kind @ (ASK_NODES | ASK_PAGES) => {
                 let (call, epoch, shape) = (reader.call()?, reader.input.varint()?, reader.shape()?);
-                Message::Request(Request { call, epoch, shape, ask: reader.ask(kind)? })
+                Message::Request(TreeRequest { call, epoch, shape, body: reader.ask(kind)? })
             }
             kind @ (ANSWER_NODES | ANSWER_PAGES | REFUSED) => {
-                Message::Reply(Reply { call: reader.call()?, answer: reader.answer(kind)? })
+                Message::Reply(TreeResponse { call: reader.call()?, body: reader.answer(kind)? })
             }
             _ => return Err(DecodeError::NotCanonical("a message of unknown kind")),
         };

@@ -122,7 +122,7 @@ pub enum PeerError {
     ForeignKey,
     /// An answer to something that was not asked.
     NotAsked,
-    /// An answer that contradicts itself or the question.
+    /// An answer that contradicts itself or the request.
     Contradiction,
     /// A request that came before the last one was answered.
     Impatient,

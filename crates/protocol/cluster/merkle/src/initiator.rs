@@ -15,7 +15,9 @@ use smallvec::SmallVec;
 
 use crate::compare::{Compared, compare};
 use crate::exchange::{Cursor, Difference, LeafRead, PeerError, Settings};
-use crate::message::{Answer, Ask, Call, Entry, Key, LeafPage, NodeSums, Reason, Reply, Request};
+use crate::message::{
+    Call, Entry, Key, LeafPage, NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
+};
 use crate::shape::{FANOUT, Shape};
 use crate::tree::Tree;
 
@@ -23,7 +25,7 @@ use crate::tree::Tree;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {
     /// Send a request to the peer.
-    Send(Request),
+    Send(TreeRequest),
     /// Read keys of a leaf; answer with [`Initiator::on_leaf_page`] or [`Initiator::on_leaf_failed`].
     ReadLeaf(LeafRead),
     /// Ask the peer for its states of these keys and merge them, unless this node has the same state by now. The keys
@@ -163,7 +165,13 @@ impl Initiator {
 
     /// The peer's reply. A reply to another exchange is ignored. After an error this exchange is over, without an
     /// effect.
-    pub fn on_reply(&mut self, reply: Reply, tree: &Tree, now: u64, effects: &mut Effects) -> Result<(), PeerError> {
+    pub fn on_reply(
+        &mut self,
+        reply: TreeResponse,
+        tree: &Tree,
+        now: u64,
+        effects: &mut Effects,
+    ) -> Result<(), PeerError> {
         let (call, named) = (self.call, reply.call);
         if self.is_finished() || (named.partition, named.exchange) != (call.partition, call.exchange) {
             return Ok(());
@@ -172,16 +180,16 @@ impl Initiator {
         if named.step != call.step {
             return Err(PeerError::NotAsked);
         }
-        match (state, reply.answer) {
-            (State::Comparing { .. } | State::Paging { .. }, Answer::Refused { epoch, reason }) => {
+        match (state, reply.body) {
+            (State::Comparing { .. } | State::Paging { .. }, TreeResponseBody::Refused { epoch, reason }) => {
                 self.finish(Ending::Refused { epoch, reason }, effects);
             }
-            (State::Comparing { nodes, .. }, Answer::Nodes(masks)) => {
+            (State::Comparing { nodes, .. }, TreeResponseBody::Nodes(masks)) => {
                 self.call.step += 1;
                 self.descend(&nodes, &masks)?;
                 self.advance(None, tree, now, effects);
             }
-            (State::Paging { pages, .. }, Answer::Pages(diffs)) => {
+            (State::Paging { pages, .. }, TreeResponseBody::Pages(diffs)) => {
                 self.call.step += 1;
                 let compared = compare(self.settings.hash, self.shape, &pages, diffs)?;
                 self.hand_out(&pages, compared, tree, now, effects);
@@ -261,7 +269,7 @@ impl Initiator {
         let nodes: Vec<Node> = self.pending.drain(self.pending.len() - count..).rev().collect();
         let sums = |&Node { level, index }: &Node| NodeSums { level, index, sums: tree.children(level, index) };
         self.progress.nodes += count as u64;
-        self.send(Ask::Nodes(nodes.iter().map(sums).collect()), effects);
+        self.send(TreeRequestBody::Nodes(nodes.iter().map(sums).collect()), effects);
         self.state = State::Comparing { nodes, due: now.saturating_add(self.settings.reply_timeout_us) };
     }
 
@@ -276,7 +284,7 @@ impl Initiator {
         let next = self.pending.pop_if(|node| room && node.level == self.shape.depth());
         let Some(Node { index: leaf, .. }) = next else {
             self.progress.entries += entries().count() as u64;
-            self.send(Ask::Pages(pages.clone()), effects);
+            self.send(TreeRequestBody::Pages(pages.clone()), effects);
             self.state = State::Paging { pages, due: now.saturating_add(self.settings.reply_timeout_us) };
             return;
         };
@@ -287,9 +295,9 @@ impl Initiator {
         self.state = State::Reading { read, pages };
     }
 
-    fn send(&mut self, ask: Ask, effects: &mut Effects) {
+    fn send(&mut self, body: TreeRequestBody, effects: &mut Effects) {
         self.progress.requests += 1;
-        effects.push(Effect::Send(Request { call: self.call, epoch: self.epoch, shape: self.shape, ask }));
+        effects.push(Effect::Send(TreeRequest { call: self.call, epoch: self.epoch, shape: self.shape, body }));
     }
 
     fn finish(&mut self, ending: Ending, effects: &mut Effects) {

@@ -29,8 +29,8 @@ pub use encode::{DecodeError, FORMAT};
 pub use exchange::{Cursor, Difference, KeyHash, LeafRead, PeerError, Settings};
 pub use initiator::{Effect, Effects, Ending, Initiator, Progress};
 pub use message::{
-    Answer, Ask, Call, Covered, ENTRIES_MAX, Entry, KEY_BYTES_MAX, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, Message,
-    NODES_MAX, NodeSums, Reason, Reply, Request,
+    Call, Covered, ENTRIES_MAX, Entry, KEY_BYTES_MAX, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, Message, NODES_MAX,
+    NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 pub use responder::{Responder, ResponderEffect, ResponderEffects};
 pub use roots::{Roots, RootsAnswer};

@@ -26,9 +26,9 @@ pub enum Message {
     /// The roots that differ.
     RootsAnswer(RootsAnswer),
     /// A step of an exchange; for a [`Responder`](crate::Responder).
-    Request(Request),
+    Request(TreeRequest),
     /// Its answer; for the [`Initiator`](crate::Initiator) of [`Call::partition`].
-    Reply(Reply),
+    Reply(TreeResponse),
 }
 
 /// Names a request and its reply.
@@ -45,20 +45,20 @@ pub struct Call {
 
 /// What the initiator asks.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Request {
+pub struct TreeRequest {
     /// Its name.
     pub call: Call,
     /// The ring's epoch at the initiator. A responder that serves the partition in another epoch refuses.
     pub epoch: u64,
     /// The shape of the initiator's tree. A responder whose tree has another shape refuses.
     pub shape: Shape,
-    /// The question.
-    pub ask: Ask,
+    /// The request.
+    pub body: TreeRequestBody,
 }
 
-/// A question.
+/// A request.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ask {
+pub enum TreeRequestBody {
     /// Which children of these nodes differ?
     Nodes(Vec<NodeSums>),
     /// Which keys of these leaves differ? Only the last page may end before its leaf does.
@@ -101,20 +101,21 @@ pub struct LeafPage {
 
 /// What the responder answers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Reply {
+pub struct TreeResponse {
     /// The request's name.
     pub call: Call,
-    /// The answer to its question.
-    pub answer: Answer,
+    /// The answer to its request.
+    pub body: TreeResponseBody,
 }
 
 /// An answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Answer {
-    /// The answer to [`Ask::Nodes`]. For each node it has one bit for each child that differs, the lowest bit for the
-    /// first child.
+pub enum TreeResponseBody {
+    /// The answer to [`TreeRequestBody::Nodes`]. For each node it has one bit for each child that differs, the lowest
+    /// bit for the first child.
     Nodes(Vec<u16>),
-    /// The answer to [`Ask::Pages`], for the first page or first few pages. The others have to be asked for again.
+    /// The answer to [`TreeRequestBody::Pages`], for the first page or first few pages. The others have to be asked for
+    /// again.
     Pages(Vec<LeafDiff>),
     /// The responder refuses. The exchange is over.
     Refused {

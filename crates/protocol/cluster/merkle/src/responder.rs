@@ -1,5 +1,5 @@
-//! The answering side of an exchange (§4.7). It keeps nothing between requests. It answers questions about nodes from
-//! the tree at once, and questions about pages after it has read its own keys in their ranges.
+//! The answering side of an exchange (§4.7). It keeps nothing between requests. It answers requests about nodes from
+//! the tree at once, and requests about pages after it has read its own keys in their ranges.
 //!
 //! The responder works on one request at a time. What the request names and this side's own settings bound the reply.
 //! The initiator asks again for what does not fit.
@@ -8,8 +8,8 @@ use smallvec::SmallVec;
 
 use crate::exchange::{LeafRead, PeerError, Settings, check_keys};
 use crate::message::{
-    Answer, Ask, Call, Covered, ENTRIES_MAX, Entry, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums,
-    Reason, Reply, Request,
+    Call, Covered, ENTRIES_MAX, Entry, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums, Reason,
+    TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use crate::shape::Shape;
 use crate::tree::Tree;
@@ -18,7 +18,7 @@ use crate::tree::Tree;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ResponderEffect {
     /// Send the reply. The responder is then idle, and may be dropped or kept for the next request.
-    Send(Reply),
+    Send(TreeResponse),
     /// Read keys of a leaf; answer with [`Responder::on_leaf_page`] or [`Responder::on_leaf_failed`].
     ReadLeaf(LeafRead),
 }
@@ -68,12 +68,12 @@ impl Responder {
     /// After an error the responder waits for another request, and the peer gets no reply.
     pub fn on_request(
         &mut self,
-        request: Request,
+        request: TreeRequest,
         epoch: u64,
         tree: Option<&Tree>,
         effects: &mut ResponderEffects,
     ) -> Result<(), PeerError> {
-        let Request { call, epoch: asked, shape, ask } = request;
+        let TreeRequest { call, epoch: asked, shape, body } = request;
         if let Some((_, job)) = self.job.take()
             && job.call.exchange == call.exchange
         {
@@ -88,16 +88,16 @@ impl Responder {
             Responder::refuse(call, epoch, reason, effects);
             return Ok(());
         }
-        match (ask, tree) {
-            (Ask::Nodes(nodes), Some(tree)) => {
-                let answer = Answer::Nodes(differing(&nodes, tree)?);
-                effects.push(ResponderEffect::Send(Reply { call, answer }));
+        match (body, tree) {
+            (TreeRequestBody::Nodes(nodes), Some(tree)) => {
+                let answer = TreeResponseBody::Nodes(differing(&nodes, tree)?);
+                effects.push(ResponderEffect::Send(TreeResponse { call, body: answer }));
             }
-            (Ask::Pages(pages), _) => {
+            (TreeRequestBody::Pages(pages), _) => {
                 check_pages(&self.settings, shape, &pages)?;
                 self.begin(call, pages, effects);
             }
-            (Ask::Nodes(_), None) => unreachable!("refused above"),
+            (TreeRequestBody::Nodes(_), None) => unreachable!("refused above"),
         }
         Ok(())
     }
@@ -126,7 +126,7 @@ impl Responder {
 
     /// Refuses a request that the driver does not want to be worked on.
     pub fn refuse(call: Call, epoch: u64, reason: Reason, effects: &mut ResponderEffects) {
-        effects.push(ResponderEffect::Send(Reply { call, answer: Answer::Refused { epoch, reason } }));
+        effects.push(ResponderEffect::Send(TreeResponse { call, body: TreeResponseBody::Refused { epoch, reason } }));
     }
 
     fn begin(&mut self, call: Call, pages: Vec<LeafPage>, effects: &mut ResponderEffects) {
@@ -239,7 +239,7 @@ impl Job {
     }
 
     fn reply(self) -> ResponderEffect {
-        ResponderEffect::Send(Reply { call: self.call, answer: Answer::Pages(self.diffs) })
+        ResponderEffect::Send(TreeResponse { call: self.call, body: TreeResponseBody::Pages(self.diffs) })
     }
 }
 

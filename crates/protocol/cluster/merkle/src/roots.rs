@@ -24,7 +24,7 @@ pub struct Roots {
 pub struct RootsAnswer {
     /// The round that is answered.
     pub round: u32,
-    /// The ring's epoch at the sender. If it is not that of the question, the answer says nothing about any partition.
+    /// The ring's epoch at the sender. If it is not that of the request, the answer says nothing about any partition.
     pub epoch: u64,
     /// Partitions that have another root, in order.
     pub differing: Vec<u16>,

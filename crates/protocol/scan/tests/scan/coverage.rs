@@ -15,9 +15,9 @@ fn with(coverage: Coverage) -> ScanRequest {
     ScanRequest { coverage: coverage.into(), ..request(&[SLOPPY]) }
 }
 
-fn fetch(scene: &Scene) -> Question {
+fn fetch(scene: &Scene) -> NodeScanRequest {
     let wanted = Wanted::Fetch(vec![record_key(SLOPPY, "a").as_bytes().clone()]);
-    Question { epoch: scene.cluster.ring().epoch(), partition: PARTITION.0, wanted }
+    NodeScanRequest { epoch: scene.cluster.ring().epoch(), partition: PARTITION.0, wanted }
 }
 
 fn pass_barrier(scene: &mut Scene) {
@@ -61,8 +61,8 @@ fn a_state_travels_once_and_equal_replicas_read_nothing() {
     for (replicas, expected) in [(1..3, (0, 1)), (0..1, (2, 0))] {
         replicas.for_each(|replica| scene.store(replica, None, record_key(STRICT, "a"), state(1, &["v"])));
         let mut same = 0;
-        let page =
-            scene.page_with(request(&[STRICT]), |_, answer| same += usize::from(Answer::Same.encode() == *answer));
+        let page = scene
+            .page_with(request(&[STRICT]), |_, answer| same += usize::from(NodeScanResponse::Same.encode() == *answer));
         assert_eq!(shown(&page.unwrap()), ["a=v"]);
         let fetches = scene.asked.iter().filter(|(_, wanted)| matches!(wanted, Wanted::Fetch(_))).count();
         assert_eq!((same, fetches), expected);
@@ -115,11 +115,11 @@ fn a_silent_node_costs_one_timeout_and_is_asked_again_when_it_is_needed() {
 #[test]
 fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
     let mut scene = Scene::new();
-    let (question, epoch) = (fetch(&scene), scene.cluster.ring().epoch() + 1);
+    let (request, epoch) = (fetch(&scene), scene.cluster.ring().epoch() + 1);
     let seal = Op::Fence { partitions: vec![PARTITION], epoch, watermark: 0 };
-    let (answer, _) = scene.ask(1, question.clone(), |scene| scene.apply(1, seal));
-    assert!(matches!(answer, Answer::Found(found) if !found.complete));
-    assert_eq!(scene.ask(2, question, pass_barrier).0, Answer::OtherEpoch(epoch));
+    let (answer, _) = scene.ask(1, request.clone(), |scene| scene.apply(1, seal));
+    assert!(matches!(answer, NodeScanResponse::Found(found) if !found.complete));
+    assert_eq!(scene.ask(2, request, pass_barrier).0, NodeScanResponse::OtherEpoch(epoch));
     let page = scene.page_with(with(Coverage::BestEffort), |scene, _| pass_barrier(scene));
     assert_eq!(page.unwrap_err().code, ErrorCode::NotReady);
 }

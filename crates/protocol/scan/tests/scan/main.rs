@@ -11,7 +11,7 @@ use dynamo_bucket_requests::{
 };
 use dynamo_item::codec::Codec;
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring};
-use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, Surveys, Wanted, serve};
+use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Served, Step, Surveys, Wanted, serve};
 use dynamo_store::{Op, RecordKey};
 use dynamo_test_hosts::request::{Cluster, Node};
 use dynamo_version::{Actor, Causality, Dot, Mode, Payload, SiblingSet, Timestamp};
@@ -30,7 +30,7 @@ struct Scene {
     cluster: Cluster,
     surveys: Surveys,
     limits: Limits,
-    /// The questions for the last page.
+    /// The requests for the last page.
     asked: Vec<(usize, Wanted)>,
 }
 
@@ -100,11 +100,16 @@ impl Scene {
     }
 
     /// A node's answer. `meanwhile` runs after its store has read.
-    fn ask(&mut self, node: usize, question: Question, meanwhile: impl FnOnce(&mut Self)) -> (Answer, Vec<RecordKey>) {
+    fn ask(
+        &mut self,
+        node: usize,
+        request: NodeScanRequest,
+        meanwhile: impl FnOnce(&mut Self),
+    ) -> (NodeScanResponse, Vec<RecordKey>) {
         let at = self.index(node);
         self.cluster.at = at;
-        match serve(question, &self.cluster, &self.cluster.nodes[at].store) {
-            Served::Answer(answer) => (answer, Vec::new()),
+        match serve(request, &self.cluster, &self.cluster.nodes[at].store) {
+            Served::Response(answer) => (answer, Vec::new()),
             Served::Read(read, reading) => {
                 let result = self.node(node).store.read(&read);
                 meanwhile(self);
@@ -127,21 +132,21 @@ impl Scene {
         self.asked.clear();
         loop {
             self.cluster.at = self.index(0);
-            let questions = match scan.step(std::mem::take(&mut answers), &mut self.surveys, &self.cluster) {
-                Step::Ask(questions) => questions,
+            let requests = match scan.step(std::mem::take(&mut answers), &mut self.surveys, &self.cluster) {
+                Step::Request(questions) => questions,
                 Step::Done(result) => return result,
             };
-            for (to, question) in questions {
+            for (to, request) in requests {
                 let node = (0..5).find(|node| self.id(*node) == to).unwrap();
-                self.asked.push((node, question.wanted.clone()));
+                self.asked.push((node, request.wanted.clone()));
                 if !self.node(node).connected {
                     self.cluster.now_us += TIMEOUT_US;
                     continue;
                 }
                 let mut answer =
-                    self.ask(node, Question::decode(question.encode()).unwrap(), |_| {}).0.encode().to_vec();
+                    self.ask(node, NodeScanRequest::decode(request.encode()).unwrap(), |_| {}).0.encode().to_vec();
                 between(self, &mut answer);
-                answers.push((to, Answer::decode(answer.into())));
+                answers.push((to, NodeScanResponse::decode(answer.into())));
             }
         }
     }

@@ -128,10 +128,10 @@ fn damaged_messages_and_cursors_cause_no_panic() {
             (0..).zip(bytes).map(|(place, old)| if place == at { byte } else { *old }).collect()
         };
         for (number, (node, wanted)) in (1..).zip(asked.clone()) {
-            let bytes = damage(&Question { epoch, partition: PARTITION.0, wanted }.encode());
+            let bytes = damage(&NodeScanRequest { epoch, partition: PARTITION.0, wanted }.encode());
             key_at(&bytes[at.min(bytes.len())..]);
-            if let Some(question) = Question::decode(bytes.into()) {
-                scene.ask(node, question, |_| {});
+            if let Some(peer_request) = NodeScanRequest::decode(bytes.into()) {
+                scene.ask(node, peer_request, |_| {});
             }
             let page = scene.page_with(ScanRequest { scan: 0, ..request(&[SLOPPY]) }, |scene, answer| {
                 if scene.asked.len() == number {

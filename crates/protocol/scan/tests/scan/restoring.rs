@@ -18,7 +18,7 @@ impl Scene {
         Record { key, values: values.iter().copied().map(Bytes::from).collect(), ..Record::default() }
     }
 
-    fn call(&mut self, request: ClientRequest) -> Option<dynamo_bucket_requests::Answer> {
+    fn call(&mut self, request: ClientRequest) -> Option<dynamo_bucket_requests::ClientResult> {
         self.cluster.begin(self.index(0), request);
         Some(self.cluster.run().expect("the request has an answer"))
     }
@@ -90,12 +90,12 @@ fn a_record_that_does_not_fit_its_bucket_is_refused_whole() {
 impl Scene {
     /// `None` if the replicas are not asked.
     fn vacant(&mut self, keys: &[RecordKey], silent: Option<usize>) -> Option<Vec<bool>> {
-        let (vacancy, questions) = Vacancy::new(keys, &self.cluster)?;
-        let ask = |(to, question)| {
+        let (vacancy, requests) = Vacancy::new(keys, &self.cluster)?;
+        let ask = |(to, request)| {
             let node = (0..3).find(|node| self.id(*node) == to).expect("only homes are asked");
-            (to, Some(self.ask(node, question, |_| {}).0).filter(|_| silent != Some(node)))
+            (to, Some(self.ask(node, request, |_| {}).0).filter(|_| silent != Some(node)))
         };
-        Some(vacancy.vacant(&Vec::from_iter(questions.into_iter().map(ask))))
+        Some(vacancy.vacant(&Vec::from_iter(requests.into_iter().map(ask))))
     }
 }
 

@@ -13,8 +13,8 @@ use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
     Attempts, Effect,
-    message::{Health, Question, Served},
-    node::{Asked, Node, ReplyTo},
+    message::{Health, ReplicationRequest, Served},
+    node::{Node, PendingRequest, ReplyTo},
     replica::Replica,
 };
 
@@ -153,8 +153,8 @@ impl Coordinator {
                 node.call(
                     to,
                     partition,
-                    Question::Forward { request, at_least, before, promised },
-                    Asked::Forward { request: id },
+                    ReplicationRequest::Forward { request, at_least, before, promised },
+                    PendingRequest::Forward { request: id },
                 );
             }
             (Some(_), Some(replica)) => {

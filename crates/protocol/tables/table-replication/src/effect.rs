@@ -4,28 +4,28 @@ use dynamo_item::{Ballot, Error, Response, log::Logged};
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{TableOp, TableRead};
 
-use crate::message::{Answer, Question};
+use crate::message::{ReplicationRequest, ReplicationResponse};
 
 /// What the driver has to do, in this order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Send a question on the stream of its [class](Question::class), at most once. Report the result with
+    /// Send a request on the stream of its [class](Question::class), at most once. Report the result with
     /// [`on_answer`](crate::Tables::on_answer), [`on_unsent`](crate::Tables::on_unsent) or
     /// [`on_stream_end`](crate::Tables::on_stream_end).
-    Ask {
+    Request {
         /// The peer.
         to: NodeId,
-        /// The question's number.
+        /// The request's number.
         call: u64,
-        /// The question.
-        question: Question,
+        /// The request.
+        request: ReplicationRequest,
     },
-    /// Answer a peer. Each question gets one answer.
-    Answer {
-        /// The driver's number for the question.
+    /// Answer a peer. Each request gets one answer.
+    Response {
+        /// The driver's number for the request.
         reply_id: u64,
         /// The answer.
-        answer: Answer,
+        answer: ReplicationResponse,
     },
     /// Queue an operation. Call [`on_applied`](crate::Tables::on_applied) if the operating system has it, and then
     /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
@@ -43,7 +43,7 @@ pub enum Effect {
         io_id: u64,
         /// The partition.
         partition: u16,
-        /// The question.
+        /// The request.
         read: TableRead,
     },
     /// Answer a client. Each request gets one reply.

@@ -1,4 +1,4 @@
-//! Finds the partitions in which a table is empty, with one question to each node. A Scan of a small table would
+//! Finds the partitions in which a table is empty, with one request to each node. A Scan of a small table would
 //! otherwise make a request to each partition.
 //!
 //! Each node tells what its replicas have, and what they have promised. The coordinator applies the rules for reads to
@@ -13,8 +13,8 @@ use dynamo_store::tables::TableRead;
 use crate::{
     Effect,
     coordinator::{Coordinator, replica_for_reads},
-    message::{Question, ReplicaView},
-    node::{Asked, Node, ReplyTo, Waiter},
+    message::{ReplicaView, ReplicationRequest},
+    node::{Node, PendingRequest, ReplyTo, Waiter},
 };
 
 /// A search then ends with the answers that it has.
@@ -51,7 +51,12 @@ impl Searches {
         );
         for peer in nodes_to_ask(request.consistent, run, ring, me) {
             if peer != me && !node.is_absent(peer) {
-                node.call(peer, run.first, Question::Emptiness { table, run }, Asked::Emptiness { search: id });
+                node.call(
+                    peer,
+                    run.first,
+                    ReplicationRequest::Emptiness { table, run },
+                    PendingRequest::Emptiness { search: id },
+                );
                 awaited += 1;
             }
         }

@@ -11,12 +11,12 @@ use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply,
 
 use crate::{idempotency::IdempotencyRecord, lineage::Lineage};
 
-/// A question to a peer.
+/// A request to a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
-    /// Whether the peer runs: [`Answer::WallPong`].
+pub enum ReplicationRequest {
+    /// Whether the peer runs: [`ReplicationResponse::WallPong`].
     WallPing,
-    /// A client's request, for the partition's leader: [`Answer::Served`].
+    /// A client's request, for the partition's leader: [`ReplicationResponse::Served`].
     Forward {
         /// The request.
         request: Request,
@@ -28,14 +28,14 @@ pub enum Question {
         /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
         promised: Option<Ballot>,
     },
-    /// A question to the peer's replica of a partition.
+    /// A request to the peer's replica of a partition.
     Replica {
         /// The partition.
         partition: u16,
-        /// The question.
-        ask: Ask,
+        /// The request.
+        request: PartitionRequest,
     },
-    /// Where a table is empty: [`Answer::Emptiness`].
+    /// Where a table is empty: [`ReplicationResponse::Emptiness`].
     Emptiness {
         /// The table.
         table: TableId,
@@ -44,9 +44,9 @@ pub enum Question {
     },
 }
 
-/// A question between two replicas. The answer is [`Answer::Status`], unless another is named.
+/// A request between two replicas. The answer is [`ReplicationResponse::Status`], unless another is named.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
+pub enum PartitionRequest {
     /// Whether an election could succeed. It changes nothing, so a node that is cut off disturbs no leader.
     Poll {
         /// The sender's ring.
@@ -97,19 +97,19 @@ pub enum Ask {
         /// What it changed.
         changes: Vec<Change>,
     },
-    /// For an idempotency record: [`Answer::Recalled`].
+    /// For an idempotency record: [`ReplicationResponse::Recalled`].
     Recall {
         /// Its id.
         id: u128,
     },
-    /// For the leader's hash tree: [`Answer::Outline`].
+    /// For the leader's hash tree: [`ReplicationResponse::Outline`].
     Outline {
         /// The leader's ballot.
         ballot: Ballot,
         /// The root of the sender's tree.
         root: u64,
     },
-    /// For a page of the leader's history: [`Answer::History`].
+    /// For a page of the leader's history: [`ReplicationResponse::History`].
     History {
         /// The leader's ballot.
         ballot: Ballot,
@@ -118,14 +118,14 @@ pub enum Ask {
         /// The page has what is older than this.
         cursor: HistoryCursor,
     },
-    /// For single records of the leader: [`Answer::Difference`].
+    /// For single records of the leader: [`ReplicationResponse::Difference`].
     Fetch {
         /// The leader's ballot.
         ballot: Ballot,
         /// Their storage keys, in ascending order.
         storage_keys: Vec<Bytes>,
     },
-    /// How the sender's items differ from the leader's: [`Answer::Difference`].
+    /// How the sender's items differ from the leader's: [`ReplicationResponse::Difference`].
     Compare {
         /// The leader's ballot.
         ballot: Ballot,
@@ -145,7 +145,7 @@ pub enum Ask {
 
 /// A peer's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum ReplicationResponse {
     /// The peer runs.
     WallPong {
         /// Its clock.
@@ -191,7 +191,7 @@ pub enum Answer {
         /// One for each replica.
         views: Vec<ReplicaView>,
     },
-    /// The peer can't answer this question at present.
+    /// The peer can't answer this request at present.
     Refused,
 }
 
@@ -269,13 +269,13 @@ pub enum Served {
 }
 
 // The gaps are numbers that earlier versions of the protocol have used.
-enum_codec!(Question {
+enum_codec!(ReplicationRequest {
     2 => Forward { request, at_least, before, promised },
-    3 => Replica { partition, ask },
+    3 => Replica { partition, request },
     4 => WallPing,
     5 => Emptiness { table, run },
 });
-enum_codec!(Ask {
+enum_codec!(PartitionRequest {
     1 => Poll { epoch },
     2 => Prepare { ballot, successor },
     3 => TakeOver(ballot),
@@ -291,7 +291,7 @@ enum_codec!(Ask {
     14 => AppendOnce { idempotency_record, chosen, changes },
     15 => Recall { id },
 });
-enum_codec!(Answer {
+enum_codec!(ReplicationResponse {
     2 => Served(served),
     3 => Status(status),
     5 => Difference { difference, at },
@@ -311,27 +311,29 @@ struct_codec!(Status { promised, complete, blank, following, catching_up, leader
 /// The id of all table messages. No other request has it, so the refusal of a node without tables counts nowhere.
 const MESSAGE_ID: u64 = u64::MAX >> 1;
 
-impl Answer {
-    /// The message that answers the peer's question with this number.
+impl ReplicationResponse {
+    /// The message that answers the peer's request with this number.
     pub fn to_wire(&self, call: u64) -> ReplicaReply {
         let reply = replica_reply::Reply::Table(TableMessage { call, body: self.encode() });
         ReplicaReply { id: MESSAGE_ID, reply: Some(reply) }
     }
 }
 
-impl Question {
-    /// The message that asks the question. `epoch` is that of the sender's ring.
+impl ReplicationRequest {
+    /// The message that asks the request. `epoch` is that of the sender's ring.
     pub fn to_wire(&self, call: u64, epoch: u64) -> ReplicaRequest {
         let request = replica_request::Request::Table(TableMessage { call, body: self.encode() });
         ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
     }
 
-    /// The stream that carries the question and its answer.
+    /// The stream that carries the request and its answer.
     pub fn class(&self) -> Class {
         match self {
-            Question::Replica { ask: Ask::Compare { .. } | Ask::History { .. } | Ask::Fetch { .. }, .. } => {
-                Class::Background
-            }
+            ReplicationRequest::Replica {
+                request:
+                    PartitionRequest::Compare { .. } | PartitionRequest::History { .. } | PartitionRequest::Fetch { .. },
+                ..
+            } => Class::Background,
             _ => Class::Foreground,
         }
     }

@@ -16,7 +16,7 @@ use crate::{
     background::CopyQueue,
     clocks::Clocks,
     idempotency::IdempotencyRecords,
-    message::{Answer, Ask, Health, Moment, Question, Served},
+    message::{Health, Moment, PartitionRequest, ReplicationRequest, ReplicationResponse, Served},
     peers::{Peers, SILENCE_US},
     replica_group::ReplicaGroup,
 };
@@ -69,7 +69,7 @@ pub(crate) enum ReplyTo {
 
 /// What waits for a peer's answer. The numbers come from [`Node::fresh`], so that a late answer counts nowhere else.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Asked {
+pub(crate) enum PendingRequest {
     Ping,
     Forward {
         request: u64,
@@ -169,7 +169,7 @@ pub(crate) struct Call {
     pub to: NodeId,
     pub class: Class,
     pub partition: u16,
-    pub asked: Asked,
+    pub pending: PendingRequest,
     pub since: u64,
     bytes: usize,
 }
@@ -304,41 +304,42 @@ impl Node {
         oldest.map_or(0, |submitted| self.now.saturating_sub(submitted))
     }
 
-    pub fn call(&mut self, to: NodeId, partition: u16, question: Question, asked: Asked) {
-        let bytes = match &question {
-            Question::Replica { ask: Ask::Append { changes, .. } | Ask::AppendOnce { changes, .. }, .. } => {
-                WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>()
-            }
+    pub fn call(&mut self, to: NodeId, partition: u16, request: ReplicationRequest, pending: PendingRequest) {
+        let bytes = match &request {
+            ReplicationRequest::Replica {
+                request: PartitionRequest::Append { changes, .. } | PartitionRequest::AppendOnce { changes, .. },
+                ..
+            } => WRITE_BYTES + changes.iter().map(Change::bytes).sum::<usize>(),
             _ => 0,
         };
-        if !matches!(asked, Asked::Ping) {
+        if !matches!(pending, PendingRequest::Ping) {
             self.peers.on_asked(to, bytes, self.now);
         }
-        self.copies.running += usize::from(matches!(asked, Asked::CatchUp { .. }));
+        self.copies.running += usize::from(matches!(pending, PendingRequest::CatchUp { .. }));
         let call = self.fresh();
-        self.calls.insert(call, Call { to, class: question.class(), partition, asked, since: self.now, bytes });
-        self.effects.push_back(Effect::Ask { to, call, question });
+        self.calls.insert(call, Call { to, class: request.class(), partition, pending, since: self.now, bytes });
+        self.effects.push_back(Effect::Request { to, call, request });
     }
 
-    pub fn ask(&mut self, to: NodeId, partition: u16, ask: Ask, asked: Asked) {
-        self.call(to, partition, Question::Replica { partition, ask }, asked);
+    pub fn ask(&mut self, to: NodeId, partition: u16, request: PartitionRequest, pending: PendingRequest) {
+        self.call(to, partition, ReplicationRequest::Replica { partition, request }, pending);
     }
 
     pub fn close_call(&mut self, call: u64) -> Option<Call> {
         let call = self.calls.remove(&call)?;
         self.peers.on_closed(call.to, call.bytes);
-        self.copies.running -= usize::from(matches!(call.asked, Asked::CatchUp { .. }));
+        self.copies.running -= usize::from(matches!(call.pending, PendingRequest::CatchUp { .. }));
         Some(call)
     }
 
-    pub fn answer(&mut self, reply_id: u64, answer: Answer) {
-        self.effects.push_back(Effect::Answer { reply_id, answer });
+    pub fn answer(&mut self, reply_id: u64, answer: ReplicationResponse) {
+        self.effects.push_back(Effect::Response { reply_id, answer });
     }
 
     pub fn finish(&mut self, reply_to: ReplyTo, served: Served) {
         match reply_to {
             ReplyTo::Here(request) => self.served.push_back((request, served)),
-            ReplyTo::Peer(reply_id) => self.answer(reply_id, Answer::Served(served)),
+            ReplyTo::Peer(reply_id) => self.answer(reply_id, ReplicationResponse::Served(served)),
         }
     }
 

@@ -84,7 +84,7 @@ impl Peers {
     }
 
     /// A peer that was down is pinged at once when it asks something.
-    pub fn on_question(&mut self, node: NodeId, now: u64) {
+    pub fn on_request(&mut self, node: NodeId, now: u64) {
         self.update(node, |peer| peer.ping_at = if peer.down { now } else { peer.ping_at });
     }
 

@@ -19,8 +19,8 @@ use crate::{
     background::{Budget, DelayedRead},
     coordinator::Coordinator,
     emptiness::Searches,
-    message::{Answer, Health, Question, Served},
-    node::{Asked, Call, Node, PendingIo, ReplyTo, Waiter},
+    message::{Health, ReplicationRequest, ReplicationResponse, Served},
+    node::{Call, Node, PendingIo, PendingRequest, ReplyTo, Waiter},
     peers::SILENCE_US,
     replica::Replica,
     replica_group::ReplicaGroup,
@@ -209,20 +209,20 @@ impl Tables {
         self.node.effects.push_back(Effect::Reply { caller, result: Err(error), attempts: None });
     }
 
-    /// A peer's question. [`Effect::Answer`] returns `reply_id`.
-    pub fn on_question(&mut self, from: NodeId, reply_id: u64, question: Question, now: u64) {
+    /// A peer's request. [`Effect::Response`] returns `reply_id`.
+    pub fn on_request(&mut self, from: NodeId, reply_id: u64, request: ReplicationRequest, now: u64) {
         self.set_time(now);
         let node = &mut self.node;
-        node.peers.on_question(from, node.now);
-        let answer = match question {
-            Question::WallPing => {
+        node.peers.on_request(from, node.now);
+        let answer = match request {
+            ReplicationRequest::WallPing => {
                 let wall_ms = node.clocks.own_ms(node.now);
-                Answer::WallPong { clock: node.clock(), health: node.health(node.me()), wall_ms }
+                ReplicationResponse::WallPong { clock: node.clock(), health: node.health(node.me()), wall_ms }
             }
-            Question::Forward { request, at_least, before, promised } => {
+            ReplicationRequest::Forward { request, at_least, before, promised } => {
                 let witness = promised.map(|promised| (from, promised));
                 let in_time = before.is_some_and(|before| before.nonce == node.settings.nonce && node.now < before.us);
-                Answer::Served(match self.replicas.get_mut(&request.partition) {
+                ReplicationResponse::Served(match self.replicas.get_mut(&request.partition) {
                     None => Served::retry(None),
                     Some(_) if !request.is_valid() => Served::failed(Error::Invalid),
                     Some(_) if request.is_write() && !in_time => {
@@ -239,23 +239,23 @@ impl Tables {
                     }
                 })
             }
-            Question::Emptiness { table, run } => {
+            ReplicationRequest::Emptiness { table, run } => {
                 let waiter = Waiter::Emptiness { run, reply_to: ReplyTo::Peer(reply_id) };
                 return node.read(run.first, TableRead::Emptiness { table, run }, waiter);
             }
-            Question::Replica { partition, ask } => match self.replicas.get_mut(&partition) {
+            ReplicationRequest::Replica { partition, request } => match self.replicas.get_mut(&partition) {
                 Some(replica) if node.verified => {
-                    replica.on_ask(from, reply_id, ask, node);
+                    replica.on_request(from, reply_id, request, node);
                     return replica.assert_invariants(node);
                 }
-                _ => Answer::Refused,
+                _ => ReplicationResponse::Refused,
             },
         };
         node.answer(reply_id, answer);
     }
 
-    /// The answer to an [`Effect::Ask`]. `None` if it can't be read.
-    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, now: u64) {
+    /// The answer to an [`Effect::Request`]. `None` if it can't be read.
+    pub fn on_answer(&mut self, call: u64, answer: Option<ReplicationResponse>, now: u64) {
         self.set_time(now);
         let Some(call) = self.node.close_call(call) else { return };
         if call.class == Class::Foreground {
@@ -264,7 +264,7 @@ impl Tables {
         self.answered(&call, answer, true);
     }
 
-    /// The question of an [`Effect::Ask`] was not sent, because the stream is closed or its queue is full.
+    /// The request of an [`Effect::Request`] was not sent, because the stream is closed or its queue is full.
     pub fn on_unsent(&mut self, call: u64, now: u64) {
         self.set_time(now);
         let Some(call) = self.node.close_call(call) else { return };
@@ -298,10 +298,10 @@ impl Tables {
         }
     }
 
-    fn answered(&mut self, call: &Call, answer: Option<Answer>, maybe_begun: bool) {
+    fn answered(&mut self, call: &Call, answer: Option<ReplicationResponse>, maybe_begun: bool) {
         let (node, replica) = (&mut self.node, self.replicas.get_mut(&call.partition));
-        match (call.asked, answer) {
-            (Asked::Ping, Some(Answer::WallPong { clock, health, wall_ms })) => {
+        match (call.pending, answer) {
+            (PendingRequest::Ping, Some(ReplicationResponse::WallPong { clock, health, wall_ms })) => {
                 node.peers.on_clock(call.to, clock, node.now);
                 node.peers.on_ping_ended(call.to, health);
                 node.clocks.on_heard(call.to, wall_ms, call.since, node.now);
@@ -309,21 +309,23 @@ impl Tables {
                     node.clocks.settle(node.peers.neighbours());
                 }
             }
-            (Asked::Ping, _) => node.peers.on_ping_ended(call.to, Health::Absent),
-            (Asked::Forward { request }, Some(Answer::Served(served))) => {
+            (PendingRequest::Ping, _) => node.peers.on_ping_ended(call.to, Health::Absent),
+            (PendingRequest::Forward { request }, Some(ReplicationResponse::Served(served))) => {
                 if let (Some(replica), Served::Done { chosen, .. }) = (replica, &served) {
                     replica.learn_chosen(*chosen);
                 }
                 self.coordinator.on_served(request, call.to, served, node);
             }
-            (Asked::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
-            (Asked::Emptiness { search }, Some(Answer::Emptiness { epoch, views })) => {
+            (PendingRequest::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
+            (PendingRequest::Emptiness { search }, Some(ReplicationResponse::Emptiness { epoch, views })) => {
                 self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node);
             }
-            (Asked::Emptiness { search }, _) => self.searches.on_answer(search, None, &mut self.coordinator, node),
-            (asked, answer) => {
+            (PendingRequest::Emptiness { search }, _) => {
+                self.searches.on_answer(search, None, &mut self.coordinator, node)
+            }
+            (pending, answer) => {
                 if let Some(replica) = replica {
-                    replica.on_answer(call.to, asked, answer, node);
+                    replica.on_answer(call.to, pending, answer, node);
                     replica.assert_invariants(node);
                 }
             }
@@ -374,7 +376,7 @@ impl Tables {
         let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
         match reply_to {
             ReplyTo::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
-            ReplyTo::Peer(reply_id) => node.answer(reply_id, Answer::Emptiness { epoch, views }),
+            ReplyTo::Peer(reply_id) => node.answer(reply_id, ReplicationResponse::Emptiness { epoch, views }),
         }
     }
 
@@ -398,7 +400,7 @@ impl Tables {
         let timeout = CALL_US.max(self.node.settings.deadline_us);
         self.end_calls(|call| now >= call.since + timeout, true);
         for peer in self.node.peers.due(now) {
-            self.node.call(peer, 0, Question::WallPing, Asked::Ping);
+            self.node.call(peer, 0, ReplicationRequest::WallPing, PendingRequest::Ping);
         }
         self.node.watch_disk();
         self.node.idempotency_records.expire(now);

@@ -1,5 +1,5 @@
-//! Answers questions ([`Read`]) from the live engine or from a snapshot. Questions about single records and hints are
-//! here, questions about many records in [`records`] and [`range`].
+//! Answers requests ([`Read`]) from the live engine or from a snapshot. Requests about single records and hints are
+//! here, requests about many records in [`records`] and [`range`].
 
 mod range;
 mod records;
@@ -60,7 +60,7 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
     counted(live, answer)
 }
 
-/// Answers a question without waiting. This works only for a single record that is in memory.
+/// Answers a request without waiting. This works only for a single record that is in memory.
 pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreError>> {
     if let Read::Table(partition, read) = read {
         return Some(tables::at_hand(live, *partition, read)?.map(|outcome| Outcome::Table(Box::new(outcome))));

@@ -1,4 +1,4 @@
-//! Answers questions about many records: pages of a partition, records by their keys, and the keys and digests of one
+//! Answers requests about many records: pages of a partition, records by their keys, and the keys and digests of one
 //! leaf of the hash tree (§4.7).
 
 use std::sync::atomic::Ordering;

@@ -1,7 +1,7 @@
 //! Limits how many deleted keys one read may pass, so that a few slow reads can't hold up all others.
 //!
 //! The engine keeps a marker for each deleted key until a compaction removes it, and a read of a range has to pass
-//! these markers. One question may read several ranges, through several layers. So its limit is kept in the thread, as
+//! these markers. One request may read several ranges, through several layers. So its limit is kept in the thread, as
 //! tokio keeps a task's budget. A thread without a limit reads to the end.
 
 use std::cell::Cell;
@@ -16,7 +16,7 @@ const FOR_EACH_FOUND: usize = 8;
 /// Entries that a long read notes as a gap before it lets the next one run. They take about 10 ms.
 const LONG_ENTRIES: usize = 16_384;
 
-/// How long a question may take.
+/// How long a request may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effort {
     /// It gives up soon if it meets many deleted keys.

@@ -59,7 +59,7 @@ use crate::{
     tables::ReplicaState,
 };
 
-/// Behind so many questions, a prefetch would come too late.
+/// Behind so many requests, a prefetch would come too late.
 const PREFETCHES_MAX: usize = 256;
 const PREFETCHED_TOGETHER: usize = 64;
 
@@ -127,7 +127,7 @@ enum Command<C> {
     Close,
 }
 
-enum Question<C> {
+enum ReadRequest<C> {
     Read(Read, C),
     /// Brings records into memory, for an operation that waits.
     Prefetch(Vec<Bytes>),
@@ -142,7 +142,7 @@ type Probe = Arc<dyn Send + Sync>;
 pub struct Store<C: Completion> {
     shared: Arc<Shared>,
     ops: Sender<Command<C>>,
-    reads: Sender<Question<C>>,
+    reads: Sender<ReadRequest<C>>,
     threads: Mutex<Option<Threads>>,
 }
 
@@ -175,7 +175,7 @@ impl<C: Completion> Store<C> {
             // A disk is faster with many reads at once.
             for slots in storage_keys.chunks(if engine.is_cold() { 1 } else { PREFETCHED_TOGETHER }) {
                 if self.reads.len() < PREFETCHES_MAX {
-                    let _ = self.reads.try_send(Question::Prefetch(slots.to_vec()));
+                    let _ = self.reads.try_send(ReadRequest::Prefetch(slots.to_vec()));
                 }
             }
         }
@@ -185,14 +185,14 @@ impl<C: Completion> Store<C> {
         })
     }
 
-    /// Queues a question.
+    /// Queues a request.
     ///
     /// # Errors
     /// As for [`Store::submit`].
     pub fn read(&self, read: Read, completion: C) -> Result<(), (C, Busy)> {
-        self.send(&self.reads, Question::Read(read, completion), 0).map_err(|(question, busy)| match question {
-            Question::Read(_, completion) => (completion, busy),
-            Question::Prefetch(_) | Question::Probe(_) | Question::Close => {
+        self.send(&self.reads, ReadRequest::Read(read, completion), 0).map_err(|(request, busy)| match request {
+            ReadRequest::Read(_, completion) => (completion, busy),
+            ReadRequest::Prefetch(_) | ReadRequest::Probe(_) | ReadRequest::Close => {
                 unreachable!("only questions are sent here")
             }
         })
@@ -204,16 +204,16 @@ impl<C: Completion> Store<C> {
     /// A queue is full, or the store is closed.
     pub fn probe(&self, probe: Probe) -> Result<(), Busy> {
         self.send(&self.ops, Command::Probe(probe.clone()), 0).map_err(|(_, busy)| busy)?;
-        self.send(&self.reads, Question::Probe(probe), 0).map_err(|(_, busy)| busy)
+        self.send(&self.reads, ReadRequest::Probe(probe), 0).map_err(|(_, busy)| busy)
     }
 
-    /// Answers a question at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never
+    /// Answers a request at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never
     /// waits.
     pub fn at_hand(&self, read: &Read) -> Option<Result<Outcome, StoreError>> {
         at_hand(&self.shared.live, read)
     }
 
-    /// Answers a question on the caller's thread, which may wait for the disk. Use it in tests, at startup, and on
+    /// Answers a request on the caller's thread, which may wait for the disk. Use it in tests, at startup, and on
     /// threads of your own.
     ///
     /// # Errors
@@ -242,7 +242,7 @@ impl<C: Completion> Store<C> {
         self.shared.live.fences.of(partition)
     }
 
-    /// A view of everything stored, which later changes do not affect. [`Store::read_from`] answers questions from it.
+    /// A view of everything stored, which later changes do not affect. [`Store::read_from`] answers requests from it.
     /// Do not keep it for hours, because the engine keeps old versions for it.
     ///
     /// # Errors
@@ -327,7 +327,7 @@ impl<C: Completion> Store<C> {
             let _ = merging.join();
         }
         for _ in &threads.readers {
-            let _ = self.reads.send(Question::Close);
+            let _ = self.reads.send(ReadRequest::Close);
         }
         let _ = self.ops.send(Command::Close);
         for reader in threads.readers.into_iter().chain([threads.long_reader]) {

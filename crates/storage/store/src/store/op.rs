@@ -1,4 +1,4 @@
-//! The operations and questions that a store takes, and its answers.
+//! The operations and requests that a store takes, and its answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -239,7 +239,7 @@ impl Op {
     }
 }
 
-/// A question. Any reading thread answers it, from the state at some moment after it was submitted.
+/// A request. Any reading thread answers it, from the state at some moment after it was submitted.
 #[derive(Clone, Debug)]
 pub enum Read {
     /// The state of a record.
@@ -318,7 +318,7 @@ pub enum Read {
     /// The partitions for whose keys this node holds hints, and how many hints it has stored in this run. See
     /// [`Hinted`].
     Hinted,
-    /// A question about the tables of a partition.
+    /// A request about the tables of a partition.
     Table(u16, Box<TableRead>),
     /// A page of the items that were set aside.
     Quarantine {
@@ -445,11 +445,11 @@ pub enum Outcome {
         /// True if there are no more in the leaf.
         end: bool,
     },
-    /// `Read::Records`, in the order of the question. Fewer if the limit on bytes was reached.
+    /// `Read::Records`, in the order of the request. Fewer if the limit on bytes was reached.
     Records(Vec<(RecordKey, RecordFound)>),
     /// `Read::HintsOf`.
     HintsOf(bool),
-    /// `Read::Digests`, in the order of the question. `None` if a record is missing or damaged.
+    /// `Read::Digests`, in the order of the request. `None` if a record is missing or damaged.
     Digests(Vec<Option<u64>>),
     /// `Read::Hinted`.
     Hinted(Hinted),

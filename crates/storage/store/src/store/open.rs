@@ -62,7 +62,7 @@ pub struct Settings {
     /// The shape of the hash trees (§4.7), the same at all nodes. It must not be deeper than
     /// [`TREE_DEPTH_MAX`](crate::TREE_DEPTH_MAX). If it has changed, the store rebuilds its trees when it is opened.
     pub tree_shape: Shape,
-    /// How many operations may wait, and also how many questions.
+    /// How many operations may wait, and also how many requests.
     pub queue_ops: usize,
     /// How many bytes of operations may wait.
     pub queue_bytes: usize,
@@ -70,7 +70,7 @@ pub struct Settings {
     pub batch_ops_max: usize,
     /// The most bytes in one batch, roughly.
     pub batch_bytes_max: usize,
-    /// Threads that answer questions.
+    /// Threads that answer requests.
     pub read_threads: usize,
     /// The processors that the node may use.
     pub processors: usize,
@@ -291,7 +291,7 @@ fn spawn<C: Completion>(shared: Arc<Shared>, compactor: Option<Compactor>, core:
     let mut readers = Vec::new();
     for _ in 0..shared.settings.read_threads {
         let reader =
-            Reader { shared: shared.clone(), questions: reads_rx.clone(), again: reads.clone(), long: long.clone() };
+            Reader { shared: shared.clone(), requests: reads_rx.clone(), again: reads.clone(), long: long.clone() };
         readers.push(named("store-read").spawn(|| reader.run())?);
     }
     let long_reader = named("store-read-long").spawn({

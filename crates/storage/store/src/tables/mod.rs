@@ -1,4 +1,4 @@
-//! The items of tables on this node's disk: the operations and questions of the replication protocol
+//! The items of tables on this node's disk: the operations and requests of the replication protocol
 //! (`dynamo_table_replication`).
 //!
 //! The store applies a partition's writes strictly in the order of their log positions, and refuses an operation that
@@ -125,12 +125,12 @@ pub struct Change {
     pub record: Option<(Bytes, u64)>,
 }
 
-/// A question about one partition's tables.
+/// A request about one partition's tables.
 #[derive(Clone, Debug)]
 pub enum TableRead {
     /// A client's read: [`Detail::Served`].
     Serve(Request),
-    /// Where a table is empty, whatever the question's partition is: [`Detail::Empty`].
+    /// Where a table is empty, whatever the request's partition is: [`Detail::Empty`].
     Emptiness {
         /// The table.
         table: TableId,

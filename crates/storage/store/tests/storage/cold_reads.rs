@@ -29,8 +29,8 @@ fn two_reading_threads_get_helpers_and_the_store_still_closes() {
     let (done, met) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     assert!(store.submit(put(key("slow"), &noisy_text(4 << 20)), Meet(done.clone(), 0)).is_ok());
     until("it is in a file", || bytes_in(dir.path()) > 4 << 20 && store.engine_stats().flushes_waiting == 0);
-    let ask = |meet| assert!(store.read(question(key("slow"), &[]), meet).is_ok());
-    // The threads wait until all questions are queued.
+    let ask = |meet| assert!(store.read(request(key("slow"), &[]), meet).is_ok());
+    // The threads wait until all requests are queued.
     let queued = Arc::new(AtomicUsize::new(0));
     (0..2).for_each(|_| ask(Meet(queued.clone(), 3)));
     (0..300).for_each(|_| ask(Meet(done.clone(), 0)));

@@ -133,7 +133,7 @@ impl World {
     }
 
     fn op(&self, plan: &Plan) -> Op {
-        let found = |key: u8| match self.core.read(&question(small_key(key), &[])) {
+        let found = |key: u8| match self.core.read(&request(small_key(key), &[])) {
             Ok(Outcome::State(Some(state))) => Some(state),
             _ => None,
         };

@@ -60,5 +60,5 @@ fn a_batch_ends_with_a_large_result_and_a_write_without_memory_changes_nothing()
     leave.iter().zip([true, true, true, false]).for_each(|(leave, given)| leave.send(given).unwrap());
     let told = Vec::from_iter(told.iter().take(8));
     assert_eq!(told, ["asks", "applied", "asks", "applied", "asks", "applied", "asks", "refused"]);
-    assert_eq!(values(&state_in(store.read_now(&question(key("k"), &[])).unwrap()).unwrap()).len(), 3);
+    assert_eq!(values(&state_in(store.read_now(&request(key("k"), &[])).unwrap()).unwrap()).len(), 3);
 }

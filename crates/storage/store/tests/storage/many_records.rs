@@ -1,4 +1,4 @@
-//! Questions about many records: the leaves of a tree, records by their keys, and whether a partition has hints.
+//! Requests about many records: the leaves of a tree, records by their keys, and whether a partition has hints.
 
 use crate::support::*;
 use bytes::Bytes;
@@ -134,7 +134,7 @@ fn a_read_under_an_epoch_before_the_fence_is_refused() {
         run(store, fence(&[PARTITION], 5)).unwrap();
         assert_eq!(store.fence(PARTITION), 5);
         let read = |epoch, n| {
-            let Read::State { key, hints, mode, digest_only, .. } = question(in_partition(n), &[]) else {
+            let Read::State { key, hints, mode, digest_only, .. } = request(in_partition(n), &[]) else {
                 unreachable!()
             };
             store.read_now(&Read::State { key, hints, mode, epoch, digest_only })

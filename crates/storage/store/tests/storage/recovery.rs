@@ -201,7 +201,7 @@ fn examine(dir: &Path, count: u64) -> Found {
     };
     let mut failed = false;
     for n in 0..count {
-        match store.read_now(&question(key(&n.to_string()), &[])) {
+        match store.read_now(&request(key(&n.to_string()), &[])) {
             Ok(Outcome::State(Some(state))) => assert_eq!(values(&state), [value(n)], "a record that nobody wrote"),
             Ok(Outcome::State(None)) => assert!(opened.lost_tail, "record {n} is silently missing: {opened:?}"),
             Ok(other) => panic!("{other:?}"),
@@ -338,7 +338,7 @@ fn a_damaged_large_value_is_a_damaged_record_that_can_be_mended() {
     bytes[100] ^= 1;
     fs::write(blobs, bytes).unwrap();
     let (store, _) = open(image.path(), small());
-    let read = |n: u64| store.read_now(&question(key(&n.to_string()), &[]));
+    let read = |n: u64| store.read_now(&request(key(&n.to_string()), &[]));
     let failed: Vec<_> = (0..1_200).filter_map(|n| read(n).err().map(|error| (n, error))).collect();
     let [(n, StoreError::Corrupt { record: Some(damaged), .. })] = &failed[..] else { panic!("{failed:?}") };
     run(&store, Op::Mend { key: damaged.clone() }).unwrap();

@@ -172,7 +172,7 @@ fn nothing_older_than_the_watermark_is_taken_for_any_partition_nor_as_a_hint() {
             applied(&store, at_epoch(op, 4));
         }
         assert_eq!(store.fence(PARTITION), 4);
-        let refused = match question(in_partition(1), &[]) {
+        let refused = match request(in_partition(1), &[]) {
             Read::State { key, hints, mode, digest_only, .. } => {
                 Read::State { key, hints, mode, digest_only, epoch: 3 }
             }

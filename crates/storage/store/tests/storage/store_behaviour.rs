@@ -31,17 +31,17 @@ fn a_write_is_applied_then_durable_then_read() {
 fn what_was_written_is_at_hand_and_is_told_as_any_answer_is() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), small());
-    assert!(store.at_hand(&question(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
+    assert!(store.at_hand(&request(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
     let done = applied(&store, put(key("milk"), "1 l"));
     let whole = Some((done.set.clone(), done.digest));
     let at_hand = |asked: &Read| store.at_hand(asked).map(|answer| answer.map(state_in));
-    assert_eq!(at_hand(&question(key("milk"), &[])).unwrap().unwrap(), whole);
-    let Read::State { key: milk, hints, mode, epoch, .. } = question(key("milk"), &[]) else { unreachable!() };
+    assert_eq!(at_hand(&request(key("milk"), &[])).unwrap().unwrap(), whole);
+    let Read::State { key: milk, hints, mode, epoch, .. } = request(key("milk"), &[]) else { unreachable!() };
     let digest = Read::State { key: milk, hints, mode, epoch, digest_only: true };
     assert_eq!(at_hand(&digest).unwrap().unwrap(), Some((Bytes::new(), done.digest)));
-    assert!(store.at_hand(&question(key("milk"), &[OTHER])).is_none(), "hints are looked for on disk");
+    assert!(store.at_hand(&request(key("milk"), &[OTHER])).is_none(), "hints are looked for on disk");
     run(&store, fence(&[key("milk").partition()], 3)).unwrap();
-    assert!(matches!(store.at_hand(&question(key("milk"), &[])), Some(Err(StoreError::Sealed { fence: 3 }))));
+    assert!(matches!(store.at_hand(&request(key("milk"), &[])), Some(Err(StoreError::Sealed { fence: 3 }))));
     store.close();
     // After the next opening, the record is in memory once it was read.
     let (store, _) = open(dir.path(), small());
@@ -261,9 +261,9 @@ fn a_read_at_a_fallback_merges_its_hints() {
             Outcome::State(state) => state,
             other => panic!("{other:?}"),
         };
-        assert_eq!(values(&read(question(key("a"), &[OTHER])).unwrap()), ["held"]);
+        assert_eq!(values(&read(request(key("a"), &[OTHER])).unwrap()), ["held"]);
         applied(store, put(key("a"), "own"));
-        let both = read(question(key("a"), &[OTHER])).unwrap();
+        let both = read(request(key("a"), &[OTHER])).unwrap();
         assert_eq!(values(&both), ["held", "own"]);
         let digest_only = Read::State {
             key: key("a"),
@@ -420,7 +420,7 @@ fn a_damaged_record_is_an_error_and_never_missing() {
         batch.put(space, storage_key, bytes.into());
         engine.commit(batch).unwrap();
     }
-    assert!(matches!(store.read_now(&question(key("a"), &[])), Err(StoreError::Corrupt { .. })));
+    assert!(matches!(store.read_now(&request(key("a"), &[])), Err(StoreError::Corrupt { .. })));
     assert!(matches!(run(&store, put(key("a"), "new")), Err(StoreError::Corrupt { .. })));
     assert_eq!(store.counters().corrupt(), 2);
     let scan = Read::Scan { partition: key("a").partition(), after: None, limit: 9, bytes_max: usize::MAX };
@@ -465,11 +465,11 @@ fn a_full_queue_hands_the_completion_back() {
 }
 
 #[test]
-fn questions_are_answered_by_the_reading_threads() {
+fn requests_are_answered_by_the_reading_threads() {
     on_both(small(), |store| {
         applied(store, put(key("a"), "1"));
         let (tell, told) = channel();
-        assert!(store.read(question(key("a"), &[]), Tell(tell)).is_ok());
+        assert!(store.read(request(key("a"), &[]), Tell(tell)).is_ok());
         let (_, result) = end_of(&told);
         let Outcome::State(Some(state)) = result.unwrap() else { panic!() };
         assert_eq!(values(&state), ["1"]);
@@ -488,8 +488,8 @@ fn closing_finishes_what_was_taken_and_refuses_the_rest() {
     let (tell, _told) = channel();
     assert!(matches!(store.submit(put(key("late"), "v"), Tell(tell)), Err((_, Busy::Closed))));
     let (tell, _told) = channel();
-    assert!(matches!(store.read(question(key("late"), &[]), Tell(tell)), Err((_, Busy::Closed))));
-    assert!(store.read_now(&question(key("0"), &[])).is_err());
+    assert!(matches!(store.read(request(key("late"), &[]), Tell(tell)), Err((_, Busy::Closed))));
+    assert!(store.read_now(&request(key("0"), &[])).is_err());
     drop(store);
     let (store, opened) = open(dir.path(), small());
     assert!(opened.clean);

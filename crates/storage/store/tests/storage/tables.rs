@@ -477,7 +477,7 @@ fn a_damaged_undo_record_gives_a_damaged_item_and_a_blank_disk_keeps_none() {
 }
 
 #[test]
-fn the_question_of_an_earlier_release_about_the_sums_of_leaves_gets_the_answer_for_a_short_history() {
+fn the_request_of_an_earlier_release_about_the_sums_of_leaves_gets_the_answer_for_a_short_history() {
     let (_, leader) = memory();
     lead(&leader);
     apply(&leader, write(TABLE, key(b"key", b""), Some(b"value")));

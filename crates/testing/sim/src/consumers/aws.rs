@@ -131,9 +131,9 @@ impl Aws {
     }
 
     async fn describe(&self, stage: &Stage, operation: Operation, call: &Value) -> Result<Value> {
-        let question = format!("{operation:?}{call}");
+        let request = format!("{operation:?}{call}");
         let stale_until_ms = self.state.borrow().stale_until_ms;
-        if let Some(stale) = self.state.borrow().stale.get(&question)
+        if let Some(stale) = self.state.borrow().stale.get(&request)
             && stage.now_ms() < stale_until_ms
             && stage.permille(600)
         {
@@ -143,7 +143,7 @@ impl Aws {
         let answer = stage.call(operation, call).await;
         let mut state = self.state.borrow_mut();
         if state.stale_until_ms == stale_until_ms {
-            state.descriptions.insert(question, answer.clone());
+            state.descriptions.insert(request, answer.clone());
         }
         answer
     }

@@ -14,7 +14,7 @@ use super::Node;
 use crate::{
     coverage::cover,
     known_bad::KnownBad,
-    message::{Answer, ClientRequest},
+    message::{ClientReply, ClientRequest},
     world::{Kernel, NodeEvent, id_of},
 };
 
@@ -166,7 +166,7 @@ impl Node {
             Visit::Request(ClientRequest { client, attempt, .. }) => {
                 cover!("door.request_refused");
                 let answer = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
-                self.answer_client(client, attempt, Answer { answer, covered: Default::default() }, kernel);
+                self.answer_client(client, attempt, ClientReply { answer, covered: Default::default() }, kernel);
             }
             Visit::Api { number, .. } => {
                 cover!("door.call_refused");

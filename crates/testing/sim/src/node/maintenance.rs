@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::Class;
 pub use dynamo_maintenance::driver::MARK;
 use dynamo_maintenance::{
-    Answer, DriverContext, Effect, Effects, Limits, Maintenance, Question, Settings, Trees,
+    DriverContext, Effect, Effects, Limits, Maintenance, MaintenanceRequest, MaintenanceResponse, Settings, Trees,
     driver::{self, OnDisk, OpenCalls, Sampler, Start, Verdict},
     loss::PossibleLoss,
     store::Task,
@@ -15,7 +15,7 @@ use dynamo_maintenance::{
 use dynamo_merkle::Tree;
 use dynamo_ring::{
     NodeId, Partition,
-    register::{self, Ask, Request},
+    register::{self, PaxosRequest, RegisterRequest},
     ring_config::RingConfig,
 };
 use dynamo_wire::v1::{KeepAnswer, KeepQuestion, ReplicaReply, ReplicaRequest, replica_reply::Reply, replica_request};
@@ -32,12 +32,12 @@ use crate::{
 /// The maintenance machine, and everything that is under way for it.
 pub struct MaintenanceTask {
     pub(super) machine: Maintenance,
-    /// Peers' questions that are not answered yet: the stream, its generation, and the request's number.
+    /// Peers' requests that are not answered yet: the stream, its generation, and the request's number.
     places: BTreeMap<u64, (ReplyStream, u64)>,
     next_place: u64,
     calls: OpenCalls,
-    /// Only for a known-bad variant: what counts as the answer to a question if none comes.
-    silence: BTreeMap<u64, Answer>,
+    /// Only for a known-bad variant: what counts as the answer to a request if none comes.
+    silence: BTreeMap<u64, MaintenanceResponse>,
     pub(super) tasks: BTreeMap<u64, Task>,
     /// The newest epoch for which a fence was requested.
     pub(super) fenced: u64,
@@ -105,14 +105,14 @@ impl MaintenanceTask {
 }
 
 /// Only for a known-bad variant: a missing vote counts as agreement.
-fn consent(question: &Question) -> Option<Answer> {
-    let Question::Vote(Request { to, ballot, ask }) = question else { return None };
-    let answer = match ask {
-        Ask::Prepare => register::Answer::Promised { accepted: None },
-        Ask::Accept(_) => register::Answer::Accepted,
-        Ask::QuorumRead { .. } => return None,
+fn consent(request: &MaintenanceRequest) -> Option<MaintenanceResponse> {
+    let MaintenanceRequest::Vote(RegisterRequest { to, ballot, body }) = request else { return None };
+    let answer = match body {
+        PaxosRequest::Prepare => register::PaxosResponse::Promised { accepted: None },
+        PaxosRequest::Accept(_) => register::PaxosResponse::Accepted,
+        PaxosRequest::QuorumRead { .. } => return None,
     };
-    Some(Answer::Vote(register::Reply { from: *to, ballot: *ballot, answer }))
+    Some(MaintenanceResponse::Vote(register::RegisterResponse { from: *to, ballot: *ballot, body: answer }))
 }
 
 impl Node {
@@ -144,30 +144,30 @@ impl Node {
         self.buckets.replicas_needed(self.view.ring().n(), self.gossip.knows_buckets())
     }
 
-    /// Takes a question from a peer.
+    /// Takes a request from a peer.
     pub(super) fn maintenance_asked(
         &mut self,
         from: u8,
         place: (ReplyStream, u64),
-        question: &Bytes,
+        request: &Bytes,
         kernel: &mut Kernel,
     ) {
-        let question = Question::decode(question).expect("a node has encoded it");
+        let peer_request = MaintenanceRequest::decode(request).expect("a node has encoded it");
         self.maintenance.next_place += 1;
         let call = self.maintenance.next_place;
         self.maintenance.places.insert(call, place);
         self.drive_maintenance(kernel, |maintenance, at, effects| {
-            maintenance.on_question(id_of(from), call, question, at, effects)
+            maintenance.on_request(id_of(from), call, peer_request, at, effects)
         });
     }
 
     /// Takes a peer's answer.
     pub(super) fn maintenance_replied(&mut self, reply: ReplicaReply, kernel: &mut Kernel) {
         let answer = match reply.reply {
-            Some(Reply::Keep(keep)) => Some(Answer::decode(&keep.answer).expect("a node has encoded it")),
+            Some(Reply::Keep(keep)) => Some(MaintenanceResponse::decode(&keep.answer).expect("a node has encoded it")),
             _ => None,
         };
-        if let Some(Answer::Disk(report)) = &answer {
+        if let Some(MaintenanceResponse::Disk(report)) = &answer {
             self.count_missed_join(report, kernel);
         }
         self.maintenance_answered(reply.id & !MARK, answer, kernel);
@@ -180,7 +180,7 @@ impl Node {
         }
     }
 
-    fn maintenance_answered(&mut self, call: u64, answer: Option<Answer>, kernel: &mut Kernel) {
+    fn maintenance_answered(&mut self, call: u64, answer: Option<MaintenanceResponse>, kernel: &mut Kernel) {
         if self.maintenance.calls.close(call) {
             let answer = answer.or(self.maintenance.silence.remove(&call));
             self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
@@ -207,7 +207,7 @@ impl Node {
         let mut effects = Effects::new();
         self.step_maintenance(kernel, &mut effects, step);
         self.carry_out_maintenance(effects, kernel);
-        // Answers the questions for which there was no link. Each answer may lead to another question.
+        // Answers the requests for which there was no link. Each answer may lead to another request.
         while let Some(call) = self.maintenance.calls.close_unsent() {
             let silence = self.maintenance.silence.remove(&call);
             let mut effects = Effects::new();
@@ -260,9 +260,9 @@ impl Node {
     fn carry_out_maintenance(&mut self, effects: Effects, kernel: &mut Kernel) {
         for effect in effects {
             match effect {
-                Effect::Ask { to, call, question } => self.ask_maintenance(to, call, question, kernel),
-                Effect::Answer { call, answer } => {
-                    if matches!(&answer, Answer::Report(report) if !report.lacking.is_empty()) {
+                Effect::Request { to, call, request } => self.ask_maintenance(to, call, request, kernel),
+                Effect::Response { call, answer } => {
+                    if matches!(&answer, MaintenanceResponse::Report(report) if !report.lacking.is_empty()) {
                         cover!("ring.waits_for_whole");
                     }
                     if let Some((place, id)) = self.maintenance.places.remove(&call) {
@@ -304,17 +304,17 @@ impl Node {
         }
     }
 
-    fn ask_maintenance(&mut self, to: NodeId, call: u64, question: Question, kernel: &mut Kernel) {
+    fn ask_maintenance(&mut self, to: NodeId, call: u64, peer_request: MaintenanceRequest, kernel: &mut Kernel) {
         let peer = index_of(to);
-        self.note_question(peer, &question, kernel);
+        self.note_request(peer, &peer_request, kernel);
         if kernel.known_bad == Some(KnownBad::TwoRegisters) {
-            self.maintenance.silence.extend(consent(&question).map(|answer| (call, answer)));
+            self.maintenance.silence.extend(consent(&peer_request).map(|answer| (call, answer)));
         }
         self.maintenance.calls.open(call, to, kernel.clock_us());
         let request = ReplicaRequest {
             id: call | MARK,
             epoch: self.view.epoch(),
-            request: Some(replica_request::Request::Keep(KeepQuestion { question: question.encode().into() })),
+            request: Some(replica_request::Request::Keep(KeepQuestion { question: peer_request.encode().into() })),
         };
         let request = PeerRequest { about: About::default(), request };
         if !self.linked(kernel).contains(&to) || self.send(peer, Class::Background, request, kernel).is_err() {
@@ -322,18 +322,18 @@ impl Node {
         }
     }
 
-    fn note_question(&self, peer: u8, question: &Question, kernel: &mut Kernel) {
-        match question {
-            Question::Seal { .. } => {
+    fn note_request(&self, peer: u8, request: &MaintenanceRequest, kernel: &mut Kernel) {
+        match request {
+            MaintenanceRequest::Seal { .. } => {
                 cover!("ring.seal_asked");
                 self.count_own_seal(kernel);
                 say!(kernel, "node-{} asks node-{peer} to seal", self.me);
             }
-            Question::Compare(question) => {
+            MaintenanceRequest::Compare(request) => {
                 cover!("maintenance.compared");
-                say!(kernel, "node-{} compares partition {} with node-{peer}", self.me, question.call.partition);
+                say!(kernel, "node-{} compares partition {} with node-{peer}", self.me, request.call.partition);
             }
-            Question::Vote(_) => say!(kernel, "node-{} asks node-{peer} for its vote", self.me),
+            MaintenanceRequest::Vote(_) => say!(kernel, "node-{} asks node-{peer} for its vote", self.me),
             _ => {}
         }
     }

@@ -1,7 +1,7 @@
 //! Carries out what maintenance asks of the store, as `node/src/maintenance/store.rs` does in a real node.
 
-use dynamo_maintenance::store::{Asked, Task};
-use dynamo_maintenance::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
+use dynamo_maintenance::store::{StoreOperation, Task};
+use dynamo_maintenance::{StoreDone, StoreRequest, consensus::registry, tombstones::Item};
 use dynamo_store::{Outcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
@@ -16,31 +16,33 @@ use crate::{
 
 impl Node {
     /// Lets the store do it. Maintenance gets the result.
-    pub(super) fn maintenance_stores(&mut self, io_id: u64, mut ask: StoreAsk, kernel: &mut Kernel) {
-        self.tell_of(&mut ask, kernel);
+    pub(super) fn maintenance_stores(&mut self, io_id: u64, mut request: StoreRequest, kernel: &mut Kernel) {
+        self.tell_of(&mut request, kernel);
         let (_, tombstones, _) = self.store.load();
         let may_be_spent = tombstones > 0 || self.shape.plan.typed;
-        let (task, asked) = match Task::begin(ask, may_be_spent, |bucket| self.mode_of(bucket)) {
+        let (task, pending) = match Task::begin(request, may_be_spent, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
             Err(done) => return self.maintenance_stored(io_id, done, kernel),
         };
         self.maintenance.tasks.insert(io_id, task);
-        for asked in asked {
-            match asked {
-                Asked::Op(op) => self.submit(op, Done::Maintenance { io_id }, kernel),
-                Asked::Read(read) => self.read(&read, Done::Maintenance { io_id }, kernel),
+        for pending_request in pending {
+            match pending_request {
+                StoreOperation::Op(op) => self.submit(op, Done::Maintenance { io_id }, kernel),
+                StoreOperation::Read(read) => self.read(&read, Done::Maintenance { io_id }, kernel),
             }
         }
     }
 
-    fn tell_of(&mut self, ask: &mut StoreAsk, kernel: &mut Kernel) {
-        match ask {
+    fn tell_of(&mut self, request: &mut StoreRequest, kernel: &mut Kernel) {
+        match request {
             // The value begins with the attested incarnation, if there is one.
-            StoreAsk::Put { key: registry::INCARNATIONS_KEY, value } if value.iter().take(8).any(|byte| *byte != 0) => {
+            StoreRequest::Put { key: registry::INCARNATIONS_KEY, value }
+                if value.iter().take(8).any(|byte| *byte != 0) =>
+            {
                 cover!("ring.life_attested");
             }
-            StoreAsk::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
-            StoreAsk::Fence { partitions, epoch, .. } => {
+            StoreRequest::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
+            StoreRequest::Fence { partitions, epoch, .. } => {
                 say!(kernel, "node-{} seals {partitions:?} for requests before epoch {epoch}", self.me);
                 cover!("ring.fenced");
                 kernel.seals.sealed(*epoch, kernel.now);
@@ -50,12 +52,12 @@ impl Node {
                 }
                 self.maintenance.fenced = self.maintenance.fenced.max(*epoch);
             }
-            StoreAsk::Forget { partition, .. } => {
+            StoreRequest::Forget { partition, .. } => {
                 say!(kernel, "node-{} forgets partition {partition}, which it gave away", self.me);
                 cover!("maintenance.leftover_forgotten");
             }
-            StoreAsk::Mend { .. } => cover!("maintenance.mended"),
-            StoreAsk::Collect { items, .. } => items.iter().for_each(|item| self.note_tombstones(item, kernel)),
+            StoreRequest::Mend { .. } => cover!("maintenance.mended"),
+            StoreRequest::Collect { items, .. } => items.iter().for_each(|item| self.note_tombstones(item, kernel)),
             _ => {}
         }
     }

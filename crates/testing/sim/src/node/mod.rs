@@ -390,14 +390,14 @@ impl Node {
     }
 
     /// Sends an answer to a client.
-    fn answer_client(&mut self, client: u8, attempt: u32, answer: crate::message::Answer, kernel: &mut Kernel) {
+    fn answer_client(&mut self, client: u8, attempt: u32, answer: crate::message::ClientReply, kernel: &mut Kernel) {
         if client == RESTORE_CLIENT {
             return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(answer));
         }
         self.leave(Guest::Client { client, attempt }, kernel);
         let endpoint = self.shape.nodes() + client;
         if let crate::network::Fate::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
-            kernel.after(after_us, Event::Answer { client, attempt, answer: Box::new(answer) });
+            kernel.after(after_us, Event::Response { client, attempt, answer: Box::new(answer) });
         }
     }
 

@@ -2,7 +2,7 @@
 
 use dynamo_bucket_requests::Notice;
 use dynamo_ring::NodeId;
-use dynamo_scan::{Answer, BucketScan, Question, Reading, Served, Step};
+use dynamo_scan::{BucketScan, NodeScanRequest, NodeScanResponse, Reading, Served, Step};
 use dynamo_store::{Outcome, StoreError};
 
 use super::{Node, SimHost};
@@ -12,7 +12,7 @@ impl Node {
     pub fn step_scan(
         &mut self,
         scan: &mut BucketScan,
-        answers: Vec<(NodeId, Option<Answer>)>,
+        answers: Vec<(NodeId, Option<NodeScanResponse>)>,
         kernel: &mut Kernel,
     ) -> Step {
         let mut surveys = std::mem::take(&mut self.surveys);
@@ -21,9 +21,9 @@ impl Node {
         step
     }
 
-    pub fn serve_scan(&mut self, question: Question, kernel: &mut Kernel) -> Served {
+    pub fn serve_scan(&mut self, request: NodeScanRequest, kernel: &mut Kernel) -> Served {
         let host = SimHost::new(self, kernel);
-        dynamo_scan::serve(question, &host, host.core())
+        dynamo_scan::serve(request, &host, host.core())
     }
 
     pub fn finish_scan(
@@ -31,7 +31,7 @@ impl Node {
         reading: Reading,
         result: Result<Outcome, StoreError>,
         kernel: &mut Kernel,
-    ) -> Answer {
+    ) -> NodeScanResponse {
         let host = SimHost::new(self, kernel);
         let (answer, damaged) = reading.finish(result, &host, host.core());
         damaged.into_iter().for_each(|record| self.on_notice(Notice::Damaged(record), kernel));

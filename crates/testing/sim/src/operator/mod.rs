@@ -8,7 +8,7 @@ mod nodes;
 use dynamo_operator_planner::RingView;
 pub use nodes::{AdminRequest, Change, Nodes};
 
-/// This bit marks the numbers of operators' questions. Administrators' questions use the same answers.
+/// This bit marks the numbers of operators' requests. Administrators' requests use the same answers.
 pub const MARK: u64 = 1 << 62;
 
 /// A node's answer to an operator.

@@ -6,7 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_kube_model::{Asked, Chance, Harm, Store, Told};
+use dynamo_kube_model::{Chance, ChangeResult, Harm, Store, Told};
 use dynamo_operator_planner::{Edit, PodId, Uid};
 
 /// What the model wants from the nodes.
@@ -56,7 +56,7 @@ pub struct Nodes {
     /// For each operator, the result of its last look at the ring. None: it is still under way.
     pub told: BTreeMap<usize, Option<Told>>,
     /// For each operator, the state of the last change that it asked for.
-    pub asked: BTreeMap<usize, Asked>,
+    pub pending: BTreeMap<usize, ChangeResult>,
     harm: RefCell<Option<(Harm, String)>>,
 }
 
@@ -108,29 +108,29 @@ impl Store for Nodes {
         _: u64,
         _: &mut Chance,
     ) -> Result<(), String> {
-        self.asked.insert(operator, Asked::Waits);
+        self.pending.insert(operator, ChangeResult::Waits);
         let change = Change::Edits { version, edits: edits.to_vec(), fewer_zones };
         self.requests.push(AdminRequest::Change { operator, change });
         Ok(())
     }
 
     fn cancel(&mut self, operator: usize, id: u64, _: u64) -> Result<(), String> {
-        self.asked.insert(operator, Asked::Waits);
+        self.pending.insert(operator, ChangeResult::Waits);
         self.requests.push(AdminRequest::Change { operator, change: Change::Cancel { id } });
         Ok(())
     }
 
     /// A failure is reported once.
-    fn asked(&mut self, operator: usize, _: u64) -> Asked {
-        match self.asked.get(&operator) {
-            Some(Asked::Waits) => Asked::Waits,
-            Some(_) => self.asked.remove(&operator).unwrap_or(Asked::Done),
-            None => Asked::Done,
+    fn asked(&mut self, operator: usize, _: u64) -> ChangeResult {
+        match self.pending.get(&operator) {
+            Some(ChangeResult::Waits) => ChangeResult::Waits,
+            Some(_) => self.pending.remove(&operator).unwrap_or(ChangeResult::Done),
+            None => ChangeResult::Done,
         }
     }
 
     fn forget(&mut self, operator: usize) {
-        self.asked.remove(&operator);
+        self.pending.remove(&operator);
         self.told.remove(&operator);
     }
 

@@ -91,7 +91,7 @@ impl Kernel {
         self.edit_again(number, tries);
     }
 
-    /// Schedules the next such question.
+    /// Schedules the next such request.
     pub fn look_later(&mut self, number: u64) {
         let every_us = u64::from(self.shape.plan.cluster.looks_every_ms) * 1000;
         if every_us > 0 {

@@ -8,7 +8,7 @@ use dynamo_wire::v1::ReplicaReply;
 use super::backups::{BackupEvent, Process};
 use crate::{
     api_plan::ApiCall,
-    message::{Answer, ClientRequest, PeerRequest},
+    message::{ClientReply, ClientRequest, PeerRequest},
     node::{Done, ListenerEvent, Owner},
     table_plan::TableRequest,
 };
@@ -34,7 +34,7 @@ pub enum Event {
     /// A client begins its next operation.
     ClientBegins { client: u8 },
     /// An answer reaches a client.
-    Answer { client: u8, attempt: u32, answer: Box<Answer> },
+    Response { client: u8, attempt: u32, answer: Box<ClientReply> },
     /// No process listens for a client at a node.
     NobodyThere { client: u8, attempt: u32 },
     /// A client's timeout is over.
@@ -61,7 +61,7 @@ pub enum Event {
     FaultEnds { fault: u16 },
     /// An administrator asks for a change of the ring.
     AdminActs { edit: u16, tries: u8 },
-    /// A node is asked whether its ring is the newest. The number counts these questions.
+    /// A node is asked whether its ring is the newest. The number counts these requests.
     OperatorLooks { number: u64 },
     /// One second of Kubernetes and its operators passes.
     KubernetesTick,

@@ -202,7 +202,7 @@ pub struct Kernel {
     pub distance: Distance,
     /// What the nodes have answered to the calls of [regions](crate::regions), by number.
     pub region_answers: Vec<(u64, Result<bytes::Bytes, String>)>,
-    /// Open questions whether a node's ring is the newest. Each has the newest version at the time when it was asked.
+    /// Open requests whether a node's ring is the newest. Each has the newest version at the time when it was asked.
     pub looks: BTreeMap<u64, u64>,
     /// Nodes' answers to operators.
     pub news: Vec<News>,

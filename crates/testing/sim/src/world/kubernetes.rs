@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_kube_model::{
-    Asked, Harm, Store, Told, {self as model},
+    ChangeResult, Harm, Store, Told, {self as model},
 };
 use dynamo_operator_planner::{Action, Mark, PodId, Reclaim, RingView, Uid};
 
@@ -38,7 +38,7 @@ type Heard = (u8, Box<RingView>);
 /// An operator's attempt to read the ring.
 struct Look {
     since: u64,
-    /// Questions that are not answered yet.
+    /// Requests that are not answered yet.
     waits: BTreeSet<u64>,
     /// The newest ring among the unconfirmed answers.
     newest: Option<Heard>,
@@ -54,7 +54,7 @@ pub struct Kubernetes {
     /// Where the list of nodes to ask begins.
     first: usize,
     looks: BTreeMap<usize, Look>,
-    /// For each operator, the change for which it waits: the question, and when it was asked.
+    /// For each operator, the change for which it waits: the request, and when it was asked.
     changes: BTreeMap<usize, (u64, u64)>,
     /// The node that last told each operator the ring. The operator asks this node for changes.
     asked: BTreeMap<usize, u8>,
@@ -173,7 +173,7 @@ impl World {
         }
     }
 
-    /// Passes the nodes' answers to operators, and ends questions that have taken too long.
+    /// Passes the nodes' answers to operators, and ends requests that have taken too long.
     fn deliver(&mut self, kubernetes: &mut Kubernetes) {
         let now = self.kernel.now;
         let mut told: Vec<(usize, Option<Heard>)> = Vec::new();
@@ -188,7 +188,11 @@ impl World {
                         } else {
                             cover!("operator.ring_refused")
                         }
-                        kubernetes.world.nodes.asked.insert(operator, if made { Asked::Done } else { Asked::Failed });
+                        kubernetes
+                            .world
+                            .nodes
+                            .pending
+                            .insert(operator, if made { ChangeResult::Done } else { ChangeResult::Failed });
                     }
                 }
                 News::Looked { request, node, ring } => {
@@ -227,7 +231,7 @@ impl World {
             .collect();
         for operator in late {
             kubernetes.changes.remove(&operator);
-            kubernetes.world.nodes.asked.insert(operator, Asked::Failed);
+            kubernetes.world.nodes.pending.insert(operator, ChangeResult::Failed);
         }
     }
 

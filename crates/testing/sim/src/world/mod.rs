@@ -128,7 +128,7 @@ impl World {
             }
             Event::Gossip { from, to, from_boot, message } => self.gossip(from, to, from_boot, message),
             Event::ClientBegins { .. }
-            | Event::Answer { .. }
+            | Event::Response { .. }
             | Event::NobodyThere { .. }
             | Event::ClientTimeout { .. } => self.client_event(event),
             Event::BackupBegins { number } => self.backup_begins(number),
@@ -199,7 +199,7 @@ impl World {
     fn client_event(&mut self, event: Event) {
         let number = match &event {
             Event::ClientBegins { client }
-            | Event::Answer { client, .. }
+            | Event::Response { client, .. }
             | Event::NobodyThere { client, .. }
             | Event::ClientTimeout { client, .. } => *client,
             _ => unreachable!("only clients' events come here"),
@@ -207,7 +207,7 @@ impl World {
         let client = &mut self.clients[usize::from(number)];
         match event {
             Event::ClientBegins { .. } => client.begin(&mut self.kernel),
-            Event::Answer { attempt, answer, .. } => {
+            Event::Response { attempt, answer, .. } => {
                 let kernel = &mut self.kernel;
                 if let Some(what) = kernel.distance.on_answer(&kernel.shape.plan, (number, attempt), kernel.now) {
                     kernel.broken("distance", what);

@@ -1,6 +1,6 @@
 //! What the errors of Azure Blob Storage and Google Cloud Storage mean.
 
-use super::{Error, failure::Kind, transport::Answer};
+use super::{Error, failure::Kind, transport::ErrorResponse};
 
 pub const CHECK_NETWORK: &str = "Check the location's URL, its endpoint, and the network";
 
@@ -14,7 +14,7 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    pub fn of_answer(&self, server: &str, answer: &Answer) -> Error {
+    pub fn of_answer(&self, server: &str, answer: &ErrorResponse) -> Error {
         let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({answer})"), advice);
         let refuses_keys = || {
             let advice = "They may be wrong or have expired. Check them, and this machine's clock";
@@ -74,7 +74,7 @@ mod tests {
             (500, "OperationTimedOut", Kind::Passing),
             (503, "ServerBusy", Kind::Passing),
         ] {
-            let answer = Answer {
+            let answer = ErrorResponse {
                 status: status.try_into().unwrap(),
                 code: code.to_owned(),
                 region: String::new(),

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     cloud,
-    transport::{Answer, Failed, How},
+    transport::{ErrorResponse, Failed, How},
 };
 
 const NO_BUCKET: &str = "has no such bucket";
@@ -181,8 +181,8 @@ fn of_connection(server: &str, cause: &str) -> Error {
     }
 }
 
-fn of_answer(server: &str, answer: &Answer, keys: &str) -> Error {
-    let Answer { status, code, region, message, lists_buckets } = answer;
+fn of_answer(server: &str, answer: &ErrorResponse, keys: &str) -> Error {
+    let ErrorResponse { status, code, region, message, lists_buckets } = answer;
     // The name of a bucket or a role says nothing about the cause.
     let is_name = |word: &&str| ["arn:aws:s3:", "arn:aws:iam:", "arn:aws:sts:"].iter().any(|its| word.contains(its));
     let prose = Vec::from_iter(message.split(' ').filter(|word| !is_name(word))).join(" ");
@@ -247,7 +247,12 @@ mod tests {
 
     fn kind(status: u16, code: &str, message: &str) -> Kind {
         let (status, code, message) = (status.try_into().unwrap(), code.to_owned(), message.to_owned());
-        of_answer("server", &Answer { status, code, region: String::new(), message, lists_buckets: false }, "keys").kind
+        of_answer(
+            "server",
+            &ErrorResponse { status, code, region: String::new(), message, lists_buckets: false },
+            "keys",
+        )
+        .kind
     }
 
     #[test]

@@ -48,12 +48,12 @@ pub struct Failed {
 pub enum How {
     Connection(HttpError),
     Silent(Duration),
-    Answered(Answer),
+    Answered(ErrorResponse),
 }
 
 /// An error as a store reports it. A part that the server left out is empty.
 #[derive(Debug)]
-pub struct Answer {
+pub struct ErrorResponse {
     pub status: StatusCode,
     pub code: String,
     pub region: String,
@@ -178,7 +178,7 @@ impl Service {
         let region = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
         let region = region.map_or_else(|| word(&start, "<Region>"), str::to_owned);
         let (code, message) = (word(&start, "<Code>"), message(&String::from_utf8_lossy(&body), token.as_deref()));
-        Err(How::Answered(Answer { status: head.status, code, region, message, lists_buckets }))
+        Err(How::Answered(ErrorResponse { status: head.status, code, region, message, lists_buckets }))
     }
 }
 
@@ -237,7 +237,7 @@ fn word(xml: &str, tag: &str) -> String {
     rest.chars().take_while(|c| c.is_ascii_alphanumeric() || "-._:".contains(*c)).take(64).collect()
 }
 
-impl std::fmt::Display for Answer {
+impl std::fmt::Display for ErrorResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let label = format!("{} {}", self.status.as_u16(), self.code);
         let colon = if self.message.is_empty() { "" } else { ": " };

@@ -18,7 +18,7 @@ use crate::{
     show::{self, Format},
     stores::check::with_retries,
     usage::take_peak_mib,
-    workload::{Asking, draw::Draws, ledger::Ledger},
+    workload::{SharedLoad, draw::Draws, ledger::Ledger},
 };
 
 #[derive(Debug, Serialize)]
@@ -68,7 +68,7 @@ impl Command {
 }
 
 /// Writes these items in batches, roughly in the order of their sort keys.
-async fn fill(api: &DynamoDb, asking: &Arc<Asking<Connected>>, items: Range<u64>) -> Result<()> {
+async fn fill(api: &DynamoDb, asking: &Arc<SharedLoad<Connected>>, items: Range<u64>) -> Result<()> {
     let mut clients = JoinSet::new();
     for client in 0..asking.load.clients {
         let (api, asking, items) = (api.clone(), asking.clone(), items.clone());

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Output, Results};
 use crate::{
     paper::{
-        imbalance::{Asked, out_of_balance, partitions},
+        imbalance::{RingLoad, out_of_balance, partitions},
         popularity::Popularity,
         published::FIG6_PERCENT,
         strategies::ring,
@@ -107,7 +107,7 @@ impl Command {
         let mut rows = Vec::new();
         for &skew in &self.skew {
             let popularity = Popularity::new(self.keys, skew);
-            let asked = Asked::new(&ring, &popularity, &partitions);
+            let asked = RingLoad::new(&ring, &popularity, &partitions);
             for requests_per_node in RATES.map(|doubled| LEAST << doubled) {
                 // Each request counts once at each replica of its key.
                 let requests = requests_per_node * u64::from(self.nodes) / ring.replicas() as u64;

@@ -98,13 +98,13 @@ pub const COLUMNS: &str = "READ MEAN MS|READ P99.9 MS|WRITE MEAN MS|WRITE P99.9 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::Answer;
+    use crate::workload::Completion;
 
     #[test]
     fn means_and_percentiles_are_of_reads_and_writes_apart() {
         let mut tally = Tally::default();
-        (1..=1000).for_each(|us| tally.count(&Ok(Answer::Read), us));
-        (1..=1000).for_each(|us| tally.count(&Ok(Answer::Written), us * 10));
+        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Read), us));
+        (1..=1000).for_each(|us| tally.count(&Ok(Completion::Written), us * 10));
         let found = Latencies::of(&tally);
         let expected = [0.5005, 0.999, 5.005, 9.99];
         let columns = [found.read_mean_ms, found.read_p999_ms, found.write_mean_ms, found.write_p999_ms];

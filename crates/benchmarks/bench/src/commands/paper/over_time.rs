@@ -234,12 +234,12 @@ fn text(figure: Figure, all: &[Series]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::Answer;
+    use crate::workload::Completion;
 
     fn series(durability: &'static str, write_us: u64) -> Series {
         let mut whole = Tally::default();
-        whole.count(&Ok(Answer::Read), 1000);
-        whole.count(&Ok(Answer::Written), write_us);
+        whole.count(&Ok(Completion::Read), 1000);
+        whole.count(&Ok(Completion::Written), write_us);
         let row = |part: u32| Row {
             figure: "fig5".to_owned(),
             durability: durability.to_owned(),

@@ -164,12 +164,12 @@ fn draw(output: &Output, wholes: &[Tally; 2]) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::Answer;
+    use crate::workload::Completion;
 
     fn tally(read_us: u64, write_us: u64) -> Tally {
         let mut tally = Tally::default();
-        tally.count(&Ok(Answer::Read), read_us);
-        tally.count(&Ok(Answer::Written), write_us);
+        tally.count(&Ok(Completion::Read), read_us);
+        tally.count(&Ok(Completion::Written), write_us);
         tally
     }
 

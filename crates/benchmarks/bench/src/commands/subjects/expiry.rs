@@ -10,7 +10,7 @@ use serde_json::json;
 use super::items::{WRITERS, count, new_item, writers};
 use super::testbed::{Builds, at_rate};
 use super::{Lab, at_least};
-use crate::workload::{Answer, repeated::repeated};
+use crate::workload::{Completion, repeated::repeated};
 
 const STRETCHES: u64 = 4;
 
@@ -40,7 +40,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             let load = repeated(WRITERS, api.clone(), move |api, client| async move {
                 let mut put = json!({ "TableName": "expiring", "Item": new_item() });
                 put["Item"]["e"] = json!({ "N": past.to_string() });
-                api.call(client, "PutItem", &put).await.map(|_| Answer::Written)
+                api.call(client, "PutItem", &put).await.map(|_| Completion::Written)
             });
             let tally = at_rate(&load, rate.max(1) as f64, flags.seconds).await?;
             let described = api.call(0, "DescribeTable", &json!({ "TableName": "expiring" })).await?;

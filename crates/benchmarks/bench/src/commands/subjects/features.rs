@@ -13,7 +13,7 @@ use super::testbed::until;
 use super::{Lab, at_least};
 use crate::drivers::{Connected, dynamodb::api::query};
 use crate::usage::Stopwatch;
-use crate::workload::{Answer, draw, ledger::Ledger, repeated::repeated};
+use crate::workload::{Completion, draw, ledger::Ledger, repeated::repeated};
 use crate::{medians::median, stores::peers};
 
 #[derive(Debug, clap::Args)]
@@ -75,7 +75,7 @@ async fn etcd(lab: &Lab, flags: &Flags) -> Result<()> {
     for together in [1, 2, 10].repeat(flags.rounds as usize) {
         let load = repeated(WRITERS, Arc::new(etcd.clone()), move |etcd, client| async move {
             let entries = (0..together).map(|_| (draw::fresh(), draw::hex_text(1000).into())).collect();
-            etcd.put_together(client, entries).await.map(|()| Answer::Written)
+            etcd.put_together(client, entries).await.map(|()| Completion::Written)
         });
         let watch = Stopwatch::start(cluster.pids());
         lab.report(cost("etcd", together, together * count(load, flags.seconds).await?, &watch))?;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::testbed::{Testbed, at_rate, finish, flat_out, flawless, pause};
 use crate::drivers::dynamodb::api::{Api, merged, put, sorted_key};
 use crate::medians::quantile;
-use crate::workload::Answer;
+use crate::workload::Completion;
 use crate::workload::draw::{base64_text, fresh, hex_text};
 use crate::workload::repeated::{Counted, repeated};
 
@@ -60,7 +60,7 @@ pub fn writers(api: &Api, table: &'static str, together: u64) -> Arc<impl Counte
             let puts = Value::from_iter((0..together).map(|_| json!({ "Put": put() })));
             ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": hex_text(32) }))
         };
-        api.call(client, operation, &body).await.map(|_| Answer::Written)
+        api.call(client, operation, &body).await.map(|_| Completion::Written)
     })
 }
 

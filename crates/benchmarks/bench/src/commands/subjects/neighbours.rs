@@ -19,7 +19,7 @@ use crate::drivers::{
 use crate::stores::peers;
 use crate::workload::draw::{base64_text, fresh};
 use crate::workload::repeated::{Counted, repeated};
-use crate::workload::{Answer, tally::Tally, tally::quantile_ms};
+use crate::workload::{Completion, tally::Tally, tally::quantile_ms};
 
 const QUIET_RATE: f64 = 200.0;
 const QUIET_KEYS: u64 = 1000;
@@ -146,10 +146,12 @@ impl Tables for super::testbed::Testbed {
             let mut item = numbered_key(fresh() % QUIET_KEYS);
             if fresh().is_multiple_of(2) {
                 let get = json!({ "TableName": "quiet", "Key": item, "ConsistentRead": true });
-                return api.call(client, "GetItem", &get).await.map(|_| Answer::Read);
+                return api.call(client, "GetItem", &get).await.map(|_| Completion::Read);
             }
             item["v"] = json!({ "S": base64_text(TEXT_BYTES) });
-            api.call(client, "PutItem", &json!({ "TableName": "quiet", "Item": item })).await.map(|_| Answer::Written)
+            api.call(client, "PutItem", &json!({ "TableName": "quiet", "Item": item }))
+                .await
+                .map(|_| Completion::Written)
         })
     }
 
@@ -190,7 +192,7 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
         let call = &calls[client % 3 * PREPARED as usize + (fresh() % PREPARED) as usize];
         let answer = api.node(client).send(call).await?;
         let is_partial = String::from_utf8_lossy(&answer).contains("PutRequest");
-        if is_partial { Err(anyhow!("a batch has unprocessed items")) } else { Ok(Answer::Written) }
+        if is_partial { Err(anyhow!("a batch has unprocessed items")) } else { Ok(Completion::Written) }
     }))
 }
 
@@ -199,8 +201,8 @@ impl Tables for Neighbours {
         repeated(QUIET_CLIENTS, self.clone(), |tables, _| async move {
             let key = fresh() % QUIET_KEYS;
             match fresh().is_multiple_of(2) {
-                true => tables.get_quiet(key).await.map(|()| Answer::Read),
-                false => tables.put_quiet(key, base64_text(TEXT_BYTES)).await.map(|()| Answer::Written),
+                true => tables.get_quiet(key).await.map(|()| Completion::Read),
+                false => tables.put_quiet(key, base64_text(TEXT_BYTES)).await.map(|()| Completion::Written),
             }
         })
     }
@@ -215,7 +217,7 @@ impl Tables for Neighbours {
                 Busy::Scans => tables.scan(fresh() % parts, parts).await?,
                 _ => tables.put_busy(first..first + together, &value).await?,
             }
-            Ok(Answer::Written)
+            Ok(Completion::Written)
         }))
     }
 

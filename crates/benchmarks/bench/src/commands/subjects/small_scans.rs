@@ -7,7 +7,7 @@ use super::items::{count, numbered_key};
 use super::testbed::Builds;
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::put;
-use crate::workload::{Answer, draw::base64_text, repeated::repeated};
+use crate::workload::{Completion, draw::base64_text, repeated::repeated};
 
 const ITEMS: u64 = 10;
 const CLIENTS: usize = 32;
@@ -44,7 +44,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
                 }
                 let answer = api.call(client, operation, &call).await?;
                 ensure!(answer["Item"].is_object() || answer["Count"] == ITEMS, "{operation} has missed an item");
-                Ok(Answer::Read)
+                Ok(Completion::Read)
             });
             let watch = bed.stopwatch();
             row[name] = watch.cpu_us_each(count(calls, flags.seconds).await?).into();

@@ -15,7 +15,7 @@ use crate::drivers::dynamodb::http::{KEY_ID, SECRET};
 use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
 use crate::stores::{check::with_retries, ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
-use crate::workload::{Asking, Load, Requests, closed, draw, ledger::Ledger, open, preload::preload, tally::Tally};
+use crate::workload::{Load, Requests, SharedLoad, closed, draw, ledger::Ledger, open, preload::preload, tally::Tally};
 
 /// Nodes that together use less than this have no work in the background.
 const IDLE_CORES: f64 = 0.25;
@@ -72,12 +72,12 @@ impl Testbed {
     }
 
     /// Creates and fills a bucket. Returns its load.
-    pub async fn bucket(&self, bucket: Bucket, load: Load) -> Result<Arc<Asking<Ours>>> {
+    pub async fn bucket(&self, bucket: Bucket, load: Load) -> Result<Arc<SharedLoad<Ours>>> {
         let contexts = Contexts::new(load.keys);
         let driver = Ours::connect(self.cluster.endpoints(), None, Routing::Coordinator, bucket, contexts).await?;
         with_retries(|| driver.create()).await?;
         let (ledger, values) = (Arc::new(Ledger::new(load.keys)), draw::Values::new(load.value_bytes));
-        let asking = Arc::new(Asking { driver, ledger, values, load });
+        let asking = Arc::new(SharedLoad { driver, ledger, values, load });
         preload(asking.clone(), || ()).await?;
         Ok(asking)
     }

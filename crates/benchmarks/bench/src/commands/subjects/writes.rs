@@ -14,7 +14,7 @@ use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::Api;
 use crate::stores::ours::{Cluster, Settings};
 use crate::workload::repeated::{Counted, repeated};
-use crate::workload::{Answer, draw::hex_text, tally::quantile_ms};
+use crate::workload::{Completion, draw::hex_text, tally::quantile_ms};
 use crate::{costs::Costs, rows::rounded};
 
 #[derive(Debug, clap::Args)]
@@ -117,6 +117,6 @@ fn load(api: &Api, kind: Write, clients: usize) -> Arc<impl Counted + use<>> {
                 ("TransactWriteItems", json!({ "TransactItems": puts, "ClientRequestToken": token }))
             }
         };
-        api.call(client, operation, &body).await.map(|_| Answer::Written)
+        api.call(client, operation, &body).await.map(|_| Completion::Written)
     })
 }

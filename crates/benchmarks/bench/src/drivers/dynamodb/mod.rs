@@ -50,7 +50,7 @@ pub struct Page {
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct Answer<'a> {
+struct ApiResponse<'a> {
     #[serde(borrow)]
     item: Option<Item<'a>>,
     items: Vec<Item<'a>>,
@@ -112,7 +112,7 @@ impl DynamoDb {
         let after = after.map(|key| format!(r#","ExclusiveStartKey":{key}"#)).unwrap_or_default();
         let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}{after}}}"#);
         let answer = self.api.node(client).call(operation, &body).await?;
-        let Answer { item, items, last_evaluated_key: last } = serde_json::from_slice(&answer)?;
+        let ApiResponse { item, items, last_evaluated_key: last } = serde_json::from_slice(&answer)?;
         let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
         Ok(Page { values: item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?, last })
     }

@@ -240,7 +240,7 @@ fn regions_that_have_removed_each_other_by_force_are_told_the_way_out() {
 fn regions_that_ask_each_other_to_leave_keep_a_copy() {
     in_regions(|[eu, us], _, pass| {
         for (node, other) in [(eu, "us"), (us, "eu")] {
-            // Both calls have passed their question about the protection.
+            // Both calls have passed their request about the protection.
             let dismiss = |definition: &mut dynamo_table_layer::definition::Definition| {
                 definition
                     .global

@@ -12,7 +12,7 @@ fn this_cluster_answers_for_another_region_only_while_that_one_is_away() {
         signed.signed_for = Some("us");
         let tags = json!({"ResourceArn": "arn:aws:dynamodb:us:000000000000:table/things"});
 
-        // The other region is well, and this cluster can't store the question for it.
+        // The other region is well, and this cluster can't store the request for it.
         eu.state().sabotage = Some((|request| request.is_write(), Error::NoMajority, false));
         signed.refuses("DescribeTable", json!({}), "ServiceUnavailable");
         signed.refuses("ListTagsOfResource", tags.clone(), "ServiceUnavailable");

@@ -18,7 +18,7 @@ use super::{
     timeline::{Deed, name},
 };
 use crate::{
-    Answer, ClientResponse, Host, Notice, Observation, Refused, Surroundings, Waiter,
+    ClientResponse, ClientResult, Host, Notice, Observation, Refused, Surroundings, Waiter,
     errors::not_enough,
     memory::{Claim, when_sent},
     preference_list::candidates,
@@ -44,11 +44,11 @@ pub(super) enum Purpose {
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each request")]
 enum State {
     Waiting { due_us: u64 },
-    Asking(Asking),
+    Asking(GetAttempt),
 }
 
 /// One attempt of a get.
-struct Asking {
+struct GetAttempt {
     target: Target,
     quorum: dynamo_quorum::Get,
     epoch: u64,
@@ -140,7 +140,8 @@ impl Get {
         quorum.start(now, effects);
         let (epoch, known) = (host.ring().epoch(), host.known_size(&target.record));
         let (filling, held, met_busy, ends_us) = Default::default();
-        self.state = State::Asking(Asking { target, quorum, epoch, began_us: now, filling, held, met_busy, ends_us });
+        self.state =
+            State::Asking(GetAttempt { target, quorum, epoch, began_us: now, filling, held, met_busy, ends_us });
         Ok(known)
     }
 
@@ -150,7 +151,7 @@ impl Get {
             (State::Waiting { .. }, Event::Time) => return self.attempt(call, host),
             (State::Asking(asking), Event::Time) => {
                 asking.quorum.on_time(asking.ends_us.map_or(now, |_| u64::MAX - 1), &mut effects);
-                if effects.iter().any(|effect| matches!(effect, GetEffect::Ask { .. })) {
+                if effects.iter().any(|effect| matches!(effect, GetEffect::Request { .. })) {
                     host.observe(Observation::Hedged);
                     call.did(Deed::Hedge, host);
                 }
@@ -177,7 +178,7 @@ impl Get {
             next += 1;
             match std::mem::replace(effect, GetEffect::Finished) {
                 // A fallback would answer that the key does not exist, although a replica can tell in a moment.
-                GetEffect::Ask { to, .. }
+                GetEffect::Request { to, .. }
                     if asking.met_busy && !host.ring().is_replica(asking.target.record.partition(), to) =>
                 {
                     return self.wait(retry::for_busy_replicas(call, host), call, host);
@@ -185,7 +186,7 @@ impl Get {
                 GetEffect::Fail(_) if asking.met_busy => {
                     return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
-                GetEffect::Ask { to, digest } => {
+                GetEffect::Request { to, digest } => {
                     if let Some(answer) = asking.ask(to, digest, call, host) {
                         if call.has_timeline() && to == host.me() {
                             call.heard(&Event::of_read(to, answer.clone()), host);
@@ -195,7 +196,7 @@ impl Get {
                         }
                     }
                 }
-                GetEffect::Answer(answer) => {
+                GetEffect::Response(answer) => {
                     let took_us = host.now_us() - asking.began_us;
                     host.observe(Observation::Got { took_us, diverged: answer.diverged });
                     asking.ends_us = call.memory.is_held().then(|| host.now_us() + host.settings().replica_us);
@@ -238,7 +239,7 @@ fn with_memory(mut found: ClientResponse, memory: &Claim) -> ClientResponse {
     found
 }
 
-impl Asking {
+impl GetAttempt {
     /// Asks a replica. Returns its answer if that is known at once.
     fn ask<H: Host>(
         &self,
@@ -321,7 +322,7 @@ impl Asking {
         self.quorum.on_refusal(from, refusal, now, effects);
     }
 
-    fn answer(&self, found: Option<Found>, host: &mut impl Host) -> Answer {
+    fn answer(&self, found: Option<Found>, host: &mut impl Host) -> ClientResult {
         let Target { bucket, key, .. } = &self.target;
         let encoded = match found {
             Some(found) => found.encoded,

@@ -13,7 +13,7 @@ use super::{
     timeline::{Deed, Timeline},
     write::{Write, WriteRequest},
 };
-use crate::{Answer, Class, ClientRequest, Host, Lost, Observation, Refused, memory::Claim};
+use crate::{Class, ClientRequest, ClientResult, Host, Lost, Observation, Refused, memory::Claim};
 
 /// The host's number for a request, below 2^[`RequestId::BITS`]. The host does not use it again while a reply to the
 /// earlier request can still arrive.
@@ -337,7 +337,7 @@ impl<C> Call<C> {
         })
     }
 
-    pub fn answer(&mut self, answer: Answer, host: &mut impl Host<Caller = C>) {
+    pub fn answer(&mut self, answer: ClientResult, host: &mut impl Host<Caller = C>) {
         if let Some(timeline) = &mut self.timeline {
             timeline.answered(answer, host);
         } else if let Some(caller) = self.caller.take() {

@@ -5,7 +5,7 @@ use dynamo_ring::NodeId;
 use dynamo_wire::v1::TimelineEvent;
 
 use super::Event;
-use crate::{Answer, Surroundings};
+use crate::{ClientResult, Surroundings};
 
 /// A longer timeline keeps its beginning and its end.
 const EVENTS_MAX: usize = 64;
@@ -28,7 +28,7 @@ pub(super) struct Timeline {
     began_us: Option<u64>,
     pub events: Vec<TimelineEvent>,
     /// It waits for the request's end, so that the timeline has the late replies, too.
-    pub answer: Option<Answer>,
+    pub answer: Option<ClientResult>,
     left_out: usize,
 }
 
@@ -75,7 +75,7 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn answered(&mut self, answer: Answer, node: &dyn Surroundings) {
+    pub fn answered(&mut self, answer: ClientResult, node: &dyn Surroundings) {
         if self.answer.is_none() {
             let note = if answer.is_ok() { "the answer is ready" } else { "the request fails" };
             self.push("answer", None, note.to_owned(), node);

@@ -11,7 +11,7 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, ClientRequest, ClientResponse, Host as _, Lost, News, Surroundings as _,
+    ClientRequest, ClientResponse, ClientResult, Host as _, Lost, News, Surroundings as _,
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
@@ -61,7 +61,7 @@ fn get(bucket: &str, r: u32) -> ClientRequest {
 }
 
 /// The number of values that an answer tells of, or its error.
-fn outcome(answer: Option<Answer>) -> Result<usize, ErrorCode> {
+fn outcome(answer: Option<ClientResult>) -> Result<usize, ErrorCode> {
     match answer.expect("the client has an answer") {
         Ok(ClientResponse::Get(got)) => Ok(got.values.len()),
         Ok(ClientResponse::Fetched(fetched)) => Ok(fetched.exists.into()),

@@ -36,7 +36,7 @@ pub struct Found {
 
 /// The answer for the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
+pub struct GetResult {
     /// The join of the answers. None if no answer knows the key. If all answers are alike, it is passed on as it came,
     /// and was not decoded.
     pub found: Option<Found>,
@@ -51,14 +51,14 @@ pub struct Answer {
 pub enum GetEffect {
     /// Ask a node, possibly the coordinator itself. Report the result with [`Get::on_state`], [`Get::on_digest`] or
     /// [`Get::on_refusal`]. A node is asked at most twice, the second time for the whole state.
-    Ask {
+    Request {
         /// The node.
         to: NodeId,
         /// True to ask for the digest alone, false for the whole state.
         digest: bool,
     },
     /// Answer the client. This comes at most once, and never with `Fail`.
-    Answer(Answer),
+    Response(GetResult),
     /// Tell the client that R could not be met, and why.
     Fail(NotEnough),
     /// Send this state to a replica that answered with another one, to be merged there (§5). No answer is expected.
@@ -339,6 +339,6 @@ impl Get {
         peer.phase = Phase::Waiting;
         peer.due = due;
         peer.full = full;
-        effects.push(GetEffect::Ask { to: peer.node, digest: !full });
+        effects.push(GetEffect::Request { to: peer.node, digest: !full });
     }
 }

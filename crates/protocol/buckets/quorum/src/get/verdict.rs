@@ -1,7 +1,7 @@
 //! The client's answer to a read, and the repairs that follow it (§5).
 
 use super::{
-    Answer, Get, GetEffect, GetEffects,
+    Get, GetEffect, GetEffects, GetResult,
     peers::{Peer, Phase},
 };
 use crate::{NotEnough, Operation};
@@ -12,8 +12,8 @@ impl Get {
         let answers = self.peers.iter().filter(|peer| self.resolved(peer)).map(|peer| peer.digest);
         let first = answers.clone().next();
         let diverged = answers.clone().any(|digest| Some(digest) != first);
-        let answer = Answer { found: self.join.held().cloned(), answers: answers.count() as u8, diverged };
-        effects.push(GetEffect::Answer(answer));
+        let answer = GetResult { found: self.join.held().cloned(), answers: answers.count() as u8, diverged };
+        effects.push(GetEffect::Response(answer));
     }
 
     pub(super) fn fail(&mut self, timed_out: bool, effects: &mut GetEffects) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_quorum::{Answer, Candidate, Get, GetEffect, GetEffects, GetSettings, NodeState, NotEnough, Refusal};
+use dynamo_quorum::{Candidate, Get, GetEffect, GetEffects, GetResult, GetSettings, NodeState, NotEnough, Refusal};
 use dynamo_ring::NodeId;
 use dynamo_test_long::long;
 use dynamo_version::{Actor, Dot, Mode, Payload, SiblingSet, Timestamp};
@@ -36,7 +36,7 @@ fn encoded(set: &SiblingSet) -> (Bytes, u64) {
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// The n-th open question gets an answer.
+    /// The n-th open request gets an answer.
     Reply(usize),
     Refuse(usize, Refusal),
     /// A state that does not match its digest.
@@ -92,7 +92,7 @@ struct Observer {
     /// The last answer of each node, and the join of all whole states.
     answers: BTreeMap<NodeId, Option<SiblingSet>>,
     join: SiblingSet,
-    answer: Option<Answer>,
+    answer: Option<GetResult>,
     failed: Option<NotEnough>,
     repaired: BTreeSet<NodeId>,
     finished: bool,
@@ -103,13 +103,13 @@ impl Observer {
         for effect in effects.drain(..) {
             assert!(!self.finished, "nothing follows Finished, but {effect:?}");
             match effect {
-                GetEffect::Ask { to, digest } => {
+                GetEffect::Request { to, digest } => {
                     let candidate = self.candidates.iter().find(|candidate| candidate.node == to).expect("a candidate");
                     assert!(candidate.state != NodeState::Down && (candidate.replica || self.settings.sloppy));
                     assert!(self.asked.insert((to, digest)), "{to:?} was asked that before");
                     self.open.push((to, digest));
                 }
-                GetEffect::Answer(answer) => self.see_answer(answer),
+                GetEffect::Response(answer) => self.see_answer(answer),
                 GetEffect::Fail(reason) => {
                     assert!(self.answer.is_none() && self.failed.is_none());
                     assert!(reason.acked < reason.needed);
@@ -124,7 +124,7 @@ impl Observer {
         }
     }
 
-    fn see_answer(&mut self, answer: Answer) {
+    fn see_answer(&mut self, answer: GetResult) {
         assert!(self.answer.is_none() && self.failed.is_none());
         assert!(answer.answers >= self.settings.r);
         match &answer.found {
@@ -297,7 +297,8 @@ fn agreeing_digests_pass_the_state_through_undecoded() {
     let mut get = Get::new(NodeId(1), &[node(0), node(1), node(2)], settings, 0).unwrap();
     let mut effects = GetEffects::new();
     get.start(0, &mut effects);
-    let asks = [GetEffect::Ask { to: NodeId(1), digest: false }, GetEffect::Ask { to: NodeId(0), digest: true }];
+    let asks =
+        [GetEffect::Request { to: NodeId(1), digest: false }, GetEffect::Request { to: NodeId(0), digest: true }];
     assert_eq!(effects.drain(..).collect::<Vec<_>>(), asks);
     // This is no sibling set: decoding it would fail.
     let opaque = Bytes::from_static(b"not looked into");
@@ -308,7 +309,7 @@ fn agreeing_digests_pass_the_state_through_undecoded() {
     assert!(matches!(
         &effects[..],
         [
-            GetEffect::Answer(Answer { found: Some(found), answers: 2, diverged: false }),
+            GetEffect::Response(GetResult { found: Some(found), answers: 2, diverged: false }),
             GetEffect::Finished
         ] if found.encoded == opaque
     ));

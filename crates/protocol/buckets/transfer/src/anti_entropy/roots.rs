@@ -1,4 +1,4 @@
-//! The first question between two replicas: are the roots of all partitions that we share the same? (§4.7)
+//! The first request between two replicas: are the roots of all partitions that we share the same? (§4.7)
 //!
 //! The node first sends a digest over all roots, so replicas that agree exchange only a few bytes. If the digest
 //! differs, it sends the roots.
@@ -8,12 +8,12 @@ use dynamo_merkle::{self as merkle, Message, Roots, RootsAnswer};
 
 use crate::encode::{DecodeError, MessageReader, Output};
 
-/// A question about the roots of shared partitions.
+/// A request about the roots of shared partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum RootsQuestion {
+pub enum RootsRequest {
     /// Is this the digest of everything that we share?
     Digest {
-        /// Tells the answer to this question from others.
+        /// Tells the answer to this request from others.
         round: u32,
         /// The epoch of the ring that says what the two nodes share.
         epoch: u64,
@@ -24,19 +24,19 @@ pub enum RootsQuestion {
     Each(Roots),
 }
 
-/// The answer to a question about roots.
+/// The answer to a request about roots.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RootsReply {
-    /// The answer to [`RootsQuestion::Digest`].
+    /// The answer to [`RootsRequest::Digest`].
     Digest {
         /// The round that is answered.
         round: u32,
-        /// The ring's epoch at the answering node. If it is not that of the question, `same` says nothing.
+        /// The ring's epoch at the answering node. If it is not that of the request, `same` says nothing.
         epoch: u64,
         /// Whether the digests are the same.
         same: bool,
     },
-    /// The answer to [`RootsQuestion::Each`].
+    /// The answer to [`RootsRequest::Each`].
     Each(RootsAnswer),
 }
 
@@ -51,18 +51,18 @@ const ASK_EACH: u8 = 11;
 const DIGEST: u8 = 12;
 const EACH: u8 = 13;
 
-impl RootsQuestion {
+impl RootsRequest {
     /// The canonical encoding, which has the form of that of a [`crate::Question`].
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            RootsQuestion::Digest { round, epoch, digest } => {
+            RootsRequest::Digest { round, epoch, digest } => {
                 let mut out = Output::begin(ASK_DIGEST);
                 out.number((*round).into());
                 out.number(*epoch);
                 out.digest(*digest);
                 out.0
             }
-            RootsQuestion::Each(roots) => {
+            RootsRequest::Each(roots) => {
                 let mut out = Output::begin(ASK_EACH);
                 out.0.extend(Message::Roots(roots.clone()).encode());
                 out.0
@@ -71,15 +71,15 @@ impl RootsQuestion {
     }
 
     /// Reads an encoding.
-    pub fn decode(bytes: &Bytes) -> Result<RootsQuestion, DecodeError> {
+    pub fn decode(bytes: &Bytes) -> Result<RootsRequest, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
             ASK_DIGEST => {
                 let (round, epoch, digest) = (reader.input.narrow()?, reader.input.varint()?, reader.input.u64()?);
-                reader.input.end().map(|()| RootsQuestion::Digest { round, epoch, digest })
+                reader.input.end().map(|()| RootsRequest::Digest { round, epoch, digest })
             }
             ASK_EACH => match Message::decode(reader.input.rest())? {
-                Message::Roots(roots) => Ok(RootsQuestion::Each(roots)),
+                Message::Roots(roots) => Ok(RootsRequest::Each(roots)),
                 _ => Err(DecodeError::NotCanonical("no roots")),
             },
             _ => Err(DecodeError::NotCanonical("a question of unknown kind")),

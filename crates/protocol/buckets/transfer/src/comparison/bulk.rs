@@ -7,12 +7,12 @@ use std::collections::VecDeque;
 
 use dynamo_merkle::{Key, PeerError};
 
-use super::asker::Asker;
+use super::requester::Requester;
 use super::{ComparisonEffect, ComparisonEffects};
-use crate::question::{Ask, Page, Record, fitting};
+use crate::message::{Page, Record, SyncRequestBody, fitting};
 
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     io_id: u32,
     reserved: u32,
     due: u64,
@@ -31,7 +31,7 @@ struct Merging {
 #[derive(Debug)]
 pub(super) struct Bulk {
     after: Option<Key>,
-    asked: Option<Asked>,
+    pending: Option<PendingRequest>,
     /// In order of keys.
     merging: VecDeque<Merging>,
     end: bool,
@@ -43,7 +43,7 @@ pub(super) struct Bulk {
 
 impl Bulk {
     pub(super) fn new(after: Option<Key>) -> Bulk {
-        Bulk { merged_up_to: after.clone(), after, asked: None, merging: VecDeque::new(), end: false, lost: 0 }
+        Bulk { merged_up_to: after.clone(), after, pending: None, merging: VecDeque::new(), end: false, lost: 0 }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -55,17 +55,17 @@ impl Bulk {
     }
 
     pub(super) fn next_time(&self) -> Option<u64> {
-        self.asked.as_ref().map(|asked| asked.due)
+        self.pending.as_ref().map(|pending| pending.due)
     }
 
     /// Asks for the next page if there is room for it. Returns whether only budget is missing.
-    pub(super) fn advance(&mut self, asker: &mut Asker, now: u64, effects: &mut ComparisonEffects) -> bool {
-        if self.end || self.asked.is_some() || self.merging.len() >= asker.settings.in_flight {
+    pub(super) fn advance(&mut self, requester: &mut Requester, now: u64, effects: &mut ComparisonEffects) -> bool {
+        if self.end || self.pending.is_some() || self.merging.len() >= requester.settings.in_flight {
             return false;
         }
-        let Some(reserved) = asker.reserve() else { return true };
-        let io_id = asker.ask(Ask::Page { after: self.after.clone(), bytes_max: reserved }, effects);
-        self.asked = Some(Asked { io_id, reserved, due: asker.due(now) });
+        let Some(reserved) = requester.reserve() else { return true };
+        let io_id = requester.ask(SyncRequestBody::Page { after: self.after.clone(), bytes_max: reserved }, effects);
+        self.pending = Some(PendingRequest { io_id, reserved, due: requester.due(now) });
         false
     }
 
@@ -74,23 +74,25 @@ impl Bulk {
         &mut self,
         io_id: u32,
         page: Page,
-        asker: &mut Asker,
+        requester: &mut Requester,
         effects: &mut ComparisonEffects,
     ) -> Result<bool, PeerError> {
-        let Some(Asked { reserved, .. }) = self.asked.take_if(|asked| asked.io_id == io_id) else { return Ok(false) };
+        let Some(PendingRequest { reserved, .. }) = self.pending.take_if(|pending| pending.io_id == io_id) else {
+            return Ok(false);
+        };
         let Page { records, damaged, go_on } = page;
         if fitting(records.iter().map(Record::bytes), reserved) < records.len() {
             return Err(PeerError::TooMuch);
         }
         self.check_order(&records, go_on.as_ref())?;
         let bytes = records.iter().map(Record::bytes).sum();
-        asker.budget.settle(reserved, bytes);
+        requester.budget.settle(reserved, bytes);
         self.lost += u64::from(damaged);
         self.end = go_on.is_none();
         self.after.clone_from(&go_on);
         let found = damaged > 0 || !records.is_empty();
         let done = records.is_empty();
-        let io_id = asker.io_id();
+        let io_id = requester.io_id();
         self.merging.push_back(Merging { io_id, keys: records.len() as u32, bytes, up_to: go_on, done });
         if done {
             self.take_merged();
@@ -101,13 +103,13 @@ impl Bulk {
     }
 
     /// A page was merged, except for `refused` of its records.
-    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, asker: &mut Asker) {
+    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, requester: &mut Requester) {
         let of_io_id = |merging: &&mut Merging| merging.io_id == io_id && !merging.done;
         let Some(merging) = self.merging.iter_mut().find(of_io_id) else { return };
         merging.done = true;
         self.lost += u64::from(refused);
-        asker.moved.fetched += u64::from(merging.keys.saturating_sub(refused));
-        asker.moved.fetched_bytes += merging.bytes;
+        requester.moved.fetched += u64::from(merging.keys.saturating_sub(refused));
+        requester.moved.fetched_bytes += merging.bytes;
         self.take_merged();
     }
 

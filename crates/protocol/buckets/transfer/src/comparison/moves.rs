@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use dynamo_merkle::{Difference, Key, PeerError};
 
-use super::asker::Asker;
+use super::requester::Requester;
 use super::{ComparisonEffect, ComparisonEffects};
-use crate::question::{Ask, Record, Stored, fitting};
+use crate::message::{Record, Stored, SyncRequestBody, fitting};
 
 #[derive(Debug)]
 struct Item {
@@ -91,32 +91,32 @@ impl Moves {
     }
 
     /// Continues as far as slots and budget allow. Returns whether only budget is missing.
-    pub(super) fn advance(&mut self, asker: &mut Asker, now: u64, effects: &mut ComparisonEffects) -> bool {
+    pub(super) fn advance(&mut self, requester: &mut Requester, now: u64, effects: &mut ComparisonEffects) -> bool {
         while let Some(at) = self.units.iter().position(|unit| matches!(unit.stage, Stage::ToPush)) {
-            let Some(reserved) = asker.reserve() else { return true };
-            self.read(at, reserved, asker, effects);
+            let Some(reserved) = requester.reserve() else { return true };
+            self.read(at, reserved, requester, effects);
         }
-        while self.units.len() < asker.settings.in_flight && !self.queue.is_empty() {
-            let Some(reserved) = asker.reserve() else { return true };
-            let count = self.queue.len().min(asker.settings.fetch_keys);
+        while self.units.len() < requester.settings.in_flight && !self.queue.is_empty() {
+            let Some(reserved) = requester.reserve() else { return true };
+            let count = self.queue.len().min(requester.settings.fetch_keys);
             let items: Vec<Item> = self.queue.drain(..count).collect();
             let keys: Vec<Key> = items.iter().filter(|item| item.want).map(|item| item.key.clone()).collect();
             self.units.push(Unit { io_id: 0, stage: Stage::ToPush, items });
             let at = self.units.len() - 1;
             if keys.is_empty() {
-                self.read(at, reserved, asker, effects);
+                self.read(at, reserved, requester, effects);
             } else {
                 let unit = &mut self.units[at];
-                unit.io_id = asker.ask(Ask::Fetch { keys, bytes_max: reserved }, effects);
-                unit.stage = Stage::Fetching { reserved, due: asker.due(now) };
+                unit.io_id = requester.ask(SyncRequestBody::Fetch { keys, bytes_max: reserved }, effects);
+                unit.stage = Stage::Fetching { reserved, due: requester.due(now) };
             }
         }
         false
     }
 
-    fn read(&mut self, at: usize, reserved: u32, asker: &mut Asker, effects: &mut ComparisonEffects) {
+    fn read(&mut self, at: usize, reserved: u32, requester: &mut Requester, effects: &mut ComparisonEffects) {
         let unit = &mut self.units[at];
-        unit.io_id = asker.io_id();
+        unit.io_id = requester.io_id();
         unit.stage = Stage::Reading { reserved };
         let keys = unit.items.iter().map(|item| item.key.clone()).collect();
         effects.push(ComparisonEffect::ReadRecords { io_id: unit.io_id, keys, bytes_max: reserved });
@@ -127,7 +127,7 @@ impl Moves {
         &mut self,
         io_id: u32,
         states: Vec<Stored>,
-        asker: &mut Asker,
+        requester: &mut Requester,
         effects: &mut ComparisonEffects,
     ) -> Result<(), PeerError> {
         let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Fetching { .. })) else { return Ok(()) };
@@ -142,7 +142,7 @@ impl Moves {
         if fitting(weights.clone(), reserved) < states.len() {
             return Err(PeerError::TooMuch);
         }
-        asker.budget.settle(reserved, weights.sum());
+        requester.budget.settle(reserved, weights.sum());
         let mut records = Vec::new();
         for (&at, stored) in wanted.iter().zip(states) {
             let item = &mut unit.items[at];
@@ -168,20 +168,20 @@ impl Moves {
         }
         let bytes = records.iter().map(Record::bytes).sum();
         unit.stage = Stage::Merging { keys: records.len() as u32, bytes };
-        unit.io_id = asker.io_id();
+        unit.io_id = requester.io_id();
         effects.push(ComparisonEffect::Merge { io_id: unit.io_id, records });
         self.units.push(unit);
         Ok(())
     }
 
     /// The records that a unit fetched were merged, except for `refused` of them.
-    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, asker: &mut Asker) {
+    pub(super) fn on_merged(&mut self, io_id: u32, refused: u32, requester: &mut Requester) {
         let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Merging { .. })) else { return };
         let unit = self.units.swap_remove(at);
         let Stage::Merging { keys, bytes } = unit.stage else { unreachable!("just seen") };
         self.lost += u64::from(refused);
-        asker.moved.fetched += u64::from(keys.saturating_sub(refused));
-        asker.moved.fetched_bytes += bytes;
+        requester.moved.fetched += u64::from(keys.saturating_sub(refused));
+        requester.moved.fetched_bytes += bytes;
         self.merged(unit);
     }
 
@@ -199,7 +199,7 @@ impl Moves {
         &mut self,
         io_id: u32,
         states: Vec<Stored>,
-        asker: &mut Asker,
+        requester: &mut Requester,
         now: u64,
         effects: &mut ComparisonEffects,
     ) {
@@ -226,24 +226,24 @@ impl Moves {
             }
         }
         let bytes = records.iter().map(Record::bytes).sum();
-        asker.budget.settle(reserved, bytes);
+        requester.budget.settle(reserved, bytes);
         if !records.is_empty() {
-            unit.stage = Stage::Pushing { keys: records.len() as u32, damaged, bytes, due: asker.due(now) };
-            unit.io_id = asker.ask(Ask::Push(records), effects);
+            unit.stage = Stage::Pushing { keys: records.len() as u32, damaged, bytes, due: requester.due(now) };
+            unit.io_id = requester.ask(SyncRequestBody::Push(records), effects);
             self.units.push(unit);
         }
     }
 
     /// The peer merged the records that a unit pushed, except for `refused` of them.
-    pub(super) fn on_pushed(&mut self, io_id: u32, refused: u32, asker: &mut Asker) -> Result<(), PeerError> {
+    pub(super) fn on_pushed(&mut self, io_id: u32, refused: u32, requester: &mut Requester) -> Result<(), PeerError> {
         let Some(at) = self.position(io_id, |stage| matches!(stage, Stage::Pushing { .. })) else { return Ok(()) };
         let unit = self.units.swap_remove(at);
         let Stage::Pushing { keys, damaged, bytes, .. } = unit.stage else { unreachable!("just seen") };
         let taken = keys.checked_sub(refused).ok_or(PeerError::Contradiction)?;
         // Records that are damaged at the peer were counted when they were fetched.
         self.lost += u64::from(refused.saturating_sub(damaged));
-        asker.moved.pushed += u64::from(taken);
-        asker.moved.pushed_bytes += bytes;
+        requester.moved.pushed += u64::from(taken);
+        requester.moved.pushed_bytes += bytes;
         Ok(())
     }
 

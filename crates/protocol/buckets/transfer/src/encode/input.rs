@@ -1,11 +1,11 @@
-//! Reads the parts of questions and answers. A count is accepted only if enough bytes follow for that many items.
+//! Reads the parts of requests and answers. A count is accepted only if enough bytes follow for that many items.
 
 use bytes::Bytes;
 use dynamo_byte_reader::Reader;
 use dynamo_merkle::{Call, KEY_BYTES_MAX, Key};
 
 use super::{DecodeError, FORMAT};
-use crate::question::{Record, Stored};
+use crate::message::{Record, Stored};
 
 /// A message that is being read. The sets of its records share its bytes.
 pub(crate) struct MessageReader<'a> {

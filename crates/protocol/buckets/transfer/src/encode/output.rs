@@ -1,9 +1,9 @@
-//! Writes the parts of questions and answers.
+//! Writes the parts of requests and answers.
 
 use dynamo_merkle::Call;
 
 use super::FORMAT;
-use crate::question::{Record, Stored};
+use crate::message::{Record, Stored};
 
 pub(crate) struct Output(pub(crate) Vec<u8>);
 

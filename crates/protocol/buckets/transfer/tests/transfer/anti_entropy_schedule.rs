@@ -8,7 +8,7 @@ use dynamo_merkle::{PeerError, Roots, RootsAnswer};
 use dynamo_ring::NodeId;
 use dynamo_test_long::long;
 use dynamo_transfer::{
-    DecodeError, Ended, FORMAT, RootsQuestion, RootsReply, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings,
+    DecodeError, Ended, FORMAT, RootsReply, RootsRequest, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings,
     digest_of,
 };
 use proptest::{collection::vec, prelude::*};
@@ -25,7 +25,7 @@ const COMPLETE: Ended = Ended::Complete { sealed: false, whole: true, equal: fal
 
 #[derive(Clone, Debug)]
 enum Event {
-    Question { from: usize, to: usize, question: RootsQuestion },
+    Request { from: usize, to: usize, request: RootsRequest },
     Reply { from: usize, to: usize, reply: RootsReply },
     Compared { by: usize, with: usize, partition: u16 },
 }
@@ -38,7 +38,7 @@ struct Cluster {
     up: Vec<bool>,
     events: VecDeque<(u64, Event)>,
     running: BTreeSet<(usize, usize, u16)>,
-    /// What happens to questions and comparisons, in turn. When the list is used up, nothing goes wrong any more.
+    /// What happens to requests and comparisons, in turn. When the list is used up, nothing goes wrong any more.
     faults: VecDeque<bool>,
     asked: usize,
     asked_each: usize,
@@ -95,13 +95,13 @@ impl Cluster {
         input(&mut self.nodes[at], self.now, &|partition| roots.get(usize::from(partition)).copied(), &mut effects);
         for effect in effects {
             match effect {
-                ScheduleEffect::Ask { peer, question } => {
+                ScheduleEffect::Request { peer, request } => {
                     let to = node(peer);
                     assert!(self.up[to] && to != at, "asks one that is down");
                     self.asked += 1;
-                    self.asked_each += usize::from(matches!(question, RootsQuestion::Each(_)));
+                    self.asked_each += usize::from(matches!(request, RootsRequest::Each(_)));
                     if !self.faults.pop_front().unwrap_or(false) {
-                        self.later(1_000, Event::Question { from: at, to, question });
+                        self.later(1_000, Event::Request { from: at, to, request });
                     }
                 }
                 ScheduleEffect::Compare { partition, peer } => {
@@ -125,11 +125,11 @@ impl Cluster {
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Question { from, to, question } => {
-                let question = RootsQuestion::decode(&question.encode().into()).expect("was one");
+            Event::Request { from, to, request } => {
+                let peer_request = RootsRequest::decode(&request.encode().into()).expect("was one");
                 let roots = &self.roots[to];
                 let root_of = |partition: u16| roots.get(usize::from(partition)).copied();
-                let reply = self.nodes[to].answer(id(from), &question, root_of);
+                let reply = self.nodes[to].answer(id(from), &peer_request, root_of);
                 self.later(1_000, Event::Reply { from: to, to: from, reply });
             }
             Event::Reply { from, to, reply } => {
@@ -232,8 +232,8 @@ proptest! {
     fn arbitrary_bytes_are_refused_or_have_one_spelling(bytes in vec(any::<u8>(), 0..40), kind in 9u8..15) {
         for bytes in [bytes.clone(), [&[FORMAT, kind], &bytes[..]].concat()] {
             let bytes = Bytes::from(bytes);
-            if let Ok(question) = RootsQuestion::decode(&bytes) {
-                prop_assert_eq!(question.encode(), &bytes[..]);
+            if let Ok(request) = RootsRequest::decode(&bytes) {
+                prop_assert_eq!(request.encode(), &bytes[..]);
             }
             if let Ok(reply) = RootsReply::decode(&bytes) {
                 prop_assert_eq!(reply.encode(), &bytes[..]);
@@ -285,14 +285,14 @@ impl Alone {
     /// A round in which these partitions differ. Returns what the schedule does then.
     fn round(&mut self, now: u64, differing: &[u16], refused: &[u16]) -> Vec<ScheduleEffect> {
         let effects = self.time(now);
-        let Some(ScheduleEffect::Ask { question: RootsQuestion::Digest { round, epoch: 5, digest }, .. }) =
+        let Some(ScheduleEffect::Request { request: RootsRequest::Digest { round, epoch: 5, digest }, .. }) =
             effects.last()
         else {
             panic!("{effects:?}");
         };
         assert_eq!(*digest, digest_of(self.roots.clone()));
         let effects = self.reply(RootsReply::Digest { round: *round, epoch: 5, same: false }, now);
-        let [ScheduleEffect::Ask { question: RootsQuestion::Each(roots), .. }] = &effects[..] else {
+        let [ScheduleEffect::Request { request: RootsRequest::Each(roots), .. }] = &effects[..] else {
             panic!("{effects:?}");
         };
         assert_eq!(roots.roots, self.roots.clone().into_iter().collect::<Vec<_>>());
@@ -522,7 +522,7 @@ fn a_partition_whose_tree_is_not_there_is_left_out_and_refused() {
     let roots = &alone.roots;
     let root_of = |partition: u16| roots.get(&partition).copied().or((partition == 9).then_some(7));
     let asked = Roots { round: 4, epoch: 5, roots: vec![(0, 7), (1, 7), (2, 8), (9, 7)] };
-    let answer = alone.schedule.answer(NodeId(2), &RootsQuestion::Each(asked), root_of);
+    let answer = alone.schedule.answer(NodeId(2), &RootsRequest::Each(asked), root_of);
     let expected = RootsAnswer { round: 4, epoch: 5, differing: vec![2], refused: vec![1, 9] };
     assert_eq!(answer, RootsReply::Each(expected), "partition 9 is not shared");
 }
@@ -531,9 +531,9 @@ fn a_partition_whose_tree_is_not_there_is_left_out_and_refused() {
 fn a_digest_is_the_same_only_in_the_same_epoch_and_of_the_same_roots() {
     let alone = Alone::new(1, 2);
     let told = |peer: u128, epoch: u64, roots: &[(u16, u64)]| {
-        let question = RootsQuestion::Digest { round: 4, epoch, digest: digest_of(roots.iter().copied()) };
+        let request = RootsRequest::Digest { round: 4, epoch, digest: digest_of(roots.iter().copied()) };
         let root_of = |partition: u16| alone.roots.get(&partition).copied();
-        match alone.schedule.answer(NodeId(peer), &question, root_of) {
+        match alone.schedule.answer(NodeId(peer), &request, root_of) {
             RootsReply::Digest { round: 4, epoch: 5, same } => same,
             other => panic!("{other:?}"),
         }
@@ -550,15 +550,15 @@ fn a_digest_is_the_same_only_in_the_same_epoch_and_of_the_same_roots() {
 #[test]
 fn format_1_is_as_it_was() {
     let digest = [1, 2, 3, 4, 5, 6, 7, 8];
-    let question = RootsQuestion::Digest { round: 300, epoch: 5, digest: u64::from_be_bytes(digest) };
-    assert_eq!(question.encode(), [&[1, 10, 0xac, 2, 5][..], &digest].concat());
+    let request = RootsRequest::Digest { round: 300, epoch: 5, digest: u64::from_be_bytes(digest) };
+    assert_eq!(request.encode(), [&[1, 10, 0xac, 2, 5][..], &digest].concat());
     assert_eq!(RootsReply::Digest { round: 1, epoch: 5, same: true }.encode(), [1, 12, 1, 5, 1]);
     let newer = Bytes::from_static(&[FORMAT + 1, 10]);
-    assert_eq!(RootsQuestion::decode(&newer), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
+    assert_eq!(RootsRequest::decode(&newer), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
     let trailing = Bytes::from_static(&[1, 12, 1, 5, 1, 0]);
     assert_eq!(RootsReply::decode(&trailing), Err(DecodeError::TrailingBytes));
     assert_eq!(
-        RootsReply::decode(&question.encode().into()),
+        RootsReply::decode(&request.encode().into()),
         Err(DecodeError::NotCanonical("an answer of unknown kind"))
     );
 }

@@ -4,8 +4,8 @@ use crate::support::{EPOCH, PARTITION, Store, bits, hash, key, union};
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Covered, Entry, Key, LeafDiff, LeafRead, PeerError, Shape};
 use dynamo_transfer::{
-    Answer, Ask, Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome,
-    Page, Purpose, Question, Record, Refused, Reply, StoreFailed, Stored,
+    Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page, Purpose,
+    Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
 };
 use proptest::{collection::vec, option, prelude::*};
 
@@ -21,7 +21,7 @@ fn settings() -> ComparisonSettings {
 struct Asking {
     comparison: Comparison,
     store: Store,
-    questions: Vec<Question>,
+    requests: Vec<SyncRequest>,
     merges: Vec<(u32, Vec<Record>)>,
     reads: Vec<(u32, Vec<Key>)>,
     hungry: bool,
@@ -37,8 +37,8 @@ impl Asking {
         let mut store = Store::new(shape(), union);
         (0..keys).for_each(|number| store.merge(&key(number), &bits(number, 1)));
         let comparison = Comparison::new(9, PARTITION, EPOCH, purpose, settings);
-        let (questions, merges, reads) = (Vec::new(), Vec::new(), Vec::new());
-        let mut asking = Asking { comparison, store, questions, merges, reads, hungry: false, outcome: None };
+        let (requests, merges, reads) = (Vec::new(), Vec::new(), Vec::new());
+        let mut asking = Asking { comparison, store, requests, merges, reads, hungry: false, outcome: None };
         asking.told(|comparison, _, effects| comparison.grant(granted, 0, effects));
         asking.told(|comparison, store, effects| comparison.start(&store.tree, 0, effects));
         asking
@@ -49,7 +49,7 @@ impl Asking {
         input(&mut self.comparison, &self.store, &mut effects);
         for effect in effects {
             match effect {
-                ComparisonEffect::Ask(question) => self.questions.push(question),
+                ComparisonEffect::Request(request) => self.requests.push(request),
                 ComparisonEffect::ReadLeaf(read) => self.leaf(&read),
                 ComparisonEffect::ReadRecords { io_id, keys, .. } => self.reads.push((io_id, keys)),
                 ComparisonEffect::Merge { io_id, records } => self.merges.push((io_id, records)),
@@ -65,10 +65,10 @@ impl Asking {
         self.told(|comparison, _, effects| comparison.on_leaf(read.io_id, Ok((entries, true)), 0, effects));
     }
 
-    /// Answers the oldest question.
-    fn reply(&mut self, reply: Reply) {
-        let Question { call, .. } = self.questions.remove(0);
-        let answer = Answer { call, epoch: EPOCH, sealed: false, whole: true, reply };
+    /// Answers the oldest request.
+    fn reply(&mut self, reply: SyncResponseBody) {
+        let SyncRequest { call, .. } = self.requests.remove(0);
+        let answer = SyncResponse { call, epoch: EPOCH, sealed: false, whole: true, body: reply };
         self.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
     }
 
@@ -85,10 +85,12 @@ impl Asking {
 
     /// The peer says that all keys of this node differ or are missing, in each leaf that has keys here.
     fn all_differ(&mut self, theirs: Option<u64>) {
-        self.reply(Reply::Tree(merkle::Answer::Nodes(vec![u16::MAX])));
-        let Some(Question { ask: Ask::Tree { ask: merkle::Ask::Pages(pages), .. }, .. }) = self.questions.first()
+        self.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![u16::MAX])));
+        let Some(SyncRequest {
+            body: SyncRequestBody::Tree { body: merkle::TreeRequestBody::Pages(pages), .. }, ..
+        }) = self.requests.first()
         else {
-            panic!("{:?}", self.questions);
+            panic!("{:?}", self.requests);
         };
         let diff = |page: &merkle::LeafPage| {
             let positions = 0..page.entries.len() as u32;
@@ -99,7 +101,7 @@ impl Asking {
             LeafDiff { missing, differing, extra: vec![], covered: Covered::Whole }
         };
         let diffs = pages.iter().map(diff).collect();
-        self.reply(Reply::Tree(merkle::Answer::Pages(diffs)));
+        self.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Pages(diffs)));
     }
 
     fn ended(&self) -> Option<Ended> {
@@ -116,36 +118,36 @@ fn record(number: usize) -> Record {
     Record { key: key(number), digest: hash(&set), set }
 }
 
-fn page(numbers: impl IntoIterator<Item = usize>, go_on: Option<Key>) -> Reply {
-    Reply::Page(Page { records: numbers.into_iter().map(record).collect(), damaged: 0, go_on })
+fn page(numbers: impl IntoIterator<Item = usize>, go_on: Option<Key>) -> SyncResponseBody {
+    SyncResponseBody::Page(Page { records: numbers.into_iter().map(record).collect(), damaged: 0, go_on })
 }
 
 #[test]
 fn who_has_nothing_takes_pages_first_and_the_exchange_closes_the_gap() {
     for purpose in [Purpose::Pull, Purpose::Both] {
         let mut asking = Asking::new(0, purpose, 10_000);
-        assert_eq!(asking.questions[0].ask, Ask::Page { after: None, bytes_max: 200 });
+        assert_eq!(asking.requests[0].body, SyncRequestBody::Page { after: None, bytes_max: 200 });
         asking.reply(page([1, 3], Some(key(4))));
         // The next page is asked for while the first is being merged. After that there are no more pages than fit in
         // memory.
-        assert_eq!(asking.questions[0].ask, Ask::Page { after: Some(key(4)), bytes_max: 200 });
+        assert_eq!(asking.requests[0].body, SyncRequestBody::Page { after: Some(key(4)), bytes_max: 200 });
         asking.reply(page([5], Some(key(5))));
-        assert_eq!((asking.questions.len(), asking.merges.len()), (0, 2));
+        assert_eq!((asking.requests.len(), asking.merges.len()), (0, 2));
         asking.merged(Ok(()));
         assert_eq!(asking.comparison.bulk_position(), Some(&key(4)));
-        assert_eq!(asking.questions[0].ask, Ask::Page { after: Some(key(5)), bytes_max: 200 });
+        assert_eq!(asking.requests[0].body, SyncRequestBody::Page { after: Some(key(5)), bytes_max: 200 });
         asking.reply(page([], None));
-        assert!(asking.questions.is_empty(), "not before all is merged");
+        assert!(asking.requests.is_empty(), "not before all is merged");
         asking.merged(Ok(()));
-        assert!(matches!(asking.questions[0].ask, Ask::Tree { .. }));
-        asking.reply(Reply::Tree(merkle::Answer::Nodes(vec![0])));
+        assert!(matches!(asking.requests[0].body, SyncRequestBody::Tree { .. }));
+        asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
         assert_eq!(asking.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
         assert_eq!(asking.comparison.moved().fetched, 3);
     }
     let asking = Asking::new(0, Purpose::Push, 10_000);
-    assert!(matches!(asking.questions[0].ask, Ask::Tree { .. }), "who only sends needs no pages");
+    assert!(matches!(asking.requests[0].body, SyncRequestBody::Tree { .. }), "who only sends needs no pages");
     let asking = Asking::new(1, Purpose::Pull, 10_000);
-    assert!(matches!(asking.questions[0].ask, Ask::Tree { .. }), "who has something compares");
+    assert!(matches!(asking.requests[0].body, SyncRequestBody::Tree { .. }), "who has something compares");
 }
 
 #[test]
@@ -171,14 +173,14 @@ fn a_bulk_copy_that_was_interrupted_goes_on_with_the_page_after() {
     comparison.resume_bulk(key(1));
     comparison.grant(1_000, 0, &mut effects);
     comparison.start(&store.tree, 0, &mut effects);
-    let [ComparisonEffect::Ask(Question { ask, .. })] = effects.as_slice() else { panic!("{effects:?}") };
-    assert_eq!(*ask, Ask::Page { after: Some(key(1)), bytes_max: 200 });
+    let [ComparisonEffect::Request(SyncRequest { body, .. })] = effects.as_slice() else { panic!("{effects:?}") };
+    assert_eq!(*body, SyncRequestBody::Page { after: Some(key(1)), bytes_max: 200 });
     assert_eq!(comparison.bulk_position(), Some(&key(1)));
 }
 
 #[test]
 fn pages_that_cannot_be_end_it() {
-    let broken = |reply: Reply| {
+    let broken = |reply: SyncResponseBody| {
         let mut asking = Asking::new(0, Purpose::Pull, 10_000);
         asking.reply(page([5], Some(key(5))));
         asking.reply(reply);
@@ -198,9 +200,9 @@ fn pages_that_cannot_be_end_it() {
 #[test]
 fn what_was_damaged_in_a_page_makes_it_partial() {
     let mut asking = Asking::new(0, Purpose::Pull, 10_000);
-    asking.reply(Reply::Page(Page { records: vec![record(1)], damaged: 2, go_on: None }));
+    asking.reply(SyncResponseBody::Page(Page { records: vec![record(1)], damaged: 2, go_on: None }));
     asking.merged(Ok(()));
-    asking.reply(Reply::Tree(merkle::Answer::Nodes(vec![0])));
+    asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
     assert_eq!(asking.ended(), Some(Ended::Partial { keys: 2 }));
 }
 
@@ -221,8 +223,8 @@ fn fetched_states_that_were_not_asked_for_end_it() {
     let broken = |states: Vec<Stored>| {
         let mut asking = Asking::new(2, Purpose::Pull, 10_000);
         asking.all_differ(Some(1));
-        assert!(matches!(&asking.questions[0].ask, Ask::Fetch { keys, .. } if keys.len() == 2));
-        asking.reply(Reply::Fetched(states));
+        assert!(matches!(&asking.requests[0].body, SyncRequestBody::Fetch { keys, .. } if keys.len() == 2));
+        asking.reply(SyncResponseBody::Fetched(states));
         asking.ended()
     };
     assert_eq!(broken(vec![state(b"a"), state(b"b")]), None);
@@ -235,11 +237,11 @@ fn fetched_states_that_were_not_asked_for_end_it() {
 fn what_did_not_fit_is_asked_for_again_and_nothing_else() {
     let mut asking = Asking::new(3, Purpose::Pull, 10_000);
     asking.all_differ(Some(1));
-    let Ask::Fetch { keys, .. } = asking.questions[0].ask.clone() else { panic!("{:?}", asking.questions) };
-    asking.reply(Reply::Fetched(vec![state(b"a")]));
-    assert_eq!(asking.questions[0].ask, Ask::Fetch { keys: keys[1..].to_vec(), bytes_max: 200 });
+    let SyncRequestBody::Fetch { keys, .. } = asking.requests[0].body.clone() else { panic!("{:?}", asking.requests) };
+    asking.reply(SyncResponseBody::Fetched(vec![state(b"a")]));
+    assert_eq!(asking.requests[0].body, SyncRequestBody::Fetch { keys: keys[1..].to_vec(), bytes_max: 200 });
     assert_eq!(asking.merges[0].1[0].key, keys[0]);
-    asking.reply(Reply::Fetched(vec![Stored::Absent, Stored::Absent]));
+    asking.reply(SyncResponseBody::Fetched(vec![Stored::Absent, Stored::Absent]));
     asking.merged(Ok(()));
     assert_eq!(asking.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
 }
@@ -249,7 +251,7 @@ fn a_state_that_the_peer_was_seen_to_have_is_not_sent_back() {
     let mut asking = Asking::new(1, Purpose::Both, 10_000);
     asking.all_differ(Some(1));
     // The peer has written since its tree was read. The fetch tells what it has.
-    asking.reply(Reply::Fetched(vec![state(b"newest")]));
+    asking.reply(SyncResponseBody::Fetched(vec![state(b"newest")]));
     asking.merged(Ok(()));
     assert_eq!(asking.reads[0].1, [key(0)]);
     asking.read(Ok(vec![state(b"newest")]));
@@ -261,10 +263,10 @@ fn a_state_that_the_peer_was_seen_to_have_is_not_sent_back() {
 fn a_key_that_the_peer_lost_meanwhile_is_sent() {
     let mut asking = Asking::new(1, Purpose::Both, 10_000);
     asking.all_differ(Some(hash(b"same")));
-    asking.reply(Reply::Fetched(vec![Stored::Absent]));
+    asking.reply(SyncResponseBody::Fetched(vec![Stored::Absent]));
     // This node got the peer's state meanwhile, so it need not send that back.
     asking.read(Ok(vec![state(b"same")]));
-    assert!(matches!(&asking.questions[0].ask, Ask::Push(records) if records[0].digest == hash(b"same")));
+    assert!(matches!(&asking.requests[0].body, SyncRequestBody::Push(records) if records[0].digest == hash(b"same")));
 }
 
 #[test]
@@ -272,9 +274,9 @@ fn a_damaged_record_that_the_push_does_not_heal_is_counted_once() {
     let ended = |refused: u32| {
         let mut asking = Asking::new(1, Purpose::Both, 10_000);
         asking.all_differ(Some(1));
-        asking.reply(Reply::Fetched(vec![Stored::Damaged]));
+        asking.reply(SyncResponseBody::Fetched(vec![Stored::Damaged]));
         asking.read(Ok(vec![state(b"own")]));
-        asking.reply(Reply::Pushed { refused });
+        asking.reply(SyncResponseBody::Pushed { refused });
         asking.ended()
     };
     // Whether healed or not, this node's own record could not be read.
@@ -287,7 +289,7 @@ fn a_damaged_record_that_the_push_does_not_heal_is_counted_once() {
 fn what_this_or_the_other_store_does_not_take_makes_it_partial() {
     let mut asking = Asking::new(3, Purpose::Pull, 10_000);
     asking.all_differ(Some(1));
-    asking.reply(Reply::Fetched(vec![state(b"a"), state(b"b"), state(b"c")]));
+    asking.reply(SyncResponseBody::Fetched(vec![state(b"a"), state(b"b"), state(b"c")]));
     asking.merged(Err(MergeRefusal::Some { keys: 2 }));
     assert_eq!(asking.ended(), Some(Ended::Partial { keys: 2 }));
     assert_eq!(asking.comparison.moved().fetched, 1);
@@ -295,14 +297,14 @@ fn what_this_or_the_other_store_does_not_take_makes_it_partial() {
     let mut asking = Asking::new(3, Purpose::Push, 10_000);
     asking.all_differ(None);
     asking.read(Ok(vec![state(b"a"), Stored::Damaged, state(b"c")]));
-    asking.reply(Reply::Pushed { refused: 1 });
+    asking.reply(SyncResponseBody::Pushed { refused: 1 });
     assert_eq!(asking.ended(), Some(Ended::Partial { keys: 2 }));
     assert_eq!(asking.comparison.moved().pushed, 1);
 
     let mut asking = Asking::new(0, Purpose::Pull, 10_000);
     asking.reply(page([1, 2], None));
     asking.merged(Err(MergeRefusal::Some { keys: 1 }));
-    asking.reply(Reply::Tree(merkle::Answer::Nodes(vec![0])));
+    asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
     assert_eq!(asking.ended(), Some(Ended::Partial { keys: 1 }));
 }
 
@@ -311,7 +313,7 @@ fn a_store_that_fails_or_a_ring_that_turns_here_ends_it() {
     let ended = |refusal: MergeRefusal| {
         let mut asking = Asking::new(1, Purpose::Pull, 10_000);
         asking.all_differ(Some(1));
-        asking.reply(Reply::Fetched(vec![state(b"a")]));
+        asking.reply(SyncResponseBody::Fetched(vec![state(b"a")]));
         asking.merged(Err(refusal));
         asking.ended()
     };
@@ -339,13 +341,13 @@ fn a_store_that_fails_or_a_ring_that_turns_here_ends_it() {
 #[test]
 fn a_refusal_ends_it_and_so_does_an_answer_of_another_epoch() {
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
-    asking.reply(Reply::Refused(Refused::Busy));
+    asking.reply(SyncResponseBody::Refused(Refused::Busy));
     assert_eq!(asking.ended(), Some(Ended::Refused { epoch: EPOCH, reason: Refused::Busy }));
 
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
-    let call = asking.questions[0].call;
-    let reply = Reply::Tree(merkle::Answer::Nodes(vec![0]));
-    let answer = Answer { call, epoch: EPOCH + 1, sealed: true, whole: true, reply };
+    let call = asking.requests[0].call;
+    let reply = SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0]));
+    let answer = SyncResponse { call, epoch: EPOCH + 1, sealed: true, whole: true, body: reply };
     asking.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
     assert_eq!(asking.ended(), Some(Ended::Refused { epoch: EPOCH + 1, reason: Refused::Epoch }));
 }
@@ -353,21 +355,26 @@ fn a_refusal_ends_it_and_so_does_an_answer_of_another_epoch() {
 #[test]
 fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
-    let call = asking.questions[0].call;
+    let call = asking.requests[0].call;
     for stale in [merkle::Call { exchange: 8, ..call }, merkle::Call { partition: 8, ..call }] {
-        let answer =
-            Answer { call: stale, epoch: EPOCH, sealed: false, whole: true, reply: Reply::Refused(Refused::Busy) };
+        let answer = SyncResponse {
+            call: stale,
+            epoch: EPOCH,
+            sealed: false,
+            whole: true,
+            body: SyncResponseBody::Refused(Refused::Busy),
+        };
         asking.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
     }
     assert_eq!(asking.ended(), None);
     asking.all_differ(Some(1));
     // The first step's answer comes again while the fetch is awaited, and so does the answer to an earlier fetch.
-    asking.questions.insert(0, Question { call, ..asking.questions[0].clone() });
-    asking.reply(Reply::Tree(merkle::Answer::Nodes(vec![0])));
-    let fetch = asking.questions[0].clone();
-    asking.reply(Reply::Fetched(vec![state(b"a")]));
-    asking.questions.insert(0, fetch);
-    asking.reply(Reply::Fetched(vec![Stored::Damaged]));
+    asking.requests.insert(0, SyncRequest { call, ..asking.requests[0].clone() });
+    asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
+    let fetch = asking.requests[0].clone();
+    asking.reply(SyncResponseBody::Fetched(vec![state(b"a")]));
+    asking.requests.insert(0, fetch);
+    asking.reply(SyncResponseBody::Fetched(vec![Stored::Damaged]));
     assert_eq!((asking.ended(), asking.merges.len()), (None, 1));
     asking.merged(Ok(()));
     assert_eq!(asking.ended(), Some(Ended::Complete { sealed: false, whole: true, equal: false }));
@@ -377,30 +384,30 @@ fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
 fn it_moves_within_what_was_granted_and_says_once_that_it_is_hungry() {
     let mut asking = Asking::new(9, Purpose::Pull, 0);
     asking.all_differ(Some(1));
-    assert!(asking.hungry && asking.questions.is_empty());
+    assert!(asking.hungry && asking.requests.is_empty());
     asking.hungry = false;
     // 24 bytes are enough for the first unit only. The second one waits.
     asking.told(|comparison, _, effects| comparison.grant(24, 0, effects));
-    assert!(matches!(asking.questions[..], [Question { ask: Ask::Fetch { bytes_max: 24, .. }, .. }]));
+    assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 24, .. }, .. }]));
     assert!(asking.hungry);
     asking.hungry = false;
     // 9 bytes of key and 10 of state were used. 5 are left for the next unit.
-    asking.reply(Reply::Fetched(vec![state(&[7; 10])]));
-    assert!(matches!(asking.questions[..], [Question { ask: Ask::Fetch { bytes_max: 5, .. }, .. }]));
+    asking.reply(SyncResponseBody::Fetched(vec![state(&[7; 10])]));
+    assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 5, .. }, .. }]));
     assert!(!asking.hungry, "said already");
-    asking.reply(Reply::Fetched(vec![state(&[7; 10])]));
-    assert!(asking.questions.is_empty());
+    asking.reply(SyncResponseBody::Fetched(vec![state(&[7; 10])]));
+    assert!(asking.requests.is_empty());
     // 14 bytes too many were used. They are paid off first.
     asking.told(|comparison, _, effects| comparison.grant(14, 0, effects));
     assert_eq!(asking.comparison.budget_left(), 0);
     assert!(!asking.hungry, "both slots are taken");
     asking.merged(Ok(()));
-    assert!(asking.hungry && asking.questions.is_empty());
+    assert!(asking.hungry && asking.requests.is_empty());
     asking.told(|comparison, _, effects| comparison.grant(20, 0, effects));
-    assert!(matches!(asking.questions[..], [Question { ask: Ask::Fetch { bytes_max: 20, .. }, .. }]));
-    asking.reply(Reply::Fetched(vec![Stored::Absent]));
+    assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 20, .. }, .. }]));
+    asking.reply(SyncResponseBody::Fetched(vec![Stored::Absent]));
     // A key alone has a size, too. What was not used is available again.
-    assert!(matches!(asking.questions[..], [Question { ask: Ask::Fetch { bytes_max: 11, .. }, .. }]));
+    assert!(matches!(asking.requests[..], [SyncRequest { body: SyncRequestBody::Fetch { bytes_max: 11, .. }, .. }]));
 }
 
 #[test]
@@ -409,12 +416,12 @@ fn what_is_pushed_costs_as_much_as_what_is_fetched() {
     asking.all_differ(None);
     asking.read(Ok(vec![state(&[7; 10]), state(&[7; 20])]));
     assert_eq!(asking.comparison.budget_left(), 100 - 2 * 9 - 30);
-    asking.reply(Reply::Pushed { refused: 0 });
+    asking.reply(SyncResponseBody::Pushed { refused: 0 });
     assert_eq!(asking.comparison.moved().pushed_bytes, 48);
 }
 
 /// Any reply, some of which may well be valid.
-fn reply() -> impl Strategy<Value = Reply> {
+fn reply() -> impl Strategy<Value = SyncResponseBody> {
     let set = || vec(any::<u8>(), 0..20).prop_map(Bytes::from);
     let stored = prop_oneof![
         (set(), any::<u64>()).prop_map(|(set, digest)| Stored::State { set, digest }),
@@ -430,11 +437,11 @@ fn reply() -> impl Strategy<Value = Reply> {
         LeafDiff { missing, differing, extra, covered: Covered::Whole }
     });
     prop_oneof![
-        3 => any::<u16>().prop_map(|mask| Reply::Tree(merkle::Answer::Nodes(vec![mask]))),
-        3 => vec(diff, 1..3).prop_map(|diffs| Reply::Tree(merkle::Answer::Pages(diffs))),
-        4 => vec(stored, 0..4).prop_map(Reply::Fetched),
-        2 => (0u32..3).prop_map(|refused| Reply::Pushed { refused }),
-        4 => page.prop_map(|(records, damaged, go_on)| Reply::Page(Page { records, damaged, go_on })),
+        3 => any::<u16>().prop_map(|mask| SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![mask]))),
+        3 => vec(diff, 1..3).prop_map(|diffs| SyncResponseBody::Tree(merkle::TreeResponseBody::Pages(diffs))),
+        4 => vec(stored, 0..4).prop_map(SyncResponseBody::Fetched),
+        2 => (0u32..3).prop_map(|refused| SyncResponseBody::Pushed { refused }),
+        4 => page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, go_on })),
     ]
 }
 
@@ -454,22 +461,22 @@ proptest! {
                 let states = keys.iter().map(|key| set_of(key).map_or(Stored::Absent, state)).collect();
                 asking.read(Ok(states));
             }
-            if asking.questions.is_empty() {
+            if asking.requests.is_empty() {
                 break;
             }
-            prop_assert!(asking.questions.len() <= 2 && asking.merges.len() <= 2);
+            prop_assert!(asking.requests.len() <= 2 && asking.merges.len() <= 2);
             let fits = matches!(
-                (&asking.questions[0].ask, &reply),
-                (Ask::Tree { .. }, Reply::Tree(_))
-                    | (Ask::Fetch { .. }, Reply::Fetched(_))
-                    | (Ask::Push(_), Reply::Pushed { .. })
-                    | (Ask::Page { .. }, Reply::Page(_))
+                (&asking.requests[0].body, &reply),
+                (SyncRequestBody::Tree { .. }, SyncResponseBody::Tree(_))
+                    | (SyncRequestBody::Fetch { .. }, SyncResponseBody::Fetched(_))
+                    | (SyncRequestBody::Push(_), SyncResponseBody::Pushed { .. })
+                    | (SyncRequestBody::Page { .. }, SyncResponseBody::Page(_))
             );
             if fits {
                 asking.reply(reply);
             }
         }
-        let waits = !asking.questions.is_empty() || !asking.merges.is_empty() || !asking.reads.is_empty();
+        let waits = !asking.requests.is_empty() || !asking.merges.is_empty() || !asking.reads.is_empty();
         prop_assert!(asking.comparison.is_finished() || waits);
         prop_assert_eq!(asking.comparison.is_finished(), asking.outcome.is_some());
     }

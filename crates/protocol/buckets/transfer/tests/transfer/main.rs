@@ -1,13 +1,13 @@
 //! All tests are one binary. Separate ones would compile and link the same code again.
 
-mod answering;
 mod anti_entropy_schedule;
 mod comparison_by_hand;
 mod comparison_of_sibling_sets;
 mod comparison_properties;
 mod comparisons_at_once;
 mod delivery_properties;
-mod question_encoding;
+mod request_encoding;
+mod responder;
 mod slices_properties;
 mod support;
 mod yielding;

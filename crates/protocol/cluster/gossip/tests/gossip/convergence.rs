@@ -74,20 +74,20 @@ proptest! {
 fn quiet_round(world: &mut World) -> (usize, usize) {
     world.sent.clear();
     world.run(1);
-    let (mut questions, mut answers) = (0, 0);
+    let (mut requests, mut answers) = (0, 0);
     for (from, to, message) in &world.sent {
         match (to, message) {
-            (Target::Node(_), Message::Digest(_)) => questions += 1,
+            (Target::Node(_), Message::Digest(_)) => requests += 1,
             (Target::Node(_), Message::Delta { nodes, digest: Some(_) }) if nodes.is_empty() => answers += 1,
             _ => panic!("{from:?} has nothing new, and yet tells {to:?} {message:?}"),
         }
     }
-    (questions, answers)
+    (requests, answers)
 }
 
 #[long]
 #[test]
-fn with_nothing_new_a_round_is_one_question_and_one_empty_answer_for_each_node() {
+fn with_nothing_new_a_round_is_one_request_and_one_empty_answer_for_each_node() {
     for nodes in [2, 5, 30] {
         let mut world = World::of_strangers(nodes, &[0, 1], nodes as u64);
         let settled = |world: &World| {
@@ -98,8 +98,8 @@ fn with_nothing_new_a_round_is_one_question_and_one_empty_answer_for_each_node()
         // A peer that has not shown yet that it knows a node's address is told once more before it is asked.
         world.run(20 * nodes as u64);
         for _ in 0..10 {
-            let (questions, answers) = quiet_round(&mut world);
-            assert_eq!(questions, nodes);
+            let (requests, answers) = quiet_round(&mut world);
+            assert_eq!(requests, nodes);
             // An answer may be under way at either end of the round.
             assert!(answers.abs_diff(nodes) <= nodes.div_ceil(4), "{answers} answers of {nodes} nodes");
         }
@@ -107,7 +107,7 @@ fn with_nothing_new_a_round_is_one_question_and_one_empty_answer_for_each_node()
 }
 
 #[test]
-fn a_dead_node_costs_each_other_one_question_and_its_two_helpers_a_round() {
+fn a_dead_node_costs_each_other_one_request_and_its_two_helpers_a_round() {
     let mut world = World::of_strangers(6, &[0, 1], 5);
     world.run(100);
     world.stop(5, Health::Gone);

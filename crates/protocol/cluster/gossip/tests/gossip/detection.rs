@@ -280,14 +280,14 @@ fn answer_to_digest() -> Message {
 }
 
 /// A node that hears peers 2.. and that peer 1 refuses. Returns what it asks the others about peer 1 in one round.
-fn questions(gossip: &mut Gossip, random: u64) -> Vec<(NodeId, NodeId, u64)> {
+fn requests(gossip: &mut Gossip, random: u64) -> Vec<(NodeId, NodeId, u64)> {
     let mut effects = Effects::new();
     gossip.on_tick(10, random, &mut effects);
-    let question = |(to, message)| match message {
+    let request = |(to, message)| match message {
         Message::PingRequest { target, seq } => Some((to, target, seq)),
         _ => None,
     };
-    effects.into_iter().filter_map(sent_to_node).filter_map(question).collect()
+    effects.into_iter().filter_map(sent_to_node).filter_map(request).collect()
 }
 
 fn with_one_down(nodes: usize) -> Gossip {
@@ -306,7 +306,7 @@ fn two_different_helpers_are_asked_where_there_are_two() {
         let mut gossip = with_one_down(nodes);
         let mut all = BTreeSet::new();
         for random in 0..200_u64 {
-            let asked = questions(&mut gossip, Chance(random).draw());
+            let asked = requests(&mut gossip, Chance(random).draw());
             assert_eq!(asked.len(), helpers, "{nodes} nodes: {asked:?}");
             assert!(asked.iter().all(|(helper, target, _)| *target == id(1) && *helper > id(1)));
             assert!(helpers < 2 || asked[0].0 != asked[1].0, "{asked:?}");
@@ -321,17 +321,17 @@ fn what_others_heard_counts_only_when_it_was_asked_of_late() {
     let others_heard =
         |gossip: &Gossip| gossip.members().find(|(info, _)| info.id == id(1)).unwrap().1.others_heard_us();
     let mut gossip = with_one_down(4);
-    let (helper, target, seq) = questions(&mut gossip, 1)[0];
+    let (helper, target, seq) = requests(&mut gossip, 1)[0];
     let reply = |gossip: &mut Gossip, target, seq, now| {
         gossip.on_message(helper, Message::PingReply { target, seq }, now, &mut Effects::new());
     };
     reply(&mut gossip, target, seq + 1, 11);
     reply(&mut gossip, id(3), seq, 12);
     assert_eq!(others_heard(&gossip), 0, "another question, another target");
-    questions(&mut gossip, 2);
+    requests(&mut gossip, 2);
     reply(&mut gossip, target, seq, 13);
     assert_eq!(others_heard(&gossip), 13, "a round late is not too late");
-    questions(&mut gossip, 3);
+    requests(&mut gossip, 3);
     reply(&mut gossip, target, seq, 14);
     assert_eq!(others_heard(&gossip), 13, "two rounds late says nothing of now");
 }

@@ -8,7 +8,7 @@ use dynamo_ring::{NodeId, Partition, Ring, register::Value, ring_config::RingCon
 use crate::{
     cluster::NodeView,
     consensus::registry::KNOWN_KEY,
-    effect::StoreAsk,
+    effect::StoreRequest,
     outbox::{Outbox, PendingIo},
 };
 
@@ -123,7 +123,7 @@ impl Adoption {
         }
         let epoch = ring_config.ring().epoch();
         self.fenced_to = self.fenced_to.max(epoch);
-        out.store(PendingIo::LearntFence, StoreAsk::Fence { partitions, epoch, watermark });
+        out.store(PendingIo::LearntFence, StoreRequest::Fence { partitions, epoch, watermark });
     }
 
     /// The write of the fence has ended.
@@ -155,7 +155,7 @@ impl Adoption {
     fn store_value(&self, out: &mut Outbox) {
         let Some(learning) = &self.learning else { return };
         let value = learning.value.encode().into();
-        out.store(PendingIo::LearntValue, StoreAsk::Put { key: KNOWN_KEY, value });
+        out.store(PendingIo::LearntValue, StoreRequest::Put { key: KNOWN_KEY, value });
     }
 
     /// Looks for a ring that this node has fenced for and does not know. A node may crash between fencing and storing a

@@ -17,8 +17,8 @@ use dynamo_ring::{
 use crate::{
     cluster::{NodeView, Peers},
     effect::{ChangeError, Effect},
-    message::Question,
-    outbox::{Asked, Outbox},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingRequest},
 };
 
 /// How long a request waits for other nodes to answer, in microseconds: before the vote, and again after it.
@@ -283,12 +283,12 @@ impl BucketChanges {
         }
     }
 
-    /// Asks the nodes whose word is missing. The question also makes a node fetch this one's version.
+    /// Asks the nodes whose word is missing. The request also makes a node fetch this one's version.
     pub(crate) fn poll(&mut self, node: &NodeView, peers: &Peers, out: &mut Outbox) {
         for confirmation in self.requests.values_mut().filter_map(Request::confirmation) {
             for id in confirmation.waits_for.intersection(peers.reachable()) {
-                if !out.is_asked(*id, Asked::Report) {
-                    out.ask(*id, Asked::Report, Question::Report { version: node.version });
+                if !out.is_asked(*id, PendingRequest::Report) {
+                    out.ask(*id, PendingRequest::Report, MaintenanceRequest::Report { version: node.version });
                 }
             }
         }
@@ -308,6 +308,6 @@ impl BucketChanges {
 /// Without a majority that answers, a request is refused before any proposal. So it is certain that nothing changes.
 fn has_majority(node: &NodeView, peers: &Peers) -> bool {
     let members = node.ring_config.ring().members();
-    let answering = members.iter().filter(|member| member.id == node.me || peers.reachable().contains(&member.id));
-    2 * answering.count() > members.len()
+    let responder = members.iter().filter(|member| member.id == node.me || peers.reachable().contains(&member.id));
+    2 * responder.count() > members.len()
 }

@@ -3,7 +3,7 @@
 
 use dynamo_ring::{
     NodeId,
-    register::{Ballot, ReadOutcome, Reading, Reply, Request, Value, Voter},
+    register::{Ballot, ReadOutcome, Reading, RegisterRequest, RegisterResponse, Value, Voter},
 };
 
 /// How long a quorum read may take, in microseconds.
@@ -19,8 +19,8 @@ const READS_MAX: usize = 64;
 /// What the reads want to be done.
 #[derive(Debug, Default)]
 pub struct Wants {
-    /// Questions to send.
-    pub ask: Vec<Request>,
+    /// Requests to send.
+    pub ask: Vec<RegisterRequest>,
     /// A newer value to learn.
     pub learn: Option<Value>,
     /// Whether a half-made change has to be finished.
@@ -74,7 +74,7 @@ impl QuorumReads {
     }
 
     /// A voter's answer.
-    pub fn on_reply(&mut self, reply: &Reply) {
+    pub fn on_reply(&mut self, reply: &RegisterResponse) {
         // A reply belongs to one read only, because each read has its own name.
         let _ = self.all.iter_mut().any(|read| read.reading.on_reply(reply.clone()));
     }

@@ -19,8 +19,8 @@ use bytes::Bytes;
 use dynamo_ring::{
     NodeId,
     register::{
-        Acceptor, AcceptorEffect, Answer, Change, Outcome, Proposer, ProposerEffect, Reply, Request, State, Value,
-        Voter,
+        Acceptor, AcceptorEffect, Change, Outcome, PaxosResponse, Proposer, ProposerEffect, RegisterRequest,
+        RegisterResponse, State, Value, Voter,
     },
     ring_config::RingConfig,
 };
@@ -52,20 +52,20 @@ pub const INCARNATIONS_KEY: &str = "register/lives";
 /// What maintenance has to do for the register.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RegistryEffect {
-    /// Send a question to a voter.
-    Vote(Request),
-    /// Answer a voter's question.
+    /// Send a request to a voter.
+    Vote(RegisterRequest),
+    /// Answer a voter's request.
     Voted {
-        /// The driver's number of the question.
+        /// The driver's number of the request.
         call: u64,
         /// The answer.
-        reply: Reply,
+        reply: RegisterResponse,
     },
     /// Ask a first member of which incarnation of this node it heard first.
     Attest(NodeId),
-    /// Answer such a question.
+    /// Answer such a request.
     Attested {
-        /// The driver's number of the question.
+        /// The driver's number of the request.
         call: u64,
         /// The first incarnation that this node heard of.
         incarnation: u64,
@@ -311,8 +311,8 @@ impl Registry {
         effects.extend(wants.ended.into_iter().map(|(request, result)| RegistryEffect::QuorumRead { request, result }));
     }
 
-    /// A question to this node as a voter.
-    pub fn on_vote(&mut self, call: u64, request: Request, effects: &mut Vec<RegistryEffect>) {
+    /// A request to this node as a voter.
+    pub fn on_vote(&mut self, call: u64, request: RegisterRequest, effects: &mut Vec<RegistryEffect>) {
         if self.held {
             return;
         }
@@ -322,8 +322,8 @@ impl Registry {
     }
 
     /// A voter's answer.
-    pub fn on_voted(&mut self, reply: Reply, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
-        if let Answer::Seen { .. } = reply.answer {
+    pub fn on_voted(&mut self, reply: RegisterResponse, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
+        if let PaxosResponse::Seen { .. } = reply.body {
             self.quorum_reads.on_reply(&reply);
             return self.advance_reads(Wants::default(), now, effects);
         }

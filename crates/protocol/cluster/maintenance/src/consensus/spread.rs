@@ -5,8 +5,8 @@ use dynamo_ring::{NodeId, register::Value};
 use crate::{
     cluster::{NodeView, Peers},
     input::DriverContext,
-    message::Question,
-    outbox::{Asked, Outbox},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingRequest},
 };
 
 /// How often nodes that seem to have a newer value are asked for it, in microseconds.
@@ -36,7 +36,7 @@ impl Spread {
         let to: Vec<_> = peers.reachable().iter().filter(behind).copied().collect();
         for id in to {
             peers.set_version(id, value.version());
-            out.ask(id, Asked::Newer, Question::Tell(value.clone()));
+            out.ask(id, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
         }
     }
 
@@ -55,14 +55,14 @@ impl Spread {
 
 /// Asks a node for a value newer than `version`, unless an exchange with that node is under way.
 pub(crate) fn pull_from(from: NodeId, version: u64, out: &mut Outbox) {
-    if !out.is_asked(from, Asked::Newer) {
-        out.ask(from, Asked::Newer, Question::Pull { version });
+    if !out.is_asked(from, PendingRequest::Newer) {
+        out.ask(from, PendingRequest::Newer, MaintenanceRequest::Pull { version });
     }
 }
 
 /// Sends a value to a node, unless an exchange with that node is under way.
 pub(crate) fn tell_to(to: NodeId, value: &Value, out: &mut Outbox) {
-    if !out.is_asked(to, Asked::Newer) {
-        out.ask(to, Asked::Newer, Question::Tell(value.clone()));
+    if !out.is_asked(to, PendingRequest::Newer) {
+        out.ask(to, PendingRequest::Newer, MaintenanceRequest::Tell(value.clone()));
     }
 }

@@ -1,15 +1,15 @@
-//! The questions that a driver has sent. Maintenance gets exactly one result for each: the answer, or none.
+//! The requests that a driver has sent. Maintenance gets exactly one result for each: the answer, or none.
 
 use std::collections::BTreeMap;
 
 use dynamo_ring::NodeId;
 
-/// A question without an answer for this long counts as lost, in microseconds.
+/// A request without an answer for this long counts as lost, in microseconds.
 pub const LOST_US: u64 = 5_000_000;
 /// This bit marks the numbers of maintenance's requests. The background links also carry those of hinted handoff.
 pub const MARK: u64 = 1 << 63;
 
-/// This node's questions that have no result yet.
+/// This node's requests that have no result yet.
 #[derive(Debug, Default)]
 pub struct OpenCalls {
     /// By number: the peer, and when it was asked.
@@ -18,23 +18,23 @@ pub struct OpenCalls {
 }
 
 impl OpenCalls {
-    /// Notes a question, before it is sent.
+    /// Notes a request, before it is sent.
     pub fn open(&mut self, call: u64, to: NodeId, now: u64) {
         self.open.insert(call, (to, now));
     }
 
-    /// The question could not be sent.
+    /// The request could not be sent.
     pub fn not_sent(&mut self, call: u64) {
         self.unsent.push(call);
     }
 
-    /// Closes a question. Returns whether it was open. Only then pass its result to maintenance.
+    /// Closes a request. Returns whether it was open. Only then pass its result to maintenance.
     pub fn close(&mut self, call: u64) -> bool {
         self.open.remove(&call).is_some()
     }
 
-    /// Closes a question that could not be sent. After the effects of an event, report each of these as unanswered.
-    /// Maintenance may react with further questions.
+    /// Closes a request that could not be sent. After the effects of an event, report each of these as unanswered.
+    /// Maintenance may react with further requests.
     pub fn close_unsent(&mut self) -> Option<u64> {
         loop {
             let call = self.unsent.pop()?;
@@ -44,12 +44,12 @@ impl OpenCalls {
         }
     }
 
-    /// The questions that have waited too long.
+    /// The requests that have waited too long.
     pub fn late(&self, now: u64) -> Vec<u64> {
         self.open.iter().filter(|(_, (_, since))| now.saturating_sub(*since) > LOST_US).map(|(call, _)| *call).collect()
     }
 
-    /// The questions that are lost when the link to this peer breaks.
+    /// The requests that are lost when the link to this peer breaks.
     pub fn to(&self, peer: NodeId) -> Vec<u64> {
         self.open.iter().filter(|(_, (to, _))| *to == peer).map(|(call, _)| *call).collect()
     }

@@ -1,4 +1,4 @@
-//! What the members say about their disks in one round of questions, and what follows from it.
+//! What the members say about their disks in one round of requests, and what follows from it.
 
 use std::collections::BTreeMap;
 

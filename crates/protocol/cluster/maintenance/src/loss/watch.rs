@@ -20,9 +20,9 @@ use super::{
 use crate::{
     cluster::{NodeView, Peers},
     consensus::registry::Registry,
-    effect::{ChangeError, Effect, StoreAsk},
-    message::Question,
-    outbox::{Asked, Outbox, PendingIo},
+    effect::{ChangeError, Effect, StoreRequest},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingIo, PendingRequest},
     stale_disk::rollback::{Found, RollbackDetector},
 };
 
@@ -205,7 +205,7 @@ impl LossWatch {
         {
             self.forgotten = Some(forgotten);
             let epoch = node.ring_config.ring().epoch() + 1;
-            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: Vec::new(), epoch, watermark: epoch });
+            out.store(PendingIo::Fenced, StoreRequest::Fence { partitions: Vec::new(), epoch, watermark: epoch });
         }
     }
 
@@ -249,7 +249,7 @@ impl LossWatch {
     }
 
     /// A peer asks about this node's disk. `None` while the disk may be an old copy.
-    pub(crate) fn on_question(
+    pub(crate) fn on_request(
         &mut self,
         node: &NodeView,
         witnesses: &Witnesses<'_>,
@@ -398,14 +398,17 @@ impl LossWatch {
         let has_news = |id: &NodeId| {
             !self.told.contains(id) || (is_member(node.me) && is_member(*id) && !self.trusted.contains(id))
         };
-        let due =
-            peers.reachable().iter().copied().filter(|id| (judge || has_news(id)) && !out.is_asked(*id, Asked::Disk));
+        let due = peers
+            .reachable()
+            .iter()
+            .copied()
+            .filter(|id| (judge || has_news(id)) && !out.is_asked(*id, PendingRequest::Disk));
         let waits_for: BTreeSet<NodeId> = due.collect();
         if waits_for.is_empty() && !judge {
             return;
         }
         for id in &waits_for {
-            out.ask(*id, Asked::Disk, Question::Disk(self.report(node, witnesses)));
+            out.ask(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, witnesses)));
         }
         let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
         let (version, until) = (node.version, now.saturating_add(TIMEOUT_US));
@@ -474,7 +477,7 @@ impl LossWatch {
         self.unwritten = false;
         let mut value = vec![FORMAT];
         self.stored.put(&mut value);
-        out.store(PendingIo::Losses(request), StoreAsk::Put { key: LOSSES_KEY, value: value.into() });
+        out.store(PendingIo::Losses(request), StoreRequest::Put { key: LOSSES_KEY, value: value.into() });
     }
 
     fn wall_ms(&self, now: u64) -> u64 {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use dynamo_merkle::Tree;
 use dynamo_ring::NodeId;
-use dynamo_transfer::{Ended, RootsQuestion, RootsReply, Schedule, ScheduleEffects, ScheduleSettings};
+use dynamo_transfer::{Ended, RootsReply, RootsRequest, Schedule, ScheduleEffects, ScheduleSettings};
 
 use crate::{
     cluster::NodeView,
@@ -79,8 +79,8 @@ impl AntiEntropy {
         self.schedule.on_asked(partition, from);
     }
 
-    /// Answers a peer's question about the roots.
-    pub(crate) fn answer(&mut self, from: NodeId, question: &RootsQuestion, trees: &dyn Trees) -> RootsReply {
-        self.schedule.answer(from, question, |partition| Some(with_tree(trees, partition, Tree::root)))
+    /// Answers a peer's request about the roots.
+    pub(crate) fn answer(&mut self, from: NodeId, request: &RootsRequest, trees: &dyn Trees) -> RootsReply {
+        self.schedule.answer(from, request, |partition| Some(with_tree(trees, partition, Tree::root)))
     }
 }

@@ -9,7 +9,7 @@ use dynamo_transfer::Ended;
 
 use crate::{
     cluster::{NodeView, Peers},
-    effect::{Effect, StoreAsk},
+    effect::{Effect, StoreRequest},
     input::DriverContext,
     outbox::{Outbox, PendingIo},
     repair::{
@@ -148,7 +148,7 @@ impl Completeness {
     fn store_flags(&self, node: &NodeView, out: &mut Outbox) {
         self.publish(node.verified, out);
         let value = encode_complete(node.incarnation, &self.complete);
-        out.store(PendingIo::Complete, StoreAsk::Put { key: COMPLETE_KEY, value });
+        out.store(PendingIo::Complete, StoreRequest::Put { key: COMPLETE_KEY, value });
     }
 }
 

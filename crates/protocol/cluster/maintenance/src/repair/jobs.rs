@@ -1,5 +1,5 @@
 //! Keeps track of comparisons, both those that this node began and those that peers began with it. It knows which
-//! question, answer and disk operation belongs to which comparison.
+//! request, answer and disk operation belongs to which comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,13 +7,14 @@ use bytes::Bytes;
 use dynamo_merkle::LeafRead;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_transfer::{
-    Answering, AnsweringEffect, AnsweringEffects, Ask, Class, Comparison, ComparisonEffect, ComparisonEffects,
-    ComparisonSettings, Ended, MergeRefusal, Outcome, PartitionView, Purpose, Question, StoreFailed,
+    Class, Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome,
+    PartitionView, Purpose, ResponderEffect, ResponderEffects, StoreFailed, SyncRequest, SyncRequestBody,
+    SyncResponder,
 };
 
 use crate::{
     cluster::NodeView,
-    effect::{StoreAsk, StoreDone},
+    effect::{StoreDone, StoreRequest},
     input::{Trees, with_tree},
     repair::throttle::Incoming,
     settings::Settings,
@@ -22,7 +23,7 @@ use crate::{
 /// The most comparisons at once with sources that are sealed.
 const JOBS_SEALED_MAX: usize = 256;
 
-/// The same with one source. A source answers as many questions of one peer.
+/// The same with one source. A source answers as many requests of one peer.
 const JOBS_SEALED_PER_PEER_MAX: usize = 64;
 
 /// Why this node compares a partition with a peer.
@@ -77,34 +78,34 @@ pub enum Owner {
     /// A comparison that this node began, with that comparison's own I/O id.
     Asking(u32, Kind, u32),
     /// A comparison that a peer began.
-    Answering(Kind, u32),
+    Responder(Kind, u32),
 }
 
 /// What maintenance has to do for the comparisons.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JobEffect {
     /// Ask the peer. The answer belongs to comparison `job`.
-    Ask {
+    Request {
         /// The peer.
         to: NodeId,
         /// The comparison.
         job: u32,
-        /// The question.
-        question: Question,
+        /// The request.
+        request: SyncRequest,
     },
     /// Answer a peer.
-    Answer {
-        /// The driver's number of the question.
+    Response {
+        /// The driver's number of the request.
         call: u64,
         /// The answer.
-        answer: dynamo_transfer::Answer,
+        answer: dynamo_transfer::SyncResponse,
     },
     /// Do this with the store.
     Store {
         /// The comparison to which the operation belongs.
         owner: Owner,
         /// The operation.
-        what: StoreAsk,
+        what: StoreRequest,
     },
     /// A comparison has ended.
     Ended {
@@ -131,7 +132,7 @@ pub struct Jobs {
     next: u32,
     most: usize,
     most_per_peer: usize,
-    answering: Answering,
+    responder: SyncResponder,
 }
 
 impl Jobs {
@@ -143,7 +144,7 @@ impl Jobs {
             next: first,
             most: settings.jobs_max,
             most_per_peer: settings.jobs_per_peer_max,
-            answering: Answering::new(settings.answering),
+            responder: SyncResponder::new(settings.responder),
         }
     }
 
@@ -220,11 +221,11 @@ impl Jobs {
         });
     }
 
-    /// A peer's answer to a comparison's question. None means that there will be none.
+    /// A peer's answer to a comparison's request. None means that there will be none.
     pub fn on_answer(
         &mut self,
         id: u32,
-        answer: Option<dynamo_transfer::Answer>,
+        answer: Option<dynamo_transfer::SyncResponse>,
         trees: &dyn Trees,
         now: u64,
         effects: &mut Vec<JobEffect>,
@@ -248,42 +249,42 @@ impl Jobs {
         complete: bool,
         trees: &dyn Trees,
     ) -> Vec<JobEffect> {
-        let Incoming { from, call, question } = incoming;
+        let Incoming { from, call, request } = incoming;
         let ring = node.ring_config.ring();
-        let partition = question.call.partition;
+        let partition = request.call.partition;
         let known = u32::from(partition) < ring.partitions().get();
         // A node outside of the ring may push records that are older than what was collected since it left.
-        let brings = matches!(question.ask, Ask::Push(_));
+        let brings = matches!(request.body, SyncRequestBody::Push(_));
         let taken = !brings || node.ring_config.takes_from(from);
         let replica = known && taken && ring.is_replica(Partition(partition), node.me);
         let view = PartitionView { epoch: ring.epoch(), sealed, whole: complete, tree: None };
         let mut out = Vec::new();
         if replica {
             with_tree(trees, partition, |tree| {
-                self.on_question(from, call, question, PartitionView { tree: Some(tree), ..view }, &mut out);
+                self.on_request(from, call, request, PartitionView { tree: Some(tree), ..view }, &mut out);
             });
         } else {
-            self.on_question(from, call, question, view, &mut out);
+            self.on_request(from, call, request, view, &mut out);
         }
         out
     }
 
-    /// A peer's question. `view` is the partition as it is at this node.
-    pub fn on_question(
+    /// A peer's request. `view` is the partition as it is at this node.
+    pub fn on_request(
         &mut self,
         from: NodeId,
         call: u64,
-        question: Question,
+        request: SyncRequest,
         view: PartitionView<'_>,
         effects: &mut Vec<JobEffect>,
     ) {
-        let mut out = AnsweringEffects::new();
-        let (epoch, sealed, complete, asked) = (view.epoch, view.sealed, view.whole, question.call);
-        if self.answering.on_question(from, call, question, view, &mut out).is_err() {
-            // The question makes no sense, so nothing is done. The asking side gives up the comparison.
-            let reply = dynamo_transfer::Reply::Refused(dynamo_transfer::Refused::Failed);
-            let answer = dynamo_transfer::Answer { call: asked, epoch, sealed, whole: complete, reply };
-            effects.push(JobEffect::Answer { call, answer });
+        let mut out = ResponderEffects::new();
+        let (epoch, sealed, complete, asked) = (view.epoch, view.sealed, view.whole, request.call);
+        if self.responder.on_request(from, call, request, view, &mut out).is_err() {
+            // The request makes no sense, so nothing is done. The asking side gives up the comparison.
+            let reply = dynamo_transfer::SyncResponseBody::Refused(dynamo_transfer::Refused::Failed);
+            let answer = dynamo_transfer::SyncResponse { call: asked, epoch, sealed, whole: complete, body: reply };
+            effects.push(JobEffect::Response { call, answer });
         }
         answered(out, effects);
     }
@@ -313,20 +314,20 @@ impl Jobs {
                     (Kind::Merge, _) => comparison.on_merged(io_id, Err(MergeRefusal::Failed), tree, now, out),
                 });
             }),
-            Owner::Answering(kind, io_id) => {
-                let mut out = AnsweringEffects::new();
-                let answering = &mut self.answering;
+            Owner::Responder(kind, io_id) => {
+                let mut out = ResponderEffects::new();
+                let responder = &mut self.responder;
                 match (kind, done) {
                     (Kind::Leaf, StoreDone::Leaf { entries, end }) => {
-                        answering.on_leaf(io_id, Ok((entries, end)), &mut out);
+                        responder.on_leaf(io_id, Ok((entries, end)), &mut out);
                     }
-                    (Kind::Leaf, _) => answering.on_leaf(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Records, StoreDone::Records(states)) => answering.on_records(io_id, Ok(states), &mut out),
-                    (Kind::Records, _) => answering.on_records(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Page, StoreDone::Page(page)) => answering.on_page(io_id, Ok(page), &mut out),
-                    (Kind::Page, _) => answering.on_page(io_id, Err(StoreFailed), &mut out),
-                    (Kind::Merge, StoreDone::Merged(merged)) => answering.on_merged(io_id, merged, &mut out),
-                    (Kind::Merge, _) => answering.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
+                    (Kind::Leaf, _) => responder.on_leaf(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Records, StoreDone::Records(states)) => responder.on_records(io_id, Ok(states), &mut out),
+                    (Kind::Records, _) => responder.on_records(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Page, StoreDone::Page(page)) => responder.on_page(io_id, Ok(page), &mut out),
+                    (Kind::Page, _) => responder.on_page(io_id, Err(StoreFailed), &mut out),
+                    (Kind::Merge, StoreDone::Merged(merged)) => responder.on_merged(io_id, merged, &mut out),
+                    (Kind::Merge, _) => responder.on_merged(io_id, Err(MergeRefusal::Failed), &mut out),
                 }
                 answered(out, effects);
             }
@@ -374,19 +375,19 @@ impl Jobs {
             let Some(running) = self.running.get_mut(&id) else { return };
             let Job { partition, peer, .. } = running.job;
             match effect {
-                ComparisonEffect::Ask(question) => effects.push(JobEffect::Ask { to: peer, job: id, question }),
+                ComparisonEffect::Request(request) => effects.push(JobEffect::Request { to: peer, job: id, request }),
                 ComparisonEffect::ReadLeaf(read) => {
                     let owner = Owner::Asking(id, Kind::Leaf, read.io_id);
                     effects.push(JobEffect::Store { owner, what: leaf(partition, read) });
                 }
                 ComparisonEffect::ReadRecords { io_id, keys, bytes_max } => {
                     let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
-                    let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
+                    let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
                     effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Records, io_id), what });
                 }
                 ComparisonEffect::Merge { io_id, records } => {
                     let epoch = running.epoch;
-                    let what = StoreAsk::Merge { partition, epoch, records };
+                    let what = StoreRequest::Merge { partition, epoch, records };
                     effects.push(JobEffect::Store { owner: Owner::Asking(id, Kind::Merge, io_id), what });
                 }
                 ComparisonEffect::Hungry => running.hungry = true,
@@ -405,32 +406,32 @@ pub fn is_error(ended: Ended) -> bool {
     !matches!(ended, Ended::Complete { .. } | Ended::Outdated | Ended::Refused { .. })
 }
 
-fn answered(out: AnsweringEffects, effects: &mut Vec<JobEffect>) {
+fn answered(out: ResponderEffects, effects: &mut Vec<JobEffect>) {
     for effect in out {
         effects.push(match effect {
-            AnsweringEffect::Reply { call_id, answer, .. } => JobEffect::Answer { call: call_id, answer },
-            AnsweringEffect::ReadLeaf { partition, read } => {
-                JobEffect::Store { owner: Owner::Answering(Kind::Leaf, read.io_id), what: leaf(partition, read) }
+            ResponderEffect::Reply { call_id, answer, .. } => JobEffect::Response { call: call_id, answer },
+            ResponderEffect::ReadLeaf { partition, read } => {
+                JobEffect::Store { owner: Owner::Responder(Kind::Leaf, read.io_id), what: leaf(partition, read) }
             }
-            AnsweringEffect::ReadRecords { io_id, partition, keys, bytes_max } => {
+            ResponderEffect::ReadRecords { io_id, partition, keys, bytes_max } => {
                 let keys = keys.into_iter().map(|key| Bytes::from(key.into_vec())).collect();
-                let what = StoreAsk::Records { partition, keys, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Answering(Kind::Records, io_id), what }
+                let what = StoreRequest::Records { partition, keys, bytes_max: bytes_max as usize };
+                JobEffect::Store { owner: Owner::Responder(Kind::Records, io_id), what }
             }
-            AnsweringEffect::ReadPage { io_id, partition, after, bytes_max } => {
+            ResponderEffect::ReadPage { io_id, partition, after, bytes_max } => {
                 let after = after.map(|key| Bytes::from(key.into_vec()));
-                let what = StoreAsk::Page { partition, after, bytes_max: bytes_max as usize };
-                JobEffect::Store { owner: Owner::Answering(Kind::Page, io_id), what }
+                let what = StoreRequest::Page { partition, after, bytes_max: bytes_max as usize };
+                JobEffect::Store { owner: Owner::Responder(Kind::Page, io_id), what }
             }
-            AnsweringEffect::Merge { io_id, partition, epoch, records } => {
-                let what = StoreAsk::Merge { partition, epoch, records };
-                JobEffect::Store { owner: Owner::Answering(Kind::Merge, io_id), what }
+            ResponderEffect::Merge { io_id, partition, epoch, records } => {
+                let what = StoreRequest::Merge { partition, epoch, records };
+                JobEffect::Store { owner: Owner::Responder(Kind::Merge, io_id), what }
             }
         });
     }
 }
 
-fn leaf(partition: u16, read: LeafRead) -> StoreAsk {
+fn leaf(partition: u16, read: LeafRead) -> StoreRequest {
     let LeafRead { leaf, after, entries_max, bytes_max, .. } = read;
-    StoreAsk::Leaf { partition, leaf, after: after.map(|key| Bytes::from(key.into_vec())), entries_max, bytes_max }
+    StoreRequest::Leaf { partition, leaf, after: after.map(|key| Bytes::from(key.into_vec())), entries_max, bytes_max }
 }

@@ -11,7 +11,7 @@ use dynamo_transfer::{Class, Slices};
 use crate::{
     cluster::NodeView,
     deadlines,
-    effect::{StoreAsk, StoreDone},
+    effect::{StoreDone, StoreRequest},
     input::DriverContext,
     outbox::{Outbox, PendingIo},
     repair::completeness::Completeness,
@@ -76,7 +76,7 @@ impl Scrub {
         let first = u32::from(*self.first.get_or_insert(random));
         let partition = ((first + u32::from(self.done)) % node.ring_config.ring().partitions().get()) as u16;
         let after = self.after.clone();
-        out.store(PendingIo::Scrubbed, StoreAsk::Scrub { partition, after, bytes_max: PAGE_BYTES });
+        out.store(PendingIo::Scrubbed, StoreRequest::Scrub { partition, after, bytes_max: PAGE_BYTES });
     }
 
     /// A page was read, or could not be read. Returns the keys of its damaged records.
@@ -130,6 +130,6 @@ impl Scrub {
         if replica {
             completeness.on_loss(node, partition, others, out);
         }
-        out.store(PendingIo::Fenced, StoreAsk::Mend { key });
+        out.store(PendingIo::Fenced, StoreRequest::Mend { key });
     }
 }

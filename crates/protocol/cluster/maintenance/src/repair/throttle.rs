@@ -5,47 +5,49 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use dynamo_ring::NodeId;
-use dynamo_transfer::{Answer as Compared, Ask, Class, Question, Refused, Reply, Slices};
+use dynamo_transfer::{
+    Class, Refused, Slices, SyncRequest, SyncRequestBody, SyncResponse as Compared, SyncResponseBody,
+};
 
 use crate::{
     cluster::NodeView,
     effect::Effect,
-    message::Answer,
+    message::MaintenanceResponse,
     outbox::Outbox,
     repair::jobs::{JobEffect, Jobs, Why},
     topology::handover::Handover,
 };
 
-/// How many questions of other nodes may wait for their turn. Further ones are refused, and asked again later.
+/// How many requests of other nodes may wait for their turn. Further ones are refused, and asked again later.
 const HELD_MAX: usize = 256;
-/// How long a question waits, in microseconds. This is well below the time after which the asking node gives up.
+/// How long a request waits, in microseconds. This is well below the time after which the asking node gives up.
 const HELD_US: u64 = 3_500_000;
 /// The smallest and largest piece that a comparison is granted at once, in bytes.
 const PIECE_BYTES: (u64, u64) = (16 << 10, 32 << 10);
 
-/// A question of a peer that compares a partition with this node.
+/// A request of a peer that compares a partition with this node.
 #[derive(Debug)]
 pub(crate) struct Incoming {
     pub from: NodeId,
     pub call: u64,
-    pub question: Question,
+    pub request: SyncRequest,
 }
 
 impl Incoming {
     pub(crate) fn partition(&self) -> u16 {
-        self.question.call.partition
+        self.request.call.partition
     }
 }
 
-/// A pass over the waiting questions.
+/// A pass over the waiting requests.
 #[derive(Default)]
 pub(crate) struct Pass {
     place: usize,
-    /// Classes whose share is used up. Questions that wait for another class are not held up behind them.
+    /// Classes whose share is used up. Requests that wait for another class are not held up behind them.
     spent: BTreeSet<Class>,
 }
 
-/// The waiting questions with their times of arrival, the oldest first.
+/// The waiting requests with their times of arrival, the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting(VecDeque<(u64, Incoming)>);
 
@@ -54,7 +56,7 @@ impl Waiting {
         self.0.is_empty()
     }
 
-    /// Returns the question if it may be answered now. Otherwise it waits, or is refused.
+    /// Returns the request if it may be answered now. Otherwise it waits, or is refused.
     pub(crate) fn admit(
         &mut self,
         node: &NodeView,
@@ -64,9 +66,10 @@ impl Waiting {
         now: u64,
         out: &mut Outbox,
     ) -> Option<Incoming> {
-        // Steps down the tree cost next to nothing, and do not count as a demand. Other questions do not overtake those
+        // Steps down the tree cost next to nothing, and do not count as a demand. Other requests do not overtake those
         // that wait for the same share.
-        let free = matches!(incoming.question.ask, Ask::Tree { .. }) || handover.has_sealed(incoming.partition());
+        let free =
+            matches!(incoming.request.body, SyncRequestBody::Tree { .. }) || handover.has_sealed(incoming.partition());
         let class = handover.class_of(incoming.partition());
         let first = || self.0.iter().all(|(_, held)| handover.class_of(held.partition()) != class);
         if free || (first() && slices.take(class, 0, now)) {
@@ -80,7 +83,7 @@ impl Waiting {
         None
     }
 
-    /// The next waiting question that the shares allow. Refuses those on the way that have waited too long.
+    /// The next waiting request that the shares allow. Refuses those on the way that have waited too long.
     pub(crate) fn next_ready(
         &mut self,
         node: &NodeView,
@@ -109,7 +112,7 @@ impl Waiting {
 
 /// What a peer pushes counts like this node's own work.
 pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &Incoming, now: u64) {
-    if let Ask::Push(records) = &incoming.question.ask {
+    if let SyncRequestBody::Push(records) = &incoming.request.body {
         let bytes = records.iter().map(|record| record.bytes()).sum();
         slices.owe(handover.class_of(incoming.partition()), bytes, now);
     }
@@ -117,10 +120,10 @@ pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &I
 
 /// What was read for a peer counts like this node's own work. What the peer pushed was counted when it came.
 pub(crate) fn charge_answer(slices: &mut Slices, handover: &Handover, answer: &Compared, now: u64) {
-    let bytes: u64 = match &answer.reply {
-        Reply::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
-        Reply::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
-        Reply::Tree(_) | Reply::Pushed { .. } | Reply::Refused(_) => 0,
+    let bytes: u64 = match &answer.body {
+        SyncResponseBody::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
+        SyncResponseBody::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
+        SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => 0,
     };
     if bytes > 0 {
         slices.owe(handover.class_of(answer.call.partition), bytes, now);
@@ -152,7 +155,13 @@ pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u6
 
 fn refuse(node: &NodeView, incoming: &Incoming, out: &mut Outbox) {
     let epoch = node.ring_config.ring().epoch();
-    let reply = Reply::Refused(Refused::Busy);
-    let answer = Answer::Compare(Compared { call: incoming.question.call, epoch, sealed: false, whole: false, reply });
-    out.push(Effect::Answer { call: incoming.call, answer });
+    let reply = SyncResponseBody::Refused(Refused::Busy);
+    let answer = MaintenanceResponse::Compare(Compared {
+        call: incoming.request.call,
+        epoch,
+        sealed: false,
+        whole: false,
+        body: reply,
+    });
+    out.push(Effect::Response { call: incoming.call, answer });
 }

@@ -12,8 +12,8 @@ use crate::{
     consensus::spread,
     effect::{Effect, Effects, StoreDone},
     input::DriverContext,
-    message::{Answer, Question},
-    outbox::{Asked, PendingIo},
+    message::{MaintenanceRequest, MaintenanceResponse},
+    outbox::{PendingIo, PendingRequest},
     repair::throttle::Incoming,
     router::Maintenance,
     tombstones::{RoundIo, listing, removal},
@@ -54,51 +54,53 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// A question of another node. [`Effect::Answer`] returns `call`, at most once.
-    pub fn on_question(
+    /// A request of another node. [`Effect::Response`] returns `call`, at most once.
+    pub fn on_request(
         &mut self,
         from: NodeId,
         call: u64,
-        question: Question,
+        request: MaintenanceRequest,
         at: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         let mut out = Vec::new();
-        match question {
-            // An old copy must not answer these questions, and this disk may be one. It does answer questions that help
+        match request {
+            // An old copy must not answer these requests, and this disk may be one. It does answer requests that help
             // other nodes to learn about themselves.
-            Question::Vote(_) | Question::Attest { .. } | Question::Seal { .. } if !self.rollback.is_verified() => {
-                self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
+            MaintenanceRequest::Vote(_) | MaintenanceRequest::Attest { .. } | MaintenanceRequest::Seal { .. }
+                if !self.rollback.is_verified() =>
+            {
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
             }
             // The records of this disk may be older than what was collected since, and no node must get such records
             // from it.
-            Question::Compare(_) | Question::Round(_) if self.is_quarantined() => {
-                self.outbox.push(Effect::Answer { call, answer: Answer::Unable });
+            MaintenanceRequest::Compare(_) | MaintenanceRequest::Round(_) if self.is_quarantined() => {
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
             }
-            Question::Boot(started) => self.rollback.on_peer_boot(from, call, started, &mut self.outbox),
-            Question::Vote(request) => self.registry.on_vote(call, request, &mut out),
-            Question::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
-            Question::Pull { version } => {
+            MaintenanceRequest::Boot(started) => self.rollback.on_peer_boot(from, call, started, &mut self.outbox),
+            MaintenanceRequest::Vote(request) => self.registry.on_vote(call, request, &mut out),
+            MaintenanceRequest::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
+            MaintenanceRequest::Pull { version } => {
                 let newer = (self.version() > version).then(|| self.known().clone());
-                self.outbox.push(Effect::Answer { call, answer: Answer::Newer(newer) });
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Newer(newer) });
             }
-            Question::Tell(value) => {
+            MaintenanceRequest::Tell(value) => {
                 let newer = self.known().is_newer(&value).then(|| self.known().clone());
-                self.outbox.push(Effect::Answer { call, answer: Answer::Newer(newer) });
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Newer(newer) });
                 self.registry.on_chosen(value, &mut out);
             }
-            Question::Report { version } => {
+            MaintenanceRequest::Report { version } => {
                 self.peers.set_version(from, version);
-                self.outbox.push(Effect::Answer { call, answer: Answer::Report(self.report()) });
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Report(self.report()) });
             }
-            Question::Seal { version } => {
+            MaintenanceRequest::Seal { version } => {
                 self.peers.set_version(from, version);
                 self.seal(version, at.now);
-                self.outbox.push(Effect::Answer { call, answer: Answer::Report(self.report()) });
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Report(self.report()) });
             }
-            Question::Compare(question) => {
-                self.anti_entropy.on_asked(question.call.partition, from);
-                let incoming = Incoming { from, call, question };
+            MaintenanceRequest::Compare(request) => {
+                self.anti_entropy.on_asked(request.call.partition, from);
+                let incoming = Incoming { from, call, request };
                 let admitted = self.waiting.admit(
                     &self.view(),
                     &self.handover,
@@ -111,73 +113,93 @@ impl Maintenance {
                     self.answer_comparison(incoming, at);
                 }
             }
-            Question::Roots(question) => {
-                let reply = self.anti_entropy.answer(from, &question, at.trees);
-                self.outbox.push(Effect::Answer { call, answer: Answer::Roots(reply) });
+            MaintenanceRequest::Roots(request) => {
+                let reply = self.anti_entropy.answer(from, &request, at.trees);
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Roots(reply) });
             }
-            Question::Round(ask) => {
+            MaintenanceRequest::Round(request) => {
                 let reply = self.rounds.take_part(
                     &self.view(),
                     &mut self.participant,
                     &mut self.removal,
-                    ask,
+                    request,
                     at.now,
                     &mut self.outbox,
                 );
-                self.outbox.push(Effect::Answer { call, answer: Answer::Round(reply) });
+                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Round(reply) });
             }
-            Question::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
-            Question::Collect(items) => removal::asked_to_collect(&self.view(), from, call, items, &mut self.outbox),
-            Question::Disk(theirs) => self.report_disk(from, call, &theirs),
+            MaintenanceRequest::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
+            MaintenanceRequest::Collect(items) => {
+                removal::asked_to_collect(&self.view(), from, call, items, &mut self.outbox)
+            }
+            MaintenanceRequest::Disk(theirs) => self.report_disk(from, call, &theirs),
         }
         self.registered(out, at);
         self.advance(at);
         self.outbox.flush(effects);
     }
 
-    /// The answer to an [`Effect::Ask`]. `None` means that there will be none.
-    pub fn on_answer(&mut self, call: u64, answer: Option<Answer>, at: &DriverContext<'_>, effects: &mut Effects) {
-        let Some((from, asked)) = self.outbox.answered(call) else { return };
+    /// The answer to an [`Effect::Request`]. `None` means that there will be none.
+    pub fn on_answer(
+        &mut self,
+        call: u64,
+        answer: Option<MaintenanceResponse>,
+        at: &DriverContext<'_>,
+        effects: &mut Effects,
+    ) {
+        let Some((from, pending)) = self.outbox.answered(call) else { return };
         let mut out = Vec::new();
-        match (asked, answer) {
-            (Asked::Compare(job), answer) => {
-                let answer = if let Some(Answer::Compare(answer)) = answer { Some(answer) } else { None };
+        match (pending, answer) {
+            (PendingRequest::Compare(job), answer) => {
+                let answer = if let Some(MaintenanceResponse::Compare(answer)) = answer { Some(answer) } else { None };
                 let mut out = Vec::new();
                 self.jobs.on_answer(job, answer, at.trees, at.now, &mut out);
                 self.job_effects(out, at);
             }
-            (Asked::Roots, Some(Answer::Roots(reply))) => {
+            (PendingRequest::Roots, Some(MaintenanceResponse::Roots(reply))) => {
                 let due = self.anti_entropy.roots_answered(from, reply, at);
                 self.scheduled(due, at);
             }
-            (Asked::Vote, Some(Answer::Vote(reply))) => self.registry.on_voted(reply, at.now, at.random, &mut out),
-            (Asked::Attest, Some(Answer::Attested { incarnation })) => {
+            (PendingRequest::Vote, Some(MaintenanceResponse::Vote(reply))) => {
+                self.registry.on_voted(reply, at.now, at.random, &mut out)
+            }
+            (PendingRequest::Attest, Some(MaintenanceResponse::Attested { incarnation })) => {
                 self.registry.on_attested(from, incarnation, &mut out);
             }
-            (Asked::Boot, Some(Answer::BootNoted { mark, newest_incarnation })) => {
+            (PendingRequest::Boot, Some(MaintenanceResponse::BootNoted { mark, newest_incarnation })) => {
                 let others = self.quarantine.other_members(&self.view());
                 if self.rollback.on_boot_noted(from, mark, newest_incarnation, at.now, &others) {
                     self.verdict_changed(at);
                 }
             }
-            (Asked::Newer, Some(Answer::Newer(Some(value)))) => self.registry.on_chosen(value, &mut out),
-            (Asked::Report, Some(Answer::Report(report))) => {
+            (PendingRequest::Newer, Some(MaintenanceResponse::Newer(Some(value)))) => {
+                self.registry.on_chosen(value, &mut out)
+            }
+            (PendingRequest::Report, Some(MaintenanceResponse::Report(report))) => {
                 self.peers.set_version(from, report.version);
                 self.quarantine.heard(from, report.version);
                 self.bucket_changes.on_report(from, report.version);
                 self.change_driver.on_report(from, report);
             }
-            (Asked::Round, Some(Answer::Round(reply))) => self.rounds.round_replied(from, reply, at),
-            (Asked::Held(round), answer) => {
-                let held = if let Some(Answer::Held { version, same }) = answer { Some((version, same)) } else { None };
+            (PendingRequest::Round, Some(MaintenanceResponse::Round(reply))) => {
+                self.rounds.round_replied(from, reply, at)
+            }
+            (PendingRequest::Held(round), answer) => {
+                let held = if let Some(MaintenanceResponse::Held { version, same }) = answer {
+                    Some((version, same))
+                } else {
+                    None
+                };
                 if let Some(listing) = self.participant.listing_of(round) {
                     listing.held(from, held);
                 }
             }
-            (Asked::Collect, Some(Answer::Collected { changed })) => self.removal.swept(from, Some(changed)),
-            (Asked::Collect, _) => self.removal.swept(from, None),
-            (Asked::Disk, answer) => {
-                let report = if let Some(Answer::Disk(report)) = answer { Some(report) } else { None };
+            (PendingRequest::Collect, Some(MaintenanceResponse::Collected { changed })) => {
+                self.removal.swept(from, Some(changed))
+            }
+            (PendingRequest::Collect, _) => self.removal.swept(from, None),
+            (PendingRequest::Disk, answer) => {
+                let report = if let Some(MaintenanceResponse::Disk(report)) = answer { Some(report) } else { None };
                 if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
                     self.registry.on_earlier_disk(earlier, &mut out);
                 }

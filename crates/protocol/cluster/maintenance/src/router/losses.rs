@@ -10,7 +10,7 @@ use crate::{
     effect::{Effect, Effects},
     input::DriverContext,
     loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
-    message::Answer,
+    message::MaintenanceResponse,
 };
 
 impl Maintenance {
@@ -76,8 +76,11 @@ impl Maintenance {
     pub(super) fn report_disk(&mut self, from: NodeId, call: u64, theirs: &DiskReport) {
         let (node, has_records) = (self.view(), self.completeness.refilling() == 0);
         let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
-        let report = self.losses.on_question(&node, &witnesses, (from, theirs), &mut self.outbox);
-        self.outbox.push(Effect::Answer { call, answer: report.map_or(Answer::Unable, Answer::Disk) });
+        let report = self.losses.on_request(&node, &witnesses, (from, theirs), &mut self.outbox);
+        self.outbox.push(Effect::Response {
+            call,
+            answer: report.map_or(MaintenanceResponse::Unable, MaintenanceResponse::Disk),
+        });
     }
 
     pub(super) fn watch_for_losses(&mut self, at: &DriverContext<'_>) {

@@ -6,10 +6,10 @@ use dynamo_transfer::{Ended, Outcome, Purpose, ScheduleEffect, ScheduleEffects};
 
 use crate::{
     consensus::{registry::RegistryEffect, spread},
-    effect::{ChangeError, Effect, StoreAsk},
+    effect::{ChangeError, Effect, StoreRequest},
     input::DriverContext,
-    message::{Answer, Question},
-    outbox::{Asked, PendingIo},
+    message::{MaintenanceRequest, MaintenanceResponse},
+    outbox::{PendingIo, PendingRequest},
     repair::{
         jobs::{Job, JobEffect, Why},
         throttle::{self, Incoming, Pass},
@@ -109,19 +109,21 @@ impl Maintenance {
                 RegistryEffect::Voted { call: OWN_CALL, reply } => {
                     self.registry.on_voted(reply, at.now, at.random, &mut out);
                 }
-                RegistryEffect::Vote(request) => self.outbox.ask(request.to.id, Asked::Vote, Question::Vote(request)),
+                RegistryEffect::Vote(request) => {
+                    self.outbox.ask(request.to.id, PendingRequest::Vote, MaintenanceRequest::Vote(request))
+                }
                 RegistryEffect::Voted { call, reply } => {
-                    self.outbox.push(Effect::Answer { call, answer: Answer::Vote(reply) });
+                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Vote(reply) });
                 }
                 RegistryEffect::Attest(to) => {
-                    let question = Question::Attest { incarnation: self.incarnation };
-                    self.outbox.ask(to, Asked::Attest, question);
+                    let request = MaintenanceRequest::Attest { incarnation: self.incarnation };
+                    self.outbox.ask(to, PendingRequest::Attest, request);
                 }
                 RegistryEffect::Attested { call, incarnation } => {
-                    self.outbox.push(Effect::Answer { call, answer: Answer::Attested { incarnation } });
+                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Attested { incarnation } });
                 }
                 RegistryEffect::Put { write, key, value } => {
-                    self.outbox.store(PendingIo::Registry(write), StoreAsk::Put { key, value });
+                    self.outbox.store(PendingIo::Registry(write), StoreRequest::Put { key, value });
                 }
                 RegistryEffect::QuorumRead { request, result } => {
                     self.outbox.push(Effect::QuorumRead { request, result })
@@ -262,12 +264,12 @@ impl Maintenance {
     pub(super) fn job_effects(&mut self, out: Vec<JobEffect>, at: &DriverContext<'_>) {
         for effect in out {
             match effect {
-                JobEffect::Ask { to, job, question } => {
-                    self.outbox.ask(to, Asked::Compare(job), Question::Compare(question));
+                JobEffect::Request { to, job, request } => {
+                    self.outbox.ask(to, PendingRequest::Compare(job), MaintenanceRequest::Compare(request));
                 }
-                JobEffect::Answer { call, answer } => {
+                JobEffect::Response { call, answer } => {
                     throttle::charge_answer(&mut self.slices, &self.handover, &answer, at.now);
-                    self.outbox.push(Effect::Answer { call, answer: Answer::Compare(answer) });
+                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Compare(answer) });
                 }
                 JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {
@@ -281,8 +283,8 @@ impl Maintenance {
     pub(super) fn scheduled(&mut self, out: ScheduleEffects, at: &DriverContext<'_>) {
         for effect in out {
             match effect {
-                ScheduleEffect::Ask { peer, question } => {
-                    self.outbox.ask(peer, Asked::Roots, Question::Roots(question));
+                ScheduleEffect::Request { peer, request } => {
+                    self.outbox.ask(peer, PendingRequest::Roots, MaintenanceRequest::Roots(request));
                 }
                 ScheduleEffect::Compare { partition, peer } => {
                     let job = Job { partition, peer, purpose: Purpose::Both, why: Why::AntiEntropy };

@@ -24,10 +24,10 @@ use dynamo_ring::{NodeId, register::Value, ring_config::RingConfig};
 
 use crate::{
     cluster::{NodeView, Peers},
-    effect::StoreAsk,
+    effect::StoreRequest,
     input::DriverContext,
-    message::Question,
-    outbox::{Asked, Outbox, PendingIo},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingIo, PendingRequest},
 };
 
 /// The key under which the store keeps which incarnation of the disk is cleared.
@@ -139,7 +139,7 @@ impl Quarantine {
         }
         if std::mem::take(&mut self.unwritten) {
             let value = Bytes::copy_from_slice(&node.incarnation.to_be_bytes());
-            out.store(PendingIo::Clear, StoreAsk::Put { key: CLEAR_KEY, value });
+            out.store(PendingIo::Clear, StoreRequest::Put { key: CLEAR_KEY, value });
         }
         if self.suspect && !self.to_be_emptied {
             return self.ask_what_is_newest(node, peers, at, out);
@@ -174,8 +174,8 @@ impl Quarantine {
         if at.now >= self.next_ask {
             self.next_ask = at.now.saturating_add(ASK_US);
             for id in self.other_members(node) {
-                if peers.reachable().contains(&id) && !out.is_asked(id, Asked::Report) {
-                    out.ask(id, Asked::Report, Question::Report { version });
+                if peers.reachable().contains(&id) && !out.is_asked(id, PendingRequest::Report) {
+                    out.ask(id, PendingRequest::Report, MaintenanceRequest::Report { version });
                 }
             }
         }

@@ -25,10 +25,10 @@ use bytes::Bytes;
 use dynamo_ring::NodeId;
 
 use crate::{
-    effect::{Effect, StoreAsk},
+    effect::{Effect, StoreRequest},
     input::DriverContext,
-    message::{Answer, Question},
-    outbox::{Asked, Outbox, PendingIo},
+    message::{MaintenanceRequest, MaintenanceResponse},
+    outbox::{Outbox, PendingIo, PendingRequest},
     stale_disk::nonces::{NONCES_KEY, Nonces},
 };
 
@@ -157,7 +157,7 @@ pub(crate) struct RollbackDetector {
     told: u64,
     marks: BTreeMap<(NodeId, u64), Mark>,
     /// Answers that wait until the marks are durable.
-    waiting: Vec<(u64, Answer)>,
+    waiting: Vec<(u64, MaintenanceResponse)>,
     unwritten: bool,
     next_flush: u64,
     /// Whether counts are told and written without delay. See [`RollbackDetector::set_urgent`].
@@ -276,10 +276,10 @@ impl RollbackDetector {
     /// A node reports its start, and asks what this one remembers.
     pub(crate) fn on_peer_boot(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
         let (mark, newest_incarnation) = self.of(from, started.incarnation);
-        let answer = Answer::BootNoted { mark, newest_incarnation };
+        let answer = MaintenanceResponse::BootNoted { mark, newest_incarnation };
         match self.note(from, &started) {
-            None => out.push(Effect::Answer { call, answer: Answer::Unable }),
-            Some(false) if self.waiting.is_empty() => out.push(Effect::Answer { call, answer }),
+            None => out.push(Effect::Response { call, answer: MaintenanceResponse::Unable }),
+            Some(false) if self.waiting.is_empty() => out.push(Effect::Response { call, answer }),
             Some(news) => {
                 self.waiting.push((call, answer));
                 if news {
@@ -292,8 +292,8 @@ impl RollbackDetector {
     /// The marks are durable, or could not be written.
     pub(crate) fn marks_kept(&mut self, kept: bool, out: &mut Outbox) {
         for (call, answer) in std::mem::take(&mut self.waiting) {
-            let answer = if kept { answer } else { Answer::Unable };
-            out.push(Effect::Answer { call, answer });
+            let answer = if kept { answer } else { MaintenanceResponse::Unable };
+            out.push(Effect::Response { call, answer });
         }
         self.unwritten |= !kept;
         self.flushes += 1;
@@ -344,7 +344,7 @@ impl RollbackDetector {
         if self.nonce_kept.is_none() {
             self.nonce_kept = Some(false);
             let value = self.nonces.encode();
-            out.store(PendingIo::Nonces, StoreAsk::Put { key: NONCES_KEY, value });
+            out.store(PendingIo::Nonces, StoreRequest::Put { key: NONCES_KEY, value });
         }
         // Commits of marks don't count, or two idle nodes would keep each other writing.
         let hurries =
@@ -358,8 +358,8 @@ impl RollbackDetector {
         self.told = own.durable;
         for &id in others {
             let ask = grown || !self.noted_by.contains(&id);
-            if ask && !out.is_asked(id, Asked::Boot) {
-                out.ask(id, Asked::Boot, Question::Boot(own));
+            if ask && !out.is_asked(id, PendingRequest::Boot) {
+                out.ask(id, PendingRequest::Boot, MaintenanceRequest::Boot(own));
             }
         }
     }
@@ -383,7 +383,7 @@ impl RollbackDetector {
     fn store_marks(&mut self, out: &mut Outbox) {
         self.unwritten = false;
         let value = encode_marks(&self.marks);
-        out.store(PendingIo::Marks, StoreAsk::Put { key: STARTS_KEY, value });
+        out.store(PendingIo::Marks, StoreRequest::Put { key: STARTS_KEY, value });
     }
 }
 

@@ -1,7 +1,8 @@
 //! Translates what maintenance asks of its store into the operations of `dynamo_store`, and their results back.
 //!
-//! A [`Task`] is one thing that maintenance asked for. The driver submits its [`Asked`] operations in their order and
-//! gives the task the result of each, in any order. After the last one the task says what to tell maintenance.
+//! A [`Task`] is one thing that maintenance asked for. The driver submits its [`StoreOperation`] operations in their
+//! order and gives the task the result of each, in any order. After the last one the task says what to tell
+//! maintenance.
 //!
 //! This module does not submit operations, does not wait, and does not know buckets.
 
@@ -15,7 +16,7 @@ use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
 use dynamo_version::Mode;
 
-use crate::{StoreAsk, StoreDone, consensus::registry, tombstones::Item};
+use crate::{StoreDone, StoreRequest, consensus::registry, tombstones::Item};
 
 /// The most records in one page, whatever their bytes.
 const PAGE_MAX: usize = 4096;
@@ -40,7 +41,7 @@ pub fn meta_key(key: &str) -> Bytes {
 /// An operation of the store.
 #[derive(Debug, Clone)]
 #[expect(clippy::large_enum_variant, reason = "made and taken apart in one step")]
-pub enum Asked {
+pub enum StoreOperation {
     /// A change.
     Op(Op),
     /// A read.
@@ -77,43 +78,43 @@ impl Task {
     /// # Errors
     /// There is nothing to submit. Tell maintenance this result.
     pub fn begin(
-        ask: StoreAsk,
+        request: StoreRequest,
         may_be_spent: bool,
         mode_of: impl Fn(&str) -> Mode,
-    ) -> Result<(Task, Vec<Asked>), StoreDone> {
+    ) -> Result<(Task, Vec<StoreOperation>), StoreDone> {
         let scan = |what, partition, after: &Option<Bytes>, bytes_max| {
             let after = after.as_ref().and_then(|after| RecordKey::decode(after).ok());
             let read = Read::Scan { partition: Partition(partition), after, limit: PAGE_MAX, bytes_max };
-            Ok((Task::of(what, 1), vec![Asked::Read(read)]))
+            Ok((Task::of(what, 1), vec![StoreOperation::Read(read)]))
         };
-        match ask {
-            StoreAsk::Merge { partition, epoch, records } => {
+        match request {
+            StoreRequest::Merge { partition, epoch, records } => {
                 let count = records.len();
                 let ops = records.into_iter().filter_map(|record| merge(partition, epoch, record, &mode_of));
-                let ops: Vec<Asked> = ops.map(Asked::Op).collect();
+                let ops: Vec<StoreOperation> = ops.map(StoreOperation::Op).collect();
                 let mut task = Task::of(What::Merge, ops.len());
                 task.refused = (count - ops.len()) as u32;
                 if ops.is_empty() { Err(task.merged()) } else { Ok((task, ops)) }
             }
-            StoreAsk::Page { partition, after, bytes_max } => {
+            StoreRequest::Page { partition, after, bytes_max } => {
                 scan(What::Page { after: after.clone() }, partition, &after, bytes_max)
             }
-            StoreAsk::Scrub { partition, after, bytes_max } => scan(What::Scrub, partition, &after, bytes_max),
+            StoreRequest::Scrub { partition, after, bytes_max } => scan(What::Scrub, partition, &after, bytes_max),
             // If no key is deleted and no node is gone, few names can be removed. Reading all records for them is not
             // worth it.
-            StoreAsk::Spent { retired, .. } if retired.is_empty() && !may_be_spent => {
+            StoreRequest::Spent { retired, .. } if retired.is_empty() && !may_be_spent => {
                 Err(StoreDone::Spent { items: vec![], go_on: None, bytes: 0 })
             }
-            StoreAsk::Spent { partition, after, retired, bytes_max } => {
+            StoreRequest::Spent { partition, after, retired, bytes_max } => {
                 scan(What::Spent { retired }, partition, &after, bytes_max)
             }
-            StoreAsk::Collect { partition, items, retired } => {
+            StoreRequest::Collect { partition, items, retired } => {
                 let ops = collect(partition, &items, &retired);
                 if ops.is_empty() { Err(StoreDone::Failed) } else { Ok((Task::of(What::Collect, ops.len()), ops)) }
             }
-            ask => {
-                let asked = simple(ask).ok_or(StoreDone::Failed)?;
-                Ok((Task::of(What::Simple, 1), vec![asked]))
+            request => {
+                let operation = simple(request).ok_or(StoreDone::Failed)?;
+                Ok((Task::of(What::Simple, 1), vec![operation]))
             }
         }
     }
@@ -167,29 +168,33 @@ fn keys_of(partition: u16, keys: &[Bytes]) -> Option<Vec<RecordKey>> {
 }
 
 /// None if a peer sent something that is no key, or if the request takes several operations.
-fn simple(ask: StoreAsk) -> Option<Asked> {
-    Some(match ask {
-        StoreAsk::Put { key, value } => Asked::Op(Op::PutMeta { key: meta_key(key), value: Some(value) }),
-        StoreAsk::Fence { partitions, epoch, watermark } => {
-            Asked::Op(Op::Fence { partitions: partitions.into_iter().map(Partition).collect(), epoch, watermark })
+fn simple(request: StoreRequest) -> Option<StoreOperation> {
+    Some(match request {
+        StoreRequest::Put { key, value } => StoreOperation::Op(Op::PutMeta { key: meta_key(key), value: Some(value) }),
+        StoreRequest::Fence { partitions, epoch, watermark } => StoreOperation::Op(Op::Fence {
+            partitions: partitions.into_iter().map(Partition).collect(),
+            epoch,
+            watermark,
+        }),
+        StoreRequest::Forget { partition, epoch, limit } => {
+            StoreOperation::Op(Op::Forget { partition: Partition(partition), epoch, limit })
         }
-        StoreAsk::Forget { partition, epoch, limit } => {
-            Asked::Op(Op::Forget { partition: Partition(partition), epoch, limit })
+        StoreRequest::Mend { key } => StoreOperation::Op(Op::Mend { key: RecordKey::decode(&key).ok()? }),
+        StoreRequest::Leaf { partition, leaf, after, entries_max, bytes_max } => {
+            StoreOperation::Read(Read::Leaf { partition: Partition(partition), leaf, after, entries_max, bytes_max })
         }
-        StoreAsk::Mend { key } => Asked::Op(Op::Mend { key: RecordKey::decode(&key).ok()? }),
-        StoreAsk::Leaf { partition, leaf, after, entries_max, bytes_max } => {
-            Asked::Read(Read::Leaf { partition: Partition(partition), leaf, after, entries_max, bytes_max })
+        StoreRequest::Records { partition, keys, bytes_max } => {
+            StoreOperation::Read(Read::Records { keys: keys_of(partition, &keys)?, bytes_max })
         }
-        StoreAsk::Records { partition, keys, bytes_max } => {
-            Asked::Read(Read::Records { keys: keys_of(partition, &keys)?, bytes_max })
+        StoreRequest::Digests { partition, keys } => {
+            StoreOperation::Read(Read::Digests { keys: keys_of(partition, &keys)? })
         }
-        StoreAsk::Digests { partition, keys } => Asked::Read(Read::Digests { keys: keys_of(partition, &keys)? }),
-        StoreAsk::Hinted => Asked::Read(Read::Hinted),
-        StoreAsk::Merge { .. }
-        | StoreAsk::Page { .. }
-        | StoreAsk::Scrub { .. }
-        | StoreAsk::Spent { .. }
-        | StoreAsk::Collect { .. } => return None,
+        StoreRequest::Hinted => StoreOperation::Read(Read::Hinted),
+        StoreRequest::Merge { .. }
+        | StoreRequest::Page { .. }
+        | StoreRequest::Scrub { .. }
+        | StoreRequest::Spent { .. }
+        | StoreRequest::Collect { .. } => return None,
     })
 }
 
@@ -203,12 +208,12 @@ fn merge(partition: u16, epoch: u64, record: Record, mode_of: &impl Fn(&str) -> 
     Some(Op::Merge { key, set, digest: record.digest, mode, hint_for: None, epoch, sync: true })
 }
 
-fn collect(partition: u16, items: &[Item], retired: &Arc<[(u128, u64)]>) -> Vec<Asked> {
+fn collect(partition: u16, items: &[Item], retired: &Arc<[(u128, u64)]>) -> Vec<StoreOperation> {
     let keys = items.iter().filter_map(|item| Some((key_of(partition, &item.key)?, item.digest)));
     // If the state is not deleted, it has names of actors to lose.
     let both = |(key, digest): (RecordKey, u64)| {
         let prune = Op::Prune { key: key.clone(), digest, actors: retired.clone() };
-        [Asked::Op(Op::Collect { key, digest }), Asked::Op(prune)]
+        [StoreOperation::Op(Op::Collect { key, digest }), StoreOperation::Op(prune)]
     };
     keys.flat_map(both).collect()
 }

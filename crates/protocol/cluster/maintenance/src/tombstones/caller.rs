@@ -9,10 +9,12 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 use crate::{
     cluster::{NodeView, Peers},
     input::DriverContext,
-    message::Question,
-    outbox::{Asked, Outbox},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingRequest},
     settings::Settings,
-    tombstones::{CollectStatus, RoundAsk, RoundReply, Stage, Statistics, participant::Participant, removal::Removal},
+    tombstones::{
+        CollectStatus, RoundReply, RoundRequest, Stage, Statistics, participant::Participant, removal::Removal,
+    },
 };
 
 /// How long a member may be silent, or the register undecided, before a round is given up, in microseconds.
@@ -44,7 +46,7 @@ struct Caller {
 
 /// What the caller does next.
 enum Next {
-    Ask,
+    Request,
     Stage(Stage),
     SwitchEpoch,
     /// The round ends: nothing was found, or everything is done.
@@ -118,7 +120,7 @@ impl Caller {
             return Next::GiveUp([*silent].into());
         }
         if members.iter().any(|id| missing(&id)) {
-            return Next::Ask;
+            return Next::Request;
         }
         match self.stage {
             Stage::Open => Next::Stage(Stage::List),
@@ -141,9 +143,9 @@ impl Caller {
         }
     }
 
-    fn ask(&self) -> RoundAsk {
+    fn ask(&self) -> RoundRequest {
         let partitions = if self.stage == Stage::Collect { self.partitions.clone() } else { BTreeSet::new() };
-        RoundAsk { round: self.round, version: self.version, stage: self.stage, partitions }
+        RoundRequest { round: self.round, version: self.version, stage: self.stage, partitions }
     }
 }
 
@@ -186,12 +188,12 @@ impl Rounds {
         node: &NodeView,
         participant: &mut Participant,
         removal: &mut Removal,
-        ask: RoundAsk,
+        request: RoundRequest,
         now: u64,
         out: &mut Outbox,
     ) -> RoundReply {
         let before = participant.round();
-        let reply = participant.round_part(node, removal, ask, out);
+        let reply = participant.round_part(node, removal, request, out);
         if participant.round() != before {
             self.not_before = now.saturating_add(self.collect_every_us);
         }
@@ -224,7 +226,7 @@ impl Rounds {
         let own = self.take_part(node, participant, removal, caller.ask(), at.now, out);
         caller.on_reply(node.me, own, at.now);
         match caller.next(&members, at.now) {
-            Next::Ask => self.ask_members(node, peers, &mut caller, &members, at, out),
+            Next::Request => self.ask_members(node, peers, &mut caller, &members, at, out),
             Next::Stage(stage) => {
                 caller.begin(stage, at.now);
                 self.ask_members(node, peers, &mut caller, &members, at, out);
@@ -305,9 +307,9 @@ impl Rounds {
         }
         caller.next_ask = at.now.saturating_add(self.ask_us);
         for id in members {
-            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_asked(*id, Asked::Round);
+            let asked = *id == node.me || caller.replies.contains_key(id) || out.is_asked(*id, PendingRequest::Round);
             if !asked && peers.reachable().contains(id) {
-                out.ask(*id, Asked::Round, Question::Round(caller.ask()));
+                out.ask(*id, PendingRequest::Round, MaintenanceRequest::Round(caller.ask()));
             }
         }
     }

@@ -9,14 +9,14 @@ use dynamo_transfer::{Class, Slices};
 
 use crate::{
     cluster::NodeView,
-    effect::{Effect, StoreAsk, StoreDone},
+    effect::{Effect, StoreDone, StoreRequest},
     input::DriverContext,
-    message::{Answer, Question},
-    outbox::{Asked, Outbox, PendingIo},
+    message::{MaintenanceRequest, MaintenanceResponse},
+    outbox::{Outbox, PendingIo, PendingRequest},
     tombstones::{Item, Items, RoundIo, RoundReply, retired},
 };
 
-/// How many bytes of records are read at once. No question has more keys than such a page.
+/// How many bytes of records are read at once. No request has more keys than such a page.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// How many bytes of keys an owner brings into one round. The rest comes with the next round.
@@ -31,7 +31,7 @@ pub(crate) struct Listing {
     todo: VecDeque<u16>,
     after: Option<Bytes>,
     reading: bool,
-    asking: Option<Asking>,
+    asking: Option<PendingPage>,
     /// What all replicas have alike, in pages.
     agreed: BTreeMap<u16, Vec<Vec<Item>>>,
     found: u32,
@@ -42,7 +42,7 @@ pub(crate) struct Listing {
 
 /// A page about which the other replicas are being asked.
 #[derive(Debug)]
-struct Asking {
+struct PendingPage {
     partition: u16,
     items: Vec<Item>,
     same: Vec<bool>,
@@ -60,7 +60,7 @@ impl Listing {
 
     /// All replicas have answered about the page.
     fn settle(&mut self) {
-        let Some(Asking { partition, items, same, .. }) = self.asking.take() else { return };
+        let Some(PendingPage { partition, items, same, .. }) = self.asking.take() else { return };
         let agreed: Vec<Item> = items.into_iter().zip(same).filter_map(|(item, same)| same.then_some(item)).collect();
         if agreed.is_empty() {
             return;
@@ -107,8 +107,8 @@ impl Listing {
         let retired = retired(&node.ring_config);
         self.reading = true;
         let after = self.after.clone();
-        let ask = StoreAsk::Spent { partition, after, retired, bytes_max: PAGE_BYTES };
-        out.store(PendingIo::Round(RoundIo::Page(self.round)), ask);
+        let request = StoreRequest::Spent { partition, after, retired, bytes_max: PAGE_BYTES };
+        out.store(PendingIo::Round(RoundIo::Page(self.round)), request);
     }
 
     /// A page was read. Asks the other replicas about its spent records.
@@ -127,13 +127,13 @@ impl Listing {
         let replicas = ring_config.ring().preference_list(Partition(partition));
         let waiting: BTreeSet<NodeId> = replicas.into_iter().filter(|id| *id != node.me).collect();
         let same = vec![true; items.len()];
-        self.asking = Some(Asking { partition, items: items.clone(), same, waiting: waiting.clone() });
+        self.asking = Some(PendingPage { partition, items: items.clone(), same, waiting: waiting.clone() });
         if waiting.is_empty() {
             self.settle();
         }
         for replica in waiting {
             let items = Items { version, partition, items: items.clone() };
-            out.ask(replica, Asked::Held(self.round), Question::Held(items));
+            out.ask(replica, PendingRequest::Held(self.round), MaintenanceRequest::Held(items));
         }
     }
 
@@ -171,13 +171,13 @@ pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
 pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
     let Items { version, partition, items } = asked;
     if !may_vouch_for(node, version, partition) {
-        let answer = Answer::Held { version: node.version, same: vec![] };
-        return out.push(Effect::Answer { call, answer });
+        let answer = MaintenanceResponse::Held { version: node.version, same: vec![] };
+        return out.push(Effect::Response { call, answer });
     }
     let keys = items.iter().map(|item| item.key.clone()).collect();
     let digests = items.iter().map(|item| item.digest).collect();
     let pending = PendingIo::Round(RoundIo::Held { call, version, partition, digests });
-    out.store(pending, StoreAsk::Digests { partition, keys });
+    out.store(pending, StoreRequest::Digests { partition, keys });
 }
 
 pub(crate) fn held_here(
@@ -194,7 +194,7 @@ pub(crate) fn held_here(
         }
         _ => vec![],
     };
-    out.push(Effect::Answer { call, answer: Answer::Held { version: node.version, same } });
+    out.push(Effect::Response { call, answer: MaintenanceResponse::Held { version: node.version, same } });
 }
 
 fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {

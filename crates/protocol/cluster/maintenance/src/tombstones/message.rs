@@ -23,9 +23,9 @@ pub enum Stage {
     Collect = 5,
 }
 
-/// A question of the round's caller to a member.
+/// A request of the round's caller to a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RoundAsk {
+pub struct RoundRequest {
     /// The round's random number.
     pub round: u64,
     /// The register's version under which the caller asks.
@@ -86,7 +86,7 @@ impl Stage {
     }
 }
 
-impl RoundAsk {
+impl RoundRequest {
     /// As bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = [self.round.to_be_bytes(), self.version.to_be_bytes()].concat();
@@ -95,16 +95,16 @@ impl RoundAsk {
         out
     }
 
-    /// Reads a question.
+    /// Reads a request.
     ///
     /// # Errors
     /// The bytes are none.
-    pub fn decode(bytes: &[u8]) -> Result<RoundAsk, Malformed> {
+    pub fn decode(bytes: &[u8]) -> Result<RoundRequest, Malformed> {
         let mut input = Input::new(bytes);
         let [round, version] = [input.u64()?, input.u64()?];
         let stage = Stage::of(input.u8()?)?;
         let partitions = read_partitions(&mut input)?;
-        let read = RoundAsk { round, version, stage, partitions };
+        let read = RoundRequest { round, version, stage, partitions };
         input.end().map(|()| read)
     }
 }

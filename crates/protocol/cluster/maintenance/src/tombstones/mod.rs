@@ -25,7 +25,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 
-pub use self::message::{Item, Items, RoundAsk, RoundReply, Stage};
+pub use self::message::{Item, Items, RoundReply, RoundRequest, Stage};
 pub(crate) use self::message::{decode_same, encode_same};
 
 /// The purpose of a disk operation.
@@ -33,7 +33,7 @@ pub(crate) use self::message::{decode_same, encode_same};
 pub(crate) enum RoundIo {
     /// A page of the owner's listing, for this round.
     Page(u64),
-    /// A question of another replica: its call, the version, the partition and the digests.
+    /// A request of another replica: its call, the version, the partition and the digests.
     Held { call: u64, version: u64, partition: u16, digests: Vec<u64> },
     /// The first look at the hints, for this round.
     Promise(u64),

@@ -6,10 +6,10 @@ use dynamo_ring::Partition;
 
 use crate::{
     cluster::NodeView,
-    effect::{StoreAsk, StoreDone},
+    effect::{StoreDone, StoreRequest},
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
-    tombstones::{RoundAsk, RoundIo, RoundReply, Stage, listing::Listing, removal::Removal},
+    tombstones::{RoundIo, RoundReply, RoundRequest, Stage, listing::Listing, removal::Removal},
     topology::handed_off::HandedOffPartitions,
 };
 
@@ -87,10 +87,10 @@ impl Participant {
         &mut self,
         node: &NodeView,
         removal: &mut Removal,
-        ask: RoundAsk,
+        request: RoundRequest,
         out: &mut Outbox,
     ) -> RoundReply {
-        let RoundAsk { round, version, stage, partitions } = ask;
+        let RoundRequest { round, version, stage, partitions } = request;
         let mut reply = RoundReply {
             round,
             version: node.version,
@@ -132,7 +132,7 @@ impl Participant {
         match &part.promise {
             Promise::Not => {
                 part.promise = Promise::Asked;
-                out.store(PendingIo::Round(RoundIo::Promise(round)), StoreAsk::Hinted);
+                out.store(PendingIo::Round(RoundIo::Promise(round)), StoreRequest::Hinted);
             }
             Promise::Asked => {}
             Promise::Given { clear, .. } => (reply.done, reply.partitions) = (true, clear.clone()),
@@ -148,7 +148,7 @@ impl Participant {
             Passed::Not => {
                 part.passed = Passed::Asked;
                 // The watermark is durable by now, and what was applied before it is counted.
-                out.store(PendingIo::Round(RoundIo::Passed(round)), StoreAsk::Hinted);
+                out.store(PendingIo::Round(RoundIo::Passed(round)), StoreRequest::Hinted);
             }
             Passed::Asked => {}
             Passed::Said(still) => (reply.done, reply.partitions) = (true, still.clone()),

@@ -6,10 +6,10 @@ use dynamo_ring::{NodeId, Partition};
 
 use crate::{
     cluster::NodeView,
-    effect::{Effect, StoreAsk, StoreDone},
+    effect::{Effect, StoreDone, StoreRequest},
     input::DriverContext,
-    message::{Answer, Question},
-    outbox::{Asked, Outbox, PendingIo},
+    message::{MaintenanceRequest, MaintenanceResponse},
+    outbox::{Outbox, PendingIo, PendingRequest},
     tombstones::{Item, Items, RoundIo, Statistics, retired},
 };
 
@@ -82,11 +82,11 @@ impl Removal {
             let items = items.clone();
             if replica == node.me {
                 let retired = retired(&node.ring_config);
-                let ask = StoreAsk::Collect { partition, items, retired };
-                out.store(PendingIo::Round(RoundIo::Removed(None)), ask);
+                let request = StoreRequest::Collect { partition, items, retired };
+                out.store(PendingIo::Round(RoundIo::Removed(None)), request);
             } else {
                 let items = Items { version, partition, items };
-                out.ask(replica, Asked::Collect, Question::Collect(items));
+                out.ask(replica, PendingRequest::Collect, MaintenanceRequest::Collect(items));
             }
         }
     }
@@ -111,8 +111,9 @@ impl Removal {
         match call {
             None => self.swept(node.me, removed),
             Some(call) => {
-                let answer = removed.map_or(Answer::Unable, |changed| Answer::Collected { changed });
-                out.push(Effect::Answer { call, answer });
+                let answer =
+                    removed.map_or(MaintenanceResponse::Unable, |changed| MaintenanceResponse::Collected { changed });
+                out.push(Effect::Response { call, answer });
             }
         }
     }
@@ -125,8 +126,8 @@ pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: 
     let ring = node.ring_config.ring();
     let known = u32::from(partition) < ring.partitions().get();
     if !known || !ring.is_replica(Partition(partition), from) || items.is_empty() {
-        return out.push(Effect::Answer { call, answer: Answer::Unable });
+        return out.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
     }
-    let ask = StoreAsk::Collect { partition, items, retired: retired(&node.ring_config) };
-    out.store(PendingIo::Round(RoundIo::Removed(Some(call))), ask);
+    let request = StoreRequest::Collect { partition, items, retired: retired(&node.ring_config) };
+    out.store(PendingIo::Round(RoundIo::Removed(Some(call))), request);
 }

@@ -12,7 +12,7 @@ use dynamo_transfer::{Class, Ended, Purpose, Slices};
 
 use crate::{
     cluster::{NodeView, Peers},
-    effect::{StoreAsk, StoreDone},
+    effect::{StoreDone, StoreRequest},
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     repair::jobs::{Job, Why},
@@ -179,9 +179,9 @@ impl HandedOffPartitions {
         let fenced = std::mem::replace(&mut entry.fenced, epoch) == epoch;
 
         if !fenced {
-            out.store(PendingIo::Fenced, StoreAsk::Fence { partitions: vec![partition], epoch, watermark: 0 });
+            out.store(PendingIo::Fenced, StoreRequest::Fence { partitions: vec![partition], epoch, watermark: 0 });
         }
-        out.store(PendingIo::Forgot(partition), StoreAsk::Forget { partition, epoch, limit });
+        out.store(PendingIo::Forgot(partition), StoreRequest::Forget { partition, epoch, limit });
         Some(partition)
     }
 }

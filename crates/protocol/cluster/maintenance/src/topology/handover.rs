@@ -8,7 +8,7 @@ use dynamo_transfer::{Class, Outcome};
 use crate::{
     TableReport,
     cluster::{NodeView, Peers},
-    effect::StoreAsk,
+    effect::StoreRequest,
     outbox::{Outbox, PendingIo},
     repair::{
         completeness::Completeness,
@@ -111,8 +111,8 @@ impl Handover {
         let mine = step.of_replica(node.me).map(|affected| affected.partition);
         let partitions: Vec<u16> = mine.filter(|partition| !self.sealed.contains(partition)).collect();
         if !partitions.is_empty() && !out.is_sealing() && disk_ready {
-            let ask = StoreAsk::Fence { partitions: partitions.clone(), epoch: epoch + 1, watermark: 0 };
-            out.store(PendingIo::Sealed(epoch, partitions), ask);
+            let request = StoreRequest::Fence { partitions: partitions.clone(), epoch: epoch + 1, watermark: 0 };
+            out.store(PendingIo::Sealed(epoch, partitions), request);
         }
     }
 
@@ -150,7 +150,7 @@ impl Handover {
         }
     }
 
-    /// The class whose share pays for a peer's question. The question does not say why the peer asks.
+    /// The class whose share pays for a peer's request. The request does not say why the peer asks.
     pub(crate) fn class_of(&self, partition: u16) -> Class {
         let moving = self.step.iter().flat_map(|step| &step.affected).any(|affected| affected.partition == partition);
         if moving { Class::Transfers } else { Class::AntiEntropy }

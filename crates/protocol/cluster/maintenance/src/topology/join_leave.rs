@@ -7,8 +7,8 @@ use dynamo_ring::{NodeId, ring_config::RingConfig};
 
 use crate::{
     cluster::{NodeView, Peers},
-    message::Question,
-    outbox::{Asked, Outbox},
+    message::MaintenanceRequest,
+    outbox::{Outbox, PendingRequest},
     settings::Settings,
     topology::{
         handover::Handover,
@@ -101,12 +101,12 @@ impl ChangeDriver {
         let pause = if handover.is_sealing() { self.ask_sealed_us } else { self.ask_us };
         self.next_ask = now.saturating_add(pause);
         for id in step.involved() {
-            if id != node.me && peers.reachable().contains(&id) && !out.is_asked(id, Asked::Report) {
-                let question = match decision {
-                    Decision::Seal | Decision::SwitchEpoch => Question::Seal { version },
-                    Decision::Wait | Decision::Unseal => Question::Report { version },
+            if id != node.me && peers.reachable().contains(&id) && !out.is_asked(id, PendingRequest::Report) {
+                let request = match decision {
+                    Decision::Seal | Decision::SwitchEpoch => MaintenanceRequest::Seal { version },
+                    Decision::Wait | Decision::Unseal => MaintenanceRequest::Report { version },
                 };
-                out.ask(id, Asked::Report, question);
+                out.ask(id, PendingRequest::Report, request);
             }
         }
     }

@@ -5,7 +5,7 @@ use dynamo_ring::{Partition, ring_config::RingConfig};
 
 use crate::{
     cluster::NodeView,
-    effect::{StoreAsk, StoreDone},
+    effect::{StoreDone, StoreRequest},
     input::{DriverContext, with_tree},
     outbox::{Outbox, PendingIo},
     topology::handed_off::HandedOffPartitions,
@@ -31,7 +31,7 @@ impl Release {
     ) {
         if at.now >= self.next_release && may_be_released(node, handed_off, at) {
             self.next_release = at.now.saturating_add(RELEASE_US);
-            out.store(PendingIo::Release, StoreAsk::Hinted);
+            out.store(PendingIo::Release, StoreRequest::Hinted);
         }
     }
 }

@@ -19,7 +19,7 @@ struct Replica {
     turn: CompactionTurn,
     store: CompactionStatus,
     rivals: Vec<NodeId>,
-    /// The questions that are on their way.
+    /// The requests that are on their way.
     asking: Vec<NodeId>,
     is_down: bool,
     is_silent: bool,
@@ -28,7 +28,7 @@ struct Replica {
 struct Replicas {
     all: Vec<Replica>,
     now: u64,
-    questions: usize,
+    requests: usize,
 }
 
 impl Replicas {
@@ -41,7 +41,7 @@ impl Replicas {
             is_down: false,
             is_silent: false,
         };
-        Self { all: (0..ring.members().len()).map(replica).collect(), now: 0, questions: 0 }
+        Self { all: (0..ring.members().len()).map(replica).collect(), now: 0, requests: 0 }
     }
 
     /// Three replicas. The given ones have asked for the turn, in the given order.
@@ -54,7 +54,7 @@ impl Replicas {
         replicas
     }
 
-    /// Delivers one question of a node and its answer, or else gives the node a tick.
+    /// Delivers one request of a node and its answer, or else gives the node a tick.
     fn step(&mut self, node: usize) {
         let Some(rival) = self.all[node].asking.pop() else {
             let up = self.all[node].rivals.iter().copied().filter(|rival| !self.all[rival.0 as usize].is_down);
@@ -62,17 +62,17 @@ impl Replicas {
             replica.asking = replica.turn.on_tick(&replica.store, || up, self.now);
             return;
         };
-        self.questions += 1;
+        self.requests += 1;
         let ticket = self.all[node].turn.claim().unwrap().ticket;
         let asked = &mut self.all[rival.0 as usize];
         if asked.is_silent {
             return self.all[node].turn.on_silence(rival, self.now);
         }
-        let answer = asked.turn.on_question(id(node), ticket);
+        let answer = asked.turn.on_request(id(node), ticket);
         self.all[node].turn.on_answer(rival, answer);
     }
 
-    /// Gives each node a tick, and delivers its questions.
+    /// Gives each node a tick, and delivers its requests.
     fn round(&mut self) {
         for node in 0..self.all.len() {
             self.step(node);
@@ -155,12 +155,12 @@ fn a_silent_rival_and_a_stuck_compaction_block_others_only_for_some_time() {
 #[test]
 fn a_hundred_nodes_ask_nothing_while_idle_and_one_rival_each_while_they_wait() {
     let mut replicas = Replicas::of(&ring(100, 1024));
-    assert_eq!((replicas.settle(), replicas.questions), (vec![], 0));
+    assert_eq!((replicas.settle(), replicas.requests), (vec![], 0));
     replicas.all.iter_mut().for_each(|replica| replica.store.phase = CompactionPhase::Waiting);
     let holders = replicas.settle().len();
-    replicas.questions = 0;
+    replicas.requests = 0;
     replicas.round();
-    assert_eq!(replicas.questions, 100 - holders);
+    assert_eq!(replicas.requests, 100 - holders);
 }
 
 #[test]

@@ -2,11 +2,13 @@
 
 use bytes::Bytes;
 use dynamo_maintenance::loss::{DiskReport, Ledger, Provenance};
-use dynamo_maintenance::tombstones::{Item, Items, RoundAsk, RoundReply, Stage};
-use dynamo_maintenance::{Answer, Mark, Question, Report, Started, topology::report::FillReport};
+use dynamo_maintenance::tombstones::{Item, Items, RoundReply, RoundRequest, Stage};
+use dynamo_maintenance::{
+    MaintenanceRequest, MaintenanceResponse, Mark, Report, Started, topology::report::FillReport,
+};
 use dynamo_ring::NodeId;
 use dynamo_ring::register::{self, Ballot, Value, Voter};
-use dynamo_transfer::{RootsQuestion, RootsReply};
+use dynamo_transfer::{RootsReply, RootsRequest};
 
 fn voter(id: u128) -> Voter {
     Voter { id: NodeId(id), incarnation: 7 }
@@ -50,83 +52,91 @@ fn reply() -> RoundReply {
     RoundReply { round: 1, version: 2, stage, boot: 3, done: true, found: 4, more: false, partitions }
 }
 
-fn questions() -> Vec<Question> {
+fn requests() -> Vec<MaintenanceRequest> {
     let ballot = Ballot { counter: 3, proposer: voter(1) };
-    let vote = |ask| Question::Vote(register::Request { to: voter(2), ballot, ask });
+    let vote = |request| MaintenanceRequest::Vote(register::RegisterRequest { to: voter(2), ballot, body: request });
     vec![
-        vote(register::Ask::Prepare),
-        vote(register::Ask::Accept(value())),
-        vote(register::Ask::QuorumRead { newer_than: u64::MAX }),
-        Question::Attest { incarnation: u64::MAX },
-        Question::Boot(Started { incarnation: 1, boot: u64::MAX, nonce: 3, found: 4, durable: 5 }),
-        Question::Pull { version: 9 },
-        Question::Tell(value()),
-        Question::Report { version: 1 },
-        Question::Seal { version: 2 },
-        Question::Roots(RootsQuestion::Digest { round: 1, epoch: 2, digest: 3 }),
-        Question::Round(RoundAsk { round: 7, version: 8, stage: Stage::Collect, partitions: [3, 700].into() }),
-        Question::Round(RoundAsk { round: 7, version: 8, stage: Stage::Open, partitions: [].into() }),
-        Question::Held(items()),
-        Question::Disk(disk()),
-        Question::Collect(items()),
+        vote(register::PaxosRequest::Prepare),
+        vote(register::PaxosRequest::Accept(value())),
+        vote(register::PaxosRequest::QuorumRead { newer_than: u64::MAX }),
+        MaintenanceRequest::Attest { incarnation: u64::MAX },
+        MaintenanceRequest::Boot(Started { incarnation: 1, boot: u64::MAX, nonce: 3, found: 4, durable: 5 }),
+        MaintenanceRequest::Pull { version: 9 },
+        MaintenanceRequest::Tell(value()),
+        MaintenanceRequest::Report { version: 1 },
+        MaintenanceRequest::Seal { version: 2 },
+        MaintenanceRequest::Roots(RootsRequest::Digest { round: 1, epoch: 2, digest: 3 }),
+        MaintenanceRequest::Round(RoundRequest {
+            round: 7,
+            version: 8,
+            stage: Stage::Collect,
+            partitions: [3, 700].into(),
+        }),
+        MaintenanceRequest::Round(RoundRequest { round: 7, version: 8, stage: Stage::Open, partitions: [].into() }),
+        MaintenanceRequest::Held(items()),
+        MaintenanceRequest::Disk(disk()),
+        MaintenanceRequest::Collect(items()),
     ]
 }
 
-fn answers() -> Vec<Answer> {
+fn answers() -> Vec<MaintenanceResponse> {
     let ballot = Ballot { counter: 3, proposer: voter(1) };
-    let vote = |answer| Answer::Vote(register::Reply { from: voter(2), ballot, answer });
+    let vote = |answer| MaintenanceResponse::Vote(register::RegisterResponse { from: voter(2), ballot, body: answer });
     let accepted = register::Accepted { ballot, value: value() };
     vec![
-        vote(register::Answer::Promised { accepted: None }),
-        vote(register::Answer::Promised { accepted: Some(accepted.clone()) }),
-        vote(register::Answer::Seen { accepted: None }),
-        vote(register::Answer::Seen { accepted: Some(accepted) }),
-        vote(register::Answer::Accepted),
-        vote(register::Answer::Refused { promised: ballot }),
-        vote(register::Answer::Elsewhere { me: voter(9) }),
-        Answer::Attested { incarnation: 3 },
-        Answer::Newer(None),
-        Answer::Newer(Some(value())),
-        Answer::Report(report()),
-        Answer::Report(Report::default()),
-        Answer::Roots(RootsReply::Digest { round: 1, epoch: 2, same: true }),
-        Answer::BootNoted { mark: None, newest_incarnation: 4 },
-        Answer::BootNoted { mark: Some(Mark { boot: 1, nonce: 2, durable: 3 }), newest_incarnation: 4 },
-        Answer::Round(reply()),
-        Answer::Round(RoundReply { done: false, more: true, partitions: [].into(), ..reply() }),
-        Answer::Collected { changed: 9 },
-        Answer::Disk(disk()),
-        Answer::Unable,
+        vote(register::PaxosResponse::Promised { accepted: None }),
+        vote(register::PaxosResponse::Promised { accepted: Some(accepted.clone()) }),
+        vote(register::PaxosResponse::Seen { accepted: None }),
+        vote(register::PaxosResponse::Seen { accepted: Some(accepted) }),
+        vote(register::PaxosResponse::Accepted),
+        vote(register::PaxosResponse::Refused { promised: ballot }),
+        vote(register::PaxosResponse::Elsewhere { me: voter(9) }),
+        MaintenanceResponse::Attested { incarnation: 3 },
+        MaintenanceResponse::Newer(None),
+        MaintenanceResponse::Newer(Some(value())),
+        MaintenanceResponse::Report(report()),
+        MaintenanceResponse::Report(Report::default()),
+        MaintenanceResponse::Roots(RootsReply::Digest { round: 1, epoch: 2, same: true }),
+        MaintenanceResponse::BootNoted { mark: None, newest_incarnation: 4 },
+        MaintenanceResponse::BootNoted { mark: Some(Mark { boot: 1, nonce: 2, durable: 3 }), newest_incarnation: 4 },
+        MaintenanceResponse::Round(reply()),
+        MaintenanceResponse::Round(RoundReply { done: false, more: true, partitions: [].into(), ..reply() }),
+        MaintenanceResponse::Collected { changed: 9 },
+        MaintenanceResponse::Disk(disk()),
+        MaintenanceResponse::Unable,
     ]
 }
 
 #[test]
 fn messages_round_trip() {
-    for question in questions() {
-        assert_eq!(Question::decode(&question.encode().into()), Ok(question));
+    for request in requests() {
+        assert_eq!(MaintenanceRequest::decode(&request.encode().into()), Ok(request));
     }
     for answer in answers() {
-        assert_eq!(Answer::decode(&answer.encode().into()), Ok(answer));
+        assert_eq!(MaintenanceResponse::decode(&answer.encode().into()), Ok(answer));
     }
 }
 
 #[test]
 fn truncated_and_overlong_messages_are_refused() {
-    let questions = questions().into_iter().map(|question| question.encode());
+    let questions = requests().into_iter().map(|request| request.encode());
     for bytes in questions {
         for length in 0..bytes.len() {
-            assert!(Question::decode(&Bytes::copy_from_slice(&bytes[..length])).is_err(), "{bytes:?} cut at {length}");
+            assert!(
+                MaintenanceRequest::decode(&Bytes::copy_from_slice(&bytes[..length])).is_err(),
+                "{bytes:?} cut at {length}"
+            );
         }
-        assert!(Question::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{bytes:?} and more");
+        assert!(MaintenanceRequest::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{bytes:?} and more");
     }
     for answer in answers() {
         let bytes = answer.encode();
         for length in 0..bytes.len() {
             // An answer without a newer value is the kind byte alone.
-            let cut = Answer::decode(&Bytes::copy_from_slice(&bytes[..length]));
-            assert!(cut.is_err() || cut == Ok(Answer::Newer(None)), "{answer:?} cut at {length}");
+            let cut = MaintenanceResponse::decode(&Bytes::copy_from_slice(&bytes[..length]));
+            assert!(cut.is_err() || cut == Ok(MaintenanceResponse::Newer(None)), "{answer:?} cut at {length}");
         }
-        assert!(Answer::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{answer:?} and more");
+        assert!(MaintenanceResponse::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{answer:?} and more");
     }
 }
 
@@ -134,11 +144,11 @@ fn truncated_and_overlong_messages_are_refused() {
 /// node refuses.
 #[test]
 fn held_answers_round_trip() {
-    let held = Answer::Held { version: 5, same: vec![true, false, true] };
+    let held = MaintenanceResponse::Held { version: 5, same: vec![true, false, true] };
     let bytes = held.encode();
-    assert_eq!(Answer::decode(&bytes.clone().into()), Ok(held));
-    assert!((0..9).all(|length| Answer::decode(&Bytes::copy_from_slice(&bytes[..length])).is_err()));
-    assert!(Answer::decode(&[&bytes[..], &[2]].concat().into()).is_err());
+    assert_eq!(MaintenanceResponse::decode(&bytes.clone().into()), Ok(held));
+    assert!((0..9).all(|length| MaintenanceResponse::decode(&Bytes::copy_from_slice(&bytes[..length])).is_err()));
+    assert!(MaintenanceResponse::decode(&[&bytes[..], &[2]].concat().into()).is_err());
 }
 
 #[test]
@@ -146,7 +156,7 @@ fn arbitrary_bytes_never_panic() {
     dynamo_test_support::fuzz::with_rubbish(20_000, |bytes| {
         for kind in 0..14 {
             let bytes = Bytes::from([&[kind], bytes].concat());
-            let _ = (Question::decode(&bytes), Answer::decode(&bytes));
+            let _ = (MaintenanceRequest::decode(&bytes), MaintenanceResponse::decode(&bytes));
         }
     });
 }

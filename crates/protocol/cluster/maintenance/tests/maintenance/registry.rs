@@ -2,7 +2,7 @@
 
 use dynamo_maintenance::ChangeError;
 use dynamo_maintenance::consensus::registry::{INCARNATIONS_KEY, Kept, Registry, RegistryEffect, STATE_KEY, Write};
-use dynamo_ring::register::{Answer, Ask, Ballot, Request, Voter};
+use dynamo_ring::register::{Ballot, PaxosRequest, PaxosResponse, RegisterRequest, Voter};
 use dynamo_ring::ring_config::RingConfig;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 
@@ -32,8 +32,12 @@ fn put(effects: &[RegistryEffect], under: &str) -> Option<(Write, bytes::Bytes)>
     })
 }
 
-fn prepare(to: Voter, counter: u64) -> Request {
-    Request { to, ballot: Ballot { counter, proposer: Voter { id: NodeId(2), incarnation: 0 } }, ask: Ask::Prepare }
+fn prepare(to: Voter, counter: u64) -> RegisterRequest {
+    RegisterRequest {
+        to,
+        ballot: Ballot { counter, proposer: Voter { id: NodeId(2), incarnation: 0 } },
+        body: PaxosRequest::Prepare,
+    }
 }
 
 const FOUNDER: Voter = Voter { id: NodeId(1), incarnation: 0 };
@@ -77,7 +81,7 @@ fn a_new_incarnation_of_a_disk_has_neither_the_vote_nor_the_promises_of_the_old_
     assert_eq!((new.first_incarnation(), new.to_admit()), (Some(70), Some(71)));
     let told = effects(|effects| new.on_vote(5, prepare(FOUNDER, 3), effects));
     let [RegistryEffect::Voted { reply, .. }] = &told[..] else { panic!("{told:?}") };
-    assert!(matches!(reply.answer, Answer::Elsewhere { me } if me.incarnation == 71));
+    assert!(matches!(reply.body, PaxosResponse::Elsewhere { me } if me.incarnation == 71));
     // What the node noted about others is valid for each incarnation of its own disk.
     let noted = effects(|effects| old.on_attest(NodeId(2), 8, 41, effects));
     let kept = Kept { incarnations: put(&noted, INCARNATIONS_KEY).map(|(_, value)| value), ..Kept::default() };
@@ -96,7 +100,7 @@ fn a_later_incarnation_never_votes_as_the_first_and_asks_to_be_admitted() {
     assert_eq!((registry.to_admit(), registry.first_incarnation()), (Some(70), Some(69)));
     let told = effects(|effects| registry.on_vote(5, prepare(FOUNDER, 3), effects));
     let [RegistryEffect::Voted { call: 5, reply }] = &told[..] else { panic!("{told:?}") };
-    assert!(matches!(reply.answer, Answer::Elsewhere { .. }));
+    assert!(matches!(reply.body, PaxosResponse::Elsewhere { .. }));
 }
 
 #[test]
@@ -135,7 +139,7 @@ fn a_promise_is_sent_only_once_it_is_durable() {
     let (write, _) = put(&told, STATE_KEY).unwrap();
     let told = effects(|effects| registry.on_kept(write, true, S, effects));
     let [RegistryEffect::Voted { call: 2, reply }] = &told[..] else { panic!("{told:?}") };
-    assert_eq!(reply.answer, Answer::Promised { accepted: None });
+    assert_eq!(reply.body, PaxosResponse::Promised { accepted: None });
 }
 
 #[test]

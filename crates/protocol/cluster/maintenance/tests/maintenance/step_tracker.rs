@@ -208,7 +208,7 @@ fn seals_are_enough_when_no_node_gains() {
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 3]), S), Decision::SwitchEpoch);
 }
 
-/// The question for everything may overtake a seal that is on its way to the source's disk.
+/// The request for everything may overtake a seal that is on its way to the source's disk.
 #[test]
 fn a_source_that_has_not_sealed_yet_is_compared_again_soon() {
     let (mut fill, source, both) = (Fill::new(5, nodes(&[1])), NodeId(1), alive(&[1]));

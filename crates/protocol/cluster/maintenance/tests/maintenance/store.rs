@@ -1,8 +1,8 @@
 //! What is asked of the store, and what maintenance is told about it: several operations as one, and nonsense of peers.
 
 use bytes::Bytes;
-use dynamo_maintenance::store::{Asked, Task};
-use dynamo_maintenance::{StoreAsk, StoreDone, tombstones::Item};
+use dynamo_maintenance::store::{StoreOperation, Task};
+use dynamo_maintenance::{StoreDone, StoreRequest, tombstones::Item};
 use dynamo_ring::Partition;
 use dynamo_store::{Applied, Op, Outcome, RecordKey, ScanEntry, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
@@ -26,20 +26,21 @@ fn mode(bucket: &str) -> Mode {
     Mode::LastWriteWins
 }
 
-fn merge(records: Vec<Record>) -> Result<(Task, Vec<Asked>), StoreDone> {
-    Task::begin(StoreAsk::Merge { partition: 3, epoch: 7, records }, false, mode)
+fn merge(records: Vec<Record>) -> Result<(Task, Vec<StoreOperation>), StoreDone> {
+    Task::begin(StoreRequest::Merge { partition: 3, epoch: 7, records }, false, mode)
 }
 
 #[test]
 fn a_merge_is_one_operation_a_record_and_ends_with_the_last() {
-    let (mut task, asked) = merge(vec![record(&key(3, b"a")), record(&key(3, b"b"))]).unwrap();
-    for (asked, name) in asked.iter().zip([&b"a"[..], b"b"]) {
-        let Asked::Op(Op::Merge { key: at, mode, epoch: 7, sync: true, hint_for: None, .. }) = asked else {
-            panic!("{asked:?}")
+    let (mut task, operations) = merge(vec![record(&key(3, b"a")), record(&key(3, b"b"))]).unwrap();
+    for (operation, name) in operations.iter().zip([&b"a"[..], b"b"]) {
+        let StoreOperation::Op(Op::Merge { key: at, mode, epoch: 7, sync: true, hint_for: None, .. }) = operation
+        else {
+            panic!("{operation:?}")
         };
         assert_eq!((at, *mode), (&key(3, name), Mode::LastWriteWins));
     }
-    assert_eq!(asked.len(), 2);
+    assert_eq!(operations.len(), 2);
     assert_eq!(task.done(Ok(merged())), None);
     assert_eq!(task.done(Ok(merged())), Some(StoreDone::Merged(Ok(()))));
 }
@@ -48,13 +49,13 @@ fn a_merge_is_one_operation_a_record_and_ends_with_the_last() {
 fn a_record_outside_the_partition_counts_as_refused() {
     let nonsense = Record { key: b"x".to_vec().into(), set: Bytes::new(), digest: 0 };
     let elsewhere = record(&key(4, b"a"));
-    let (mut task, asked) = merge(vec![nonsense.clone(), record(&key(3, b"a")), elsewhere]).unwrap();
-    assert_eq!(asked.len(), 1);
+    let (mut task, operations) = merge(vec![nonsense.clone(), record(&key(3, b"a")), elsewhere]).unwrap();
+    assert_eq!(operations.len(), 1);
     assert_eq!(task.done(Ok(merged())), Some(StoreDone::Merged(Err(MergeRefusal::Some { keys: 2 }))));
     assert_eq!(merge(vec![nonsense]).unwrap_err(), StoreDone::Merged(Err(MergeRefusal::Some { keys: 1 })));
     assert_eq!(merge(vec![]).unwrap_err(), StoreDone::Merged(Ok(())));
     let keys = vec![Bytes::from_static(b"x")];
-    assert!(matches!(Task::begin(StoreAsk::Digests { partition: 3, keys }, false, mode), Err(StoreDone::Failed)));
+    assert!(matches!(Task::begin(StoreRequest::Digests { partition: 3, keys }, false, mode), Err(StoreDone::Failed)));
 }
 
 #[test]
@@ -72,9 +73,9 @@ fn a_fatal_merge_error_takes_priority_over_refused_records() {
 #[test]
 fn a_collection_counts_removals_and_fails_if_one_operation_fails() {
     let item = |name: &[u8]| Item { key: key(3, name).as_bytes().clone(), digest: 5 };
-    let begin = |items| Task::begin(StoreAsk::Collect { partition: 3, items, retired: [].into() }, false, mode);
-    let (mut task, asked) = begin(vec![item(b"a"), item(b"b")]).unwrap();
-    assert_eq!(asked.len(), 4);
+    let begin = |items| Task::begin(StoreRequest::Collect { partition: 3, items, retired: [].into() }, false, mode);
+    let (mut task, operations) = begin(vec![item(b"a"), item(b"b")]).unwrap();
+    assert_eq!(operations.len(), 4);
     assert_eq!(task.done(Ok(Outcome::Collected(true))), None);
     assert_eq!(task.done(Ok(Outcome::Pruned(false))), None);
     assert_eq!(task.done(Ok(Outcome::Collected(false))), None);
@@ -88,10 +89,10 @@ fn a_collection_counts_removals_and_fails_if_one_operation_fails() {
 #[test]
 fn a_page_goes_on_after_its_last_record_and_counts_what_is_damaged() {
     let after = key(3, b"a");
-    let ask = StoreAsk::Page { partition: 3, after: Some(after.as_bytes().clone()), bytes_max: 10 };
+    let request = StoreRequest::Page { partition: 3, after: Some(after.as_bytes().clone()), bytes_max: 10 };
     let page = |entries, end| {
-        let (mut task, asked) = Task::begin(ask.clone(), false, mode).unwrap();
-        assert_eq!(asked.len(), 1);
+        let (mut task, operations) = Task::begin(request.clone(), false, mode).unwrap();
+        assert_eq!(operations.len(), 1);
         match task.done(Ok(Outcome::Scan { entries, end })) {
             Some(StoreDone::Page(page)) => (page.go_on.map(|key| key.to_vec()), page.records.len(), page.damaged),
             other => panic!("{other:?}"),
@@ -107,8 +108,8 @@ fn a_page_goes_on_after_its_last_record_and_counts_what_is_damaged() {
 #[test]
 fn no_scan_for_spent_records_runs_without_tombstones_or_retired_disks() {
     let scans = |tombstones, retired: &[(u128, u64)]| {
-        let ask = StoreAsk::Spent { partition: 0, after: None, retired: retired.into(), bytes_max: 1 };
-        Task::begin(ask, tombstones, |_| Mode::Siblings).is_ok()
+        let request = StoreRequest::Spent { partition: 0, after: None, retired: retired.into(), bytes_max: 1 };
+        Task::begin(request, tombstones, |_| Mode::Siblings).is_ok()
     };
     assert_eq!([scans(false, &[]), scans(true, &[]), scans(false, &[(1, 1)])], [false, true, true]);
 }

@@ -4,8 +4,8 @@ use dynamo_byte_reader::Reader;
 
 use super::{ANSWER_NODES, ASK_NODES, DecodeError, REFUSED};
 use crate::message::{
-    Answer, Ask, Call, Covered, ENTRIES_MAX, Entry, KEY_BYTES_MAX, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX,
-    NodeSums, Reason,
+    Call, Covered, ENTRIES_MAX, Entry, KEY_BYTES_MAX, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums,
+    Reason, TreeRequestBody, TreeResponseBody,
 };
 use crate::shape::{FANOUT, Shape};
 
@@ -56,11 +56,11 @@ impl<'a> MessageReader<'a> {
         Shape::new(self.input.u8()?).ok_or(DecodeError::NotCanonical("a depth that no tree has"))
     }
 
-    pub(super) fn ask(&mut self, kind: u8) -> Result<Ask, DecodeError> {
+    pub(super) fn ask(&mut self, kind: u8) -> Result<TreeRequestBody, DecodeError> {
         Ok(if kind == ASK_NODES {
-            Ask::Nodes((0..self.count_of_nodes(4)?).map(|_| self.node()).collect::<Result<_, _>>()?)
+            TreeRequestBody::Nodes((0..self.count_of_nodes(4)?).map(|_| self.node()).collect::<Result<_, _>>()?)
         } else {
-            Ask::Pages((0..self.count_of_nodes(4)?).map(|_| self.page()).collect::<Result<_, _>>()?)
+            TreeRequestBody::Pages((0..self.count_of_nodes(4)?).map(|_| self.page()).collect::<Result<_, _>>()?)
         })
     }
 
@@ -119,13 +119,13 @@ impl<'a> MessageReader<'a> {
         Ok(entries)
     }
 
-    pub(super) fn answer(&mut self, kind: u8) -> Result<Answer, DecodeError> {
+    pub(super) fn answer(&mut self, kind: u8) -> Result<TreeResponseBody, DecodeError> {
         Ok(match kind {
-            ANSWER_NODES => {
-                Answer::Nodes((0..self.count_of_nodes(2)?).map(|_| self.input.u16()).collect::<Result<_, _>>()?)
-            }
-            REFUSED => Answer::Refused { epoch: self.input.varint()?, reason: self.reason()? },
-            _ => Answer::Pages((0..self.count_of_nodes(4)?).map(|_| self.diff()).collect::<Result<_, _>>()?),
+            ANSWER_NODES => TreeResponseBody::Nodes(
+                (0..self.count_of_nodes(2)?).map(|_| self.input.u16()).collect::<Result<_, _>>()?,
+            ),
+            REFUSED => TreeResponseBody::Refused { epoch: self.input.varint()?, reason: self.reason()? },
+            _ => TreeResponseBody::Pages((0..self.count_of_nodes(4)?).map(|_| self.diff()).collect::<Result<_, _>>()?),
         })
     }
 

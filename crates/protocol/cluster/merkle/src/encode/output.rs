@@ -1,7 +1,10 @@
 //! Writes the parts of messages.
 
 use super::{ANSWER_NODES, ANSWER_PAGES, ASK_NODES, ASK_PAGES, REFUSED};
-use crate::message::{Answer, Ask, Call, Covered, Entry, LeafDiff, LeafPage, NodeSums, Reason, Reply, Request};
+use crate::message::{
+    Call, Covered, Entry, LeafDiff, LeafPage, NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse,
+    TreeResponseBody,
+};
 
 pub(super) struct Output(pub(super) Vec<u8>);
 
@@ -58,16 +61,16 @@ impl Output {
         self.number(call.step.into());
     }
 
-    pub(super) fn request(&mut self, Request { call, epoch, shape, ask }: &Request) {
-        self.call(if matches!(ask, Ask::Nodes(_)) { ASK_NODES } else { ASK_PAGES }, call);
+    pub(super) fn request(&mut self, TreeRequest { call, epoch, shape, body }: &TreeRequest) {
+        self.call(if matches!(body, TreeRequestBody::Nodes(_)) { ASK_NODES } else { ASK_PAGES }, call);
         self.number(*epoch);
         self.u8(shape.depth());
-        match ask {
-            Ask::Nodes(nodes) => {
+        match body {
+            TreeRequestBody::Nodes(nodes) => {
                 self.count(nodes);
                 nodes.iter().for_each(|node| self.node(node));
             }
-            Ask::Pages(pages) => {
+            TreeRequestBody::Pages(pages) => {
                 self.count(pages);
                 pages.iter().for_each(|page| self.page(page));
             }
@@ -102,19 +105,19 @@ impl Output {
         }
     }
 
-    pub(super) fn reply(&mut self, Reply { call, answer }: &Reply) {
+    pub(super) fn reply(&mut self, TreeResponse { call, body: answer }: &TreeResponse) {
         match answer {
-            Answer::Nodes(masks) => {
+            TreeResponseBody::Nodes(masks) => {
                 self.call(ANSWER_NODES, call);
                 self.count(masks);
                 masks.iter().for_each(|mask| self.0.extend_from_slice(&mask.to_be_bytes()));
             }
-            Answer::Pages(diffs) => {
+            TreeResponseBody::Pages(diffs) => {
                 self.call(ANSWER_PAGES, call);
                 self.count(diffs);
                 diffs.iter().for_each(|diff| self.diff(diff));
             }
-            Answer::Refused { epoch, reason } => {
+            TreeResponseBody::Refused { epoch, reason } => {
                 self.call(REFUSED, call);
                 self.number(*epoch);
                 self.u8(match reason {

@@ -4,8 +4,8 @@ use dynamo_test_long::long;
 
 use crate::rubbish;
 use dynamo_merkle::{
-    Answer, Ask, Call, Covered, DecodeError, Entry, FORMAT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Reply,
-    Request, Roots, RootsAnswer, Shape,
+    Call, Covered, DecodeError, Entry, FORMAT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots, RootsAnswer,
+    Shape, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection, prelude::*, sample::Index};
 
@@ -31,12 +31,12 @@ fn diff() -> LeafDiff {
     LeafDiff { missing: vec![0, 2], differing: vec![(1, 9), (3, 8)], extra: entries(&["a", "ab"]), covered }
 }
 
-fn request(ask: Ask) -> Message {
-    Message::Request(Request { call: CALL, epoch: 400, shape: Shape::default(), ask })
+fn request(body: TreeRequestBody) -> Message {
+    Message::Request(TreeRequest { call: CALL, epoch: 400, shape: Shape::default(), body })
 }
 
-fn reply(answer: Answer) -> Message {
-    Message::Reply(Reply { call: CALL, answer })
+fn reply(answer: TreeResponseBody) -> Message {
+    Message::Reply(TreeResponse { call: CALL, body: answer })
 }
 
 /// One of each kind.
@@ -47,11 +47,11 @@ fn samples() -> Vec<Message> {
     vec![
         Message::Roots(Roots { round: 1, epoch: 400, roots: vec![(0, 5), (1, 6), (300, 7)] }),
         Message::RootsAnswer(RootsAnswer { round: 1, epoch: 400, differing: vec![0, 9], refused: vec![65_535] }),
-        request(Ask::Nodes(vec![NodeSums { level: 1, index: 15, sums }])),
-        request(Ask::Pages(vec![page(), last])),
-        reply(Answer::Nodes(vec![0, 0x8001])),
-        reply(Answer::Pages(vec![LeafDiff { covered: Covered::Whole, ..diff() }, diff()])),
-        reply(Answer::Refused { epoch: 401, reason: Reason::Shape }),
+        request(TreeRequestBody::Nodes(vec![NodeSums { level: 1, index: 15, sums }])),
+        request(TreeRequestBody::Pages(vec![page(), last])),
+        reply(TreeResponseBody::Nodes(vec![0, 0x8001])),
+        reply(TreeResponseBody::Pages(vec![LeafDiff { covered: Covered::Whole, ..diff() }, diff()])),
+        reply(TreeResponseBody::Refused { epoch: 401, reason: Reason::Shape }),
     ]
 }
 
@@ -64,10 +64,10 @@ fn is_sorted(message: &Message) -> bool {
     match message {
         Message::Roots(roots) => roots.roots.is_sorted_by(|one, next| one.0 < next.0),
         Message::RootsAnswer(answer) => ascend(&answer.differing) && ascend(&answer.refused),
-        Message::Request(Request { ask: Ask::Pages(pages), .. }) => {
+        Message::Request(TreeRequest { body: TreeRequestBody::Pages(pages), .. }) => {
             pages.iter().all(|page| entries(&page.entries) && page.after.as_ref().is_none_or(|after| !after.is_empty()))
         }
-        Message::Reply(Reply { answer: Answer::Pages(diffs), .. }) => diffs.iter().all(|diff| {
+        Message::Reply(TreeResponse { body: TreeResponseBody::Pages(diffs), .. }) => diffs.iter().all(|diff| {
             entries(&diff.extra)
                 && diff.missing.is_sorted_by(|one, next| one < next)
                 && diff.differing.is_sorted_by(|one, next| one.0 < next.0)
@@ -169,7 +169,7 @@ fn a_page_is_encoded_as_in_format_1() {
         &digest,
         &[1],
     ];
-    assert_eq!(request(Ask::Pages(vec![page()])).encode(), expected.concat());
+    assert_eq!(request(TreeRequestBody::Pages(vec![page()])).encode(), expected.concat());
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_reply_is_encoded_as_in_format_1() {
         &digest,
         &[1, b'b'],
     ];
-    assert_eq!(reply(Answer::Pages(vec![diff()])).encode(), expected.concat());
+    assert_eq!(reply(TreeResponseBody::Pages(vec![diff()])).encode(), expected.concat());
 }
 
 /// Shared prefixes travel once. So without a bound, a message of 12 bytes could claim 60,000 bytes of memory.
@@ -194,7 +194,7 @@ fn a_small_message_does_not_become_large_in_memory() {
     let long = vec![b'x'; 60_000];
     let keys = (0..100u32).map(|number| [&long[..], &number.to_be_bytes()].concat());
     let entries: Vec<Entry> = keys.map(|key| Entry { key: key.into(), digest: 1 }).collect();
-    let bytes = request(Ask::Pages(vec![LeafPage { leaf: 0, after: None, entries, end: true }])).encode();
+    let bytes = request(TreeRequestBody::Pages(vec![LeafPage { leaf: 0, after: None, entries, end: true }])).encode();
     assert!(bytes.len() < 64_000);
     assert_eq!(Message::decode(&bytes), Err(DecodeError::TooMuch));
 }
@@ -204,19 +204,19 @@ fn more_than_a_message_may_have_is_refused() {
     let short = |count: u32| (0..count).map(|key| Entry { key: key.to_be_bytes().into(), digest: 1 }).collect();
     let pages = |count: usize, entries: u32| {
         let page = LeafPage { leaf: 0, after: None, entries: short(entries), end: true };
-        Message::decode(&request(Ask::Pages(vec![page; count])).encode()).map(|_| ())
+        Message::decode(&request(TreeRequestBody::Pages(vec![page; count])).encode()).map(|_| ())
     };
     assert_eq!((pages(256, 1), pages(1, 8_192)), (Ok(()), Ok(())));
     assert_eq!((pages(257, 1), pages(2, 4_097)), (Err(DecodeError::TooMuch), Err(DecodeError::TooMuch)));
-    let masks = |count| Message::decode(&reply(Answer::Nodes(vec![1; count])).encode()).map(|_| ());
+    let masks = |count| Message::decode(&reply(TreeResponseBody::Nodes(vec![1; count])).encode()).map(|_| ());
     assert_eq!((masks(256), masks(257)), (Ok(()), Err(DecodeError::TooMuch)));
     let nodes = vec![NodeSums { level: 0, index: 0, sums: [1; 16] }; 257];
-    assert_eq!(Message::decode(&request(Ask::Nodes(nodes)).encode()), Err(DecodeError::TooMuch));
-    let missing = |count| reply(Answer::Pages(vec![LeafDiff { missing: (0..count).collect(), ..diff() }]));
+    assert_eq!(Message::decode(&request(TreeRequestBody::Nodes(nodes)).encode()), Err(DecodeError::TooMuch));
+    let missing = |count| reply(TreeResponseBody::Pages(vec![LeafDiff { missing: (0..count).collect(), ..diff() }]));
     assert!(Message::decode(&missing(8_192).encode()).is_ok());
     assert_eq!(Message::decode(&missing(8_193).encode()), Err(DecodeError::TooMuch));
     let covered = |length| Covered::UpTo(vec![1; length].into());
-    let diff = |length| reply(Answer::Pages(vec![LeafDiff { covered: covered(length), ..diff() }]));
+    let diff = |length| reply(TreeResponseBody::Pages(vec![LeafDiff { covered: covered(length), ..diff() }]));
     assert!(Message::decode(&diff(65_535).encode()).is_ok());
     assert_eq!(Message::decode(&diff(65_536).encode()), Err(DecodeError::TooMuch));
 }

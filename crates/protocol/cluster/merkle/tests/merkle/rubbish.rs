@@ -1,8 +1,8 @@
 //! Messages of all kinds, most of them nonsense.
 
 use dynamo_merkle::{
-    Answer, Ask, Call, Covered, Entry, FANOUT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Reply, Request,
-    Roots, RootsAnswer, Shape,
+    Call, Covered, Entry, FANOUT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots, RootsAnswer, Shape,
+    TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection::vec, option, prelude::*};
 
@@ -48,8 +48,8 @@ fn page() -> impl Strategy<Value = LeafPage> {
     })
 }
 
-fn ask() -> impl Strategy<Value = Ask> {
-    prop_oneof![vec(node(), 0..4).prop_map(Ask::Nodes), vec(page(), 0..4).prop_map(Ask::Pages)]
+fn ask() -> impl Strategy<Value = TreeRequestBody> {
+    prop_oneof![vec(node(), 0..4).prop_map(TreeRequestBody::Nodes), vec(page(), 0..4).prop_map(TreeRequestBody::Pages)]
 }
 
 pub fn diff() -> impl Strategy<Value = LeafDiff> {
@@ -58,12 +58,12 @@ pub fn diff() -> impl Strategy<Value = LeafDiff> {
         .prop_map(|(missing, differing, extra, covered)| LeafDiff { missing, differing, extra, covered })
 }
 
-pub fn answer() -> impl Strategy<Value = Answer> {
+pub fn answer() -> impl Strategy<Value = TreeResponseBody> {
     let reason = prop_oneof![Just(Reason::Epoch), Just(Reason::Shape), Just(Reason::Busy), Just(Reason::Failed)];
     prop_oneof![
-        vec(any::<u16>(), 0..4).prop_map(Answer::Nodes),
-        vec(diff(), 0..4).prop_map(Answer::Pages),
-        (number(), reason).prop_map(|(epoch, reason)| Answer::Refused { epoch, reason }),
+        vec(any::<u16>(), 0..4).prop_map(TreeResponseBody::Nodes),
+        vec(diff(), 0..4).prop_map(TreeResponseBody::Pages),
+        (number(), reason).prop_map(|(epoch, reason)| TreeResponseBody::Refused { epoch, reason }),
     ]
 }
 
@@ -71,12 +71,12 @@ fn call() -> impl Strategy<Value = Call> {
     (any::<u16>(), number32(), number32()).prop_map(|(partition, exchange, step)| Call { partition, exchange, step })
 }
 
-pub fn request() -> impl Strategy<Value = Request> {
-    (call(), number(), 1u8..=5, ask()).prop_map(|(call, epoch, depth, ask)| Request {
+pub fn request() -> impl Strategy<Value = TreeRequest> {
+    (call(), number(), 1u8..=5, ask()).prop_map(|(call, epoch, depth, body)| TreeRequest {
         call,
         epoch,
         shape: Shape::new(depth).expect("a depth in range"),
-        ask,
+        body,
     })
 }
 
@@ -88,6 +88,6 @@ pub fn message() -> impl Strategy<Value = Message> {
         (number32(), number(), partitions(), partitions()).prop_map(|(round, epoch, differing, refused)| {
             Message::RootsAnswer(RootsAnswer { round, epoch, differing, refused }) //
         });
-    let reply = (call(), answer()).prop_map(|(call, answer)| Message::Reply(Reply { call, answer }));
+    let reply = (call(), answer()).prop_map(|(call, answer)| Message::Reply(TreeResponse { call, body: answer }));
     prop_oneof![1 => roots, 1 => answer_to_roots, 3 => request().prop_map(Message::Request), 3 => reply]
 }

@@ -5,8 +5,8 @@ use dynamo_test_long::long;
 use crate::rubbish;
 use crate::support::{Store, hash, key};
 use dynamo_merkle::{
-    Answer, Ask, Call, Covered, Cursor, ENTRIES_MAX, Effect, Effects, Ending, Entry, Initiator, KEYS_BYTES_MAX, Key,
-    LeafDiff, LeafPage, PeerError, Reply, Request, Settings, Shape,
+    Call, Covered, Cursor, ENTRIES_MAX, Effect, Effects, Ending, Entry, Initiator, KEYS_BYTES_MAX, Key, LeafDiff,
+    LeafPage, PeerError, Settings, Shape, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection, prelude::*, sample::Index};
 
@@ -27,7 +27,7 @@ fn key_of_leaf_0(from: usize) -> Key {
 struct Asking {
     initiator: Initiator,
     store: Store,
-    request: Option<Request>,
+    request: Option<TreeRequest>,
     ending: Option<Ending>,
     found: usize,
 }
@@ -69,12 +69,12 @@ impl Asking {
         }
     }
 
-    fn reply(&mut self, answer: Answer) -> Result<(), PeerError> {
+    fn reply(&mut self, answer: TreeResponseBody) -> Result<(), PeerError> {
         let call = self.request.take().expect("has asked").call;
-        self.raw(Reply { call, answer })
+        self.raw(TreeResponse { call, body: answer })
     }
 
-    fn raw(&mut self, reply: Reply) -> Result<(), PeerError> {
+    fn raw(&mut self, reply: TreeResponse) -> Result<(), PeerError> {
         let mut effects = Effects::new();
         let told = self.initiator.on_reply(reply, &self.store.tree, 0, &mut effects);
         if told.is_err() {
@@ -87,8 +87,10 @@ impl Asking {
     /// Runs until pages are asked for. One request has all leaves here.
     fn pages(store: Store) -> (Asking, Vec<LeafPage>) {
         let mut asking = Asking::new(store, Settings::new(hash));
-        asking.reply(Answer::Nodes(vec![0xffff])).expect("it may be so");
-        let Some(Request { ask: Ask::Pages(pages), .. }) = &asking.request else { panic!("{:?}", asking.request) };
+        asking.reply(TreeResponseBody::Nodes(vec![0xffff])).expect("it may be so");
+        let Some(TreeRequest { body: TreeRequestBody::Pages(pages), .. }) = &asking.request else {
+            panic!("{:?}", asking.request)
+        };
         let pages = pages.clone();
         (asking, pages)
     }
@@ -108,7 +110,7 @@ fn told(diff: impl FnOnce(&LeafPage) -> LeafDiff) -> Result<(), PeerError> {
     assert_eq!((pages.len(), pages[0].leaf, pages[0].end), (16, 0, true));
     assert!(pages[0].entries.len() > 4);
     let diff = diff(&pages[0]);
-    asking.reply(Answer::Pages(vec![diff]))
+    asking.reply(TreeResponseBody::Pages(vec![diff]))
 }
 
 #[test]
@@ -179,52 +181,64 @@ fn a_page_within_a_leaf_is_covered_no_further_than_it_goes_and_no_less_than_a_ke
     let settings = Settings { entries_max: 2, ..Settings::new(hash) };
     let ask = || {
         let mut asking = Asking::new(numbered(0..160), settings);
-        asking.reply(Answer::Nodes(vec![1])).expect("it may be so");
-        asking.reply(Answer::Pages(vec![nothing()])).expect("it may be so");
-        let Some(Request { ask: Ask::Pages(pages), .. }) = &asking.request else { panic!("{:?}", asking.request) };
+        asking.reply(TreeResponseBody::Nodes(vec![1])).expect("it may be so");
+        asking.reply(TreeResponseBody::Pages(vec![nothing()])).expect("it may be so");
+        let Some(TreeRequest { body: TreeRequestBody::Pages(pages), .. }) = &asking.request else {
+            panic!("{:?}", asking.request)
+        };
         assert!(pages.len() == 1 && !pages[0].end && pages[0].after.is_some());
         let page = pages[0].clone();
         (asking, page)
     };
     let (mut asking, page) = ask();
     let covered = Covered::UpTo(page.after.clone().expect("just seen"));
-    assert_eq!(asking.reply(Answer::Pages(vec![LeafDiff { covered, ..nothing() }])), Err(PeerError::Unsorted));
+    assert_eq!(
+        asking.reply(TreeResponseBody::Pages(vec![LeafDiff { covered, ..nothing() }])),
+        Err(PeerError::Unsorted)
+    );
     let (mut asking, _) = ask();
     let covered = Covered::UpTo(key_of_leaf_0(900));
-    assert_eq!(asking.reply(Answer::Pages(vec![LeafDiff { covered, ..nothing() }])), Err(PeerError::Contradiction));
+    assert_eq!(
+        asking.reply(TreeResponseBody::Pages(vec![LeafDiff { covered, ..nothing() }])),
+        Err(PeerError::Contradiction)
+    );
     let (mut asking, _) = ask();
     let extra = vec![entry(key_of_leaf_0(900))];
-    assert_eq!(asking.reply(Answer::Pages(vec![LeafDiff { extra, ..nothing() }])), Err(PeerError::Contradiction));
+    assert_eq!(
+        asking.reply(TreeResponseBody::Pages(vec![LeafDiff { extra, ..nothing() }])),
+        Err(PeerError::Contradiction)
+    );
 }
 
 #[test]
 fn answers_to_something_else_are_errors_and_those_to_another_exchange_are_ignored() {
     let first = || Asking::new(numbered(0..160), Settings::new(hash));
-    assert_eq!(first().reply(Answer::Pages(vec![nothing()])), Err(PeerError::NotAsked));
-    assert_eq!(first().reply(Answer::Nodes(vec![])), Err(PeerError::Contradiction));
-    assert_eq!(first().reply(Answer::Nodes(vec![1, 1])), Err(PeerError::Contradiction));
-    assert_eq!(Asking::pages(numbered(0..160)).0.reply(Answer::Nodes(vec![1])), Err(PeerError::NotAsked));
-    assert_eq!(Asking::pages(numbered(0..160)).0.reply(Answer::Pages(vec![])), Err(PeerError::Contradiction));
-    let too_many = Answer::Pages(vec![nothing(); 17]);
+    assert_eq!(first().reply(TreeResponseBody::Pages(vec![nothing()])), Err(PeerError::NotAsked));
+    assert_eq!(first().reply(TreeResponseBody::Nodes(vec![])), Err(PeerError::Contradiction));
+    assert_eq!(first().reply(TreeResponseBody::Nodes(vec![1, 1])), Err(PeerError::Contradiction));
+    assert_eq!(Asking::pages(numbered(0..160)).0.reply(TreeResponseBody::Nodes(vec![1])), Err(PeerError::NotAsked));
+    assert_eq!(Asking::pages(numbered(0..160)).0.reply(TreeResponseBody::Pages(vec![])), Err(PeerError::Contradiction));
+    let too_many = TreeResponseBody::Pages(vec![nothing(); 17]);
     assert_eq!(Asking::pages(numbered(0..160)).0.reply(too_many), Err(PeerError::Contradiction));
     let covered = Covered::UpTo(key_of_leaf_0(500));
-    let partial_first = Answer::Pages(vec![LeafDiff { covered, ..nothing() }, nothing()]);
+    let partial_first = TreeResponseBody::Pages(vec![LeafDiff { covered, ..nothing() }, nothing()]);
     assert_eq!(Asking::pages(numbered(0..160)).0.reply(partial_first), Err(PeerError::Contradiction));
 
     let mut asking = first();
     let call = asking.request.as_ref().expect("has asked").call;
     for stale in [Call { exchange: 2, ..call }, Call { partition: 8, ..call }] {
-        assert_eq!(asking.raw(Reply { call: stale, answer: Answer::Pages(vec![]) }), Ok(()));
+        assert_eq!(asking.raw(TreeResponse { call: stale, body: TreeResponseBody::Pages(vec![]) }), Ok(()));
     }
     assert!(!asking.initiator.is_finished());
-    let early = Reply { call: Call { step: 1, ..call }, answer: Answer::Nodes(vec![0]) };
+    let early = TreeResponse { call: Call { step: 1, ..call }, body: TreeResponseBody::Nodes(vec![0]) };
     assert_eq!(asking.raw(early), Err(PeerError::NotAsked));
 }
 
 #[test]
 fn a_reply_while_nothing_is_asked_is_an_error() {
     let mut initiator = Initiator::new(7, 3, 1, shape(1), Settings::new(hash), Cursor::default());
-    let reply = Reply { call: Call { partition: 7, exchange: 3, step: 0 }, answer: Answer::Nodes(vec![1]) };
+    let reply =
+        TreeResponse { call: Call { partition: 7, exchange: 3, step: 0 }, body: TreeResponseBody::Nodes(vec![1]) };
     let mut effects = Effects::new();
     let told = initiator.on_reply(reply, &numbered(0..9).tree, 0, &mut effects);
     assert_eq!((told, effects.len(), initiator.is_finished()), (Err(PeerError::NotAsked), 0, true));
@@ -234,12 +248,12 @@ fn a_reply_while_nothing_is_asked_is_an_error() {
 fn a_peer_that_invents_keys_without_end_is_left() {
     let settings = Settings { requests_max: 50, ..Settings::new(hash) };
     let mut asking = Asking::new(numbered(0..0), settings);
-    asking.reply(Answer::Nodes(vec![1])).expect("it may be so");
+    asking.reply(TreeResponseBody::Nodes(vec![1])).expect("it may be so");
     let mut last = 0;
     while asking.request.is_some() {
         last = (last + 1..).find(|&number| shape(1).leaf_of(hash(&key(number))) == 0).expect("one in sixteen");
         let diff = LeafDiff { extra: vec![entry(key(last))], covered: Covered::UpTo(key(last)), ..nothing() };
-        asking.reply(Answer::Pages(vec![diff])).expect("it may be so");
+        asking.reply(TreeResponseBody::Pages(vec![diff])).expect("it may be so");
     }
     assert_eq!((asking.ending, asking.found), (Some(Ending::Paused), 49));
     assert_eq!(asking.initiator.cursor(), &Cursor { leaf: 0, after: Some(key(last)) });
@@ -252,7 +266,9 @@ fn a_store_that_cannot_be_read_ends_it() {
     let (mut effects, call) = (Effects::new(), Call { partition: 7, exchange: 3, step: 0 });
     initiator.start(&store.tree, 0, &mut effects);
     effects.clear();
-    initiator.on_reply(Reply { call, answer: Answer::Nodes(vec![1]) }, &store.tree, 0, &mut effects).expect("honest");
+    initiator
+        .on_reply(TreeResponse { call, body: TreeResponseBody::Nodes(vec![1]) }, &store.tree, 0, &mut effects)
+        .expect("honest");
     let Effect::ReadLeaf(read) = effects.remove(0) else { panic!("reads") };
     initiator.on_leaf_failed(read.io_id + 1, &mut effects);
     initiator.on_leaf_page(read.io_id + 1, vec![], true, 0, &mut effects);
@@ -271,7 +287,7 @@ fn a_silent_peer_is_left() {
     asking.initiator.on_time(1_000, &mut effects);
     assert_eq!((effects.to_vec(), asking.initiator.next_time()), (vec![Effect::Finished(Ending::Silent)], None));
     // Answers that come too late do no harm.
-    assert_eq!(asking.reply(Answer::Nodes(vec![1])), Ok(()));
+    assert_eq!(asking.reply(TreeResponseBody::Nodes(vec![1])), Ok(()));
 }
 
 #[test]
@@ -326,11 +342,11 @@ proptest! {
         let mut replies = 0;
         while let Some(request) = &asking.request {
             let choices = [&choices[replies % choices.len()..], &choices[..]].concat();
-            let answer = match &request.ask {
-                Ask::Nodes(_) => Answer::Nodes(vec![0xffff]),
-                Ask::Pages(pages) => {
+            let answer = match &request.body {
+                TreeRequestBody::Nodes(_) => TreeResponseBody::Nodes(vec![0xffff]),
+                TreeRequestBody::Pages(pages) => {
                     let count = choices[0].index(pages.len()) + 1;
-                    Answer::Pages((0..count).map(|at| lie(&pages[at], &choices, at + 1 == count)).collect())
+                    TreeResponseBody::Pages((0..count).map(|at| lie(&pages[at], &choices, at + 1 == count)).collect())
                 }
             };
             let told = asking.reply(answer.clone());

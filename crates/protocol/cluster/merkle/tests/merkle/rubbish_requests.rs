@@ -3,8 +3,8 @@
 use crate::rubbish;
 use crate::support::{Store, hash, key};
 use dynamo_merkle::{
-    Answer, Ask, Call, Entry, Key, LeafPage, NODES_MAX, NodeSums, PeerError, Reason, Reply, Request, Responder,
-    ResponderEffect, ResponderEffects, Settings, Shape,
+    Call, Entry, Key, LeafPage, NODES_MAX, NodeSums, PeerError, Reason, Responder, ResponderEffect, ResponderEffects,
+    Settings, Shape, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection, prelude::*};
 
@@ -25,15 +25,15 @@ fn entry(key: Key) -> Entry {
     Entry { key, digest: 5 }
 }
 
-fn request(ask: Ask) -> Request {
-    Request { call: Call { partition: 7, exchange: 3, step: 0 }, epoch: 1, shape: shape(1), ask }
+fn request(body: TreeRequestBody) -> TreeRequest {
+    TreeRequest { call: Call { partition: 7, exchange: 3, step: 0 }, epoch: 1, shape: shape(1), body }
 }
 
 fn page(leaf: u32, keys: &[Key], end: bool) -> LeafPage {
     LeafPage { leaf, after: None, entries: keys.iter().cloned().map(entry).collect(), end }
 }
 
-fn asked(request: Request) -> Result<ResponderEffects, PeerError> {
+fn asked(request: TreeRequest) -> Result<ResponderEffects, PeerError> {
     let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
     responder.on_request(request, 1, Some(&numbered(0..160).tree), &mut effects).map(|()| effects)
 }
@@ -42,47 +42,49 @@ fn asked(request: Request) -> Result<ResponderEffects, PeerError> {
 fn requests_that_cannot_be_are_named() {
     let (one, other) = (key_of_leaf_0(500), key_of_leaf_0(900));
     let both = [one.clone(), other.clone()];
-    assert!(asked(request(Ask::Pages(vec![page(0, &both, true), page(1, &[], true)]))).is_ok());
+    assert!(asked(request(TreeRequestBody::Pages(vec![page(0, &both, true), page(1, &[], true)]))).is_ok());
     let node = |level, index| NodeSums { level, index, sums: [1; 16] };
     let after = LeafPage { after: Some(one.clone()), ..page(0, &both, true) };
     let cases = [
-        (PeerError::OutOfRange, Ask::Nodes(vec![node(1, 0)])),
-        (PeerError::OutOfRange, Ask::Nodes(vec![node(0, 0), node(0, 1)])),
-        (PeerError::OutOfRange, Ask::Nodes(vec![node(255, u32::MAX)])),
-        (PeerError::TooMuch, Ask::Nodes(vec![node(0, 0); NODES_MAX + 1])),
-        (PeerError::OutOfRange, Ask::Pages(vec![page(16, &[], true)])),
-        (PeerError::OutOfRange, Ask::Pages(vec![page(u32::MAX, &[], true)])),
-        (PeerError::Unsorted, Ask::Pages(vec![page(0, &[other.clone(), one.clone()], true)])),
-        (PeerError::Unsorted, Ask::Pages(vec![page(0, &[one.clone(), one.clone()], true)])),
-        (PeerError::Unsorted, Ask::Pages(vec![after])),
-        (PeerError::ForeignKey, Ask::Pages(vec![page(1, &both, true)])),
-        (PeerError::Contradiction, Ask::Pages(vec![])),
-        (PeerError::Contradiction, Ask::Pages(vec![page(0, &[], false)])),
-        (PeerError::Contradiction, Ask::Pages(vec![page(0, &both, false), page(1, &[], true)])),
-        (PeerError::TooMuch, Ask::Pages(vec![page(0, &[], true); NODES_MAX + 1])),
+        (PeerError::OutOfRange, TreeRequestBody::Nodes(vec![node(1, 0)])),
+        (PeerError::OutOfRange, TreeRequestBody::Nodes(vec![node(0, 0), node(0, 1)])),
+        (PeerError::OutOfRange, TreeRequestBody::Nodes(vec![node(255, u32::MAX)])),
+        (PeerError::TooMuch, TreeRequestBody::Nodes(vec![node(0, 0); NODES_MAX + 1])),
+        (PeerError::OutOfRange, TreeRequestBody::Pages(vec![page(16, &[], true)])),
+        (PeerError::OutOfRange, TreeRequestBody::Pages(vec![page(u32::MAX, &[], true)])),
+        (PeerError::Unsorted, TreeRequestBody::Pages(vec![page(0, &[other.clone(), one.clone()], true)])),
+        (PeerError::Unsorted, TreeRequestBody::Pages(vec![page(0, &[one.clone(), one.clone()], true)])),
+        (PeerError::Unsorted, TreeRequestBody::Pages(vec![after])),
+        (PeerError::ForeignKey, TreeRequestBody::Pages(vec![page(1, &both, true)])),
+        (PeerError::Contradiction, TreeRequestBody::Pages(vec![])),
+        (PeerError::Contradiction, TreeRequestBody::Pages(vec![page(0, &[], false)])),
+        (PeerError::Contradiction, TreeRequestBody::Pages(vec![page(0, &both, false), page(1, &[], true)])),
+        (PeerError::TooMuch, TreeRequestBody::Pages(vec![page(0, &[], true); NODES_MAX + 1])),
     ];
-    for (error, ask) in cases {
-        assert_eq!(asked(request(ask.clone())), Err(error), "{ask:?}");
+    for (error, body) in cases {
+        assert_eq!(asked(request(body.clone())), Err(error), "{body:?}");
     }
 }
 
 #[test]
 fn other_epochs_shapes_and_partitions_are_refused() {
-    let refused = |request: Request, tree: bool| {
+    let refused = |request: TreeRequest, tree: bool| {
         let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
         let store = numbered(0..9);
         responder.on_request(request, 1, tree.then_some(&store.tree), &mut effects).expect("no error");
         match &effects[0] {
-            ResponderEffect::Send(Reply { answer: Answer::Refused { epoch: 1, reason }, .. }) => Some(*reason),
+            ResponderEffect::Send(TreeResponse { body: TreeResponseBody::Refused { epoch: 1, reason }, .. }) => {
+                Some(*reason)
+            }
             _ => None,
         }
     };
-    let ask = || request(Ask::Pages(vec![page(0, &[], true)]));
+    let ask = || request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
     assert_eq!(refused(ask(), true), None);
     assert_eq!(refused(ask(), false), Some(Reason::Epoch));
-    assert_eq!(refused(Request { epoch: 0, ..ask() }, true), Some(Reason::Epoch));
-    assert_eq!(refused(Request { epoch: 2, ..ask() }, true), Some(Reason::Epoch));
-    assert_eq!(refused(Request { shape: shape(2), ..ask() }, true), Some(Reason::Shape));
+    assert_eq!(refused(TreeRequest { epoch: 0, ..ask() }, true), Some(Reason::Epoch));
+    assert_eq!(refused(TreeRequest { epoch: 2, ..ask() }, true), Some(Reason::Epoch));
+    assert_eq!(refused(TreeRequest { shape: shape(2), ..ask() }, true), Some(Reason::Shape));
 }
 
 /// In an honest request only the first page may begin within its leaf.
@@ -96,13 +98,16 @@ fn pages_that_begin_within_their_leaves_are_answered_in_their_ranges() {
     let diffs = |entries_max: usize| {
         let mut responder = Responder::new(Settings { entries_max, ..Settings::new(hash) });
         let mut effects = ResponderEffects::new();
-        responder.on_request(request(Ask::Pages(pages.clone())), 1, Some(&store.tree), &mut effects).expect("as asked");
+        responder
+            .on_request(request(TreeRequestBody::Pages(pages.clone())), 1, Some(&store.tree), &mut effects)
+            .expect("as asked");
         while let Some(ResponderEffect::ReadLeaf(read)) = effects.first().cloned() {
             effects.clear();
             let (page, end) = store.page(&read);
             responder.on_leaf_page(read.io_id, page, end, &mut effects);
         }
-        let Some(ResponderEffect::Send(Reply { answer: Answer::Pages(diffs), .. })) = effects.pop() else {
+        let Some(ResponderEffect::Send(TreeResponse { body: TreeResponseBody::Pages(diffs), .. })) = effects.pop()
+        else {
             panic!("replies")
         };
         diffs
@@ -121,8 +126,8 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
     let (store, mut effects) = (numbered(0..160), ResponderEffects::new());
     let mut responder = Responder::new(Settings::new(hash));
     let ask = |exchange| {
-        let request = request(Ask::Pages(vec![page(0, &[], true)]));
-        Request { call: Call { exchange, ..request.call }, ..request }
+        let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
+        TreeRequest { call: Call { exchange, ..request.call }, ..request }
     };
     let mut on_request = |responder: &mut Responder, exchange| {
         let told = responder.on_request(ask(exchange), 1, Some(&store.tree), &mut effects);
@@ -149,15 +154,15 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
 fn a_store_that_cannot_be_read_is_a_refusal() {
     let (store, call) = (numbered(0..9), Call { partition: 7, exchange: 3, step: 0 });
     let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
-    let request = request(Ask::Pages(vec![page(0, &[], true)]));
+    let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
     responder.on_request(request, 1, Some(&store.tree), &mut effects).expect("honest");
     let ResponderEffect::ReadLeaf(read) = effects.remove(0) else { panic!("reads") };
     responder.on_leaf_failed(read.io_id + 1, 1, &mut effects);
     responder.on_leaf_page(read.io_id + 1, vec![], true, &mut effects);
     assert!(effects.is_empty() && !responder.is_idle());
     responder.on_leaf_failed(read.io_id, 1, &mut effects);
-    let answer = Answer::Refused { epoch: 1, reason: Reason::Failed };
-    assert_eq!(effects.to_vec(), [ResponderEffect::Send(Reply { call, answer })]);
+    let answer = TreeResponseBody::Refused { epoch: 1, reason: Reason::Failed };
+    assert_eq!(effects.to_vec(), [ResponderEffect::Send(TreeResponse { call, body: answer })]);
 }
 
 #[test]
@@ -165,7 +170,7 @@ fn a_store_that_cannot_be_read_is_a_refusal() {
 fn a_store_that_gives_keys_out_of_order_is_a_broken_invariant() {
     let (store, mut effects) = (numbered(0..160), ResponderEffects::new());
     let mut responder = Responder::new(Settings::new(hash));
-    let request = request(Ask::Pages(vec![page(0, &[], true)]));
+    let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
     responder.on_request(request, 1, Some(&store.tree), &mut effects).expect("it may be so");
     let ResponderEffect::ReadLeaf(read) = &effects[0] else { panic!("reads") };
     let (mut entries, end) = store.page(read);

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use super::{
     ballot::{Ballot, Voter},
     error::RegisterError,
-    message::{Accepted, Answer, Ask, Reply, Request},
+    message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     state::State,
     value::Value,
 };
@@ -34,7 +34,7 @@ pub enum AcceptorEffect {
         /// The driver's number of the request.
         call: u64,
         /// The answer.
-        reply: Reply,
+        reply: RegisterResponse,
     },
     /// A ballot that was never used before and will never be used again.
     Minted(Ballot),
@@ -71,54 +71,54 @@ impl Acceptor {
     }
 
     /// A proposer's message. `call` comes back with the answer, if there is one.
-    pub fn on_request(&mut self, call: u64, request: Request, effects: &mut Vec<AcceptorEffect>) {
-        let Request { to, ballot, ask } = request;
+    pub fn on_request(&mut self, call: u64, request: RegisterRequest, effects: &mut Vec<AcceptorEffect>) {
+        let RegisterRequest { to, ballot, body } = request;
         if to != self.state.me {
-            let reply = Reply { from: to, ballot, answer: Answer::Elsewhere { me: self.state.me } };
+            let reply = RegisterResponse { from: to, ballot, body: PaxosResponse::Elsewhere { me: self.state.me } };
             return effects.push(AcceptorEffect::Reply { call, reply });
         }
         let furthest = self.state.promised.counter.saturating_add(RAISE_MAX);
-        let quorum_reads = matches!(ask, Ask::QuorumRead { .. });
+        let quorum_reads = matches!(body, PaxosRequest::QuorumRead { .. });
         let credible = quorum_reads || (1..=furthest).contains(&ballot.counter);
         if !credible || self.waiting.len() >= Self::WAITING_MAX {
             return;
         }
-        let answer = match ask {
+        let answer = match body {
             // A read writes nothing. But what it reports may count as accepted, so that has to be on disk, like any
             // answer.
-            Ask::QuorumRead { newer_than } => {
+            PaxosRequest::QuorumRead { newer_than } => {
                 let newer = |accepted: &Accepted| accepted.value.version() > newer_than;
-                Answer::Seen { accepted: self.state.accepted.clone().filter(newer) }
+                PaxosResponse::Seen { accepted: self.state.accepted.clone().filter(newer) }
             }
-            _ if ballot < self.state.promised => Answer::Refused { promised: self.state.promised },
-            Ask::Prepare => self.promise(ballot, effects),
-            Ask::Accept(value) => self.accept(ballot, value, effects),
+            _ if ballot < self.state.promised => PaxosResponse::Refused { promised: self.state.promised },
+            PaxosRequest::Prepare => self.promise(ballot, effects),
+            PaxosRequest::Accept(value) => self.accept(ballot, value, effects),
         };
-        self.say(AcceptorEffect::Reply { call, reply: Reply { from: to, ballot, answer } }, effects);
+        self.say(AcceptorEffect::Reply { call, reply: RegisterResponse { from: to, ballot, body: answer } }, effects);
     }
 
-    fn promise(&mut self, ballot: Ballot, effects: &mut Vec<AcceptorEffect>) -> Answer {
+    fn promise(&mut self, ballot: Ballot, effects: &mut Vec<AcceptorEffect>) -> PaxosResponse {
         if ballot > self.state.promised {
             self.state.promised = ballot;
             self.persist(effects);
         }
-        Answer::Promised { accepted: self.state.accepted.clone() }
+        PaxosResponse::Promised { accepted: self.state.accepted.clone() }
     }
 
-    fn accept(&mut self, ballot: Ballot, value: Value, effects: &mut Vec<AcceptorEffect>) -> Answer {
+    fn accept(&mut self, ballot: Ballot, value: Value, effects: &mut Vec<AcceptorEffect>) -> PaxosResponse {
         let accepted = Accepted { ballot, value };
         match &self.state.accepted {
             Some(before) if *before == accepted => {}
             // A ballot stands for one value. A proposer that sends a second one has lost its memory, and the first may
             // be chosen.
-            Some(before) if before.ballot == ballot => return Answer::Refused { promised: ballot },
+            Some(before) if before.ballot == ballot => return PaxosResponse::Refused { promised: ballot },
             _ => {
                 self.state.promised = ballot;
                 self.state.accepted = Some(accepted);
                 self.persist(effects);
             }
         }
-        Answer::Accepted
+        PaxosResponse::Accepted
     }
 
     /// Makes a ballot for an attempt, above those seen here and above `beyond` (the ballot of

@@ -16,24 +16,24 @@ pub struct Accepted {
 
 /// A proposer's message to a voter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Request {
+pub struct RegisterRequest {
     /// The voter for which it is meant. Another incarnation of the same disk does not answer in its place.
     pub to: Voter,
     /// The attempt.
     pub ballot: Ballot,
-    /// The question.
-    pub ask: Ask,
+    /// The request.
+    pub body: PaxosRequest,
 }
 
 /// What a proposer asks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
+pub enum PaxosRequest {
     /// Phase 1: take part in no earlier attempt any more, and report what was accepted so far.
     Prepare,
     /// Phase 2: accept a value.
     Accept(Value),
     /// Report what was accepted last, if that is newer. The voter promises nothing, and the ballot only names the
-    /// question.
+    /// request.
     QuorumRead {
         /// Newer than this version.
         newer_than: u64,
@@ -42,18 +42,18 @@ pub enum Ask {
 
 /// A voter's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reply {
+pub struct RegisterResponse {
     /// The voter that was asked.
     pub from: Voter,
     /// The attempt. Its proposer is the receiver.
     pub ballot: Ballot,
     /// The answer.
-    pub answer: Answer,
+    pub body: PaxosResponse,
 }
 
 /// What a voter answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum PaxosResponse {
     /// The voter promised, and its promise is on disk.
     Promised {
         /// The value that it accepted last.
@@ -66,9 +66,9 @@ pub enum Answer {
         /// That later attempt.
         promised: Ballot,
     },
-    /// The answer to [`Ask::QuorumRead`].
+    /// The answer to [`PaxosRequest::QuorumRead`].
     Seen {
-        /// What the voter accepted last, if that is newer than the version that the question named.
+        /// What the voter accepted last, if that is newer than the version that the request named.
         accepted: Option<Accepted>,
     },
     /// The voter that was asked is not here, or not any more.

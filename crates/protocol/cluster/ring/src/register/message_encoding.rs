@@ -1,34 +1,34 @@
 //! The encoding of the messages between proposers and voters. It has the same form as in `encoding.rs`: kind, format,
 //! fields, check.
 //!
-//! - Request: `'Q' | format | to | ballot | ask`. An ask is `0`, `1 | value` or `2 | version u64`.
-//! - Reply: `'A' | format | from | ballot | answer`. An answer is `0 | accepted`, `1`, `2 | ballot`, `3 | voter` or `4
+//! - Request: `'Q' | format | to | ballot | body`. An ask is `0`, `1 | value` or `2 | version u64`.
+//! - Reply: `'A' | format | from | ballot | body`. An answer is `0 | accepted`, `1`, `2 | ballot`, `3 | voter` or `4
 //!   | accepted`, and accepted is `0 or (1 | ballot | value)`.
 
 use super::{
     encoding::REGISTER_FORMAT,
     encoding::{Input, open, put_ballot, put_bytes, put_voter, read_ballot, read_bytes, read_voter, sealed},
     error::RegisterError,
-    message::{Accepted, Answer, Ask, Reply, Request},
+    message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     value::Value,
 };
 
 const REQUEST: u8 = b'Q';
 const REPLY: u8 = b'A';
 
-impl Request {
+impl RegisterRequest {
     /// The request as bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![REQUEST, REGISTER_FORMAT];
         put_voter(&mut out, self.to);
         put_ballot(&mut out, self.ballot);
-        match &self.ask {
-            Ask::Prepare => out.push(0),
-            Ask::Accept(value) => {
+        match &self.body {
+            PaxosRequest::Prepare => out.push(0),
+            PaxosRequest::Accept(value) => {
                 out.push(1);
                 put_bytes(&mut out, &value.encode());
             }
-            Ask::QuorumRead { newer_than } => {
+            PaxosRequest::QuorumRead { newer_than } => {
                 out.push(2);
                 out.extend_from_slice(&newer_than.to_be_bytes());
             }
@@ -40,41 +40,41 @@ impl Request {
     ///
     /// # Errors
     /// Damaged bytes, a newer format, or a value that can't be.
-    pub fn decode(bytes: &[u8]) -> Result<Request, RegisterError> {
+    pub fn decode(bytes: &[u8]) -> Result<RegisterRequest, RegisterError> {
         let mut input = open(bytes, REQUEST)?;
         let (to, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
-        let ask = match input.array()? {
-            [0] => Ask::Prepare,
-            [1] => Ask::Accept(Value::decode(read_bytes(&mut input)?)?),
-            [2] => Ask::QuorumRead { newer_than: input.u64()? },
+        let body = match input.array()? {
+            [0] => PaxosRequest::Prepare,
+            [1] => PaxosRequest::Accept(Value::decode(read_bytes(&mut input)?)?),
+            [2] => PaxosRequest::QuorumRead { newer_than: input.u64()? },
             _ => return Err(RegisterError::Malformed("an unknown question")),
         };
         input.end()?;
-        Ok(Request { to, ballot, ask })
+        Ok(RegisterRequest { to, ballot, body })
     }
 }
 
-impl Reply {
+impl RegisterResponse {
     /// The reply as bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![REPLY, REGISTER_FORMAT];
         put_voter(&mut out, self.from);
         put_ballot(&mut out, self.ballot);
-        match &self.answer {
-            Answer::Promised { accepted } => {
+        match &self.body {
+            PaxosResponse::Promised { accepted } => {
                 out.push(0);
                 put_accepted(&mut out, accepted.as_ref());
             }
-            Answer::Accepted => out.push(1),
-            Answer::Refused { promised } => {
+            PaxosResponse::Accepted => out.push(1),
+            PaxosResponse::Refused { promised } => {
                 out.push(2);
                 put_ballot(&mut out, *promised);
             }
-            Answer::Elsewhere { me } => {
+            PaxosResponse::Elsewhere { me } => {
                 out.push(3);
                 put_voter(&mut out, *me);
             }
-            Answer::Seen { accepted } => {
+            PaxosResponse::Seen { accepted } => {
                 out.push(4);
                 put_accepted(&mut out, accepted.as_ref());
             }
@@ -86,19 +86,19 @@ impl Reply {
     ///
     /// # Errors
     /// Damaged bytes, a newer format, or a value that can't be.
-    pub fn decode(bytes: &[u8]) -> Result<Reply, RegisterError> {
+    pub fn decode(bytes: &[u8]) -> Result<RegisterResponse, RegisterError> {
         let mut input = open(bytes, REPLY)?;
         let (from, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
         let answer = match input.array()? {
-            [0] => Answer::Promised { accepted: accepted(&mut input)? },
-            [1] => Answer::Accepted,
-            [2] => Answer::Refused { promised: read_ballot(&mut input)? },
-            [3] => Answer::Elsewhere { me: read_voter(&mut input)? },
-            [4] => Answer::Seen { accepted: accepted(&mut input)? },
+            [0] => PaxosResponse::Promised { accepted: accepted(&mut input)? },
+            [1] => PaxosResponse::Accepted,
+            [2] => PaxosResponse::Refused { promised: read_ballot(&mut input)? },
+            [3] => PaxosResponse::Elsewhere { me: read_voter(&mut input)? },
+            [4] => PaxosResponse::Seen { accepted: accepted(&mut input)? },
             _ => return Err(RegisterError::Malformed("an unknown answer")),
         };
         input.end()?;
-        Ok(Reply { from, ballot, answer })
+        Ok(RegisterResponse { from, ballot, body: answer })
     }
 }
 

@@ -101,7 +101,7 @@ pub use acceptor::{Acceptor, AcceptorEffect};
 pub use ballot::{Ballot, Voter};
 pub use encoding::REGISTER_FORMAT;
 pub use error::RegisterError;
-pub use message::{Accepted, Answer, Ask, Reply, Request};
+pub use message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse};
 pub use outcome::Outcome;
 pub use proposer::{Change, Proposer, ProposerEffect};
 pub use reading::{ReadOutcome, Reading};

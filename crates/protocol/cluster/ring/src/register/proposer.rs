@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::{
     ballot::{Ballot, Voter},
     error::RegisterError,
-    message::{Accepted, Answer, Ask, Reply, Request},
+    message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     outcome::Outcome,
     value::Value,
     votes::{Count, Vote, Votes},
@@ -18,7 +18,7 @@ use super::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProposerEffect {
     /// Send this to the node of the voter for which it is meant.
-    Send(Request),
+    Send(RegisterRequest),
     /// The attempt is over. The machine may be dropped.
     Finished(Outcome),
 }
@@ -126,16 +126,18 @@ impl Proposer {
     }
 
     /// A voter's answer. Answers to other attempts, duplicates, and answers of voters that were not asked are ignored.
-    pub fn on_reply(&mut self, reply: Reply, effects: &mut Vec<ProposerEffect>) {
-        let Reply { from, ballot, answer } = reply;
+    pub fn on_reply(&mut self, reply: RegisterResponse, effects: &mut Vec<ProposerEffect>) {
+        let RegisterResponse { from, ballot, body: answer } = reply;
         if ballot != self.ballot || self.is_finished() {
             return;
         }
         let heard = match (answer, &self.phase) {
-            (Answer::Promised { accepted }, Phase::Prepare) => self.promised(from, accepted),
-            (Answer::Accepted, Phase::Accept(_)) => self.votes.set(from, Vote::Yes),
-            (Answer::Refused { promised }, _) if promised > ballot => self.votes.set(from, Vote::Refused(promised)),
-            (Answer::Elsewhere { me }, _) if me != from => self.votes.set(from, Vote::Gone),
+            (PaxosResponse::Promised { accepted }, Phase::Prepare) => self.promised(from, accepted),
+            (PaxosResponse::Accepted, Phase::Accept(_)) => self.votes.set(from, Vote::Yes),
+            (PaxosResponse::Refused { promised }, _) if promised > ballot => {
+                self.votes.set(from, Vote::Refused(promised))
+            }
+            (PaxosResponse::Elsewhere { me }, _) if me != from => self.votes.set(from, Vote::Gone),
             _ => false,
         };
         if heard {
@@ -165,7 +167,7 @@ impl Proposer {
         true
     }
 
-    /// Repeats the questions that have no answer yet, because messages get lost.
+    /// Repeats the requests that have no answer yet, because messages get lost.
     pub fn resend(&mut self, effects: &mut Vec<ProposerEffect>) {
         for voter in self.votes.silent() {
             self.send(voter, effects);
@@ -294,11 +296,11 @@ impl Proposer {
     }
 
     fn send(&self, to: Voter, effects: &mut Vec<ProposerEffect>) {
-        let ask = match &self.phase {
-            Phase::Prepare => Ask::Prepare,
-            Phase::Accept(value) => Ask::Accept(value.clone()),
+        let body = match &self.phase {
+            Phase::Prepare => PaxosRequest::Prepare,
+            Phase::Accept(value) => PaxosRequest::Accept(value.clone()),
             Phase::Finished => return,
         };
-        effects.push(ProposerEffect::Send(Request { to, ballot: self.ballot, ask }));
+        effects.push(ProposerEffect::Send(RegisterRequest { to, ballot: self.ballot, body }));
     }
 }

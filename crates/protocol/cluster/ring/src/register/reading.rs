@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     ballot::{Ballot, Voter},
-    message::{Accepted, Answer, Ask, Reply, Request},
+    message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
     value::Value,
     votes::majority,
 };
@@ -42,7 +42,7 @@ pub enum ReadOutcome {
 /// One read. It has no clock, and keeps its answers until it is told to forget them.
 #[derive(Debug, Clone)]
 pub struct Reading {
-    /// Tells answers to this read from those to other questions. It is not used as a ballot, because no voter promises
+    /// Tells answers to this read from those to other requests. It is not used as a ballot, because no voter promises
     /// anything.
     name: Ballot,
     asked: BTreeSet<Voter>,
@@ -56,19 +56,19 @@ impl Reading {
         Reading { name, asked: BTreeSet::new(), said: BTreeMap::new() }
     }
 
-    /// Questions to the voters that were not asked yet.
-    pub fn ask(&mut self, known: &Value) -> Vec<Request> {
+    /// Requests to the voters that were not asked yet.
+    pub fn ask(&mut self, known: &Value) -> Vec<RegisterRequest> {
         let found = self.found(known).map(|found| found.value.clone());
         let groups = found.iter().flat_map(Value::groups).chain([known.voters()]);
         let voters: BTreeSet<Voter> = groups.flatten().copied().filter(|voter| !self.asked.contains(voter)).collect();
         self.asked.extend(&voters);
-        voters.into_iter().map(|to| self.question(to, known)).collect()
+        voters.into_iter().map(|to| self.request(to, known)).collect()
     }
 
-    /// The same questions to the voters that have not answered.
-    pub fn ask_again(&self, known: &Value) -> Vec<Request> {
+    /// The same requests to the voters that have not answered.
+    pub fn ask_again(&self, known: &Value) -> Vec<RegisterRequest> {
         let silent = self.asked.iter().filter(|voter| !self.said.contains_key(voter));
-        silent.map(|to| self.question(*to, known)).collect()
+        silent.map(|to| self.request(*to, known)).collect()
     }
 
     /// Forgets the answers, so that all voters are asked again.
@@ -77,13 +77,13 @@ impl Reading {
         self.said.clear();
     }
 
-    fn question(&self, to: Voter, known: &Value) -> Request {
-        Request { to, ballot: self.name, ask: Ask::QuorumRead { newer_than: known.version() } }
+    fn request(&self, to: Voter, known: &Value) -> RegisterRequest {
+        RegisterRequest { to, ballot: self.name, body: PaxosRequest::QuorumRead { newer_than: known.version() } }
     }
 
-    /// A voter's answer. Returns false if it belongs to another question or does not count.
-    pub fn on_reply(&mut self, reply: Reply) -> bool {
-        let Reply { from, ballot, answer: Answer::Seen { accepted } } = reply else { return false };
+    /// A voter's answer. Returns false if it belongs to another request or does not count.
+    pub fn on_reply(&mut self, reply: RegisterResponse) -> bool {
+        let RegisterResponse { from, ballot, body: PaxosResponse::Seen { accepted } } = reply else { return false };
         let counts = ballot == self.name && self.asked.contains(&from);
         if counts {
             // Two answers may come in any order. The one that was accepted later counts.

@@ -2,7 +2,8 @@
 
 use crate::register_cluster::{Cluster, ballot, change, chosen, first, voter, voters};
 use dynamo_ring::register::{
-    Accepted, Acceptor, AcceptorEffect, Answer, Ask, Outcome, Proposer, ProposerEffect, Reply, Voter,
+    Accepted, Acceptor, AcceptorEffect, Outcome, PaxosRequest, PaxosResponse, Proposer, ProposerEffect,
+    RegisterResponse, Voter,
 };
 
 #[test]
@@ -71,7 +72,7 @@ fn one_refusal_does_not_end_an_attempt_that_has_a_majority_without_it() {
     cluster.run(Proposer::read(ballot(7, 2), first.clone()));
     cluster.silence([]);
     chosen(cluster.run(change(ballot(3, 1), &first, 1..=3, "second")));
-    let accepts = cluster.asked.iter().filter(|request| request.ask != Ask::Prepare);
+    let accepts = cluster.asked.iter().filter(|request| request.body != PaxosRequest::Prepare);
     assert!(
         accepts.clone().count() == 2 && accepts.clone().all(|request| request.to != voter(1)),
         "it refused already"
@@ -110,22 +111,22 @@ fn an_attempt_waits_for_voters_that_may_know_newer_voters() {
 fn answers_that_make_no_sense_do_nothing() {
     let (me, first) = (ballot(5, 1), first(1..=3));
     let other = first.next(voters(1..=3), b"other".to_vec()).expect("a value");
-    let accepted_under = |ballot| Answer::Promised { accepted: Some(Accepted { ballot, value: other.clone() }) };
+    let accepted_under = |ballot| PaxosResponse::Promised { accepted: Some(Accepted { ballot, value: other.clone() }) };
     let (mut effects, mut proposer) = (Vec::new(), change(me, &first, 1..=3, "mine"));
     proposer.start(&mut effects);
     effects.clear();
     for from in voters(1..=9) {
         for answer in [
-            Answer::Accepted,
-            Answer::Refused { promised: me },
-            Answer::Refused { promised: ballot(4, 9) },
-            Answer::Elsewhere { me: from },
+            PaxosResponse::Accepted,
+            PaxosResponse::Refused { promised: me },
+            PaxosResponse::Refused { promised: ballot(4, 9) },
+            PaxosResponse::Elsewhere { me: from },
             accepted_under(me),
             accepted_under(ballot(6, 1)),
         ] {
-            proposer.on_reply(Reply { from, ballot: me, answer }, &mut effects);
+            proposer.on_reply(RegisterResponse { from, ballot: me, body: answer }, &mut effects);
         }
-        proposer.on_reply(Reply { from, ballot: ballot(4, 1), answer: Answer::Accepted }, &mut effects);
+        proposer.on_reply(RegisterResponse { from, ballot: ballot(4, 1), body: PaxosResponse::Accepted }, &mut effects);
     }
     assert_eq!(effects, []);
     proposer.resend(&mut effects);
@@ -153,15 +154,18 @@ fn a_voter_does_not_retract_an_acceptance() {
     mine.start(&mut effects);
     effects.clear();
     for from in voters(1..=2) {
-        mine.on_reply(Reply { from, ballot: me, answer: Answer::Promised { accepted: None } }, &mut effects);
+        mine.on_reply(
+            RegisterResponse { from, ballot: me, body: PaxosResponse::Promised { accepted: None } },
+            &mut effects,
+        );
     }
     effects.clear();
     for (from, answer) in [
-        (voter(1), Answer::Accepted),
-        (voter(1), Answer::Refused { promised: ballot(2, 2) }),
-        (voter(3), Answer::Accepted),
+        (voter(1), PaxosResponse::Accepted),
+        (voter(1), PaxosResponse::Refused { promised: ballot(2, 2) }),
+        (voter(3), PaxosResponse::Accepted),
     ] {
-        mine.on_reply(Reply { from, ballot: me, answer }, &mut effects);
+        mine.on_reply(RegisterResponse { from, ballot: me, body: answer }, &mut effects);
     }
     assert!(matches!(effects[..], [ProposerEffect::Finished(Outcome::Chosen(_))]), "{effects:?}");
 }

@@ -3,7 +3,10 @@
 
 use dynamo_ring::{
     NodeId,
-    register::{Acceptor, AcceptorEffect, Ask, Ballot, REGISTER_FORMAT, RegisterError, Request, State, Value, Voter},
+    register::{
+        Acceptor, AcceptorEffect, Ballot, PaxosRequest, REGISTER_FORMAT, RegisterError, RegisterRequest, State, Value,
+        Voter,
+    },
 };
 use dynamo_test_long::long;
 use md5::{Digest, Md5};
@@ -30,11 +33,11 @@ fn value() -> impl Strategy<Value = Value> {
 }
 
 /// The newest state that a voter wants on disk after it was asked.
-fn state_after(me: Voter, counter: u64, asks: Vec<Ask>) -> State {
+fn state_after(me: Voter, counter: u64, asks: Vec<PaxosRequest>) -> State {
     let mut voter = Acceptor::new(me, None);
     let mut effects = Vec::new();
-    for (ask, counter) in asks.into_iter().zip(counter..) {
-        voter.on_request(0, Request { to: me, ballot: Ballot { counter, proposer: me }, ask }, &mut effects);
+    for (body, counter) in asks.into_iter().zip(counter..) {
+        voter.on_request(0, RegisterRequest { to: me, ballot: Ballot { counter, proposer: me }, body }, &mut effects);
     }
     voter.mint(None, &mut effects).expect("a ballot");
     let states = effects.into_iter().rev().find_map(|effect| match effect {
@@ -45,8 +48,8 @@ fn state_after(me: Voter, counter: u64, asks: Vec<Ask>) -> State {
 }
 
 fn state() -> impl Strategy<Value = State> {
-    let ask = prop_oneof![Just(Ask::Prepare), value().prop_map(Ask::Accept)];
-    (voter(), 1..1000_u64, collection::vec(ask, 0..3)).prop_map(|(me, counter, asks)| state_after(me, counter, asks))
+    let body = prop_oneof![Just(PaxosRequest::Prepare), value().prop_map(PaxosRequest::Accept)];
+    (voter(), 1..1000_u64, collection::vec(body, 0..3)).prop_map(|(me, counter, asks)| state_after(me, counter, asks))
 }
 
 fn sample_value() -> Value {
@@ -56,7 +59,11 @@ fn sample_value() -> Value {
 }
 
 fn sample_state() -> State {
-    state_after(Voter { id: NodeId(9), incarnation: 3 }, 4, vec![Ask::Accept(sample_value()), Ask::Prepare])
+    state_after(
+        Voter { id: NodeId(9), incarnation: 3 },
+        4,
+        vec![PaxosRequest::Accept(sample_value()), PaxosRequest::Prepare],
+    )
 }
 
 /// The bytes with a check sum that matches, so that the code behind the check is reached.

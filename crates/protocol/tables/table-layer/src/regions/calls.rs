@@ -53,7 +53,7 @@ pub enum LocalCall {
         event: Json<Event>,
     },
     /// Stores the answer of a relayed call.
-    Answer(Json<Relay>),
+    Response(Json<Relay>),
     /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the closed timestamp that was made. An old lock lowers
     /// that.
     Round {
@@ -347,7 +347,7 @@ struct_codec!(Batch { table, generation, versions });
 enum_codec!(LocalCall {
     1 => Survey { site, is_first },
     2 => Decide { table, event },
-    3 => Answer(relay),
+    3 => Response(relay),
     4 => Round { table, partition, round },
     5 => Watch { tables, since },
     6 => Read(wanted),

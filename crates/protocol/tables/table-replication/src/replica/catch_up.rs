@@ -21,8 +21,8 @@ use super::{Replica, Role};
 use crate::{
     Event,
     background::{HeldChunk, TRANSITION_BYTES},
-    message::{Answer, Ask},
-    node::{Asked, Node, Waiter},
+    message::{PartitionRequest, ReplicationResponse},
+    node::{Node, PendingRequest, Waiter},
     trace::{LeafSums, Trace, TraceStep},
 };
 
@@ -46,7 +46,7 @@ pub(super) struct CatchUp {
     /// The items up to this storage key are done.
     after: Option<Bytes>,
     /// An answer that waits for the leader's writes up to its log position.
-    early: Option<(LogPosition, Answer, HeldChunk)>,
+    early: Option<(LogPosition, ReplicationResponse, HeldChunk)>,
 }
 
 /// What the follower waits for.
@@ -62,7 +62,7 @@ enum Step {
     OwnHistory,
     LeadersHistory,
     OwnItems,
-    /// `written` are the items that the stream has changed since the question. The answer may be older for them.
+    /// `written` are the items that the stream has changed since the request. The answer may be older for them.
     Difference {
         own: Vec<(Bytes, u64)>,
         written: BTreeSet<Bytes>,
@@ -168,22 +168,22 @@ impl Replica {
             let read = TableRead::List { leaves: catch_up.leaves.clone(), after: catch_up.after.clone() };
             return node.read(partition, read, waiter);
         };
-        let ask = match trace.next_step() {
+        let request = match trace.next_step() {
             TraceStep::OwnPage(cursor) => {
                 catch_up.step = Step::OwnHistory;
                 return node.read(partition, TableRead::History { leaves: trace.open_leaves(), cursor }, waiter);
             }
             TraceStep::LeadersPage(cursor) => {
                 catch_up.step = Step::LeadersHistory;
-                Ask::History { ballot, leaves: trace.open_leaves(), cursor }
+                PartitionRequest::History { ballot, leaves: trace.open_leaves(), cursor }
             }
             TraceStep::Fetch(storage_keys) => {
                 catch_up.step = Step::Difference { own: Vec::new(), written: BTreeSet::new() };
-                Ask::Fetch { ballot, storage_keys }
+                PartitionRequest::Fetch { ballot, storage_keys }
             }
             TraceStep::End => unreachable!("a trace that has ended is not queued"),
         };
-        node.ask(follower.leader, partition, ask, Asked::CatchUp { session });
+        node.ask(follower.leader, partition, request, PendingRequest::CatchUp { session });
     }
 
     pub(super) fn on_catch_up_stored(
@@ -192,13 +192,13 @@ impl Replica {
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        let (partition, ballot, asked) = (self.partition, self.promised, Asked::CatchUp { session });
+        let (partition, ballot, pending) = (self.partition, self.promised, PendingRequest::CatchUp { session });
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
         match (&catch_up.step, result.map(|outcome| outcome.detail)) {
             (Step::OwnTree, Ok(Detail::Leaves { root, leaves, .. })) => {
                 catch_up.step = Step::LeadersTree { own: leaves };
-                node.ask(follower.leader, partition, Ask::Outline { ballot, root }, asked);
+                node.ask(follower.leader, partition, PartitionRequest::Outline { ballot, root }, pending);
             }
             (Step::OwnHistory, Ok(Detail::History(page))) => {
                 catch_up.tracing().on_own_page(page);
@@ -210,7 +210,7 @@ impl Replica {
                 let sums = items.iter().map(|(_, sum)| *sum).collect();
                 let chunk = Chunk { leaves: catch_up.leaves.clone(), after: catch_up.after.clone(), last, sums };
                 catch_up.step = Step::Difference { own: items, written: BTreeSet::new() };
-                node.ask(follower.leader, partition, Ask::Compare { ballot, chunk }, asked);
+                node.ask(follower.leader, partition, PartitionRequest::Compare { ballot, chunk }, pending);
             }
             (Step::Copy, Ok(Detail::Done)) => self.go_on(node),
             (Step::Copy, Err(StoreError::DiskFull)) => {
@@ -219,7 +219,7 @@ impl Replica {
             }
             (Step::Complete, Ok(Detail::Done)) => {
                 follower.catch_up = None;
-                node.ask(follower.leader, partition, Ask::CaughtUp, Asked::Nothing);
+                node.ask(follower.leader, partition, PartitionRequest::CaughtUp, PendingRequest::Nothing);
                 self.caught_up = true;
                 self.lacked_room = false;
                 self.damaged.clear();
@@ -229,24 +229,24 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<Answer>, node: &mut Node) {
+    pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<ReplicationResponse>, node: &mut Node) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|_| session == self.session) else { return };
-        if let Some(Answer::Outline { at, .. } | Answer::Difference { at, .. }) = answer
+        if let Some(ReplicationResponse::Outline { at, .. } | ReplicationResponse::Difference { at, .. }) = answer
             && at > follower.received
         {
             catch_up.early = answer.map(|answer| (at, answer, node.copies.hold()));
             return node.observe(self.partition, Event::AnswerHeld);
         }
         match (std::mem::replace(&mut catch_up.step, Step::Copy), answer) {
-            (Step::LeadersTree { own }, Some(Answer::Outline { leaves, extent, .. })) => {
+            (Step::LeadersTree { own }, Some(ReplicationResponse::Outline { leaves, extent, .. })) => {
                 self.on_leaders_tree(&own, leaves, extent, node);
             }
-            (Step::LeadersHistory, Some(Answer::History(page))) => {
+            (Step::LeadersHistory, Some(ReplicationResponse::History(page))) => {
                 catch_up.charge(page.transitions.len() * TRANSITION_BYTES, node);
                 catch_up.tracing().on_leaders_page(page);
             }
-            (Step::Difference { own, written }, Some(Answer::Difference { difference, .. })) => {
+            (Step::Difference { own, written }, Some(ReplicationResponse::Difference { difference, .. })) => {
                 catch_up.advance(&difference, own.len(), node);
                 let changes = changes_of(difference, own, &written);
                 if !changes.is_empty() {

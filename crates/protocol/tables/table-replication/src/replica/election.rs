@@ -13,8 +13,8 @@ use dynamo_store::tables::{Detail, TableOp};
 use super::{Replica, Role, leader::Leader};
 use crate::{
     Event,
-    message::{Answer, Ask, Health, Status},
-    node::{Asked, Node, Waiter},
+    message::{Health, PartitionRequest, ReplicationResponse, Status},
+    node::{Node, PendingRequest, Waiter},
     replica_group::Nodes,
 };
 
@@ -116,13 +116,13 @@ impl Replica {
         if self.elects_in(epoch, node) {
             self.answer_status(reply_id, node)
         } else {
-            node.answer(reply_id, Answer::Refused)
+            node.answer(reply_id, ReplicationResponse::Refused)
         }
     }
 
     pub(super) fn on_prepare(&mut self, from: NodeId, reply_id: u64, ballot: Ballot, successor: bool, node: &mut Node) {
         if !self.elects_in(ballot.epoch, node) {
-            return node.answer(reply_id, Answer::Refused);
+            return node.answer(reply_id, ReplicationResponse::Refused);
         }
         let taken = !successor && self.active_leader(node).is_some_and(|leader| leader != from);
         if ballot < self.promised || (taken && ballot > self.promised) {
@@ -173,14 +173,14 @@ impl Replica {
 
     fn ask_replicas(&mut self, phase: Phase, mut replicas: Nodes, node: &mut Node) {
         replicas.retain(|replica| *replica != node.me() && !node.peers.is_down(*replica));
-        let ask = match phase {
-            Phase::Poll => Ask::Poll { epoch: self.group.epoch },
-            _ => Ask::Prepare { ballot: self.promised, successor: self.campaign.successor },
+        let request = match phase {
+            Phase::Poll => PartitionRequest::Poll { epoch: self.group.epoch },
+            _ => PartitionRequest::Prepare { ballot: self.promised, successor: self.campaign.successor },
         };
         let election = self.enter(phase, replicas.clone(), node);
         replicas
             .into_iter()
-            .for_each(|replica| node.ask(replica, self.partition, ask.clone(), Asked::Vote { election }));
+            .for_each(|replica| node.ask(replica, self.partition, request.clone(), PendingRequest::Vote { election }));
         self.count_votes(node);
     }
 
@@ -294,7 +294,12 @@ impl Replica {
 
     pub(super) fn ask_to_take_over(&mut self, replica: NodeId, node: &mut Node) {
         self.trusted = Some((replica, node.now + CANDIDATE_US));
-        node.ask(replica, self.partition, Ask::TakeOver(self.promised.max(self.campaign.highest)), Asked::Nothing);
+        node.ask(
+            replica,
+            self.partition,
+            PartitionRequest::TakeOver(self.promised.max(self.campaign.highest)),
+            PendingRequest::Nothing,
+        );
     }
 }
 

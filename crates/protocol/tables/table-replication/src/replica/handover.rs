@@ -14,8 +14,8 @@ use dynamo_store::tables::TableOp;
 use super::{Replica, Role, leader::Leader, progress::Seal};
 use crate::{
     Event,
-    message::{Answer, Ask, Health},
-    node::{Asked, Node, Waiter},
+    message::{Health, PartitionRequest, ReplicationResponse},
+    node::{Node, PendingRequest, Waiter},
 };
 
 /// A leader that no quorum accepts for this long steps down, so that it keeps no other replica from being elected.
@@ -84,7 +84,12 @@ impl Leader {
         for other in &mut self.others {
             if other.seal == Seal::NotAsked && self.group.is_present(other.node) && !node.peers.is_down(other.node) {
                 other.seal = Seal::Asked;
-                node.ask(other.node, self.partition, Ask::Seal { ballot, epoch }, Asked::Seal { ballot });
+                node.ask(
+                    other.node,
+                    self.partition,
+                    PartitionRequest::Seal { ballot, epoch },
+                    PendingRequest::Seal { ballot },
+                );
             }
         }
     }
@@ -171,7 +176,7 @@ impl Replica {
     /// A replica that has sealed for another leader refuses: that leader may have had more writes.
     pub(super) fn on_seal(&mut self, reply_id: u64, ballot: Ballot, epoch: u64, node: &mut Node) {
         if epoch != self.group.epoch || (self.promised > ballot && self.sealed_for != Some(ballot)) {
-            return node.answer(reply_id, Answer::Refused);
+            return node.answer(reply_id, ReplicationResponse::Refused);
         }
         self.promise(Ballot::seal(epoch), node);
         (self.sealed_for, self.trusted) = (Some(ballot), None);

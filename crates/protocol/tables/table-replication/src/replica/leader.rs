@@ -23,8 +23,8 @@ use super::{
 use crate::{
     Event,
     idempotency::IdempotencyRecord,
-    message::{Ask, Status},
-    node::{Asked, Node},
+    message::{PartitionRequest, Status},
+    node::{Node, PendingRequest},
     replica_group::ReplicaGroup,
 };
 
@@ -137,27 +137,31 @@ impl Leader {
             } else {
                 let changes = changes.to_vec();
                 let append = match record {
-                    Some(record) => Ask::AppendOnce { idempotency_record: record.clone(), chosen, changes },
-                    None => Ask::Append { position, chosen, changes },
+                    Some(record) => {
+                        PartitionRequest::AppendOnce { idempotency_record: record.clone(), chosen, changes }
+                    }
+                    None => PartitionRequest::Append { position, chosen, changes },
                 };
-                node.ask(other.node, self.partition, append, Asked::Stream { ballot, stream });
+                node.ask(other.node, self.partition, append, PendingRequest::Stream { ballot, stream });
             }
         }
     }
 
-    pub fn on_answer(&mut self, from: NodeId, asked: Asked, status: Option<Status>, node: &Node) {
+    pub fn on_answer(&mut self, from: NodeId, pending: PendingRequest, status: Option<Status>, node: &Node) {
         let Some(other) = self.others.iter_mut().find(|other| other.node == from) else { return };
-        match (asked, status) {
-            (Asked::Stream { stream, .. }, _) => other.on_status(self.ballot, stream, status, &mut self.round, node),
-            (Asked::Probe { stream, round, .. }, _) => {
+        match (pending, status) {
+            (PendingRequest::Stream { stream, .. }, _) => {
+                other.on_status(self.ballot, stream, status, &mut self.round, node)
+            }
+            (PendingRequest::Probe { stream, round, .. }, _) => {
                 other.probing = false;
                 if let Some(status) = status.filter(|status| status.promised <= self.ballot) {
                     other.confirmed = (round, status.blank.is_none());
                 }
                 other.on_status(self.ballot, stream, status, &mut self.round, node);
             }
-            (Asked::Seal { .. }, Some(status)) => other.seal = Seal::Done { voter: status.blank.is_none() },
-            (Asked::Seal { .. }, None) => other.seal = Seal::NotAsked,
+            (PendingRequest::Seal { .. }, Some(status)) => other.seal = Seal::Done { voter: status.blank.is_none() },
+            (PendingRequest::Seal { .. }, None) => other.seal = Seal::NotAsked,
             _ => {}
         }
     }
@@ -195,8 +199,8 @@ impl Leader {
                 node.ask(
                     other.node,
                     self.partition,
-                    Ask::Follow { from, vouched, urgent },
-                    Asked::Stream { ballot, stream },
+                    PartitionRequest::Follow { from, vouched, urgent },
+                    PendingRequest::Stream { ballot, stream },
                 );
                 if vouched.is_some() {
                     node.observe(self.partition, Event::Vouched);
@@ -209,8 +213,8 @@ impl Leader {
             if !other.probing && (needed || news || node.now >= other.probe_at) {
                 (other.probing, other.probe_at, other.urgent) = (true, node.now + PROBE_US, urgent);
                 other.probed = round;
-                let asked = Asked::Probe { ballot, stream: other.stream_id(), round };
-                node.ask(other.node, self.partition, Ask::Probe { ballot, chosen, urgent }, asked);
+                let pending = PendingRequest::Probe { ballot, stream: other.stream_id(), round };
+                node.ask(other.node, self.partition, PartitionRequest::Probe { ballot, chosen, urgent }, pending);
             }
         }
     }

@@ -31,8 +31,8 @@ use self::{election::Campaign, follower::Follower, leader::Leader};
 use crate::{
     Event, Summary,
     lineage::Lineage,
-    message::{Answer, Ask, Health, Status},
-    node::{Asked, Node, Sought, Waiter},
+    message::{Health, PartitionRequest, ReplicationResponse, Status},
+    node::{Node, PendingRequest, Sought, Waiter},
     replica_group::{ReplicaGroup, same_nodes},
 };
 
@@ -193,7 +193,7 @@ impl Replica {
     }
 
     fn answer_status(&self, reply_id: u64, node: &mut Node) {
-        node.answer(reply_id, Answer::Status(self.status(node)));
+        node.answer(reply_id, ReplicationResponse::Status(self.status(node)));
     }
 
     /// Refuses lower ballots from now on. The caller gives the promise to the store.
@@ -220,73 +220,86 @@ impl Replica {
         }
     }
 
-    pub fn on_ask(&mut self, from: NodeId, reply_id: u64, ask: Ask, node: &mut Node) {
+    pub fn on_request(&mut self, from: NodeId, reply_id: u64, request: PartitionRequest, node: &mut Node) {
         // A node that was declared lost may still run, and believe that it leads.
         if !self.takes_part(node.me()) || !self.takes_part(from) {
-            return node.answer(reply_id, Answer::Refused);
+            return node.answer(reply_id, ReplicationResponse::Refused);
         }
-        match ask {
-            Ask::Poll { epoch } => self.on_poll(from, reply_id, epoch, node),
-            Ask::Prepare { ballot, successor } => self.on_prepare(from, reply_id, ballot, successor, node),
-            Ask::TakeOver(above) => self.on_take_over(from, reply_id, above, node),
-            Ask::Probe { ballot, chosen, urgent } => {
+        match request {
+            PartitionRequest::Poll { epoch } => self.on_poll(from, reply_id, epoch, node),
+            PartitionRequest::Prepare { ballot, successor } => self.on_prepare(from, reply_id, ballot, successor, node),
+            PartitionRequest::TakeOver(above) => self.on_take_over(from, reply_id, above, node),
+            PartitionRequest::Probe { ballot, chosen, urgent } => {
                 self.hear_leader(from, ballot, chosen, node);
                 self.set_urgent(ballot, urgent, node);
                 self.answer_status(reply_id, node);
             }
-            Ask::Follow { from: position, vouched, urgent } => {
+            PartitionRequest::Follow { from: position, vouched, urgent } => {
                 self.hear_leader(from, position.ballot, None, node);
                 self.on_follow(from, reply_id, position, vouched, node);
                 self.set_urgent(position.ballot, urgent, node);
             }
-            Ask::Append { position, chosen, changes } => {
+            PartitionRequest::Append { position, chosen, changes } => {
                 self.hear_leader(from, position.ballot, chosen, node);
                 self.on_append(reply_id, position, changes, node);
             }
-            Ask::AppendOnce { idempotency_record: record, chosen, changes } => {
+            PartitionRequest::AppendOnce { idempotency_record: record, chosen, changes } => {
                 node.idempotency_records.keep(&record, node.now);
                 self.hear_leader(from, record.position.ballot, chosen, node);
                 self.on_append(reply_id, record.position, changes, node);
             }
-            Ask::Recall { id } => self.on_recall(reply_id, id, node),
-            Ask::Outline { ballot, root } => {
+            PartitionRequest::Recall { id } => self.on_recall(reply_id, id, node),
+            PartitionRequest::Outline { ballot, root } => {
                 let sought = Sought::Outline { unless_root: root };
                 node.read(self.partition, TableRead::Leaves, Waiter::Source { ballot, reply_id, sought });
             }
-            Ask::History { ballot, leaves, cursor } => {
+            PartitionRequest::History { ballot, leaves, cursor } => {
                 self.read_for_follower(ballot, reply_id, TableRead::History { leaves, cursor }, node);
             }
-            Ask::Fetch { ballot, storage_keys } => {
+            PartitionRequest::Fetch { ballot, storage_keys } => {
                 self.read_for_follower(ballot, reply_id, TableRead::Fetch(storage_keys), node)
             }
-            Ask::Compare { ballot, chunk } => self.read_for_follower(ballot, reply_id, TableRead::Compare(chunk), node),
-            Ask::CaughtUp => {
+            PartitionRequest::Compare { ballot, chunk } => {
+                self.read_for_follower(ballot, reply_id, TableRead::Compare(chunk), node)
+            }
+            PartitionRequest::CaughtUp => {
                 if let Role::Leader(leader) = &mut self.role {
                     leader.probe_soon(from);
                 }
                 self.answer_status(reply_id, node);
                 self.lead(node);
             }
-            Ask::Seal { ballot, epoch } => self.on_seal(reply_id, ballot, epoch, node),
+            PartitionRequest::Seal { ballot, epoch } => self.on_seal(reply_id, ballot, epoch, node),
         }
     }
 
-    pub fn on_answer(&mut self, from: NodeId, asked: Asked, answer: Option<Answer>, node: &mut Node) {
-        let status = if let Some(Answer::Status(status)) = answer { Some(status) } else { None };
+    pub fn on_answer(
+        &mut self,
+        from: NodeId,
+        pending: PendingRequest,
+        answer: Option<ReplicationResponse>,
+        node: &mut Node,
+    ) {
+        let status = if let Some(ReplicationResponse::Status(status)) = answer { Some(status) } else { None };
         if let Some(status) = &status {
             self.campaign.saw(status.promised, self.group.epoch);
         }
-        match asked {
-            Asked::Vote { election } => self.on_vote(election, from, status, node),
-            Asked::CatchUp { session } => self.on_source_answer(session, answer, node),
-            Asked::Stream { ballot, .. } | Asked::Probe { ballot, .. } | Asked::Seal { ballot } => {
+        match pending {
+            PendingRequest::Vote { election } => self.on_vote(election, from, status, node),
+            PendingRequest::CatchUp { session } => self.on_source_answer(session, answer, node),
+            PendingRequest::Stream { ballot, .. }
+            | PendingRequest::Probe { ballot, .. }
+            | PendingRequest::Seal { ballot } => {
                 if let Some(leader) = self.leading(ballot) {
-                    leader.on_answer(from, asked, status, node);
+                    leader.on_answer(from, pending, status, node);
                 }
                 self.lead(node);
             }
-            Asked::Recall { ballot, id } => self.on_recalled(ballot, id, answer),
-            Asked::Ping | Asked::Forward { .. } | Asked::Emptiness { .. } | Asked::Nothing => {}
+            PendingRequest::Recall { ballot, id } => self.on_recalled(ballot, id, answer),
+            PendingRequest::Ping
+            | PendingRequest::Forward { .. }
+            | PendingRequest::Emptiness { .. }
+            | PendingRequest::Nothing => {}
         }
     }
 
@@ -317,7 +330,7 @@ impl Replica {
                 self.on_election_stored(election, result.ok().map(|outcome| outcome.detail), node)
             }
             Waiter::Status { reply_id } if is_done(&result) => self.answer_status(reply_id, node),
-            Waiter::Status { reply_id } => node.answer(reply_id, Answer::Refused),
+            Waiter::Status { reply_id } => node.answer(reply_id, ReplicationResponse::Refused),
             Waiter::Write { ballot, unapplied } => self.on_write_stored(ballot, unapplied, result, node),
             Waiter::LeaderRead { ballot, reply_to, round } => {
                 self.on_leader_read(ballot, reply_to, round, result, node)

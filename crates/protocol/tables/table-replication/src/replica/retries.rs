@@ -11,8 +11,8 @@ use crate::{
     Event,
     idempotency::{IdempotencyRecord, KEEP_US},
     lineage::Lineage,
-    message::{Answer, Ask},
-    node::{Asked, Node},
+    message::{PartitionRequest, ReplicationResponse},
+    node::{Node, PendingRequest},
 };
 
 /// A leader's search for the idempotency records with one id.
@@ -78,7 +78,12 @@ impl Leader {
         for other in &self.others {
             if !node.peers.is_down(other.node) {
                 recall.unanswered += 1;
-                node.ask(other.node, self.partition, Ask::Recall { id }, Asked::Recall { ballot: self.ballot, id });
+                node.ask(
+                    other.node,
+                    self.partition,
+                    PartitionRequest::Recall { id },
+                    PendingRequest::Recall { ballot: self.ballot, id },
+                );
             }
         }
         self.recalls.insert(id, recall);
@@ -92,15 +97,18 @@ impl Leader {
 impl Replica {
     pub(super) fn on_recall(&self, reply_id: u64, id: u128, node: &mut Node) {
         let record = node.idempotency_records.get(id).map(|kept| kept.idempotency_record.clone());
-        node.answer(reply_id, Answer::Recalled { idempotency_record: record, lineage: self.lineage.clone() });
+        node.answer(
+            reply_id,
+            ReplicationResponse::Recalled { idempotency_record: record, lineage: self.lineage.clone() },
+        );
     }
 
-    pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<Answer>) {
+    pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<ReplicationResponse>) {
         let Some(leader) = self.leading(ballot) else { return };
         let recall = leader.recalls.get_mut(&id).expect("a recall stays until each of its calls has ended");
         recall.unanswered -= 1;
         recall.has_failed |= answer.is_none();
-        if let Some(Answer::Recalled { idempotency_record: record, lineage }) = answer {
+        if let Some(ReplicationResponse::Recalled { idempotency_record: record, lineage }) = answer {
             recall.found.extend(record);
             self.lineage.merge(&lineage);
         }

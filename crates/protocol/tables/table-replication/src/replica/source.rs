@@ -1,4 +1,4 @@
-//! The leader's side of catching up: it answers a follower's questions from its store, within its background rate.
+//! The leader's side of catching up: it answers a follower's requests from its store, within its background rate.
 
 use dynamo_item::Ballot;
 use dynamo_store::{
@@ -10,7 +10,7 @@ use super::Replica;
 use crate::{
     Event,
     background::{DelayedRead, TRANSITION_BYTES},
-    message::Answer,
+    message::ReplicationResponse,
     node::{Node, Sought, Waiter},
 };
 
@@ -33,28 +33,28 @@ impl Replica {
         sought: Sought,
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
-    ) -> Answer {
+    ) -> ReplicationResponse {
         let read = result.ok().filter(|read| read.state.leading && read.state.promised == ballot);
-        let Some(TableOutcome { state, detail }) = read else { return Answer::Refused };
+        let Some(TableOutcome { state, detail }) = read else { return ReplicationResponse::Refused };
         let at = state.applied;
         match (sought, detail) {
             (Sought::Outline { unless_root }, Detail::Leaves { root, leaves, extent }) => {
-                Answer::Outline { leaves: (root != unless_root).then_some(leaves), at, extent }
+                ReplicationResponse::Outline { leaves: (root != unless_root).then_some(leaves), at, extent }
             }
             (Sought::Changes { is_paced }, Detail::History(page)) => {
                 if is_paced {
                     node.copies.budget.charge(page.transitions.len() * TRANSITION_BYTES);
                 }
-                Answer::History(page)
+                ReplicationResponse::History(page)
             }
             (Sought::Changes { is_paced }, Detail::Difference { difference, read }) => {
                 if is_paced {
                     node.copies.budget.charge(read.bytes as usize);
                 }
                 node.observe(self.partition, Event::Read(read.items));
-                Answer::Difference { difference, at }
+                ReplicationResponse::Difference { difference, at }
             }
-            _ => Answer::Refused,
+            _ => ReplicationResponse::Refused,
         }
     }
 }

@@ -7,7 +7,7 @@ use dynamo_store::{
 };
 use dynamo_table_replication::{
     Event,
-    message::{Answer, Ask},
+    message::{PartitionRequest, ReplicationResponse},
 };
 use dynamo_test_long::long;
 
@@ -30,7 +30,7 @@ fn overtake_a_comparison(lacks_history: bool) {
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].lacks_history = lacks_history;
     miss(&mut cluster, [delete("x"), put("y", "missed"), put("z", "missed")]);
-    cluster.hold = |message| matches!(message.answer, Some(Answer::Difference { .. }));
+    cluster.hold = |message| matches!(message.answer, Some(ReplicationResponse::Difference { .. }));
     cluster.run_until(Cluster::is_holding);
     for write in [put("x", "new"), put("y", "new"), delete("z")] {
         cluster.request(0, write).unwrap();
@@ -61,7 +61,7 @@ fn a_large_partition_key_is_compared_in_chunks() {
 #[test]
 fn a_leader_whose_only_copy_of_a_write_is_damaged_makes_room() {
     let mut cluster = Cluster::new(3);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Append { .. }));
     let write = cluster.begin(0, put("x", "new"));
     cluster.run_until(Cluster::is_holding);
     let mut damage = Batch::new();
@@ -126,17 +126,17 @@ fn a_node_that_always_restarts_early_in_a_pass_still_scrubs_the_end_of_a_large_p
 fn an_answer_that_has_overtaken_a_write_waits_for_it() {
     let mut cluster = Cluster::new(3);
     miss(&mut cluster, [put("y", "missed")]);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Fetch { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Fetch { .. }));
     cluster.run_until(Cluster::is_holding);
     let before = cluster.nodes[2].items();
     cluster.hold = |message| {
         matches!(
             (message.between, message.ask()),
-            ((2, _), Some(Ask::Fetch { .. })) | ((_, 2), Some(Ask::Append { .. }))
+            ((2, _), Some(PartitionRequest::Fetch { .. })) | ((_, 2), Some(PartitionRequest::Append { .. }))
         )
     };
     cluster.request(0, put("y", "new")).unwrap();
-    cluster.hold = |message| message.between.1 == 2 && matches!(message.ask(), Some(Ask::Append { .. }));
+    cluster.hold = |message| message.between.1 == 2 && matches!(message.ask(), Some(PartitionRequest::Append { .. }));
     cluster.run(100);
     assert!(cluster.nodes[2].events.contains(&Event::AnswerHeld));
     assert_eq!(cluster.nodes[2].items(), before);

@@ -23,24 +23,24 @@ use dynamo_store::{
 };
 use dynamo_table_replication::{
     Effect, Event, Fitness, Settings, Tables,
-    message::{Answer, Ask, Question},
+    message::{PartitionRequest, ReplicationRequest, ReplicationResponse},
 };
 
 const SHAPE: Shape = Shape::new(2).unwrap();
 const STEP_MS: u64 = 10;
 
-/// A question on its way, or its answer on the way back.
+/// A request on its way, or its answer on the way back.
 pub struct Message {
     /// The node that asks, and the one that answers.
     pub between: (usize, usize),
-    pub answer: Option<Answer>,
-    question: Question,
+    pub answer: Option<ReplicationResponse>,
+    request: ReplicationRequest,
     call: u64,
 }
 
 impl Message {
-    pub fn ask(&self) -> Option<&Ask> {
-        if let Question::Replica { ask, .. } = &self.question { Some(ask) } else { None }
+    pub fn ask(&self) -> Option<&PartitionRequest> {
+        if let ReplicationRequest::Replica { request, .. } = &self.request { Some(request) } else { None }
     }
 }
 
@@ -252,13 +252,18 @@ impl Cluster {
     pub fn seal(&mut self, node: usize) {
         let (maintenance, at) =
             (&mut self.nodes[node].maintenance, DriverContext { now: 0, random: 0, trees: &NoTrees });
-        let seal = dynamo_maintenance::Question::Seal { version: maintenance.version() };
-        maintenance.on_question(id(node), 0, seal, &at, &mut Vec::new());
+        let seal = dynamo_maintenance::MaintenanceRequest::Seal { version: maintenance.version() };
+        maintenance.on_request(id(node), 0, seal, &at, &mut Vec::new());
     }
 
-    /// Delivers a question whose answer is ignored.
-    pub fn inject(&mut self, between: (usize, usize), ask: Ask) {
-        self.deliver(Message { between, answer: None, question: Question::Replica { partition: 0, ask }, call: 0 });
+    /// Delivers a request whose answer is ignored.
+    pub fn inject(&mut self, between: (usize, usize), request: PartitionRequest) {
+        self.deliver(Message {
+            between,
+            answer: None,
+            request: ReplicationRequest::Replica { partition: 0, request },
+            call: 0,
+        });
         self.settle();
     }
 
@@ -364,27 +369,32 @@ impl Cluster {
     fn deliver(&mut self, message: Message) {
         let (from, to) = message.between;
         if let Some(mut answer) = message.answer {
-            if let Answer::Outline { at, extent, .. } = &mut answer
+            if let ReplicationResponse::Outline { at, extent, .. } = &mut answer
                 && self.nodes[to].lacks_history
             {
                 extent.history_since = *at;
             }
-            return self.nodes[from].tables.on_answer(message.call, Answer::decode(answer.encode()), self.now);
+            return self.nodes[from].tables.on_answer(
+                message.call,
+                ReplicationResponse::decode(answer.encode()),
+                self.now,
+            );
         }
         self.counter += 1;
-        let question = Question::decode(message.question.encode()).unwrap();
+        let request = ReplicationRequest::decode(message.request.encode()).unwrap();
         self.places.insert(self.counter, message);
-        self.nodes[to].tables.on_question(id(from), self.counter, question, self.now);
+        self.nodes[to].tables.on_request(id(from), self.counter, request, self.now);
     }
 
     fn carry_out(&mut self, at: usize, effect: Effect) {
         let node = &mut self.nodes[at];
         match effect {
-            Effect::Ask { question: Question::Replica { partition: 1.., .. }, .. } | Effect::Observe(1.., _) => {}
-            Effect::Ask { to, call, question } => {
-                self.network.push_back(Message { between: (at, to.0 as usize - 1), answer: None, question, call });
+            Effect::Request { request: ReplicationRequest::Replica { partition: 1.., .. }, .. }
+            | Effect::Observe(1.., _) => {}
+            Effect::Request { to, call, request } => {
+                self.network.push_back(Message { between: (at, to.0 as usize - 1), answer: None, request, call });
             }
-            Effect::Answer { reply_id: place, answer } => {
+            Effect::Response { reply_id: place, answer } => {
                 self.network.push_back(Message { answer: Some(answer), ..self.places.remove(&place).unwrap() });
             }
             Effect::Submit { io_id, partition, op } => node.operations.push((io_id, Op::Table(partition, op))),

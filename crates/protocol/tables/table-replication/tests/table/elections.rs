@@ -1,7 +1,7 @@
 //! Which replica may lead, and what a leader may answer.
 
 use dynamo_item::{Action, Ballot, Error, Response};
-use dynamo_table_replication::{Event, message::Ask};
+use dynamo_table_replication::{Event, message::PartitionRequest};
 
 use crate::cluster::{Cluster, key, put};
 
@@ -27,9 +27,12 @@ fn a_promise_that_was_lost_with_its_disk_elects_no_leader() {
     let mut cluster = Cluster::new(5);
     // Node 1 runs for leader, and reaches only node 2. Node 3 gets no more writes.
     cluster.hold = |message| {
-        matches!((message.between, message.ask()), ((0, 1) | (1, 0 | 3 | 4), _) | ((0, 3), Some(Ask::Append { .. })))
+        matches!(
+            (message.between, message.ask()),
+            ((0, 1) | (1, 0 | 3 | 4), _) | ((0, 3), Some(PartitionRequest::Append { .. }))
+        )
     };
-    cluster.inject((0, 1), Ask::TakeOver(high_ballot(&cluster)));
+    cluster.inject((0, 1), PartitionRequest::TakeOver(high_ballot(&cluster)));
     cluster.wipe(2);
     cluster.run(500);
     cluster.request(0, put("x", "new")).unwrap();
@@ -44,11 +47,12 @@ fn a_promise_that_was_lost_with_its_disk_elects_no_leader() {
 #[test]
 fn a_candidate_that_lacks_a_write_asks_a_replica_that_has_it_to_run() {
     let mut cluster = Cluster::new(3);
-    cluster.hold = |message| matches!((message.between, message.ask()), ((0, 1), Some(Ask::Append { .. })));
+    cluster.hold =
+        |message| matches!((message.between, message.ask()), ((0, 1), Some(PartitionRequest::Append { .. })));
     cluster.request(0, put("x", "new")).unwrap();
     cluster.nodes[0].paused = true;
     // Node 2 can't begin an election by itself.
-    cluster.hold = |message| matches!((message.between, message.ask()), ((2, _), Some(Ask::Poll { .. })));
+    cluster.hold = |message| matches!((message.between, message.ask()), ((2, _), Some(PartitionRequest::Poll { .. })));
     cluster.run_until(|cluster| cluster.nodes[1].events.contains(&Event::Referred));
     assert_eq!(cluster.get(1).unwrap(), "new");
 }
@@ -56,11 +60,11 @@ fn a_candidate_that_lacks_a_write_asks_a_replica_that_has_it_to_run() {
 #[test]
 fn a_late_candidate_interrupts_no_write() {
     let mut cluster = Cluster::new(3);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Append { .. }));
     let write = cluster.begin(0, put("x", "new"));
     cluster.run_until(Cluster::is_holding);
     for replica in [0, 2] {
-        cluster.inject((1, replica), Ask::Prepare { ballot: high_ballot(&cluster), successor: false });
+        cluster.inject((1, replica), PartitionRequest::Prepare { ballot: high_ballot(&cluster), successor: false });
     }
     cluster.hold = |_| false;
     cluster.run(100);
@@ -98,7 +102,7 @@ fn two_emptied_disks_wait_for_the_third_and_go_on_with_its_items() {
 #[test]
 fn only_the_first_request_waits_for_a_ballot_that_was_lost_with_all_disks() {
     let mut cluster = Cluster::new(3);
-    cluster.inject((0, 1), Ask::TakeOver(high_ballot(&cluster)));
+    cluster.inject((0, 1), PartitionRequest::TakeOver(high_ballot(&cluster)));
     cluster.run(500);
     cluster.request(3, put("x", "lost")).unwrap();
     (0..3).for_each(|node| cluster.wipe(node));

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use dynamo_item::{Action, Condition, Mutation};
-use dynamo_table_replication::{Event, message::Ask};
+use dynamo_table_replication::{Event, message::PartitionRequest};
 use dynamo_test_long::long;
 
 use crate::{
@@ -59,7 +59,7 @@ fn half_a_million_missed_writes_cost_a_read_for_each_of_their_keys() {
 #[test]
 fn a_killed_leader_takes_back_its_unchosen_writes_by_its_own_history() {
     let mut cluster = filled(ITEMS);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Append { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Append { .. }));
     cluster.begin(0, put("never", "chosen"));
     cluster.run_until(Cluster::is_holding);
     cluster.restart(0);
@@ -78,7 +78,7 @@ fn an_interrupted_catch_up_goes_on_by_the_histories() {
     // The follower's own changes then fill several pages.
     cluster.nodes[2].core.limit_history(200_000);
     miss(&mut cluster, puts(0..600));
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Fetch { storage_keys, .. }) if storage_keys.len() < 512);
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Fetch { storage_keys, .. }) if storage_keys.len() < 512);
     cluster.run_until(Cluster::is_holding);
     cluster.request(0, put("streamed", "value")).unwrap();
     miss(&mut cluster, [put("missed", "value")]);
@@ -110,7 +110,7 @@ fn a_history_that_is_too_short_is_not_read() {
     let mut cluster = filled(ITEMS);
     cluster.nodes[0].core.limit_history(20_000);
     miss(&mut cluster, puts(0..ITEMS));
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::History { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::History { .. }));
     assert_eq!(catch_up(&mut cluster) / 10, 2 * u64::from(ITEMS) / 10);
 }
 

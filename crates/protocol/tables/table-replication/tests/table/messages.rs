@@ -11,7 +11,7 @@ use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, His
 use dynamo_table_replication::{
     idempotency::IdempotencyRecord,
     lineage::Lineage,
-    message::{Answer, Ask, Health, Moment, Question, ReplicaView, Served, Status},
+    message::{Health, Moment, PartitionRequest, ReplicaView, ReplicationRequest, ReplicationResponse, Served, Status},
 };
 
 const BALLOT: Ballot = Ballot { epoch: 1, number: 2 };
@@ -44,52 +44,61 @@ fn check<T: Codec + PartialEq + Debug>(message: T, golden: &str) {
 }
 
 #[test]
-fn questions_keep_their_bytes() {
-    check(Question::WallPing, "4");
+fn requests_keep_their_bytes() {
+    check(ReplicationRequest::WallPing, "4");
     let request = Request { partition: 6, table: TableId(7), consistent: true, action: Action::Count };
     check(
-        Question::Forward { request, at_least: POSITION, before: Some(CLOCK), promised: Some(BALLOT) },
+        ReplicationRequest::Forward { request, at_least: POSITION, before: Some(CLOCK), promised: Some(BALLOT) },
         "2 6:2 7:8 1 5 stamp 1 4:8 5:8 1 ballot",
     );
-    check(Question::Replica { partition: 6, ask: Ask::CaughtUp }, "3 6:2 9");
-    check(Question::Emptiness { table: TableId(7), run: PartitionRun { first: 6, count: 5 } }, "5 7:8 6:2 5:2");
-    check(Ask::Poll { epoch: 6 }, "1 6:8");
-    check(Ask::Prepare { ballot: BALLOT, successor: true }, "2 ballot 1");
-    check(Ask::TakeOver(BALLOT), "3 ballot");
-    check(Ask::Probe { ballot: BALLOT, chosen: Some(6), urgent: false }, "4 ballot 1 6:8 0");
-    check(Ask::Follow { from: POSITION, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
+    check(ReplicationRequest::Replica { partition: 6, request: PartitionRequest::CaughtUp }, "3 6:2 9");
+    check(
+        ReplicationRequest::Emptiness { table: TableId(7), run: PartitionRun { first: 6, count: 5 } },
+        "5 7:8 6:2 5:2",
+    );
+    check(PartitionRequest::Poll { epoch: 6 }, "1 6:8");
+    check(PartitionRequest::Prepare { ballot: BALLOT, successor: true }, "2 ballot 1");
+    check(PartitionRequest::TakeOver(BALLOT), "3 ballot");
+    check(PartitionRequest::Probe { ballot: BALLOT, chosen: Some(6), urgent: false }, "4 ballot 1 6:8 0");
+    check(PartitionRequest::Follow { from: POSITION, vouched: Some(6), urgent: true }, "5 stamp 1 6:8 1");
     let changes = vec![Change { storage_key: "a".into(), record: Some(("b".into(), 6)) }];
-    check(Ask::Append { position: POSITION, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
+    check(PartitionRequest::Append { position: POSITION, chosen: None, changes }, "6 stamp 0 1:4 1:4 61 1 1:4 62 6:8");
     let chunk = Chunk { leaves: vec![6], after: None, last: Some("a".into()), sums: vec![7] };
-    check(Ask::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
-    check(Ask::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
-    check(Ask::Outline { ballot: BALLOT, root: 6 }, "b ballot 6:8");
-    check(Ask::History { ballot: BALLOT, leaves: vec![6], cursor: CURSOR }, "c ballot 1:4 6:4 8:8 9:4");
-    check(Ask::Fetch { ballot: BALLOT, storage_keys: vec!["a".into()] }, "d ballot 1:4 1:4 61");
+    check(PartitionRequest::Compare { ballot: BALLOT, chunk }, "8 ballot 1:4 6:4 0 1 1:4 61 1:4 7:8");
+    check(PartitionRequest::Seal { ballot: BALLOT, epoch: 6 }, "a ballot 6:8");
+    check(PartitionRequest::Outline { ballot: BALLOT, root: 6 }, "b ballot 6:8");
+    check(PartitionRequest::History { ballot: BALLOT, leaves: vec![6], cursor: CURSOR }, "c ballot 1:4 6:4 8:8 9:4");
+    check(PartitionRequest::Fetch { ballot: BALLOT, storage_keys: vec!["a".into()] }, "d ballot 1:4 1:4 61");
 }
 
 #[test]
 fn answers_keep_their_bytes() {
-    check(Answer::WallPong { clock: CLOCK, health: Health::Ready, wall_ms: Some(6) }, "7 4:8 5:8 1 1 6:8");
+    check(ReplicationResponse::WallPong { clock: CLOCK, health: Health::Ready, wall_ms: Some(6) }, "7 4:8 5:8 1 1 6:8");
     check(vec![Health::Unwilling, Health::ReadOnly, Health::Absent], "3:4 2 3 4");
     let leader = Some(NodeId(7));
-    check(Answer::Served(Served::Done { result: Err(Error::MayBeWritten), chosen: POSITION }), "2 1 0 2 stamp");
-    check(Answer::Served(Served::Retry { leader, why: Error::DiskFull }), "2 2 1 7:16 4");
-    check(Answer::Served(Served::Late(CLOCK)), "2 3 4:8 5:8");
+    check(
+        ReplicationResponse::Served(Served::Done { result: Err(Error::MayBeWritten), chosen: POSITION }),
+        "2 1 0 2 stamp",
+    );
+    check(ReplicationResponse::Served(Served::Retry { leader, why: Error::DiskFull }), "2 2 1 7:16 4");
+    check(ReplicationResponse::Served(Served::Late(CLOCK)), "2 3 4:8 5:8");
     let status =
         Status { promised: BALLOT, complete: POSITION, blank: Some(6), following: true, catching_up: false, leader };
-    check(Answer::Status(status), "3 ballot stamp 1 6:8 1 0 1 7:16");
+    check(ReplicationResponse::Status(status), "3 ballot stamp 1 6:8 1 0 1 7:16");
     let changes = vec![Change { storage_key: "a".into(), record: None }];
     let difference = Difference { changes, unmatched: vec![6], reached: None };
-    check(Answer::Difference { difference, at: POSITION }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
-    check(Answer::Refused, "6");
+    check(ReplicationResponse::Difference { difference, at: POSITION }, "5 1:4 1:4 61 0 1:4 6:8 0 stamp");
+    check(ReplicationResponse::Refused, "6");
     let views = vec![ReplicaView { partition: 6, promised: Some(BALLOT), empty_at: Some(POSITION), leads: true }];
-    check(Answer::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
+    check(ReplicationResponse::Emptiness { epoch: 7, views }, "b 7:8 1:4 6:2 1 ballot 1 stamp 1");
     let extent = Extent { size: Count { items: 6, bytes: 7 }, history_since: POSITION };
-    check(Answer::Outline { leaves: Some(vec![(6, 7)]), at: POSITION, extent }, "8 1 1:4 6:4 7:8 stamp 6:8 7:8 stamp");
+    check(
+        ReplicationResponse::Outline { leaves: Some(vec![(6, 7)]), at: POSITION, extent },
+        "8 1 1:4 6:4 7:8 stamp 6:8 7:8 stamp",
+    );
     let transitions = vec![Transition { storage_key: "a".into(), leaf: 5, before: 6, after: 7 }];
     let page = HistoryPage { transitions, since: Some(POSITION), older: Some(CURSOR) };
-    check(Answer::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
+    check(ReplicationResponse::History(page), "9 1:4 1:4 61 5:4 6:8 7:8 1 stamp 1 8:8 9:4");
 }
 
 #[test]
@@ -106,10 +115,10 @@ fn the_messages_about_retries_keep_their_bytes() {
         answer: Some("a".into()),
     };
     check(
-        Ask::AppendOnce { idempotency_record: record, chosen: None, changes: Vec::new() },
+        PartitionRequest::AppendOnce { idempotency_record: record, chosen: None, changes: Vec::new() },
         "e 6:16 stamp 0 8:4 1 1 1:4 61 0 0:4",
     );
-    check(Ask::Recall { id: 6 }, "f 6:16");
+    check(PartitionRequest::Recall { id: 6 }, "f 6:16");
     let lineage = Lineage { parents: vec![(BALLOT, POSITION)], chosen: vec![(BALLOT, 6)] };
-    check(Answer::Recalled { idempotency_record: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
+    check(ReplicationResponse::Recalled { idempotency_record: None, lineage }, "a 0 1:4 ballot stamp 1:4 ballot 6:8");
 }

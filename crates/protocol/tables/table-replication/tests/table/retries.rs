@@ -1,7 +1,7 @@
 //! Rule 13: a retry gets the response of the attempt that has written.
 
 use dynamo_item::{Action, Error, Invocation, Mutation, Response};
-use dynamo_table_replication::{Event, message::Ask};
+use dynamo_table_replication::{Event, message::PartitionRequest};
 
 use crate::cluster::{Cluster, key, put};
 
@@ -87,7 +87,8 @@ fn a_restarted_leader_recalls_a_write_that_no_follower_knew_to_be_chosen() {
             assert_eq!(count(cluster, 2, retry(1)), 1);
             cluster.nodes[0].paused = false;
         } else {
-            cluster.hold = |message| message.between.0 != 0 && matches!(message.ask(), Some(Ask::Poll { .. }));
+            cluster.hold =
+                |message| message.between.0 != 0 && matches!(message.ask(), Some(PartitionRequest::Poll { .. }));
         }
         lead(cluster, 0);
         assert_eq!(count(cluster, 2, retry(1)), 1);
@@ -98,7 +99,7 @@ fn a_restarted_leader_recalls_a_write_that_no_follower_knew_to_be_chosen() {
 #[test]
 fn the_idempotency_record_of_a_write_that_was_taken_back_acknowledges_nothing() {
     let cluster = &mut Cluster::new(3);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::AppendOnce { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::AppendOnce { .. }));
     cluster.begin(0, first(1));
     cluster.run_until(Cluster::is_holding);
     assert_eq!(cluster.request(0, retry(1)), Err(Error::MayBeWritten), "it is not chosen");
@@ -163,7 +164,7 @@ fn a_leader_recalls_the_retry_of_a_first_attempt_that_is_older_than_its_election
     let response = cluster.request(1, signed_at(1, retry(1)));
     cluster.run(2_000);
     cluster.restart(0);
-    cluster.hold = |message| message.between.0 != 0 && matches!(message.ask(), Some(Ask::Poll { .. }));
+    cluster.hold = |message| message.between.0 != 0 && matches!(message.ask(), Some(PartitionRequest::Poll { .. }));
     lead(cluster, 0);
     assert_eq!(cluster.request(0, signed_at(0, first(1))), response);
     assert_eq!(count(cluster, 0, signed_at(0, first(2))), 2);

@@ -5,7 +5,7 @@ use dynamo_ring::{
     NodeId,
     ring_config::{Move, Proposed, RingConfig},
 };
-use dynamo_table_replication::{Event, message::Ask};
+use dynamo_table_replication::{Event, message::PartitionRequest};
 
 use crate::cluster::{Cluster, id, key, member, put};
 
@@ -57,7 +57,7 @@ fn after_a_handover_the_old_replicas_take_no_writes() {
 #[test]
 fn a_read_that_ends_after_the_leaders_own_seal_does_not_stop_the_handover() {
     let (mut cluster, _) = changing(3);
-    cluster.hold = |message| matches!(message.ask(), Some(Ask::Seal { .. }));
+    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Seal { .. }));
     cluster.nodes[0].reader_busy = true;
     cluster.begin(0, Action::Get(key("x")));
     cluster.run(10);
@@ -87,14 +87,16 @@ fn a_learner_that_hears_late_of_a_cancellation_gets_the_items_again() {
 #[test]
 fn a_replica_that_has_lost_its_seal_with_its_disk_gets_no_vote_in_the_old_epoch() {
     let (mut cluster, _) = changing(5);
-    cluster.hold = |message| matches!((message.between, message.ask()), ((0, 2..), Some(Ask::Seal { .. })));
+    cluster.hold =
+        |message| matches!((message.between, message.ask()), ((0, 2..), Some(PartitionRequest::Seal { .. })));
     cluster.nodes[0].disk_busy = true;
     cluster.seal(0);
     cluster.run_until(Cluster::is_holding);
     cluster.wipe(1);
     cluster.run(1_000);
     cluster.nodes[0].disk_busy = false;
-    cluster.hold = |message| matches!((message.between, message.ask()), ((0, 3..), Some(Ask::Seal { .. })));
+    cluster.hold =
+        |message| matches!((message.between, message.ask()), ((0, 3..), Some(PartitionRequest::Seal { .. })));
     hand_over(&mut cluster);
     assert_eq!(cluster.request(1, put("x", "new")), Err(Error::TimedOut));
 }

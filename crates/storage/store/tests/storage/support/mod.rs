@@ -152,15 +152,15 @@ pub fn fence(partitions: &[Partition], epoch: u64) -> Op {
     Op::Fence { partitions: partitions.to_vec(), epoch, watermark: 0 }
 }
 
-pub fn question(key: RecordKey, hints: &[NodeId]) -> Read {
+pub fn request(key: RecordKey, hints: &[NodeId]) -> Read {
     Read::State { key, hints: SmallVec::from_slice(hints), mode: Mode::Siblings, epoch: 0, digest_only: false }
 }
 
 /// Reads a record from the store, and checks that the answer from memory is the same.
 pub fn state(store: &Store<Tell>, key: RecordKey) -> Option<(Bytes, u64)> {
-    let question = question(key, &[]);
-    let at_hand = store.at_hand(&question).map(|answer| state_in(answer.unwrap()));
-    let found = state_in(store.read_now(&question).unwrap());
+    let peer_request = request(key, &[]);
+    let at_hand = store.at_hand(&peer_request).map(|answer| state_in(answer.unwrap()));
+    let found = state_in(store.read_now(&peer_request).unwrap());
     assert!(at_hand.is_none_or(|at_hand| at_hand == found));
     found
 }

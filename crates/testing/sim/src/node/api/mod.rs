@@ -31,7 +31,7 @@ use self::{backend::SimBackend, tamper::Tamper};
 use super::{Guest, Node, Visit};
 use crate::{
     api_plan::{ApiCall, CallKind},
-    archive_client::Answer,
+    archive_client::ArchiveResponse,
     bank_client::TOKEN_MS,
     chance::{Chance, For},
     coverage::cover,
@@ -54,7 +54,7 @@ const LATE_UNLOCK_US: u64 = 2_000_000;
 pub enum Owner {
     /// A client's call, by its number.
     Call(usize),
-    /// A question of the archiver, by its number.
+    /// A request of the archiver, by its number.
     Archiver(u64),
     /// A call of a replicator, a region's client, a copy or a trigger. The node numbers these.
     Region(u64),
@@ -66,7 +66,7 @@ pub enum Owner {
 
 enum Output {
     Call(usize, Outcome),
-    Archiver(u64, Result<Answer, DatabaseError>),
+    Archiver(u64, Result<ArchiveResponse, DatabaseError>),
     Region(u64, Result<Bytes, ApiError>),
     Tasks(Worked),
 }
@@ -152,10 +152,10 @@ impl Node {
 
     fn ask_for_archiver(&mut self, kernel: &mut Kernel) {
         let partitions = self.shape.ring.partitions().get() as u16;
-        for (number, question) in kernel.api_clients.archive.tick(partitions, kernel.now, kernel.known_bad) {
-            say!(kernel, "node-{} gets question {number} of the archiver: {question:?}", self.me);
+        for (number, request) in kernel.api_clients.archive.tick(partitions, kernel.now, kernel.known_bad) {
+            say!(kernel, "node-{} gets question {number} of the archiver: {request:?}", self.me);
             let backend = self.api.backend.clone();
-            let future = async move { Output::Archiver(number, question.ask(&backend).await) };
+            let future = async move { Output::Archiver(number, request.ask(&backend).await) };
             self.api.futures.insert(Owner::Archiver(number), Box::pin(future));
             self.poll_api(Owner::Archiver(number), kernel);
         }

@@ -4,8 +4,8 @@ use std::{rc::Rc, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Answer, Class, ClientResponse, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
-    RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
+    Class, ClientResponse, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused,
+    Request, RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_store::{Core, Op, Outcome, Read, StoreError};
@@ -151,7 +151,7 @@ impl Host for SimHost<'_> {
         }
     }
 
-    fn answer(&mut self, caller: Caller, mut answer: Answer) {
+    fn answer(&mut self, caller: Caller, mut answer: ClientResult) {
         if answer.is_err() && self.notes.is_resent {
             cover!("put.failed_after_resend");
         }
@@ -166,7 +166,7 @@ impl Host for SimHost<'_> {
         match caller {
             Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, answer)),
             Caller::Client { client, attempt } => {
-                let answer = message::Answer { answer, covered: std::mem::take(&mut self.notes.covered) };
+                let answer = message::ClientReply { answer, covered: std::mem::take(&mut self.notes.covered) };
                 self.node.answer_client(client, attempt, answer, self.kernel);
             }
         }
@@ -196,12 +196,12 @@ impl Host for SimHost<'_> {
         Caller::Peer { place, id }
     }
 
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, question: Bytes, place: ReplyStream) {
-        self.node.maintenance_asked(index_of(from), (place, id), &question, self.kernel);
+    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, place: ReplyStream) {
+        self.node.maintenance_asked(index_of(from), (place, id), &request, self.kernel);
     }
 
-    fn ask_tables(&mut self, from: NodeId, question: TableMessage, place: ReplyStream) {
-        self.node.tables_asked(from, question, place, self.kernel);
+    fn ask_tables(&mut self, from: NodeId, request: TableMessage, place: ReplyStream) {
+        self.node.tables_asked(from, request, place, self.kernel);
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<ReplyStream>) {

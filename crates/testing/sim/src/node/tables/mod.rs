@@ -14,7 +14,7 @@ use dynamo_store::{
 };
 use dynamo_table_replication::{
     ClockReading, Effect, Event, Fitness, Settings, Tables,
-    message::{Answer, Question},
+    message::{ReplicationRequest, ReplicationResponse},
 };
 use dynamo_wire::v1::TableMessage;
 
@@ -41,7 +41,7 @@ const CLOCK_JUMP_US: u64 = 20_000_000;
 /// The machine, and everything that is under way for it.
 pub struct TableTask {
     pub(super) machine: Tables,
-    /// For each open question of a peer: its stream, and the peer's number for it.
+    /// For each open request of a peer: its stream, and the peer's number for it.
     places: BTreeMap<u64, (ReplyStream, u64)>,
     next_place: u64,
     tick_at: Option<u64>,
@@ -128,17 +128,17 @@ impl Node {
         place: ReplyStream,
         kernel: &mut Kernel,
     ) {
-        let question = Question::decode(message.body).expect("a node has encoded it");
+        let request = ReplicationRequest::decode(message.body).expect("a node has encoded it");
         self.tables.next_place += 1;
         let number = self.tables.next_place;
         self.tables.places.insert(number, (place, message.call));
-        self.drive_tables(kernel, |tables, now| tables.on_question(from, number, question, now));
+        self.drive_tables(kernel, |tables, now| tables.on_request(from, number, request, now));
     }
 
     pub(super) fn tables_answered(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
-        let mut answer = Answer::decode(message.body).expect("a node has encoded it");
+        let mut answer = ReplicationResponse::decode(message.body).expect("a node has encoded it");
         self.tables.tamper.answer(message.call, &mut answer);
-        if !matches!(answer, Answer::WallPong { .. }) {
+        if !matches!(answer, ReplicationResponse::WallPong { .. }) {
             say!(kernel, "node-{} hears from node-{peer} in call {}: {answer:?}", self.me, message.call);
         }
         self.drive_tables(kernel, |tables, now| tables.on_answer(message.call, Some(answer), now));
@@ -207,8 +207,8 @@ impl Node {
 
     fn carry_out_for_tables(&mut self, effect: Effect, kernel: &mut Kernel) {
         match effect {
-            Effect::Ask { to, call, question } => self.ask_for_tables(index_of(to), call, &question, kernel),
-            Effect::Answer { reply_id, answer } => {
+            Effect::Request { to, call, request } => self.ask_for_tables(index_of(to), call, &request, kernel),
+            Effect::Response { reply_id, answer } => {
                 let (place, call) = self.tables.places.remove(&reply_id).expect("each question gets one answer");
                 kernel.send_reply(place, answer.to_wire(call));
             }
@@ -245,19 +245,19 @@ impl Node {
         }
     }
 
-    fn ask_for_tables(&mut self, peer: u8, call: u64, question: &Question, kernel: &mut Kernel) {
+    fn ask_for_tables(&mut self, peer: u8, call: u64, peer_request: &ReplicationRequest, kernel: &mut Kernel) {
         let me = self.me;
-        match question {
-            Question::WallPing | Question::Emptiness { .. } => {}
-            Question::Forward { request, .. } => {
+        match peer_request {
+            ReplicationRequest::WallPing | ReplicationRequest::Emptiness { .. } => {}
+            ReplicationRequest::Forward { request, .. } => {
                 say!(kernel, "node-{me} in p{}: forwards to node-{peer} in call {call}", request.partition);
             }
-            Question::Replica { partition, ask } => {
-                say!(kernel, "node-{me} in p{partition}: asks node-{peer} in call {call}: {ask:?}");
+            ReplicationRequest::Replica { partition, request: body } => {
+                say!(kernel, "node-{me} in p{partition}: asks node-{peer} in call {call}: {body:?}");
             }
         }
-        let request = PeerRequest { about: About::default(), request: question.to_wire(call, self.view.epoch()) };
-        if self.send(peer, question.class(), request, kernel).is_err() {
+        let request = PeerRequest { about: About::default(), request: peer_request.to_wire(call, self.view.epoch()) };
+        if self.send(peer, peer_request.class(), request, kernel).is_err() {
             self.tables.machine.on_unsent(call, kernel.clock_us());
         }
     }

@@ -12,7 +12,7 @@ use dynamo_store::{
 };
 use dynamo_table_replication::{
     Effect,
-    message::{Answer, Ask, Question, Status},
+    message::{PartitionRequest, ReplicationRequest, ReplicationResponse, Status},
 };
 
 use crate::{
@@ -22,8 +22,8 @@ use crate::{
 
 pub struct Tamper {
     variant: Option<BadTable>,
-    /// The open questions to replicas, by call.
-    asked: BTreeMap<u64, Ask>,
+    /// The open requests to replicas, by call.
+    asked: BTreeMap<u64, PartitionRequest>,
     /// Whether a ring change is under way.
     changing: bool,
 }
@@ -53,8 +53,8 @@ impl Tamper {
 
     pub fn effect(&mut self, effect: &mut Effect, store: &Store) {
         let Some(variant) = self.variant else { return };
-        if let Effect::Ask { call, question: Question::Replica { ask, .. }, .. } = effect {
-            self.asked.insert(*call, ask.clone());
+        if let Effect::Request { call, request: ReplicationRequest::Replica { request: body, .. }, .. } = effect {
+            self.asked.insert(*call, body.clone());
         }
         match (variant, effect) {
             (
@@ -63,9 +63,12 @@ impl Tamper {
             ) => *quarantine = false,
             (
                 BadTable::NoHandover,
-                Effect::Ask { question: Question::Replica { ask: Ask::Follow { vouched, .. }, .. }, .. },
+                Effect::Request {
+                    request: ReplicationRequest::Replica { request: PartitionRequest::Follow { vouched, .. }, .. },
+                    ..
+                },
             ) if self.changing => *vouched = None,
-            (_, Effect::Ask { question, .. }) => falsify_question(variant, question),
+            (_, Effect::Request { request, .. }) => falsify_request(variant, request),
             (BadTable::CopyKeepsDeleted, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
                 changes.retain(|change| change.record.is_some());
             }
@@ -93,21 +96,27 @@ impl Tamper {
         if self.variant == Some(BadTable::JumpBelievedAtOnce) { 0 } else { right_us }
     }
 
-    pub fn answer(&mut self, call: u64, answer: &mut Answer) {
+    pub fn answer(&mut self, call: u64, answer: &mut ReplicationResponse) {
         match (self.variant, self.asked.remove(&call), answer) {
-            (Some(variant), Some(ask), Answer::Status(status)) => falsify_status(variant, &ask, status),
-            (Some(BadTable::AnyReceiptCounts), _, Answer::Recalled { idempotency_record: Some(receipt), lineage }) => {
-                lineage.chosen.push((receipt.position.ballot, receipt.position.sequence))
-            }
-            (Some(BadTable::TreesMissItems), _, Answer::Outline { leaves, .. }) => *leaves = None,
-            (Some(BadTable::HistoryUnchecked), _, Answer::History(page)) => {
+            (Some(variant), Some(body), ReplicationResponse::Status(status)) => falsify_status(variant, &body, status),
+            (
+                Some(BadTable::AnyReceiptCounts),
+                _,
+                ReplicationResponse::Recalled { idempotency_record: Some(receipt), lineage },
+            ) => lineage.chosen.push((receipt.position.ballot, receipt.position.sequence)),
+            (Some(BadTable::TreesMissItems), _, ReplicationResponse::Outline { leaves, .. }) => *leaves = None,
+            (Some(BadTable::HistoryUnchecked), _, ReplicationResponse::History(page)) => {
                 // The sums are right, and the key is not.
                 page.transitions
                     .iter_mut()
                     .take(1)
                     .for_each(|its| its.storage_key = [&its.storage_key[..], b"?"].concat().into());
             }
-            (Some(BadTable::CopiesFromTheFuture), _, Answer::Outline { at, .. } | Answer::Difference { at, .. }) => {
+            (
+                Some(BadTable::CopiesFromTheFuture),
+                _,
+                ReplicationResponse::Outline { at, .. } | ReplicationResponse::Difference { at, .. },
+            ) => {
                 *at = LogPosition::default();
             }
             _ => {}
@@ -136,29 +145,47 @@ fn is_older(change: &Change, store: &Store) -> bool {
         .is_some_and(|(record, _)| version(record) < store.record(&change.storage_key).and_then(version))
 }
 
-fn falsify_question(variant: BadTable, question: &mut Question) {
-    match (variant, question) {
+fn falsify_request(variant: BadTable, request: &mut ReplicationRequest) {
+    match (variant, request) {
         (
             BadTable::ReceiptsNotSent,
-            Question::Replica { ask: Ask::AppendOnce { idempotency_record: receipt, .. }, .. },
+            ReplicationRequest::Replica {
+                request: PartitionRequest::AppendOnce { idempotency_record: receipt, .. },
+                ..
+            },
         ) => receipt.id = u128::MAX,
-        (BadTable::LateWritesTaken, Question::Forward { before: Some(before), .. }) => before.us = u64::MAX,
-        (BadTable::CandidatesDuel, Question::Replica { ask: Ask::Prepare { successor, .. }, .. }) => *successor = true,
+        (BadTable::LateWritesTaken, ReplicationRequest::Forward { before: Some(before), .. }) => before.us = u64::MAX,
+        (
+            BadTable::CandidatesDuel,
+            ReplicationRequest::Replica { request: PartitionRequest::Prepare { successor, .. }, .. },
+        ) => *successor = true,
         _ => {}
     }
 }
 
-fn falsify_status(variant: BadTable, ask: &Ask, status: &mut Status) {
-    match (variant, ask) {
-        (BadTable::PromiseBroken, Ask::Append { position, .. }) if status.promised > position.ballot => {
+fn falsify_status(variant: BadTable, body: &PartitionRequest, status: &mut Status) {
+    match (variant, body) {
+        (BadTable::PromiseBroken, PartitionRequest::Append { position, .. }) if status.promised > position.ballot => {
             status.complete = *position
         }
-        (BadTable::AnyReplicaLeads, Ask::Poll { .. } | Ask::Prepare { .. }) => status.complete = LogPosition::default(),
-        (BadTable::ServesTooEarly, Ask::Probe { ballot, .. }) => status.complete = status.complete.max(ballot.at(0)),
-        (BadTable::LeaderAlone, Ask::Append { position, .. }) => status.complete = position.ballot.at(u64::MAX),
-        (BadTable::UnconfirmedRead, Ask::Probe { ballot, .. }) => status.promised = status.promised.min(*ballot),
-        (BadTable::EmptyDiskVotes, Ask::Poll { .. } | Ask::Prepare { .. }) => status.blank = None,
-        (BadTable::CandidatesDuel, Ask::Poll { .. }) => (status.leader, status.complete) = Default::default(),
+        (BadTable::AnyReplicaLeads, PartitionRequest::Poll { .. } | PartitionRequest::Prepare { .. }) => {
+            status.complete = LogPosition::default()
+        }
+        (BadTable::ServesTooEarly, PartitionRequest::Probe { ballot, .. }) => {
+            status.complete = status.complete.max(ballot.at(0))
+        }
+        (BadTable::LeaderAlone, PartitionRequest::Append { position, .. }) => {
+            status.complete = position.ballot.at(u64::MAX)
+        }
+        (BadTable::UnconfirmedRead, PartitionRequest::Probe { ballot, .. }) => {
+            status.promised = status.promised.min(*ballot)
+        }
+        (BadTable::EmptyDiskVotes, PartitionRequest::Poll { .. } | PartitionRequest::Prepare { .. }) => {
+            status.blank = None
+        }
+        (BadTable::CandidatesDuel, PartitionRequest::Poll { .. }) => {
+            (status.leader, status.complete) = Default::default()
+        }
         _ => {}
     }
 }

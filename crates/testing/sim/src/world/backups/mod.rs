@@ -50,7 +50,7 @@ pub enum BackupEvent {
     Next,
     /// The call has taken too long.
     Timeout,
-    /// A question reaches a node.
+    /// A request reaches a node.
     Asked(Bytes),
     /// The node's store begins to read.
     Reads(Box<Read>, Reading),
@@ -61,7 +61,7 @@ pub enum BackupEvent {
     /// The table has answered.
     Items(Result<dynamo_item::Response, dynamo_item::Error>),
     /// A request of a restore has ended.
-    Stored(message::Answer),
+    Stored(message::ClientReply),
 }
 
 /// A node, and the number of its start.
@@ -168,7 +168,7 @@ impl World {
             (BackupEvent::Stored(answer), Some(Work::Record(storing))) => self.restore_answered(job, storing, answer),
             (what, work) => {
                 job.work = work;
-                self.answer_question(job, at.expect("a question is at a node"), what);
+                self.answer_request(job, at.expect("a question is at a node"), what);
             }
         }
     }

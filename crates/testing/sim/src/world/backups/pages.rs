@@ -1,10 +1,10 @@
-//! Drives the scan of one page at its coordinator, and carries its questions and answers. Each can be lost.
+//! Drives the scan of one page at its coordinator, and carries its requests and answers. Each can be lost.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::Refused;
 use dynamo_item::{Error, Response, TableId, codec::Codec};
 use dynamo_ring::NodeId;
-use dynamo_scan::{Answer, BucketScan, Limits, Question, Served, Step, TableScan, Wanted};
+use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Served, Step, TableScan, Wanted};
 use dynamo_wire::v1::ScanResponse;
 
 use super::{BACKUP_CALLER, BackupEvent, Job, TIMEOUT_US, Work, tamper::Tamper};
@@ -26,7 +26,7 @@ const RESTORE_AFTER_US: u64 = 3_000_000;
 pub(super) struct Asking {
     scan: BucketScan,
     asked: usize,
-    answers: Vec<(NodeId, Option<Answer>)>,
+    answers: Vec<(NodeId, Option<NodeScanResponse>)>,
     tamper: Tamper,
 }
 
@@ -48,28 +48,28 @@ impl World {
 
     pub(super) fn step_buckets(&mut self, job: &mut Job, mut asking: Box<Asking>) {
         let (node, kernel) = self.running(job.coordinator.0);
-        let questions = match node.step_scan(&mut asking.scan, std::mem::take(&mut asking.answers), kernel) {
-            Step::Ask(questions) => questions,
+        let requests = match node.step_scan(&mut asking.scan, std::mem::take(&mut asking.answers), kernel) {
+            Step::Request(questions) => questions,
             Step::Done(result) => return self.page_ended(job, result.map_err(|refused| refused.message)),
         };
         self.next_call(job, ASK_US, BackupEvent::Timeout);
-        asking.asked = questions.len();
-        let delay_us = asking.tamper.before(&questions[0].1, self);
-        self.ask_all(job, questions, delay_us);
+        asking.asked = requests.len();
+        let delay_us = asking.tamper.before(&requests[0].1, self);
+        self.ask_all(job, requests, delay_us);
         job.work = Some(Work::Buckets(asking));
     }
 
-    pub(super) fn ask_all(&mut self, job: &mut Job, questions: Vec<(NodeId, Question)>, delay_us: u64) {
-        for (to, question) in questions {
+    pub(super) fn ask_all(&mut self, job: &mut Job, requests: Vec<(NodeId, NodeScanRequest)>, delay_us: u64) {
+        for (to, request) in requests {
             let (from, to) = (job.coordinator.0, index_of(to));
-            match question.wanted {
+            match request.wanted {
                 Wanted::Held(_) => cover!("backup.holder_read"),
                 Wanted::Fetch(_) => cover!("backup.fetched"),
                 _ => {}
             }
-            say!(self.kernel, "backup {}: node-{from} asks node-{to}: {question:?}", job.backup.id);
+            say!(self.kernel, "backup {}: node-{from} asks node-{to}: {request:?}", job.backup.id);
             match self.kernel.powers[usize::from(to)] {
-                Power::On => self.carry(job, (from, to), delay_us, BackupEvent::Asked(question.encode())),
+                Power::On => self.carry(job, (from, to), delay_us, BackupEvent::Asked(request.encode())),
                 Power::Down => self.carry(job, (to, from), 0, BackupEvent::Answered(to, None)),
                 Power::Off => {}
             }
@@ -85,13 +85,13 @@ impl World {
     }
 
     /// Time passes before and after the read, so the node's records and ring can change in between.
-    pub(super) fn answer_question(&mut self, job: &Job, at: u8, what: BackupEvent) {
+    pub(super) fn answer_request(&mut self, job: &Job, at: u8, what: BackupEvent) {
         let (node, kernel) = self.running(at);
-        let answered = |answer: Answer| BackupEvent::Answered(at, Some(answer.encode()));
+        let answered = |answer: NodeScanResponse| BackupEvent::Answered(at, Some(answer.encode()));
         let next = match what {
             BackupEvent::Asked(bytes) => {
-                match node.serve_scan(Question::decode(bytes).expect("a node has encoded it"), kernel) {
-                    Served::Answer(answer) => answered(answer),
+                match node.serve_scan(NodeScanRequest::decode(bytes).expect("a node has encoded it"), kernel) {
+                    Served::Response(answer) => answered(answer),
                     Served::Read(read, reading) => BackupEvent::Reads(Box::new(read), reading),
                 }
             }
@@ -106,11 +106,11 @@ impl World {
     }
 
     pub(super) fn answered(&mut self, job: &mut Job, mut asking: Box<Asking>, from: u8, answer: Option<Bytes>) {
-        let answer = answer.map(|bytes| Answer::decode(bytes).expect("a node has encoded it"));
+        let answer = answer.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"));
         match &answer {
-            Some(Answer::Same) => cover!("backup.same_root"),
-            Some(Answer::OtherEpoch(_)) => cover!("backup.other_epoch"),
-            Some(Answer::Found(found)) if !found.complete => cover!("backup.incomplete"),
+            Some(NodeScanResponse::Same) => cover!("backup.same_root"),
+            Some(NodeScanResponse::OtherEpoch(_)) => cover!("backup.other_epoch"),
+            Some(NodeScanResponse::Found(found)) if !found.complete => cover!("backup.incomplete"),
             _ => {}
         }
         say!(self.kernel, "backup {}: node-{from} answers {answer:?}", job.backup.id);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::{ClientRequest, ClientResponse, Refused, Surroundings};
 use dynamo_item::codec::Codec;
 use dynamo_ring::NodeId;
-use dynamo_scan::{Answer, Restore, RestoreStep, Stored, Vacancy, place_of};
+use dynamo_scan::{NodeScanResponse, Restore, RestoreStep, Stored, Vacancy, place_of};
 use dynamo_wire::v1::{ErrorCode, Record};
 
 use super::{BackupEvent, Job, RESTORE_CLIENT, TIMEOUT_US, Work, pages::ASK_US};
@@ -37,7 +37,7 @@ pub(super) struct Probing {
     storing: Box<Storing>,
     vacancy: Vacancy,
     asked: usize,
-    answers: Vec<(NodeId, Option<Answer>)>,
+    answers: Vec<(NodeId, Option<NodeScanResponse>)>,
 }
 
 impl World {
@@ -56,10 +56,10 @@ impl World {
         let storing = Box::new(Storing { restore, about, began_us, seen: Vec::new(), written: None });
         match Vacancy::new(place.as_slice(), &host) {
             None => self.step_restore(job, storing, None),
-            Some((vacancy, questions)) => {
-                let probing = Probing { storing, vacancy, asked: questions.len(), answers: Vec::new() };
+            Some((vacancy, requests)) => {
+                let probing = Probing { storing, vacancy, asked: requests.len(), answers: Vec::new() };
                 self.next_call(job, ASK_US, BackupEvent::Timeout);
-                self.ask_all(job, questions, 0);
+                self.ask_all(job, requests, 0);
                 job.work = Some(Work::Vacancy(Box::new(probing)));
             }
         }
@@ -67,7 +67,9 @@ impl World {
     }
 
     pub(super) fn probe_answered(&mut self, job: &mut Job, mut probing: Box<Probing>, from: u8, answer: Option<Bytes>) {
-        probing.answers.push((id_of(from), answer.map(|bytes| Answer::decode(bytes).expect("a node has encoded it"))));
+        probing
+            .answers
+            .push((id_of(from), answer.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"))));
         if probing.answers.len() == probing.asked {
             return self.end_probing(job, *probing);
         }
@@ -86,8 +88,8 @@ impl World {
         self.backups.originals.get(value).unwrap_or(value).clone()
     }
 
-    pub(super) fn restore_answered(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: message::Answer) {
-        let (message::Answer { mut answer, covered }, About { key, write }) = (answer, storing.about);
+    pub(super) fn restore_answered(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: message::ClientReply) {
+        let (message::ClientReply { mut answer, covered }, About { key, write }) = (answer, storing.about);
         match (&mut answer, write) {
             (Ok(ClientResponse::Get(found)), _) => {
                 let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
@@ -110,7 +112,7 @@ impl World {
         &mut self,
         job: &mut Job,
         mut storing: Box<Storing>,
-        answer: Option<dynamo_bucket_requests::Answer>,
+        answer: Option<dynamo_bucket_requests::ClientResult>,
     ) {
         let mut request = match storing.restore.step(answer) {
             RestoreStep::Request(request) => request,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_scan::{Answer, Found, Question, Range, Served, Wanted};
+use dynamo_scan::{Found, NodeScanRequest, NodeScanResponse, Range, Served, Wanted};
 use dynamo_version::SiblingSet;
 
 use crate::{
@@ -18,7 +18,7 @@ pub(super) struct Tamper {
     variant: Option<BadBackup>,
     wanted: Wanted,
     /// What the nodes had as replicas before the holders were read.
-    early: BTreeMap<u8, Answer>,
+    early: BTreeMap<u8, NodeScanResponse>,
 }
 
 impl Tamper {
@@ -27,14 +27,15 @@ impl Tamper {
         Self { variant, wanted: Wanted::Survey, early: BTreeMap::new() }
     }
 
-    /// Sees the question of a step. Returns by how much it is delayed.
-    pub fn before(&mut self, question: &Question, world: &mut World) -> u64 {
+    /// Sees the request of a step. Returns by how much it is delayed.
+    pub fn before(&mut self, request: &NodeScanRequest, world: &mut World) -> u64 {
         let Some(variant) = self.variant else { return 0 };
-        self.wanted = question.wanted.clone();
-        let (BadBackup::ReplicasFirst, Wanted::Held(range)) = (variant, &question.wanted) else { return 0 };
-        let question = Question { wanted: Wanted::States(Range { bytes: u32::MAX, ..range.clone() }), ..*question };
+        self.wanted = request.wanted.clone();
+        let (BadBackup::ReplicasFirst, Wanted::Held(range)) = (variant, &request.wanted) else { return 0 };
+        let peer_request =
+            NodeScanRequest { wanted: Wanted::States(Range { bytes: u32::MAX, ..range.clone() }), ..*request };
         for node in world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
-            if let Served::Read(read, reading) = node.serve_scan(question.clone(), &mut world.kernel) {
+            if let Served::Read(read, reading) = node.serve_scan(peer_request.clone(), &mut world.kernel) {
                 let result = node.read_now(&read);
                 self.early.insert(node.me, node.finish_scan(reading, result, &mut world.kernel));
             }
@@ -42,20 +43,20 @@ impl Tamper {
         HOLDERS_LATER_US
     }
 
-    pub fn answer(&mut self, from: u8, answer: Option<Answer>) -> Option<Answer> {
+    pub fn answer(&mut self, from: u8, answer: Option<NodeScanResponse>) -> Option<NodeScanResponse> {
         let Some(variant) = self.variant else { return answer };
         Some(match (variant, &self.wanted, answer) {
-            (BadBackup::OneReplica, Wanted::Digests { .. }, _) => Answer::Same,
-            (BadBackup::HintsIgnored, Wanted::Survey, Some(_)) => Answer::Holds(Vec::new()),
+            (BadBackup::OneReplica, Wanted::Digests { .. }, _) => NodeScanResponse::Same,
+            (BadBackup::HintsIgnored, Wanted::Survey, Some(_)) => NodeScanResponse::Holds(Vec::new()),
             (BadBackup::ReplicasFirst, Wanted::States(_) | Wanted::Digests { .. }, Some(late)) => {
                 self.early.remove(&from).unwrap_or(late)
             }
-            (BadBackup::IncompleteCounted, _, Some(Answer::Found(found))) => {
-                Answer::Found(Found { complete: true, ..found })
+            (BadBackup::IncompleteCounted, _, Some(NodeScanResponse::Found(found))) => {
+                NodeScanResponse::Found(Found { complete: true, ..found })
             }
-            (BadBackup::TombstonesIgnored, _, Some(Answer::Found(mut found))) => {
+            (BadBackup::TombstonesIgnored, _, Some(NodeScanResponse::Found(mut found))) => {
                 found.entries.retain(|entry| !SiblingSet::decode(entry.set.clone()).is_ok_and(|set| set.is_deleted()));
-                Answer::Found(found)
+                NodeScanResponse::Found(found)
             }
             (_, _, answer) => answer?,
         })

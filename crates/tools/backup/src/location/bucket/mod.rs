@@ -26,7 +26,7 @@ use super::{
     failure::Kind,
     found,
     s3::{self, Access},
-    transport::{Answer, Failed, How, Signer},
+    transport::{ErrorResponse, Failed, How, Signer},
 };
 
 /// What a signature wants escaped in a query, and in a path.
@@ -191,7 +191,7 @@ fn unsent(error: impl StdError + Send + Sync + 'static) -> HttpError {
 }
 
 /// The server's answer, if that was an error.
-fn answer_in(result: &Result<Bytes, HttpError>) -> Option<&Answer> {
+fn answer_in(result: &Result<Bytes, HttpError>) -> Option<&ErrorResponse> {
     match &result.as_ref().err()?.source()?.downcast_ref::<Failed>()?.how {
         How::Answered(answer) => Some(answer),
         How::Connection(_) | How::Silent(_) => None,

@@ -11,9 +11,9 @@ use dynamo_merkle::{self as merkle, Call, Entry, Key, LeafRead, Shape, Tree};
 use dynamo_ring::NodeId;
 pub use dynamo_test_support::chance::hash;
 use dynamo_transfer::{
-    Answer, Answering, AnsweringEffect, AnsweringEffects, AnsweringSettings, Ask, Comparison, ComparisonEffect,
-    ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page, PartitionView, Purpose, Question,
-    Record, Reply, Stored,
+    Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page,
+    PartitionView, Purpose, Record, ResponderEffect, ResponderEffects, ResponderSettings, Stored, SyncRequest,
+    SyncRequestBody, SyncResponder, SyncResponse, SyncResponseBody,
 };
 
 pub const PARTITION: u16 = 7;
@@ -117,10 +117,10 @@ impl Store {
 
 #[derive(Clone, Debug)]
 enum Event {
-    Question(Bytes),
-    Answer(Bytes),
+    Request(Bytes),
+    Response(Bytes),
     Asking(ComparisonEffect),
-    Answering(AnsweringEffect),
+    Responder(ResponderEffect),
 }
 
 /// A short form, for the inputs of failed tests.
@@ -140,7 +140,7 @@ pub struct World {
     pub their_epoch: u64,
     pub comparison: Comparison,
     pub settings: ComparisonSettings,
-    pub answering: Answering,
+    pub responder: SyncResponder,
     pub now: u64,
     pub outcome: Option<Outcome>,
     /// Whether no client writes. Then no push is in vain.
@@ -166,7 +166,7 @@ impl fmt::Debug for World {
 
 impl World {
     pub fn new(mine: Store, theirs: Store, settings: ComparisonSettings) -> World {
-        let answering = AnsweringSettings {
+        let responder = ResponderSettings {
             exchange: settings.exchange,
             jobs_max: 100,
             jobs_per_peer_max: 100,
@@ -179,7 +179,7 @@ impl World {
             their_epoch: EPOCH,
             comparison: Comparison::new(0, PARTITION, EPOCH, Purpose::Both, settings),
             settings,
-            answering: Answering::new(answering),
+            responder: SyncResponder::new(responder),
             now: 0,
             outcome: None,
             quiet: true,
@@ -202,14 +202,14 @@ impl World {
                 Event::Asking(ComparisonEffect::Merge { records, .. }) if merges_survive => {
                     let _ = self.mine.take(&records);
                 }
-                Event::Answering(AnsweringEffect::Merge { records, .. }) if merges_survive => {
+                Event::Responder(ResponderEffect::Merge { records, .. }) if merges_survive => {
                     let _ = self.theirs.take(&records);
                 }
                 _ => {}
             }
         }
-        self.answering.on_lost(PEER);
-        assert_eq!(self.answering.jobs(), 0);
+        self.responder.on_lost(PEER);
+        assert_eq!(self.responder.jobs(), 0);
         self.comparison = Comparison::new(id, PARTITION, EPOCH, purpose, self.settings);
         if let Some(after) = resume {
             self.comparison.resume_bulk(after);
@@ -241,7 +241,7 @@ impl World {
 
     /// A message comes twice. (Reports of the store never do.)
     pub fn double(&mut self, choice: usize) {
-        let messages = self.events.iter().filter(|event| matches!(event, Event::Question(_) | Event::Answer(_)));
+        let messages = self.events.iter().filter(|event| matches!(event, Event::Request(_) | Event::Response(_)));
         let messages: Vec<Event> = messages.cloned().collect();
         if !messages.is_empty() {
             self.events.push(messages[choice % messages.len()].clone());
@@ -250,7 +250,7 @@ impl World {
 
     /// A message is lost.
     pub fn lose(&mut self, choice: usize) {
-        let is_message = |event: &Event| matches!(event, Event::Question(_) | Event::Answer(_));
+        let is_message = |event: &Event| matches!(event, Event::Request(_) | Event::Response(_));
         if let Some(at) = (0..self.events.len()).filter(|&at| is_message(&self.events[at])).nth(choice % 3) {
             self.events.swap_remove(at);
         }
@@ -284,26 +284,26 @@ impl World {
 
     fn happen(&mut self, event: Event, few: bool) {
         match event {
-            Event::Question(bytes) => {
-                let question = Question::decode(&bytes).expect("was one");
+            Event::Request(bytes) => {
+                let request = SyncRequest::decode(&bytes).expect("was one");
                 let tree = Some(&self.theirs.tree);
                 let view = PartitionView { epoch: self.their_epoch, sealed: self.sealed, whole: true, tree };
-                let mut effects = AnsweringEffects::new();
-                self.answering.on_question(PEER, 5, question, view, &mut effects).expect("an honest peer");
+                let mut effects = ResponderEffects::new();
+                self.responder.on_request(PEER, 5, request, view, &mut effects).expect("an honest peer");
                 self.answer(effects);
             }
-            Event::Answer(bytes) => self.on_answer(Answer::decode(&bytes).expect("was one")),
+            Event::Response(bytes) => self.on_answer(SyncResponse::decode(&bytes).expect("was one")),
             Event::Asking(effect) => self.asking(effect, few),
-            Event::Answering(effect) => self.answering(effect, few),
+            Event::Responder(effect) => self.responder(effect, few),
         }
     }
 
-    fn on_answer(&mut self, answer: Answer) {
-        let tree = matches!(answer.reply, Reply::Tree(_));
+    fn on_answer(&mut self, answer: SyncResponse) {
+        let tree = matches!(answer.body, SyncResponseBody::Tree(_));
         if self.waited_for.remove(&(tree, answer.call.step)) {
             self.answers += 1;
             self.all_answers_sealed &= answer.sealed;
-            self.travelled_bytes += bytes_of(&answer.reply);
+            self.travelled_bytes += bytes_of(&answer.body);
             let slots = self.settings.in_flight as u64;
             assert!(self.travelled_bytes <= self.granted_bytes + slots * RECORD_BYTES_MAX, "more than was granted");
         }
@@ -324,26 +324,28 @@ impl World {
                 let merged = self.mine.take(&records);
                 self.ask(|comparison, tree, now, effects| comparison.on_merged(io_id, merged, tree, now, effects));
             }
-            ComparisonEffect::Ask(_) | ComparisonEffect::Hungry | ComparisonEffect::Finished(_) => unreachable!("seen"),
+            ComparisonEffect::Request(_) | ComparisonEffect::Hungry | ComparisonEffect::Finished(_) => {
+                unreachable!("seen")
+            }
         }
     }
 
-    fn answering(&mut self, effect: AnsweringEffect, few: bool) {
-        let mut effects = AnsweringEffects::new();
+    fn responder(&mut self, effect: ResponderEffect, few: bool) {
+        let mut effects = ResponderEffects::new();
         match effect {
-            AnsweringEffect::ReadLeaf { read, .. } => {
-                self.answering.on_leaf(read.io_id, Ok(self.theirs.leaf(&read)), &mut effects);
+            ResponderEffect::ReadLeaf { read, .. } => {
+                self.responder.on_leaf(read.io_id, Ok(self.theirs.leaf(&read)), &mut effects);
             }
-            AnsweringEffect::ReadRecords { io_id, keys, .. } => {
-                self.answering.on_records(io_id, Ok(self.theirs.records(&keys, few)), &mut effects);
+            ResponderEffect::ReadRecords { io_id, keys, .. } => {
+                self.responder.on_records(io_id, Ok(self.theirs.records(&keys, few)), &mut effects);
             }
-            AnsweringEffect::ReadPage { io_id, after, .. } => {
-                self.answering.on_page(io_id, Ok(self.theirs.page(after.as_ref(), few)), &mut effects);
+            ResponderEffect::ReadPage { io_id, after, .. } => {
+                self.responder.on_page(io_id, Ok(self.theirs.page(after.as_ref(), few)), &mut effects);
             }
-            AnsweringEffect::Merge { io_id, records, .. } => {
-                self.answering.on_merged(io_id, self.theirs.take(&records), &mut effects);
+            ResponderEffect::Merge { io_id, records, .. } => {
+                self.responder.on_merged(io_id, self.theirs.take(&records), &mut effects);
             }
-            AnsweringEffect::Reply { .. } => unreachable!("seen"),
+            ResponderEffect::Reply { .. } => unreachable!("seen"),
         }
         self.answer(effects);
     }
@@ -356,9 +358,9 @@ impl World {
         for effect in effects {
             assert!(self.outcome.is_none(), "an effect after the last");
             match effect {
-                ComparisonEffect::Ask(question) => {
-                    self.check_question(&question);
-                    self.events.push(Event::Question(question.encode().into()));
+                ComparisonEffect::Request(request) => {
+                    self.check_request(&request);
+                    self.events.push(Event::Request(request.encode().into()));
                 }
                 ComparisonEffect::Hungry => {
                     assert!(!self.hungry, "said once, until it is granted something");
@@ -371,29 +373,32 @@ impl World {
         self.check_bounds();
     }
 
-    fn answer(&mut self, effects: AnsweringEffects) {
+    fn answer(&mut self, effects: ResponderEffects) {
         for effect in effects {
             match effect {
-                AnsweringEffect::Reply { peer, call_id, answer } => {
+                ResponderEffect::Reply { peer, call_id, answer } => {
                     assert_eq!((peer, call_id), (PEER, 5));
-                    self.events.push(Event::Answer(answer.encode().into()));
+                    self.events.push(Event::Response(answer.encode().into()));
                 }
-                effect => self.events.push(Event::Answering(effect)),
+                effect => self.events.push(Event::Responder(effect)),
             }
         }
     }
 
-    fn check_question(&mut self, Question { call, epoch, ask }: &Question) {
+    fn check_request(&mut self, SyncRequest { call, epoch, body }: &SyncRequest) {
         let Call { partition, step, .. } = *call;
         assert_eq!((partition, *epoch), (PARTITION, EPOCH));
-        assert!(self.waited_for.insert((matches!(ask, Ask::Tree { .. }), step)), "another name for each question");
-        match ask {
-            Ask::Fetch { keys, bytes_max } => {
+        assert!(
+            self.waited_for.insert((matches!(body, SyncRequestBody::Tree { .. }), step)),
+            "another name for each question"
+        );
+        match body {
+            SyncRequestBody::Fetch { keys, bytes_max } => {
                 assert!(
                     (1..=self.settings.fetch_keys).contains(&keys.len()) && *bytes_max <= self.settings.fetch_bytes
                 );
             }
-            Ask::Push(records) => {
+            SyncRequestBody::Push(records) => {
                 assert!((1..=self.settings.fetch_keys).contains(&records.len()));
                 let bytes: u64 = records.iter().map(Record::bytes).sum();
                 assert!(bytes < u64::from(self.settings.fetch_bytes) + RECORD_BYTES_MAX);
@@ -403,8 +408,11 @@ impl World {
                 let known = |record: &Record| self.theirs.states.get(&record.key) == Some(&record.set);
                 assert!(!self.quiet || !records.iter().any(known), "sent what the peer has");
             }
-            Ask::Page { bytes_max, .. } => assert!(*bytes_max <= self.settings.fetch_bytes),
-            Ask::Tree { ask: merkle::Ask::Nodes(_) | merkle::Ask::Pages(_), .. } => {}
+            SyncRequestBody::Page { bytes_max, .. } => assert!(*bytes_max <= self.settings.fetch_bytes),
+            SyncRequestBody::Tree {
+                body: merkle::TreeRequestBody::Nodes(_) | merkle::TreeRequestBody::Pages(_),
+                ..
+            } => {}
         }
     }
 
@@ -419,10 +427,10 @@ impl World {
     }
 }
 
-fn bytes_of(reply: &Reply) -> u64 {
+fn bytes_of(reply: &SyncResponseBody) -> u64 {
     match reply {
-        Reply::Fetched(states) => states.iter().map(Stored::set_bytes).sum(),
-        Reply::Page(page) => page.records.iter().map(Record::bytes).sum(),
-        Reply::Tree(_) | Reply::Pushed { .. } | Reply::Refused(_) => 0,
+        SyncResponseBody::Fetched(states) => states.iter().map(Stored::set_bytes).sum(),
+        SyncResponseBody::Page(page) => page.records.iter().map(Record::bytes).sum(),
+        SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => 0,
     }
 }

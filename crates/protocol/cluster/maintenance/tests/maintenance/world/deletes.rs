@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_maintenance::tombstones::Item;
-use dynamo_maintenance::{StoreAsk, StoreDone};
+use dynamo_maintenance::{StoreDone, StoreRequest};
 use dynamo_ring::{NodeId, Partition};
 
 use super::{Event, MS, Q, State, World, digest};
@@ -105,10 +105,10 @@ impl World {
         (0..64).map(|bit| 1 << bit).filter(|dot| dead & dot != 0).filter(gone).sum()
     }
 
-    pub(super) fn spent(&mut self, node: NodeId, ask: StoreAsk) -> StoreDone {
+    pub(super) fn spent(&mut self, node: NodeId, request: StoreRequest) -> StoreDone {
         let disk = &self.nodes[&node].disk;
-        match ask {
-            StoreAsk::Spent { partition, after, retired, .. } => {
+        match request {
+            StoreRequest::Spent { partition, after, retired, .. } => {
                 let records = disk.records.get(&partition).into_iter().flatten();
                 let mut rest = records.filter(|(key, _)| after.as_ref().is_none_or(|after| key[..] > after[..]));
                 let page: Vec<(Vec<u8>, State)> =
@@ -120,16 +120,16 @@ impl World {
                 let items = items.map(|(key, state)| Item { key: key.clone().into(), digest: digest(*state) });
                 StoreDone::Spent { items: items.collect(), go_on, bytes: 10 }
             }
-            StoreAsk::Digests { partition, keys } => {
+            StoreRequest::Digests { partition, keys } => {
                 let record =
                     |key: &bytes::Bytes| disk.records.get(&partition).and_then(|records| records.get(&key[..]));
                 StoreDone::Digests(keys.iter().map(|key| record(key).map(|state| digest(*state))).collect())
             }
-            StoreAsk::Hinted => {
+            StoreRequest::Hinted => {
                 let held = disk.hints.keys().map(|(_, partition, _)| *partition).collect();
                 StoreDone::Hinted { kept: self.nodes[&node].kept.clone(), held }
             }
-            StoreAsk::Collect { partition, items, retired } => {
+            StoreRequest::Collect { partition, items, retired } => {
                 let (mut gone, mut pruned) = (0, 0);
                 for Item { key, digest: named } in items {
                     let state = self.nodes[&node].disk.of(partition, &key);
@@ -220,13 +220,13 @@ impl World {
     fn read(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
         let (ring_config, process) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].process);
         let replicas = ring_config.ring().preference_list(Partition(partition));
-        let mut answering = self.reachable(by);
-        answering.insert(by);
+        let mut responder = self.reachable(by);
+        responder.insert(by);
         let epoch = ring_config.ring().epoch();
         let serves = |replica: &NodeId| {
             !self.is_quarantined(*replica) || epoch <= self.nodes[replica].ring_config.ring().epoch()
         };
-        let found = replicas.iter().filter(|replica| answering.contains(replica) && serves(replica));
+        let found = replicas.iter().filter(|replica| responder.contains(replica) && serves(replica));
         let state =
             found.fold(State::default(), |state, replica| state.join(self.nodes[replica].disk.of(partition, &key)));
         if state == State::default() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_maintenance::{StoreAsk, StoreDone, Trees};
+use dynamo_maintenance::{StoreDone, StoreRequest, Trees};
 use dynamo_merkle::{Entry, Tree};
 use dynamo_ring::NodeId;
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};
@@ -95,19 +95,19 @@ impl Disk {
 
 impl World {
     /// Applies an operation at once. The process may crash before it hears of the result.
-    pub(super) fn store(&mut self, node: NodeId, what: StoreAsk) -> StoreDone {
+    pub(super) fn store(&mut self, node: NodeId, what: StoreRequest) -> StoreDone {
         let disk = &mut self.nodes.get_mut(&node).unwrap().disk;
         match what {
-            StoreAsk::Put { key, value } => {
+            StoreRequest::Put { key, value } => {
                 disk.commits += 1;
                 disk.meta.insert(key, value);
                 StoreDone::Kept
             }
-            StoreAsk::Fence { .. } if self.full.contains(&node) => {
+            StoreRequest::Fence { .. } if self.full.contains(&node) => {
                 self.fences_refused += 1;
                 StoreDone::Failed
             }
-            StoreAsk::Fence { partitions, epoch, watermark } => {
+            StoreRequest::Fence { partitions, epoch, watermark } => {
                 self.log.push(format!("{} node {} fences {partitions:?} {epoch}, floor {watermark}", self.now, node.0));
                 disk.watermark = watermark.max(disk.watermark);
                 for partition in partitions {
@@ -116,7 +116,7 @@ impl World {
                 }
                 StoreDone::Kept
             }
-            StoreAsk::Merge { partition, epoch, records } => {
+            StoreRequest::Merge { partition, epoch, records } => {
                 if epoch < disk.fence(partition) {
                     return StoreDone::Merged(Err(MergeRefusal::Sealed));
                 }
@@ -125,7 +125,7 @@ impl World {
                 }
                 StoreDone::Merged(Ok(()))
             }
-            StoreAsk::Leaf { partition, leaf, after, entries_max, .. } => {
+            StoreRequest::Leaf { partition, leaf, after, entries_max, .. } => {
                 let records = disk.records.get(&partition).into_iter().flatten();
                 let of_leaf = records.filter(|(key, _)| SHAPE.leaf_of(hash(key)) == leaf);
                 let mut after: Vec<Entry> = of_leaf
@@ -137,14 +137,14 @@ impl World {
                 after.truncate(entries_max);
                 StoreDone::Leaf { entries: after, end }
             }
-            StoreAsk::Records { partition, keys, .. } => {
+            StoreRequest::Records { partition, keys, .. } => {
                 let stored = |key: &Bytes| match disk.of(partition, key) {
                     state if state == State::default() => Stored::Absent,
                     state => Stored::State { set: state.encode(), digest: digest(state) },
                 };
                 StoreDone::Records(keys.iter().map(stored).collect())
             }
-            StoreAsk::Page { partition, after, .. } => {
+            StoreRequest::Page { partition, after, .. } => {
                 let records = disk.records.get(&partition).into_iter().flatten();
                 let mut rest = records.filter(|(key, _)| after.as_ref().is_none_or(|after| key[..] > after[..]));
                 let page: Vec<Record> = rest
@@ -155,13 +155,13 @@ impl World {
                 let go_on = rest.next().and(page.last().map(|last| last.key.clone()));
                 StoreDone::Page(Page { records: page, damaged: 0, go_on })
             }
-            StoreAsk::Scrub { .. } => StoreDone::Scrubbed { go_on: None, damaged: vec![], bytes: 0 },
-            StoreAsk::Mend { key } => {
+            StoreRequest::Scrub { .. } => StoreDone::Scrubbed { go_on: None, damaged: vec![], bytes: 0 },
+            StoreRequest::Mend { key } => {
                 let partition = u16::from_be_bytes([key[0], key[1]]);
                 disk.put(partition, &key[2..], None);
                 StoreDone::Kept
             }
-            StoreAsk::Forget { partition, epoch, limit } => {
+            StoreRequest::Forget { partition, epoch, limit } => {
                 if disk.fence(partition) < epoch {
                     return StoreDone::Failed;
                 }
@@ -172,9 +172,10 @@ impl World {
                 self.watch.forgotten.push((node, partition, left));
                 StoreDone::Forgot { left }
             }
-            ask @ (StoreAsk::Spent { .. } | StoreAsk::Digests { .. } | StoreAsk::Hinted | StoreAsk::Collect { .. }) => {
-                self.spent(node, ask)
-            }
+            request @ (StoreRequest::Spent { .. }
+            | StoreRequest::Digests { .. }
+            | StoreRequest::Hinted
+            | StoreRequest::Collect { .. }) => self.spent(node, request),
         }
     }
 }

@@ -19,13 +19,13 @@ use bytes::Bytes;
 use clients::{Read, Write};
 use disk::digest;
 use dynamo_maintenance::{
-    DriverContext, Effect, Effects, Found, Kept, Maintenance, Question, Settings, Started, StoreDone, Superseded,
-    consensus::registry,
+    DriverContext, Effect, Effects, Found, Kept, Maintenance, MaintenanceRequest, Settings, Started, StoreDone,
+    Superseded, consensus::registry,
 };
 use dynamo_merkle::Shape;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_test_support::chance::Chance;
-use dynamo_transfer::{AnsweringSettings, ComparisonSettings, ScheduleSettings, SliceSettings};
+use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
 
 pub use disk::{Disk, State};
 pub use watch::Watch;
@@ -77,8 +77,8 @@ struct Node {
 }
 
 enum Event {
-    Question { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
-    Answer { to: NodeId, process: u64, call: u64, answer: Option<Bytes> },
+    Request { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
+    Response { to: NodeId, process: u64, call: u64, answer: Option<Bytes> },
     Stored { node: NodeId, process: u64, io_id: u64, done: StoreDone },
     Tick(NodeId),
     Gossip,
@@ -216,7 +216,7 @@ impl World {
             ..ComparisonSettings::new(hash, SHAPE)
         };
         Settings {
-            answering: AnsweringSettings {
+            responder: ResponderSettings {
                 exchange: comparison.exchange,
                 jobs_max: 32,
                 jobs_per_peer_max: 8,
@@ -341,26 +341,26 @@ impl World {
     fn carry_out(&mut self, node: NodeId, effect: Effect) {
         let process = self.nodes[&node].process;
         match effect {
-            Effect::Ask { to, call, question } => {
-                assert_ne!(to, node, "no node has a link to itself: {question:?}");
-                let bytes = Bytes::from(question.encode());
-                assert_eq!(Question::decode(&bytes).unwrap(), question);
+            Effect::Request { to, call, request } => {
+                assert_ne!(to, node, "no node has a link to itself: {request:?}");
+                let bytes = Bytes::from(request.encode());
+                assert_eq!(MaintenanceRequest::decode(&bytes).unwrap(), request);
                 self.next_call += 1;
                 self.calls.insert(self.next_call, (node, to, process, call));
                 let call = self.next_call;
                 match self.link(node, to).filter(|_| self.nodes.contains_key(&to)) {
-                    Some(delay) => self.at(delay, Event::Question { to, from: node, call, bytes }),
-                    None => self.at(500 * MS, Event::Answer { to: node, process, call, answer: None }),
+                    Some(delay) => self.at(delay, Event::Request { to, from: node, call, bytes }),
+                    None => self.at(500 * MS, Event::Response { to: node, process, call, answer: None }),
                 }
             }
-            Effect::Answer { call, answer } => {
+            Effect::Response { call, answer } => {
                 let Some(&(to, _, process, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
                 self.watch.answered(self.now, node, &answer);
                 let bytes = Bytes::from(answer.encode());
-                assert_eq!(dynamo_maintenance::Answer::decode(&bytes).unwrap(), answer);
+                assert_eq!(dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap(), answer);
                 match self.link(node, to) {
-                    Some(delay) => self.at(delay, Event::Answer { to, process, call, answer: Some(bytes) }),
-                    None => self.at(500 * MS, Event::Answer { to, process, call, answer: None }),
+                    Some(delay) => self.at(delay, Event::Response { to, process, call, answer: Some(bytes) }),
+                    None => self.at(500 * MS, Event::Response { to, process, call, answer: None }),
                 }
             }
             Effect::Store { io_id, what } => {
@@ -399,18 +399,18 @@ impl World {
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Question { to, from, call, bytes } => {
+            Event::Request { to, from, call, bytes } => {
                 if self.nodes[&to].maintenance.is_none() {
                     let (_, _, process, _) = self.calls[&call];
-                    return self.at(MS, Event::Answer { to: from, process, call, answer: None });
+                    return self.at(MS, Event::Response { to: from, process, call, answer: None });
                 }
-                let question = Question::decode(&bytes).unwrap();
-                self.drive(to, |maintenance, at, effects| maintenance.on_question(from, call, question, at, effects));
+                let request = MaintenanceRequest::decode(&bytes).unwrap();
+                self.drive(to, |maintenance, at, effects| maintenance.on_request(from, call, request, at, effects));
             }
-            Event::Answer { to, process, call, answer } => {
+            Event::Response { to, process, call, answer } => {
                 let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
                 if self.nodes[&to].process == process {
-                    let answer = answer.map(|bytes| dynamo_maintenance::Answer::decode(&bytes).unwrap());
+                    let answer = answer.map(|bytes| dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap());
                     self.drive(to, |maintenance, at, effects| maintenance.on_answer(own, answer, at, effects));
                 }
             }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_maintenance::{Effect, Effects, Question};
+use dynamo_maintenance::{Effect, Effects, MaintenanceRequest};
 use dynamo_ring::NodeId;
-use dynamo_transfer::{Record, Reply, Stored};
+use dynamo_transfer::{Record, Stored, SyncResponseBody};
 
 /// Observations of background work.
 #[derive(Default)]
@@ -18,12 +18,12 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub(super) fn answered(&mut self, now: u64, node: NodeId, answer: &dynamo_maintenance::Answer) {
-        let dynamo_maintenance::Answer::Compare(compared) = answer else { return };
-        let bytes: u64 = match &compared.reply {
-            Reply::Fetched(found) => found.iter().map(Stored::set_bytes).sum(),
-            Reply::Page(page) => page.records.iter().map(Record::bytes).sum(),
-            Reply::Tree(_) | Reply::Pushed { .. } | Reply::Refused(_) => return,
+    pub(super) fn answered(&mut self, now: u64, node: NodeId, answer: &dynamo_maintenance::MaintenanceResponse) {
+        let dynamo_maintenance::MaintenanceResponse::Compare(compared) = answer else { return };
+        let bytes: u64 = match &compared.body {
+            SyncResponseBody::Fetched(found) => found.iter().map(Stored::set_bytes).sum(),
+            SyncResponseBody::Page(page) => page.records.iter().map(Record::bytes).sum(),
+            SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => return,
         };
         self.given.push((now, node, bytes, compared.sealed));
     }
@@ -32,7 +32,7 @@ impl Watch {
         let begun: BTreeSet<u32> = effects
             .iter()
             .filter_map(|effect| match effect {
-                Effect::Ask { question: Question::Compare(question), .. } => Some(question.call.exchange),
+                Effect::Request { request: MaintenanceRequest::Compare(request), .. } => Some(request.call.exchange),
                 _ => None,
             })
             .collect();

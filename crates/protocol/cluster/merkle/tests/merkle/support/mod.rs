@@ -6,8 +6,9 @@ use std::{
 };
 
 use dynamo_merkle::{
-    Answer, Ask, Cursor, Difference, Effect, Effects, Ending, Entry, Initiator, Key, LeafRead, Message, PeerError,
-    Reply, Request, Responder, ResponderEffect, ResponderEffects, Roots, Settings, Shape, Tree,
+    Cursor, Difference, Effect, Effects, Ending, Entry, Initiator, Key, LeafRead, Message, PeerError, Responder,
+    ResponderEffect, ResponderEffects, Roots, Settings, Shape, Tree, TreeRequest, TreeRequestBody, TreeResponse,
+    TreeResponseBody,
 };
 pub use dynamo_test_support::chance::hash;
 
@@ -282,18 +283,18 @@ impl Exchange {
         bytes
     }
 
-    fn check_request(&mut self, request: &Request) {
-        match &request.ask {
-            Ask::Nodes(nodes) => assert!(nodes.len() <= self.settings.nodes_max),
-            Ask::Pages(pages) => {
+    fn check_request(&mut self, request: &TreeRequest) {
+        match &request.body {
+            TreeRequestBody::Nodes(nodes) => assert!(nodes.len() <= self.settings.nodes_max),
+            TreeRequestBody::Pages(pages) => {
                 assert!(pages.len() <= self.settings.nodes_max);
                 self.report.entries += self.check_entries(pages.iter().flat_map(|page| &page.entries));
             }
         }
     }
 
-    fn check_reply(&self, reply: &Reply) {
-        if let Answer::Pages(diffs) = &reply.answer {
+    fn check_reply(&self, reply: &TreeResponse) {
+        if let TreeResponseBody::Pages(diffs) = &reply.body {
             self.check_entries(diffs.iter().flat_map(|diff| &diff.extra));
         }
     }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_ring::{
     NodeId,
     register::{
-        Acceptor, AcceptorEffect, Ask, Ballot, Change, Outcome, Proposer, ProposerEffect, Reply, Request, Value, Voter,
+        Acceptor, AcceptorEffect, Ballot, Change, Outcome, PaxosRequest, Proposer, ProposerEffect, RegisterRequest,
+        RegisterResponse, Value, Voter,
     },
 };
 
@@ -38,7 +39,7 @@ pub struct Cluster {
     /// Nodes that do not receive requests to accept a value.
     pub forgetful: BTreeSet<Voter>,
     /// What the attempt has asked.
-    pub asked: Vec<Request>,
+    pub asked: Vec<RegisterRequest>,
 }
 
 impl Cluster {
@@ -72,9 +73,9 @@ impl Cluster {
         }
     }
 
-    pub fn ask(&mut self, request: Request) -> Option<Reply> {
+    pub fn ask(&mut self, request: RegisterRequest) -> Option<RegisterResponse> {
         let to = request.to;
-        let lost = matches!(request.ask, Ask::Accept(_)) && self.forgetful.contains(&to);
+        let lost = matches!(request.body, PaxosRequest::Accept(_)) && self.forgetful.contains(&to);
         let node = self.nodes.iter_mut().find(|(voter, _)| voter.id == to.id).map(|(_, node)| node)?;
         if lost || self.deaf.contains(&to) {
             return None;
@@ -92,7 +93,7 @@ impl Cluster {
     }
 
     pub fn accepts_sent(&self) -> usize {
-        self.asked.iter().filter(|request| matches!(request.ask, Ask::Accept(_))).count()
+        self.asked.iter().filter(|request| matches!(request.body, PaxosRequest::Accept(_))).count()
     }
 
     /// Makes these nodes accept nothing for now.

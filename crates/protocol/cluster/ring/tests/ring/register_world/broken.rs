@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_ring::register::{Accepted, Answer, Reply, Value, Voter};
+use dynamo_ring::register::{Accepted, PaxosResponse, RegisterResponse, Value, Voter};
 
 use super::World;
 
@@ -39,40 +39,40 @@ pub struct Heard {
 }
 
 impl Heard {
-    fn note(&mut self, Reply { from, answer, .. }: &Reply) {
+    fn note(&mut self, RegisterResponse { from, body: answer, .. }: &RegisterResponse) {
         match answer {
-            Answer::Promised { accepted } => {
+            PaxosResponse::Promised { accepted } => {
                 self.promised.insert(*from);
                 let ballot = |accepted: &Option<Accepted>| accepted.as_ref().map(|accepted| accepted.ballot);
                 if ballot(accepted) > ballot(&self.newest) {
                     self.newest = accepted.clone();
                 }
             }
-            Answer::Accepted => {
+            PaxosResponse::Accepted => {
                 self.accepted.insert(*from);
             }
-            Answer::Refused { .. } | Answer::Elsewhere { .. } | Answer::Seen { .. } => {}
+            PaxosResponse::Refused { .. } | PaxosResponse::Elsewhere { .. } | PaxosResponse::Seen { .. } => {}
         }
     }
 }
 
 impl World {
     /// After a true answer, adds the answers that a broken rule does without.
-    pub(super) fn hear_what_nobody_said(&mut self, to: usize, reply: Reply) {
+    pub(super) fn hear_what_nobody_said(&mut self, to: usize, reply: RegisterResponse) {
         let Some(job) = &mut self.nodes[to].job else { return };
         if job.machine.as_ref().is_none_or(|machine| machine.ballot() != reply.ballot) {
             return;
         }
         job.heard.note(&reply);
-        let accepting = reply.answer == Answer::Accepted;
+        let accepting = reply.body == PaxosResponse::Accepted;
         let value = if accepting { job.sending.clone() } else { job.heard.newest.clone().map(|newest| newest.value) };
         let Some(value) = value else { return };
         let Some((enough, unheard)) = self.broken.ignores(accepting, &value) else { return };
         let heard = if accepting { &job.heard.accepted } else { &job.heard.promised };
         if enough.iter().filter(|voter| heard.contains(voter)).count() * 2 > enough.len() {
-            let answer = if accepting { Answer::Accepted } else { Answer::Promised { accepted: None } };
+            let answer = if accepting { PaxosResponse::Accepted } else { PaxosResponse::Promised { accepted: None } };
             for &from in unheard {
-                self.hear(to, Reply { from, ballot: reply.ballot, answer: answer.clone() });
+                self.hear(to, RegisterResponse { from, ballot: reply.ballot, body: answer.clone() });
             }
         }
     }

@@ -14,7 +14,10 @@ use std::collections::{BTreeSet, VecDeque};
 pub use broken::Broken;
 use dynamo_ring::{
     NodeId,
-    register::{Acceptor, AcceptorEffect, Ask, Outcome, ProposerEffect, Reply, Request, State, Value, Voter},
+    register::{
+        Acceptor, AcceptorEffect, Outcome, PaxosRequest, ProposerEffect, RegisterRequest, RegisterResponse, State,
+        Value, Voter,
+    },
 };
 use dynamo_test_support::chance::Chance;
 pub use jobs::Job;
@@ -23,8 +26,8 @@ pub use judge::Judge;
 /// A message under way.
 #[derive(Debug, Clone)]
 enum Packet {
-    Request { from: usize, request: Request },
-    Reply { to: usize, reply: Reply },
+    Request { from: usize, request: RegisterRequest },
+    Reply { to: usize, reply: RegisterResponse },
     News { from: usize, to: usize, value: Value },
 }
 
@@ -210,7 +213,7 @@ impl World {
         }
     }
 
-    fn deliver_request(&mut self, from: usize, request: Request) {
+    fn deliver_request(&mut self, from: usize, request: RegisterRequest) {
         let to = index(request.to);
         if self.nodes[to].up {
             let mut effects = Vec::new();
@@ -273,7 +276,7 @@ impl World {
         last
     }
 
-    fn hear(&mut self, node: usize, reply: Reply) {
+    fn hear(&mut self, node: usize, reply: RegisterResponse) {
         let mut effects = Vec::new();
         if let Some(Job { machine: Some(machine), .. }) = &mut self.nodes[node].job {
             machine.on_reply(reply, &mut effects);
@@ -286,7 +289,7 @@ impl World {
         for effect in effects {
             match effect {
                 ProposerEffect::Send(request) => {
-                    if let Ask::Accept(value) = &request.ask {
+                    if let PaxosRequest::Accept(value) = &request.body {
                         let job = self.nodes[node].job.as_mut().expect("the sender");
                         job.sent_own |= job.payload.as_deref() == Some(value.payload());
                         if job.sending.replace(value.clone()).is_none() {

@@ -1,6 +1,6 @@
 //! Nodes that read the register without writing anything.
 
-use dynamo_ring::register::{Answer, Ballot, ReadOutcome, Reading, Reply};
+use dynamo_ring::register::{Ballot, PaxosResponse, ReadOutcome, Reading, RegisterResponse};
 
 use super::{Broken, Packet, World};
 
@@ -13,7 +13,7 @@ pub struct QuorumRead {
 }
 
 impl World {
-    /// A node begins a read, repeats its questions, or starts the read again.
+    /// A node begins a read, repeats its requests, or starts the read again.
     pub(super) fn quorum_read(&mut self, node: usize) {
         if !self.nodes[node].up {
             return;
@@ -48,12 +48,12 @@ impl World {
     }
 
     /// A voter's answer, if it belongs to a read.
-    pub(super) fn seen(&mut self, to: usize, reply: &Reply) {
+    pub(super) fn seen(&mut self, to: usize, reply: &RegisterResponse) {
         let Some(quorum_read) = &mut self.nodes[to].quorum_read else { return };
         if !quorum_read.reading.on_reply(reply.clone()) {
             return;
         }
-        if let (Broken::ReadsOneVoter, Answer::Seen { accepted: Some(accepted) }) = (self.broken, &reply.answer) {
+        if let (Broken::ReadsOneVoter, PaxosResponse::Seen { accepted: Some(accepted) }) = (self.broken, &reply.body) {
             let value = accepted.value.clone();
             return self.learn(to, value, 0);
         }

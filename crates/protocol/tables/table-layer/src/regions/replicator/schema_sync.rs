@@ -219,7 +219,7 @@ impl Replicator<'_> {
             let failed = |why| Err(("ServiceUnavailable".to_owned(), format!("the link to {region} fails: {why}")));
             let relay = Relay { answer: Some(answer.unwrap_or_else(failed)), ..relay };
             // The caller gives up by itself.
-            self.local::<bool>(Route::Any, LocalCall::Answer(Json(relay))).await.ok();
+            self.local::<bool>(Route::Any, LocalCall::Response(Json(relay))).await.ok();
         }
     }
 }

@@ -1,8 +1,10 @@
-//! Questions and answers survive encoding, and each has one encoding only. Nonsense is refused without a panic.
+//! Requests and answers survive encoding, and each has one encoding only. Nonsense is refused without a panic.
 
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Call, FANOUT, Key, NodeSums, Shape};
-use dynamo_transfer::{Answer, Ask, DecodeError, FORMAT, Page, Question, Record, Refused, Reply, Stored};
+use dynamo_transfer::{
+    DecodeError, FORMAT, Page, Record, Refused, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
+};
 use proptest::{collection::vec, option, prelude::*};
 
 fn key() -> impl Strategy<Value = Key> {
@@ -25,14 +27,19 @@ fn call() -> impl Strategy<Value = Call> {
     })
 }
 
-fn question() -> impl Strategy<Value = Question> {
+fn request() -> impl Strategy<Value = SyncRequest> {
     let node =
         (0u8..3, 0u32..99, any::<u64>()).prop_map(|(level, index, sum)| NodeSums { level, index, sums: [sum; FANOUT] });
-    let tree = vec(node, 0..3).prop_map(|nodes| Ask::Tree { shape: Shape::default(), ask: merkle::Ask::Nodes(nodes) });
-    let fetch = (vec(key(), 0..5), any::<u32>()).prop_map(|(keys, bytes_max)| Ask::Fetch { keys, bytes_max });
-    let page = (option::of(key()), any::<u32>()).prop_map(|(after, bytes_max)| Ask::Page { after, bytes_max });
-    let ask = prop_oneof![tree, fetch, vec(record(), 0..5).prop_map(Ask::Push), page];
-    (call(), any::<u64>(), ask).prop_map(|(call, epoch, ask)| Question { call, epoch, ask })
+    let tree = vec(node, 0..3).prop_map(|nodes| SyncRequestBody::Tree {
+        shape: Shape::default(),
+        body: merkle::TreeRequestBody::Nodes(nodes),
+    });
+    let fetch =
+        (vec(key(), 0..5), any::<u32>()).prop_map(|(keys, bytes_max)| SyncRequestBody::Fetch { keys, bytes_max });
+    let page =
+        (option::of(key()), any::<u32>()).prop_map(|(after, bytes_max)| SyncRequestBody::Page { after, bytes_max });
+    let body = prop_oneof![tree, fetch, vec(record(), 0..5).prop_map(SyncRequestBody::Push), page];
+    (call(), any::<u64>(), body).prop_map(|(call, epoch, body)| SyncRequest { call, epoch, body })
 }
 
 fn stored() -> impl Strategy<Value = Stored> {
@@ -40,7 +47,7 @@ fn stored() -> impl Strategy<Value = Stored> {
     prop_oneof![state, Just(Stored::Absent), Just(Stored::Damaged)]
 }
 
-fn answer() -> impl Strategy<Value = Answer> {
+fn answer() -> impl Strategy<Value = SyncResponse> {
     let page = (vec(record(), 0..5), any::<u32>(), option::of(key()));
     let refused = [
         Refused::Epoch,
@@ -52,18 +59,18 @@ fn answer() -> impl Strategy<Value = Answer> {
         Refused::Failed,
     ];
     let reply = prop_oneof![
-        vec(any::<u16>(), 0..5).prop_map(|masks| Reply::Tree(merkle::Answer::Nodes(masks))),
-        vec(stored(), 0..5).prop_map(Reply::Fetched),
-        any::<u32>().prop_map(|refused| Reply::Pushed { refused }),
-        page.prop_map(|(records, damaged, go_on)| Reply::Page(Page { records, damaged, go_on })),
-        proptest::sample::select(refused.to_vec()).prop_map(Reply::Refused),
+        vec(any::<u16>(), 0..5).prop_map(|masks| SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(masks))),
+        vec(stored(), 0..5).prop_map(SyncResponseBody::Fetched),
+        any::<u32>().prop_map(|refused| SyncResponseBody::Pushed { refused }),
+        page.prop_map(|(records, damaged, go_on)| SyncResponseBody::Page(Page { records, damaged, go_on })),
+        proptest::sample::select(refused.to_vec()).prop_map(SyncResponseBody::Refused),
     ];
-    (call(), any::<u64>(), any::<[bool; 2]>(), reply).prop_map(|(call, epoch, [sealed, whole], reply)| Answer {
+    (call(), any::<u64>(), any::<[bool; 2]>(), reply).prop_map(|(call, epoch, [sealed, whole], reply)| SyncResponse {
         call,
         epoch,
         sealed,
         whole,
-        reply,
+        body: reply,
     })
 }
 
@@ -71,26 +78,26 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn questions_come_back_as_they_were(question in question()) {
-        let bytes = Bytes::from(question.encode());
-        prop_assert_eq!(Question::decode(&bytes), Ok(question));
+    fn requests_come_back_as_they_were(peer_request in request()) {
+        let bytes = Bytes::from(peer_request.encode());
+        prop_assert_eq!(SyncRequest::decode(&bytes), Ok(peer_request));
         for cut in 0..bytes.len() {
-            prop_assert!(Question::decode(&bytes.slice(..cut)).is_err());
+            prop_assert!(SyncRequest::decode(&bytes.slice(..cut)).is_err());
         }
     }
 
     #[test]
     fn answers_come_back_as_they_were(answer in answer()) {
         let bytes = Bytes::from(answer.encode());
-        prop_assert_eq!(Answer::decode(&bytes), Ok(answer));
+        prop_assert_eq!(SyncResponse::decode(&bytes), Ok(answer));
         for cut in 0..bytes.len() {
-            prop_assert!(Answer::decode(&bytes.slice(..cut)).is_err());
+            prop_assert!(SyncResponse::decode(&bytes.slice(..cut)).is_err());
         }
     }
 
     #[test]
     fn damage_is_refused_or_another_message_in_its_one_spelling(
-        question in question(),
+        peer_request in request(),
         answer in answer(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
@@ -100,16 +107,16 @@ proptest! {
             bytes[at] = byte;
             Bytes::from(bytes)
         };
-        check(&damaged(question.encode()));
+        check(&damaged(peer_request.encode()));
         check(&damaged(answer.encode()));
     }
 }
 
 fn check(bytes: &Bytes) {
-    if let Ok(question) = Question::decode(bytes) {
-        assert_eq!(question.encode(), *bytes);
+    if let Ok(request) = SyncRequest::decode(bytes) {
+        assert_eq!(request.encode(), *bytes);
     }
-    if let Ok(answer) = Answer::decode(bytes) {
+    if let Ok(answer) = SyncResponse::decode(bytes) {
         assert_eq!(answer.encode(), *bytes);
     }
 }
@@ -130,8 +137,10 @@ fn states_are_not_copied_out_of_the_message() {
     let call = Call { partition: 1, exchange: 2, step: 3 };
     let set = Bytes::from(vec![7; 1_000]);
     let record = Record { key: Key::from([1]), set, digest: 9 };
-    let bytes = Bytes::from(Question { call, epoch: 4, ask: Ask::Push(vec![record]) }.encode());
-    let Ok(Question { ask: Ask::Push(records), .. }) = Question::decode(&bytes) else { panic!("was a push") };
+    let bytes = Bytes::from(SyncRequest { call, epoch: 4, body: SyncRequestBody::Push(vec![record]) }.encode());
+    let Ok(SyncRequest { body: SyncRequestBody::Push(records), .. }) = SyncRequest::decode(&bytes) else {
+        panic!("was a push")
+    };
     assert!(bytes.as_ptr_range().contains(&records[0].set.as_ptr()));
 }
 
@@ -141,8 +150,8 @@ fn counts_that_cannot_be_true_are_refused() {
     for kind in 2..=9 {
         for head in [&[1, 1, 1, 1][..], &[1, 1, 1, 1, 1], &[1, 1, 1, 1, 1, 0], &[1, 1, 1, 1, 1, 0, 0]] {
             let bytes = Bytes::from([&[FORMAT, kind], head, &huge].concat());
-            assert!(Question::decode(&bytes).is_err(), "{bytes:?}");
-            assert!(Answer::decode(&bytes).is_err(), "{bytes:?}");
+            assert!(SyncRequest::decode(&bytes).is_err(), "{bytes:?}");
+            assert!(SyncResponse::decode(&bytes).is_err(), "{bytes:?}");
         }
     }
 }
@@ -150,8 +159,8 @@ fn counts_that_cannot_be_true_are_refused() {
 #[test]
 fn a_newer_format_is_told_as_such() {
     let bytes = Bytes::from_static(&[FORMAT + 1, 2]);
-    assert_eq!(Question::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
-    assert_eq!(Answer::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
+    assert_eq!(SyncRequest::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
+    assert_eq!(SyncResponse::decode(&bytes), Err(DecodeError::NewerFormat { found: FORMAT + 1 }));
 }
 
 /// The bytes are written down, so that the format can't change unnoticed.
@@ -163,17 +172,18 @@ fn format_1_is_as_it_was() {
         Record { key: Key::from(*b"k"), set: Bytes::from_static(b"state"), digest: u64::from_be_bytes(digest) };
     let record_bytes = [&[1, b'k', 5][..], b"state", &digest].concat();
     let name = [0xac, 2, 2, 1];
-    let push = Question { call, epoch: 400, ask: Ask::Push(vec![record.clone()]) };
+    let push = SyncRequest { call, epoch: 400, body: SyncRequestBody::Push(vec![record.clone()]) };
     assert_eq!(push.encode(), [&[1, 3][..], &name, &[0x90, 3, 1], &record_bytes].concat());
-    let fetch = Question { call, epoch: 9, ask: Ask::Fetch { keys: vec![Key::from(*b"k")], bytes_max: 5 } };
+    let fetch =
+        SyncRequest { call, epoch: 9, body: SyncRequestBody::Fetch { keys: vec![Key::from(*b"k")], bytes_max: 5 } };
     assert_eq!(fetch.encode(), [&[1, 2][..], &name, &[9, 5, 1, 1, b'k']].concat());
-    let page = Question { call, epoch: 9, ask: Ask::Page { after: None, bytes_max: 5 } };
+    let page = SyncRequest { call, epoch: 9, body: SyncRequestBody::Page { after: None, bytes_max: 5 } };
     assert_eq!(page.encode(), [&[1, 4][..], &name, &[9, 5, 0]].concat());
-    let page = Reply::Page(Page { records: vec![record], damaged: 3, go_on: Some(Key::from(*b"l")) });
-    let answer = |reply| Answer { call, epoch: 9, sealed: true, whole: false, reply }.encode();
+    let page = SyncResponseBody::Page(Page { records: vec![record], damaged: 3, go_on: Some(Key::from(*b"l")) });
+    let answer = |reply| SyncResponse { call, epoch: 9, sealed: true, whole: false, body: reply }.encode();
     assert_eq!(answer(page), [&[1, 8, 9, 1][..], &name, &[3, 1, b'l', 1], &record_bytes].concat());
-    let fetched = Reply::Fetched(vec![Stored::Absent, Stored::Damaged]);
+    let fetched = SyncResponseBody::Fetched(vec![Stored::Absent, Stored::Damaged]);
     assert_eq!(answer(fetched), [&[1, 6, 9, 1][..], &name, &[2, 0, 1]].concat());
-    assert_eq!(answer(Reply::Refused(Refused::Sealed)), [&[1, 9, 9, 1][..], &name, &[2]].concat());
-    assert_eq!(answer(Reply::Pushed { refused: 2 }), [&[1, 7, 9, 1][..], &name, &[2]].concat());
+    assert_eq!(answer(SyncResponseBody::Refused(Refused::Sealed)), [&[1, 9, 9, 1][..], &name, &[2]].concat());
+    assert_eq!(answer(SyncResponseBody::Pushed { refused: 2 }), [&[1, 7, 9, 1][..], &name, &[2]].concat());
 }

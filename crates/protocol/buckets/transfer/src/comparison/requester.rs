@@ -1,12 +1,12 @@
-//! What all questions of a comparison share: the name, the budget, and the statistics so far.
+//! What all requests of a comparison share: the name, the budget, and the statistics so far.
 
 use dynamo_merkle::Call;
 
 use super::{ComparisonEffect, ComparisonEffects, ComparisonSettings, Moved};
-use crate::question::{Ask, Question};
+use crate::message::{SyncRequest, SyncRequestBody};
 
 #[derive(Debug)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     /// Names the partition and the comparison. Its step is the last I/O id.
     call: Call,
     pub(super) epoch: u64,
@@ -15,9 +15,9 @@ pub(super) struct Asker {
     pub(super) moved: Moved,
 }
 
-impl Asker {
-    pub(super) fn new(call: Call, epoch: u64, settings: ComparisonSettings) -> Asker {
-        Asker { call, epoch, settings, budget: Budget::default(), moved: Moved::default() }
+impl Requester {
+    pub(super) fn new(call: Call, epoch: u64, settings: ComparisonSettings) -> Requester {
+        Requester { call, epoch, settings, budget: Budget::default(), moved: Moved::default() }
     }
 
     pub(super) fn call(&self) -> Call {
@@ -31,19 +31,19 @@ impl Asker {
     }
 
     /// Asks under a new I/O id.
-    pub(super) fn ask(&mut self, ask: Ask, effects: &mut ComparisonEffects) -> u32 {
+    pub(super) fn ask(&mut self, body: SyncRequestBody, effects: &mut ComparisonEffects) -> u32 {
         let step = self.io_id();
         let call = Call { step, ..self.call };
-        self.send(Question { call, epoch: self.epoch, ask }, effects);
+        self.send(SyncRequest { call, epoch: self.epoch, body }, effects);
         step
     }
 
-    pub(super) fn send(&mut self, question: Question, effects: &mut ComparisonEffects) {
+    pub(super) fn send(&mut self, request: SyncRequest, effects: &mut ComparisonEffects) {
         self.moved.requests += 1;
-        effects.push(ComparisonEffect::Ask(question));
+        effects.push(ComparisonEffect::Request(request));
     }
 
-    /// When the answer to a question that is asked now is due.
+    /// When the answer to a request that is asked now is due.
     pub(super) fn due(&self, now: u64) -> u64 {
         now.saturating_add(self.settings.reply_timeout_us)
     }

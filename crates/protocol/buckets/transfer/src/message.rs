@@ -1,33 +1,33 @@
 //! What two replicas say to each other while one compares a partition with the other and moves what is missing (§4.7,
 //! 4.9).
 //!
-//! One side asks ([`crate::Comparison`]). The other answers ([`crate::Answering`]) and keeps nothing between questions.
+//! One side asks ([`crate::Comparison`]). The other answers ([`crate::Answering`]) and keeps nothing between requests.
 //! Every answer names the epoch in which it was given, and says whether the partition was sealed. `encode.rs` describes
 //! the encoding.
 
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Call, Key, Shape};
 
-/// A question about one partition.
+/// A request about one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Question {
-    /// The question's name: the partition, the comparison, and a number. Steps down the tree have their own numbers.
+pub struct SyncRequest {
+    /// The request's name: the partition, the comparison, and a number. Steps down the tree have their own numbers.
     pub call: Call,
     /// The ring's epoch at the asking node. A node with another epoch refuses.
     pub epoch: u64,
-    /// The question itself.
-    pub ask: Ask,
+    /// The request itself.
+    pub body: SyncRequestBody,
 }
 
-/// The kinds of questions.
+/// The kinds of requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ask {
+pub enum SyncRequestBody {
     /// Where do our trees differ?
     Tree {
         /// The shape of the asking side's tree.
         shape: Shape,
         /// The step down the tree.
-        ask: merkle::Ask,
+        body: merkle::TreeRequestBody,
     },
     /// What are your states of these keys?
     Fetch {
@@ -100,47 +100,48 @@ pub struct Page {
     pub go_on: Option<Key>,
 }
 
-/// The answer to a [`Question`].
+/// The answer to a [`SyncRequest`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Answer {
-    /// The question's name.
+pub struct SyncResponse {
+    /// The request's name.
     pub call: Call,
     /// The epoch at the answering node.
     pub epoch: u64,
-    /// Whether the answering node had sealed the partition for this epoch when the question came. If so, everything
+    /// Whether the answering node had sealed the partition for this epoch when the request came. If so, everything
     /// that it will ever apply in this epoch had been applied.
     pub sealed: bool,
-    /// Whether the answering node was complete when the question came: it had everything that it ever acknowledged of
+    /// Whether the answering node was complete when the request came: it had everything that it ever acknowledged of
     /// the partition, in any incarnation of its disk.
     pub whole: bool,
     /// The answer itself.
-    pub reply: Reply,
+    pub body: SyncResponseBody,
 }
 
 /// The kinds of answers.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Reply {
-    /// The answer to [`Ask::Tree`]. Never [`merkle::Answer::Refused`], because [`Reply::Refused`] is used for that.
-    Tree(merkle::Answer),
-    /// The answer to [`Ask::Fetch`]: the states of the first, or first few, of the keys, in their order. The others
-    /// have to be asked for again.
+pub enum SyncResponseBody {
+    /// The answer to [`TreeRequestBody::Tree`]. Never [`merkle::TreeResponseBody::Refused`], because
+    /// [`SyncResponseBody::Refused`] is used for that.
+    Tree(merkle::TreeResponseBody),
+    /// The answer to [`TreeRequestBody::Fetch`]: the states of the first, or first few, of the keys, in their order.
+    /// The others have to be asked for again.
     Fetched(Vec<Stored>),
-    /// The answer to [`Ask::Push`]: the records were merged durably, except for `refused` of them.
+    /// The answer to [`TreeRequestBody::Push`]: the records were merged durably, except for `refused` of them.
     Pushed {
         /// Records that the answering node cannot merge, because its own record is damaged or the pushed one makes no
         /// sense.
         refused: u32,
     },
-    /// The answer to [`Ask::Page`].
+    /// The answer to [`TreeRequestBody::Page`].
     Page(Page),
-    /// A refusal of any question.
+    /// A refusal of any request.
     Refused(Refused),
 }
 
-/// Why a question was refused. Nothing of it was done. Only with [`Refused::Failed`] a part may have been.
+/// Why a request was refused. Nothing of it was done. Only with [`Refused::Failed`] a part may have been.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refused {
-    /// The answering node has another epoch ([`Answer::epoch`]).
+    /// The answering node has another epoch ([`TreeResponseBody::epoch`]).
     Epoch,
     /// The answering node does not serve this partition to this peer in this epoch.
     NotServed,

@@ -1,12 +1,12 @@
-//! The answering side of comparisons (§4.7, 4.9): it answers the questions of all peers that compare a partition with
+//! The answering side of comparisons (§4.7, 4.9): it answers the requests of all peers that compare a partition with
 //! this node.
 //!
-//! It keeps nothing between questions. A step down inner nodes of the tree is answered at once. A question that needs
+//! It keeps nothing between requests. A step down inner nodes of the tree is answered at once. A request that needs
 //! the store is a *job* until the store has answered. The number of jobs is bounded, in all and for each peer. Beyond
-//! that a question is refused as [`Refused::Busy`], and the peer begins its comparison again later. A question that
+//! that a request is refused as [`Refused::Busy`], and the peer begins its comparison again later. A request that
 //! came twice is answered twice.
 //!
-//! The driver decides which peers may ask: see [`PartitionView::tree`]. A question of another epoch is refused. Once
+//! The driver decides which peers may ask: see [`PartitionView::tree`]. A request of another epoch is refused. Once
 //! the partition is sealed, pushes are refused, too. Fetches and steps down the tree go on, because a new replica needs
 //! them.
 
@@ -16,20 +16,21 @@ use dynamo_merkle::{self as merkle, Call, Entry, Key, LeafRead, PeerError, Respo
 use dynamo_ring::NodeId;
 use smallvec::SmallVec;
 
-use crate::question::{
-    Answer, Ask, MergeRefusal, Page, Question, Record, Refused, Reply, StoreFailed, Stored, fitting,
+use crate::message::{
+    MergeRefusal, Page, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse,
+    SyncResponseBody, fitting,
 };
 
 /// Bounds of the answering side.
 #[derive(Clone, Copy, Debug)]
-pub struct AnsweringSettings {
+pub struct ResponderSettings {
     /// Bounds of the exchange.
     pub exchange: merkle::Settings,
-    /// The most questions that wait for the store, of all peers together.
+    /// The most requests that wait for the store, of all peers together.
     pub jobs_max: usize,
     /// The same for one peer.
     pub jobs_per_peer_max: usize,
-    /// Bytes of states in one answer, whatever the question allows; at least 1. One more record may exceed this.
+    /// Bytes of states in one answer, whatever the request allows; at least 1. One more record may exceed this.
     pub bytes_max: u32,
 }
 
@@ -51,24 +52,24 @@ pub struct PartitionView<'a> {
 
 /// What the driver of the answering side has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AnsweringEffect {
+pub enum ResponderEffect {
     /// Send the answer.
     Reply {
         /// The peer.
         peer: NodeId,
-        /// The number that came with the question.
+        /// The number that came with the request.
         call_id: u64,
         /// The answer.
-        answer: Answer,
+        answer: SyncResponse,
     },
-    /// Read keys of a leaf, then call [`Answering::on_leaf`].
+    /// Read keys of a leaf, then call [`SyncResponder::on_leaf`].
     ReadLeaf {
         /// The partition.
         partition: u16,
         /// The leaf to read, and the I/O id.
         read: LeafRead,
     },
-    /// Read states, then call [`Answering::on_records`].
+    /// Read states, then call [`SyncResponder::on_records`].
     ReadRecords {
         /// Comes back with the states.
         io_id: u32,
@@ -79,7 +80,7 @@ pub enum AnsweringEffect {
         /// No further state is needed once there are this many bytes. The first one is needed in any case.
         bytes_max: u32,
     },
-    /// Read the partition's records in order of keys, then call [`Answering::on_page`].
+    /// Read the partition's records in order of keys, then call [`SyncResponder::on_page`].
     ReadPage {
         /// Comes back with the page.
         io_id: u32,
@@ -91,7 +92,7 @@ pub enum AnsweringEffect {
         bytes_max: u32,
     },
     /// Check each record like one that comes with a write of this epoch, merge them all durably, then call
-    /// [`Answering::on_merged`].
+    /// [`SyncResponder::on_merged`].
     Merge {
         /// Comes back when it is done.
         io_id: u32,
@@ -105,7 +106,7 @@ pub enum AnsweringEffect {
 }
 
 /// Effects in the order in which to carry them out.
-pub type AnsweringEffects = SmallVec<[AnsweringEffect; 2]>;
+pub type ResponderEffects = SmallVec<[ResponderEffect; 2]>;
 
 #[derive(Debug)]
 enum Work {
@@ -123,7 +124,7 @@ enum Work {
     },
 }
 
-/// The receiver of an answer, and the state of the partition when the question came.
+/// The receiver of an answer, and the state of the partition when the request came.
 #[derive(Clone, Copy, Debug)]
 struct Addressee {
     peer: NodeId,
@@ -135,94 +136,94 @@ struct Addressee {
 }
 
 impl Addressee {
-    fn reply(self, reply: Reply, effects: &mut AnsweringEffects) {
+    fn reply(self, reply: SyncResponseBody, effects: &mut ResponderEffects) {
         let Addressee { peer, call_id, call, epoch, sealed, whole } = self;
-        let answer = Answer { call, epoch, sealed, whole, reply };
-        effects.push(AnsweringEffect::Reply { peer, call_id, answer });
+        let answer = SyncResponse { call, epoch, sealed, whole, body: reply };
+        effects.push(ResponderEffect::Reply { peer, call_id, answer });
     }
 }
 
-/// Answers questions about this node's partitions.
+/// Answers requests about this node's partitions.
 #[derive(Debug)]
-pub struct Answering {
-    settings: AnsweringSettings,
+pub struct SyncResponder {
+    settings: ResponderSettings,
     io_ids: u32,
     /// By I/O id.
     jobs: BTreeMap<u32, (Addressee, Work)>,
 }
 
-impl Answering {
+impl SyncResponder {
     /// An answering side that was asked nothing yet.
-    pub fn new(settings: AnsweringSettings) -> Answering {
+    pub fn new(settings: ResponderSettings) -> SyncResponder {
         let bytes_max = settings.bytes_max.max(1);
-        Answering { settings: AnsweringSettings { bytes_max, ..settings }, io_ids: 0, jobs: BTreeMap::new() }
+        SyncResponder { settings: ResponderSettings { bytes_max, ..settings }, io_ids: 0, jobs: BTreeMap::new() }
     }
 
-    /// How many questions wait for the store.
+    /// How many requests wait for the store.
     pub fn jobs(&self) -> usize {
         self.jobs.len()
     }
 
-    /// A question of a peer. The driver uses `call_id` to send the answer.
+    /// A request of a peer. The driver uses `call_id` to send the answer.
     ///
     /// After an error the peer gets no answer. The connection should be closed.
-    pub fn on_question(
+    pub fn on_request(
         &mut self,
         peer: NodeId,
         call_id: u64,
-        question: Question,
+        request: SyncRequest,
         view: PartitionView<'_>,
-        effects: &mut AnsweringEffects,
+        effects: &mut ResponderEffects,
     ) -> Result<(), PeerError> {
-        let Question { call, epoch: asked, ask } = question;
+        let SyncRequest { call, epoch: asked, body } = request;
         let PartitionView { epoch, sealed, whole, tree } = view;
         let to = Addressee { peer, call_id, call, epoch, sealed, whole };
-        let refused = match (tree, &ask) {
+        let refused = match (tree, &body) {
             _ if asked != epoch => Some(Refused::Epoch),
             (None, _) => Some(Refused::NotServed),
-            (_, Ask::Push(_)) if sealed => Some(Refused::Sealed),
-            (_, Ask::Tree { ask: merkle::Ask::Nodes(_), .. }) => None,
+            (_, SyncRequestBody::Push(_)) if sealed => Some(Refused::Sealed),
+            (_, SyncRequestBody::Tree { body: merkle::TreeRequestBody::Nodes(_), .. }) => None,
             _ => self.is_full(peer).then_some(Refused::Busy),
         };
         if let Some(refused) = refused {
-            to.reply(Reply::Refused(refused), effects);
+            to.reply(SyncResponseBody::Refused(refused), effects);
             return Ok(());
         }
-        match ask {
-            Ask::Tree { shape, ask } => {
-                let request = merkle::Request { call, epoch, shape, ask };
+        match body {
+            SyncRequestBody::Tree { shape, body } => {
+                let request = merkle::TreeRequest { call, epoch, shape, body };
                 let mut responder = Box::new(Responder::new(self.settings.exchange));
                 let mut told = merkle::ResponderEffects::new();
                 responder.on_request(request, epoch, tree, &mut told)?;
                 self.drive(to, responder, told, effects);
             }
-            Ask::Fetch { keys, bytes_max } => {
+            SyncRequestBody::Fetch { keys, bytes_max } => {
                 if keys.is_empty() || keys.len() > merkle::ENTRIES_MAX {
                     return Err(PeerError::TooMuch);
                 }
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
                 let io_id = self.add(to, Work::Fetch { keys: keys.clone(), bytes_max });
-                effects.push(AnsweringEffect::ReadRecords { io_id, partition: call.partition, keys, bytes_max });
+                effects.push(ResponderEffect::ReadRecords { io_id, partition: call.partition, keys, bytes_max });
             }
-            Ask::Push(records) => {
+            SyncRequestBody::Push(records) => {
                 let io_id = self.add(to, Work::Push { records: records.len() });
-                effects.push(AnsweringEffect::Merge { io_id, partition: call.partition, epoch, records });
+                effects.push(ResponderEffect::Merge { io_id, partition: call.partition, epoch, records });
             }
-            Ask::Page { after, bytes_max } => {
+            SyncRequestBody::Page { after, bytes_max } => {
                 let bytes_max = bytes_max.min(self.settings.bytes_max);
                 let io_id = self.add(to, Work::Page { bytes_max });
-                effects.push(AnsweringEffect::ReadPage { io_id, partition: call.partition, after, bytes_max });
+                effects.push(ResponderEffect::ReadPage { io_id, partition: call.partition, after, bytes_max });
             }
         }
         Ok(())
     }
 
-    /// The answer to [`AnsweringEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
+    /// The answer to [`ResponderEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
     pub fn on_leaf(
         &mut self,
         io_id: u32,
         page: Result<(Vec<Entry>, bool), StoreFailed>,
-        effects: &mut AnsweringEffects,
+        effects: &mut ResponderEffects,
     ) {
         let Some((to, Work::Tree(mut responder, inner))) = self.take(io_id, |work| matches!(work, Work::Tree(..)))
         else {
@@ -236,26 +237,26 @@ impl Answering {
         self.drive(to, responder, told, effects);
     }
 
-    /// The answer to [`AnsweringEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
+    /// The answer to [`ResponderEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
     /// one.
-    pub fn on_records(&mut self, io_id: u32, states: Result<Vec<Stored>, StoreFailed>, effects: &mut AnsweringEffects) {
+    pub fn on_records(&mut self, io_id: u32, states: Result<Vec<Stored>, StoreFailed>, effects: &mut ResponderEffects) {
         let Some((to, Work::Fetch { keys, bytes_max })) = self.take(io_id, |work| matches!(work, Work::Fetch { .. }))
         else {
             return;
         };
-        let Ok(mut states) = states else { return to.reply(Reply::Refused(Refused::Failed), effects) };
+        let Ok(mut states) = states else { return to.reply(SyncResponseBody::Refused(Refused::Failed), effects) };
         assert!(!states.is_empty() && states.len() <= keys.len(), "the store gave states that were not asked for");
         let weights = keys.iter().zip(&states).map(|(key, stored)| key.len() as u64 + stored.set_bytes());
         states.truncate(fitting(weights, bytes_max));
-        to.reply(Reply::Fetched(states), effects);
+        to.reply(SyncResponseBody::Fetched(states), effects);
     }
 
-    /// The answer to [`AnsweringEffect::ReadPage`].
-    pub fn on_page(&mut self, io_id: u32, page: Result<Page, StoreFailed>, effects: &mut AnsweringEffects) {
+    /// The answer to [`ResponderEffect::ReadPage`].
+    pub fn on_page(&mut self, io_id: u32, page: Result<Page, StoreFailed>, effects: &mut ResponderEffects) {
         let Some((to, Work::Page { bytes_max })) = self.take(io_id, |work| matches!(work, Work::Page { .. })) else {
             return;
         };
-        let Ok(mut page) = page else { return to.reply(Reply::Refused(Refused::Failed), effects) };
+        let Ok(mut page) = page else { return to.reply(SyncResponseBody::Refused(Refused::Failed), effects) };
         let fits = fitting(page.records.iter().map(Record::bytes), bytes_max);
         if fits < page.records.len() {
             // Damaged records beyond the cut are counted here, and again with the next page. That is too often, but not
@@ -263,24 +264,24 @@ impl Answering {
             page.records.truncate(fits);
             page.go_on = page.records.last().map(|last| last.key.clone());
         }
-        to.reply(Reply::Page(page), effects);
+        to.reply(SyncResponseBody::Page(page), effects);
     }
 
-    /// The answer to [`AnsweringEffect::Merge`]: everything is durable at this node, or it is not.
-    pub fn on_merged(&mut self, io_id: u32, merged: Result<(), MergeRefusal>, effects: &mut AnsweringEffects) {
+    /// The answer to [`ResponderEffect::Merge`]: everything is durable at this node, or it is not.
+    pub fn on_merged(&mut self, io_id: u32, merged: Result<(), MergeRefusal>, effects: &mut ResponderEffects) {
         let Some((mut to, Work::Push { records })) = self.take(io_id, |work| matches!(work, Work::Push { .. })) else {
             return;
         };
         let reply = match merged {
-            Ok(()) => Reply::Pushed { refused: 0 },
-            Err(MergeRefusal::Some { keys }) => Reply::Pushed { refused: keys.min(records as u32) },
-            Err(MergeRefusal::Sealed) => Reply::Refused(Refused::Sealed),
+            Ok(()) => SyncResponseBody::Pushed { refused: 0 },
+            Err(MergeRefusal::Some { keys }) => SyncResponseBody::Pushed { refused: keys.min(records as u32) },
+            Err(MergeRefusal::Sealed) => SyncResponseBody::Refused(Refused::Sealed),
             Err(MergeRefusal::Outdated { epoch }) => {
                 (to.epoch, to.sealed) = (epoch, false);
-                Reply::Refused(Refused::Epoch)
+                SyncResponseBody::Refused(Refused::Epoch)
             }
-            Err(MergeRefusal::DiskFull) => Reply::Refused(Refused::DiskFull),
-            Err(MergeRefusal::Failed) => Reply::Refused(Refused::Failed),
+            Err(MergeRefusal::DiskFull) => SyncResponseBody::Refused(Refused::DiskFull),
+            Err(MergeRefusal::Failed) => SyncResponseBody::Refused(Refused::Failed),
         };
         to.reply(reply, effects);
     }
@@ -312,20 +313,20 @@ impl Answering {
         to: Addressee,
         responder: Box<Responder>,
         mut told: merkle::ResponderEffects,
-        effects: &mut AnsweringEffects,
+        effects: &mut ResponderEffects,
     ) {
         match told.pop() {
-            Some(merkle::ResponderEffect::Send(merkle::Reply { answer, .. })) => {
+            Some(merkle::ResponderEffect::Send(merkle::TreeResponse { body: answer, .. })) => {
                 let reply = match answer {
-                    merkle::Answer::Refused { reason, .. } => Reply::Refused(reason.into()),
-                    answer => Reply::Tree(answer),
+                    merkle::TreeResponseBody::Refused { reason, .. } => SyncResponseBody::Refused(reason.into()),
+                    answer => SyncResponseBody::Tree(answer),
                 };
                 to.reply(reply, effects);
             }
             Some(merkle::ResponderEffect::ReadLeaf(mut read)) => {
                 let partition = to.call.partition;
                 read.io_id = self.add(to, Work::Tree(responder, read.io_id));
-                effects.push(AnsweringEffect::ReadLeaf { partition, read });
+                effects.push(ResponderEffect::ReadLeaf { partition, read });
             }
             None => {}
         }

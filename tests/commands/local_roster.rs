@@ -57,9 +57,9 @@ impl Local {
         let mut stream = UnixStream::connect(self.dir.join("control.sock")).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         writeln!(stream, "{request}").unwrap();
-        let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer).unwrap();
-        serde_json::from_str(&answer).unwrap()
+        let mut response = String::new();
+        BufReader::new(stream).read_line(&mut response).unwrap();
+        serde_json::from_str(&response).unwrap()
     }
 
     fn ids(&self) -> Vec<String> {

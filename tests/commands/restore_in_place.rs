@@ -91,11 +91,12 @@ fn on_a_terminal_the_user_is_asked_which_state_wins() {
     let (restore, _terminal) = asked(&user);
     restore.signal(Signal::INT);
     restore.ends(3, "Nothing was changed");
-    for (answer, code, value) in [("", 2, "later"), ("y", 2, "later"), ("cluster", 0, "later"), ("Backup", 0, "old")] {
+    for (response, code, value) in [("", 2, "later"), ("y", 2, "later"), ("cluster", 0, "later"), ("Backup", 0, "old")]
+    {
         let (restore, mut terminal) = asked(&user);
-        writeln!(terminal, "{answer}").unwrap();
+        writeln!(terminal, "{response}").unwrap();
         restore.ends(code, "overwrite 1 changed key");
-        assert_eq!(values(&cluster, "default", "key"), [value], "{answer}");
+        assert_eq!(values(&cluster, "default", "key"), [value], "{response}");
     }
     assert_eq!(user.path("backups/locks").read_dir().unwrap().count(), 0);
 }

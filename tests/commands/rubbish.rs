@@ -144,15 +144,15 @@ fn headers(stranger: bool) -> HeaderMap {
     said.into_iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect()
 }
 
-/// Sends a message, and ignores the answer. A stream is read to its end.
+/// Sends a message, and ignores the response. A stream is read to its end.
 async fn tell(channel: Channel, method: &'static str, bytes: Bytes, stranger: bool) {
     let mut grpc = Grpc::new(channel);
     grpc.ready().await.unwrap();
     let mut request = Request::new(futures_util::stream::iter([bytes]));
     *request.metadata_mut() = MetadataMap::from_headers(headers(stranger));
-    let Ok(answer) = grpc.streaming(request, method.parse().unwrap(), Raw).await else { return };
-    let mut answers = answer.into_inner();
-    while let Ok(Some(_)) = answers.message().await {}
+    let Ok(response) = grpc.streaming(request, method.parse().unwrap(), Raw).await else { return };
+    let mut responses = response.into_inner();
+    while let Ok(Some(_)) = responses.message().await {}
 }
 
 /// Sends a message over a separate connection in frames, after a valid opening.

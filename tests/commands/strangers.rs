@@ -114,7 +114,7 @@ fn a_client_writes_nothing_to_another_cluster_at_the_addresses_of_its_own() {
     nothing_is_written_to_another_cluster(Path::new(dynamo()));
 }
 
-/// The answers to calls and to a session that expect another cluster.
+/// The responses to calls and to a session that expect another cluster.
 async fn asked_for_another(endpoint: &str) -> [(&'static str, Status); 6] {
     fn other<T>(message: T) -> Request<T> {
         let mut request = Request::new(message);

@@ -106,9 +106,9 @@ fn a_later_member_that_stays_dead_after_all_have_restarted_is_listed_and_can_be_
     founders.iter().for_each(|name| nodes.restart(name));
 
     let state_in = |command: &str, list: &str| {
-        let answer = nodes.json(&[command]).unwrap();
-        let row = answer[list].as_array().unwrap().iter().find(|row| row["id"] == "node-4");
-        row.unwrap_or_else(|| panic!("no node-4 in {answer}"))["state"].clone()
+        let response = nodes.json(&[command]).unwrap();
+        let row = response[list].as_array().unwrap().iter().find(|row| row["id"] == "node-4");
+        row.unwrap_or_else(|| panic!("no node-4 in {response}"))["state"].clone()
     };
     nodes.until("the status has it as down", || state_in("status", "nodes") == "down");
     nodes.until("the ring has it as down", || state_in("ring", "members") == "down");

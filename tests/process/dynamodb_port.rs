@@ -92,9 +92,10 @@ impl Connection {
 
 /// Makes a call at the first node, and tries again as an SDK does.
 fn call(cluster: &Cluster, operation: &str, body: &Value) -> Value {
-    let mut answer = None;
-    cluster.until(operation, || answer.insert(Connection::to(cluster, 0).ask(&request(operation, body))).status < 500);
-    serde_json::from_str(&answer.unwrap().body).unwrap()
+    let mut response = None;
+    cluster
+        .until(operation, || response.insert(Connection::to(cluster, 0).ask(&request(operation, body))).status < 500);
+    serde_json::from_str(&response.unwrap().body).unwrap()
 }
 
 /// Creates a table, and returns a batch of 25 items for it.
@@ -128,10 +129,10 @@ fn one_connection_serves_many_requests_also_after_errors() {
         (head("ListTables", "Content-Length: 1") + "{", 400, "SerializationException"),
         (head("ListTables", "Transfer-Encoding: chunked") + "1\r\n{\r\n1\r\n}\r\n0\r\n\r\n", 200, "TableNames"),
     ] {
-        let answer = connection.ask(&request);
-        assert!(answer.status == status && answer.body.contains(says), "{answer:?}");
-        assert_eq!(answer.headers["x-amz-crc32"], crc32fast::hash(answer.body.as_bytes()).to_string());
-        let id = &answer.headers["x-amzn-requestid"];
+        let response = connection.ask(&request);
+        assert!(response.status == status && response.body.contains(says), "{response:?}");
+        assert_eq!(response.headers["x-amz-crc32"], crc32fast::hash(response.body.as_bytes()).to_string());
+        let id = &response.headers["x-amzn-requestid"];
         assert!(id.len() == 52 && *id != last_id, "{id}");
         last_id.clone_from(id);
     }
@@ -153,18 +154,21 @@ fn a_port_without_keys_serves_any_host_but_only_the_web_pages_that_are_allowed()
     assert_eq!(connection.ask(&call("")).status, 200);
     for origin in ["http://page.example", "null", "http://localhost:30000", "http://shop.example", ""] {
         let origin = format!("Origin: {origin}\r\n");
-        for answer in [call(&origin), preflight(&origin)].map(|request| connection.ask(&request)) {
-            assert!(answer.status == 403 && answer.body.contains("dynamodb.allowed_origins"), "{answer:?}");
-            assert!(!answer.headers.contains_key("access-control-allow-origin"), "{answer:?}");
+        for response in [call(&origin), preflight(&origin)].map(|request| connection.ask(&request)) {
+            assert!(response.status == 403 && response.body.contains("dynamodb.allowed_origins"), "{response:?}");
+            assert!(!response.headers.contains_key("access-control-allow-origin"), "{response:?}");
         }
     }
     for origin in ["http://localhost:3000", "https://shop.example"] {
         let line = format!("Origin: {origin}\r\n");
         let requests = [preflight(&line), call(&line), call(&line).replace("ListTables", "Scan")];
-        let answers = requests.map(|request| connection.ask(&request));
-        assert_eq!(answers[0].headers["access-control-allow-headers"], "authorization,x-amz-target");
-        for (answer, status) in answers.iter().zip([200, 200, 400]) {
-            assert!(answer.status == status && answer.headers["access-control-allow-origin"] == origin, "{answer:?}");
+        let responses = requests.map(|request| connection.ask(&request));
+        assert_eq!(responses[0].headers["access-control-allow-headers"], "authorization,x-amz-target");
+        for (response, status) in responses.iter().zip([200, 200, 400]) {
+            assert!(
+                response.status == status && response.headers["access-control-allow-origin"] == origin,
+                "{response:?}"
+            );
         }
     }
 
@@ -192,7 +196,7 @@ fn a_connection_over_the_limit_is_closed_until_another_ends() {
     let metrics = http_address(&cluster);
     assert_eq!(http::gauge(&metrics, r#"dynamo_connections_refused_total{port="dynamodb"}"#), 1);
     drop(first);
-    let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|answer| answer.contains("healthy"));
+    let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|response| response.contains("healthy"));
     cluster.until("the place is free", is_served);
 }
 
@@ -229,14 +233,14 @@ fn an_old_connection_ends_with_an_answer_and_never_while_it_is_idle() {
     for _ in 0..2 {
         let mut busy = Connection::to(&cluster, 0);
         cluster.until("an answer is the last", || {
-            let answer = busy.ask(&list);
-            assert_eq!(answer.status, 200);
-            answer.headers.contains_key("connection")
+            let response = busy.ask(&list);
+            assert_eq!(response.status, 200);
+            response.headers.contains_key("connection")
         });
         busy.until_closed();
     }
-    let answer = idle.ask(&list);
-    assert!(answer.status == 200 && answer.headers["connection"] == "close", "{answer:?}");
+    let response = idle.ask(&list);
+    assert!(response.status == 200 && response.headers["connection"] == "close", "{response:?}");
 }
 
 #[test]
@@ -259,8 +263,8 @@ fn a_node_that_stops_finishes_the_calls_that_have_begun_and_takes_one_more_on_ea
     cluster.until("the port is closed", || TcpStream::connect(address(&cluster, 1)).is_err());
     let last = late.ask(&request("ListTables", &json!({})));
     idle.until_closed();
-    for answer in [last, busy.ask(&batch)] {
-        assert!(answer.status == 200 && answer.headers["connection"] == "close", "{answer:?}");
+    for response in [last, busy.ask(&batch)] {
+        assert!(response.status == 200 && response.headers["connection"] == "close", "{response:?}");
     }
     assert_eq!(count(&cluster), 25);
 }
@@ -275,8 +279,8 @@ fn a_node_that_starts_answers_503() {
         scope.spawn(|| cluster.restart("node-1"));
         cluster.until("the port is open", || TcpStream::connect(address(&cluster, 0)).is_ok());
         for request in [HEALTH, &request("ListTables", &json!({}))] {
-            let answer = Connection::to(&cluster, 0).ask(request);
-            assert!(answer.status == 503 && answer.body.contains("starting"), "{answer:?}");
+            let response = Connection::to(&cluster, 0).ask(request);
+            assert!(response.status == 503 && response.body.contains("starting"), "{response:?}");
         }
         cluster.restart("node-2");
     });

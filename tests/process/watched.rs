@@ -62,7 +62,7 @@ const RELEASED: &[&str] = &[
     "dynamo_writes_forwarded_total",
 ];
 
-/// The metrics in an answer of `/metrics`: name, type and description.
+/// The metrics in a response of `/metrics`: name, type and description.
 fn families(text: &str) -> BTreeMap<&str, (&str, &str)> {
     let lines = |what: &'static str| text.lines().filter_map(move |line| line.strip_prefix(what)?.split_once(' '));
     let help: BTreeMap<&str, &str> = lines("# HELP ").collect();
@@ -99,8 +99,8 @@ fn prometheus_finds_nothing_to_complain_about_and_all_released_names() {
     let nodes = Nodes::start(1);
     nodes.ok(&["put", "k", "v", "-w", "1"]);
     nodes.ok(&["get", "k", "-r", "1"]);
-    let answer = http::get(&nodes.http_address("node-1"), "/metrics").unwrap();
-    let (head, text) = answer.split_once("\r\n\r\n").unwrap();
+    let response = http::get(&nodes.http_address("node-1"), "/metrics").unwrap();
+    let (head, text) = response.split_once("\r\n\r\n").unwrap();
     assert!(head.to_lowercase().contains("content-type: text/plain; version=0.0.4"), "{head}");
     assert_eq!(complaints(text), [""; 0]);
     let families = families(text);
@@ -117,7 +117,7 @@ fn the_rules_for_metrics_can_be_broken() {
     assert_eq!(complaints(text).len(), 4, "{:?}", complaints(text));
 }
 
-/// The answers of the gRPC health service for the whole node and for its services. 1 is serving, 2 is not.
+/// The responses of the gRPC health service for the whole node and for its services. 1 is serving, 2 is not.
 fn health(nodes: &Nodes, name: &str) -> Vec<i32> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

@@ -12,7 +12,7 @@ use dynamo_test_cluster::{
     },
 };
 
-/// Writes what `fill` of `fixtures/make.py` writes, and saves the answers that [`check_buckets`] needs.
+/// Writes what `fill` of `fixtures/make.py` writes, and saves the responses that [`check_buckets`] needs.
 fn write_buckets(old: &Caller) {
     // Changes the ring, so that the nodes have a ring configuration of their own, and the folder has an added node.
     old.ok("local add-node --dir .");

@@ -33,7 +33,7 @@ pub fn check_configuration(file: &Path) {
     assert!(checked.status.success(), "{}\n{}", text(&checked), std::fs::read_to_string(file).unwrap());
 }
 
-/// Finds what an answer of the release has, and one of this build lacks. A program may need it.
+/// Finds what a response of the release has, and one of this build lacks. A program may need it.
 fn missing(old: &Value, new: &Value, at: &str, found: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {

@@ -20,11 +20,11 @@ pub enum Fate {
     Answer(u16, &'static str),
     /// The proxy answers with this status and body.
     Say(u16, &'static str),
-    /// The server executes it, and half of the answer arrives.
+    /// The server executes it, and half of the response arrives.
     Cut,
-    /// The answer arrives in pieces, with pauses.
+    /// The response arrives in pieces, with pauses.
     Slow,
-    /// No answer comes, and the connection stays open.
+    /// No response comes, and the connection stays open.
     Silence,
 }
 
@@ -40,7 +40,7 @@ struct State {
 pub struct Adapter {
     /// Changes a request's first line and headers.
     pub request: fn(&str) -> String,
-    pub answer: fn(Vec<u8>) -> Vec<u8>,
+    pub response: fn(Vec<u8>) -> Vec<u8>,
 }
 
 struct Shared {
@@ -62,7 +62,7 @@ pub fn writes_part(head: &str) -> bool {
 
 impl Proxy {
     pub fn start(server: &Server) -> Self {
-        Self::before(&server.address, Adapter { request: str::to_owned, answer: |answer| answer })
+        Self::before(&server.address, Adapter { request: str::to_owned, response: |response| response })
     }
 
     pub fn before(address: &str, adapter: Adapter) -> Self {
@@ -122,10 +122,10 @@ impl Shared {
                 write!(client, "HTTP/1.1 {status} Fault\r\nconnection: close\r\n\r\n<Error><Code>{code}</Code></Error>")
             }
             Fate::Say(status, body) => write!(client, "HTTP/1.1 {status} Fault\r\nconnection: close\r\n\r\n{body}"),
-            Fate::Cut => forward().and_then(|answer| client.write_all(&answer[..answer.len() / 2])),
+            Fate::Cut => forward().and_then(|response| client.write_all(&response[..response.len() / 2])),
             Fate::Slow => {
-                let answer = forward()?;
-                answer.chunks(answer.len() / 4 + 1).try_for_each(|piece| {
+                let response = forward()?;
+                response.chunks(response.len() / 4 + 1).try_for_each(|piece| {
                     thread::sleep(Duration::from_millis(25));
                     client.write_all(piece)
                 })
@@ -135,12 +135,12 @@ impl Shared {
     }
 
     fn forward(&self, head: &str, body: &[u8]) -> io::Result<Vec<u8>> {
-        let (mut server, mut answer) = (TcpStream::connect(&self.server)?, Vec::new());
+        let (mut server, mut response) = (TcpStream::connect(&self.server)?, Vec::new());
         let head = (self.adapter.request)(head);
         // The server may answer a refused upload early, and then reset the connection.
         let _ = server.write_all(&[head.trim_end().as_bytes(), b"\r\nconnection: close\r\n\r\n", body].concat());
-        let _ = server.read_to_end(&mut answer);
-        Ok((self.adapter.answer)(answer))
+        let _ = server.read_to_end(&mut response);
+        Ok((self.adapter.response)(response))
     }
 }
 

@@ -88,9 +88,9 @@ impl Server {
         let allow = json!({ "Effect": "Allow", "Action": rights, "Resource": ["arn:aws:s3:::*"] });
         let policy = format!("Policy={}", json!({ "Version": "2012-10-17", "Statement": [allow] }));
         let form = ["-d", "Action=AssumeRole&Version=2011-06-15", "--data-urlencode", &policy];
-        let answer = Running::start(self.curl("sts", "/").args(form)).ends(0, "");
+        let response = Running::start(self.curl("sts", "/").args(form)).ends(0, "");
         ["<AccessKeyId>", "<SecretAccessKey>", "<SessionToken>"]
-            .map(|tag| answer.split_once(tag).unwrap().1.split_once('<').unwrap().0.to_owned())
+            .map(|tag| response.split_once(tag).unwrap().1.split_once('<').unwrap().0.to_owned())
     }
 
     fn curl(&self, service: &str, path: &str) -> Command {

@@ -17,15 +17,15 @@ const ITEMS: usize = 192;
 /// The items take 60 MiB together.
 const ITEM_BYTES: usize = 320 << 10;
 
-/// Repeats a call of the DynamoDB API until it succeeds, and returns its answer.
+/// Repeats a call of the DynamoDB API until it succeeds, and returns its response.
 fn call(nodes: &Nodes, operation: &str, request: &Value) -> Value {
-    let mut answer = String::new();
+    let mut response = String::new();
     nodes.until(operation, || {
-        answer = call_at(&nodes.dynamodb_address("node-1"), operation, request);
-        assert!(!answer.starts_with("HTTP/1.1 4"), "{operation}: {answer}");
-        answer.starts_with("HTTP/1.1 200")
+        response = call_at(&nodes.dynamodb_address("node-1"), operation, request);
+        assert!(!response.starts_with("HTTP/1.1 4"), "{operation}: {response}");
+        response.starts_with("HTTP/1.1 200")
     });
-    answer.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
+    response.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
 }
 
 /// An item whose text can't be compressed.

@@ -92,27 +92,27 @@ impl Soak {
         for disk in &self.disks {
             assert!(rustix::fs::statvfs(disk).unwrap().f_bavail > 0, "{} has run out of space", disk.display());
         }
-        let answer = call_at(&self.address, operation, request);
-        let is_for_now = answer.starts_with("HTTP/1.1 5")
-            || answer.contains("ThrottlingException")
-            || answer.contains("ThroughputExceededException");
+        let response = call_at(&self.address, operation, request);
+        let is_for_now = response.starts_with("HTTP/1.1 5")
+            || response.contains("ThrottlingException")
+            || response.contains("ThroughputExceededException");
         // An earlier try has done it.
         let is_done = match operation {
-            "CreateTable" => answer.contains("ResourceInUse"),
-            "DeleteTable" => answer.contains("ResourceNotFound"),
+            "CreateTable" => response.contains("ResourceInUse"),
+            "DeleteTable" => response.contains("ResourceNotFound"),
             _ => false,
         };
-        assert!(is_for_now || is_done || answer.starts_with("HTTP/1.1 200"), "{operation}: {answer}");
-        (!is_for_now).then(|| answer.split_once("\r\n\r\n").unwrap().1.parse().unwrap())
+        assert!(is_for_now || is_done || response.starts_with("HTTP/1.1 200"), "{operation}: {response}");
+        (!is_for_now).then(|| response.split_once("\r\n\r\n").unwrap().1.parse().unwrap())
     }
 
     fn call(&self, operation: &str, request: &Value) -> Value {
-        let mut answer = None;
+        let mut response = None;
         self.cluster.until(operation, || {
-            answer = self.try_call(operation, request);
-            answer.is_some()
+            response = self.try_call(operation, request);
+            response.is_some()
         });
-        answer.unwrap()
+        response.unwrap()
     }
 
     fn create_table(&mut self, name: String, kind: u64) {
@@ -144,8 +144,9 @@ impl Soak {
         };
         let requests =
             json!({ "RequestItems": { &self.tables[table].name: changes.iter().map(request).collect::<Value>() } });
-        let is_taken =
-            self.try_call("BatchWriteItem", &requests).is_some_and(|answer| answer["UnprocessedItems"] == json!({}));
+        let is_taken = self
+            .try_call("BatchWriteItem", &requests)
+            .is_some_and(|response| response["UnprocessedItems"] == json!({}));
         for (key, content) in changes {
             let possible = self.tables[table].items.entry(*key).or_insert_with(|| vec![None]);
             possible.retain(|_| !is_taken);

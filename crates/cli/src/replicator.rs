@@ -115,14 +115,14 @@ pub async fn run(
 
 impl Surroundings for Connections<'_> {
     fn local(&self, route: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
-        let answer = async move {
+        let response = async move {
             match route {
                 Route::Any => self.records.replicate(call.encode(), None).await,
                 Route::Partition(partition) => self.records.replicate(call.encode(), Some(partition)).await,
                 Route::Node(node) => self.records.replicate_at(call.encode(), node).await,
             }
         };
-        answer.map(|answer| answer.map_err(|error| error.message)).boxed()
+        response.map(|response| response.map_err(|error| error.message)).boxed()
     }
 
     fn remote(&self, region: &str, call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {

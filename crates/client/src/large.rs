@@ -23,7 +23,7 @@ use crate::{
 /// larger message than it accepts ends the session, with all requests in it.
 pub(crate) const LARGE: usize = 64 << 10;
 /// The largest answer to a get that a node sends.
-pub(crate) const ANSWER_BYTES: usize = 256 << 20;
+pub(crate) const RESPONSE_BYTES: usize = 256 << 20;
 /// No node can be configured to accept more than this: a value of 64 MiB, with key and context.
 const REQUEST_BYTES: usize = 80 << 20;
 
@@ -64,9 +64,9 @@ pub(crate) fn bytes_of(request: &Request) -> usize {
 
 async fn call(channel: &NodeChannel, request: Request) -> Result<Response, Status> {
     let mut client = KvClient::new(channel.clone())
-        .max_decoding_message_size(ANSWER_BYTES)
+        .max_decoding_message_size(RESPONSE_BYTES)
         .max_encoding_message_size(REQUEST_BYTES + 1024);
-    let types = || TypesClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES);
+    let types = || TypesClient::new(channel.clone()).max_decoding_message_size(RESPONSE_BYTES);
     Ok(match request {
         Request::Get(get) => Response::Get(client.get(get).await?.into_inner()),
         Request::Put(put) => Response::Put(client.put(put).await?.into_inner()),

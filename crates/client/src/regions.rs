@@ -14,14 +14,14 @@ use crate::{
     channel::NodeChannel,
     connect::{Connector, unreachable},
     error::{Code, Error},
-    records::attempts::{ANSWER_BYTES, Attempts},
+    records::attempts::{Attempts, RESPONSE_BYTES},
 };
 
 /// The time limit of a call to another region. Pings find a lost connection sooner.
 const LINK_TIME: Duration = Duration::from_secs(60);
 
 fn client(channel: NodeChannel) -> RegionsClient<NodeChannel> {
-    RegionsClient::new(channel).max_decoding_message_size(ANSWER_BYTES)
+    RegionsClient::new(channel).max_decoding_message_size(RESPONSE_BYTES)
 }
 
 impl Records {
@@ -125,12 +125,13 @@ impl RegionLink {
             };
             client(channel).link(RegionMessage { body }).await.map_err(|status| refusal(&status, address))
         };
-        let answer = timeout(LINK_TIME, call).await.unwrap_or_else(|_| Err(unreachable(address, "no answer in time")));
+        let response =
+            timeout(LINK_TIME, call).await.unwrap_or_else(|_| Err(unreachable(address, "no answer in time")));
         let mut state = self.state.lock();
-        if answer.is_err() && state.0 == failures {
+        if response.is_err() && state.0 == failures {
             *state = (failures + 1, None);
         }
-        Ok(answer?.into_inner().body)
+        Ok(response?.into_inner().body)
     }
 }
 

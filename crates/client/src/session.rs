@@ -54,8 +54,8 @@ impl Session {
         T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let (pending, liveness) = (Arc::new(Pending::new()), Arc::new(Liveness::new()));
-        let answers = Answers { pending: pending.clone(), liveness: liveness.clone() };
-        let exchange = Exchange::new(opened, LIMITS, answers, Requests(pending.clone()));
+        let responses = Responses { pending: pending.clone(), liveness: liveness.clone() };
+        let exchange = Exchange::new(opened, LIMITS, responses, Requests(pending.clone()));
         let run = {
             let pending = pending.clone();
             async move {
@@ -85,16 +85,16 @@ impl Session {
     /// Sends a request, and waits for the answer.
     pub(crate) async fn ask(&self, request: Request, timeout: Timeouts) -> Result<Response, Failed> {
         let kind = Kind::of(&request);
-        let answer = if bytes_of(&request) > LARGE {
+        let response = if bytes_of(&request) > LARGE {
             self.ask_large(request, timeout).await?
         } else {
             let waiting = self.pending.enter(request).map_err(|why| Failed::closed_before(&self.node, &why))?;
             let outcome = self.wait(waiting, kind, timeout).await?;
             self.answer(outcome, kind)?
         };
-        match answer {
+        match response {
             Response::Failure(failure) => Err(Failed::answered(failure.code, failure.message)),
-            answer if kind.is_answered_by(&answer) => Ok(answer),
+            response if kind.is_answered_by(&response) => Ok(response),
             _ => Err(Failed::nonsense(&self.node, kind)),
         }
     }
@@ -178,12 +178,12 @@ impl Stream for Requests {
 }
 
 /// Gives each answer to its caller.
-struct Answers {
+struct Responses {
     pending: Arc<Pending>,
     liveness: Arc<Liveness>,
 }
 
-impl Incoming for Answers {
+impl Incoming for Responses {
     type Message = SessionResponse;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {

@@ -80,13 +80,13 @@ fn backups_and_copies_get_the_keys_of_sso_from_the_aws_cli() {
 #[test]
 fn backups_and_copies_exchange_a_web_identity() {
     let authority = Authority::new("sts");
-    let answer = format!(
+    let response = format!(
         "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
          <AccessKeyId>web</AccessKeyId><SecretAccessKey>{SECRET}</SecretAccessKey>\
          <SessionToken>session</SessionToken><Expiration>{FUTURE}</Expiration>\
          </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
     );
-    let sts = Mock::start_with_tls(&authority, answer);
+    let sts = Mock::start_with_tls(&authority, response);
     for line in [BACKUP, COPY] {
         let server = Mock::start(deny);
         let user = server.user().with("AWS_WEB_IDENTITY_TOKEN_FILE", "token").with("AWS_ROLE_ARN", "mover");

@@ -33,12 +33,12 @@ impl Mock {
         Self::listen(None, Arc::new(rule))
     }
 
-    pub fn start_with_tls(authority: &Authority, answer: String) -> Self {
+    pub fn start_with_tls(authority: &Authority, response: String) -> Self {
         let (certificate, key) = authority.sign_server();
         let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
         let config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
-        Self::listen(Some(Arc::new(config)), Arc::new(move |_| (200, answer.clone())))
+        Self::listen(Some(Arc::new(config)), Arc::new(move |_| (200, response.clone())))
     }
 
     fn listen(tls: Option<Arc<ServerConfig>>, rule: Arc<Rule>) -> Self {
@@ -70,8 +70,8 @@ impl Mock {
         stream.read_exact(&mut vec![0; length.unwrap_or(0)])?;
         let (status, body) = (self.rule)(&head);
         self.heads.lock().push(head);
-        let answer = format!("HTTP/1.1 {status} Mock\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
-        stream.get_mut().write_all((answer + &body).as_bytes())?;
+        let response = format!("HTTP/1.1 {status} Mock\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
+        stream.get_mut().write_all((response + &body).as_bytes())?;
         stream.get_mut().flush()
     }
 

@@ -33,13 +33,13 @@ fn ok(nodes: &Nodes, line: &str) -> String {
     nodes.ok(&line.split(' ').collect::<Vec<_>>()).trim_end().to_owned()
 }
 
-/// Runs a command with a terminal as its input, and types an answer.
-fn typed(nodes: &Nodes, line: &str, answer: &str) -> Output {
+/// Runs a command with a terminal as its input, and types a response.
+fn typed(nodes: &Nodes, line: &str, response: &str) -> Output {
     let mut terminal = File::from(openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap());
     grantpt(&terminal).and_then(|()| unlockpt(&terminal)).unwrap();
     let name = ptsname(&terminal, Vec::new()).unwrap().into_string().unwrap();
     let input = rustix::fs::open(name, rustix::fs::OFlags::NOCTTY, rustix::fs::Mode::empty()).unwrap();
-    writeln!(terminal, "{answer}").unwrap();
+    writeln!(terminal, "{response}").unwrap();
     output_of(command(nodes, line).stdin(input).spawn().unwrap())
 }
 

@@ -51,12 +51,12 @@ impl Signer {
                     let request = read(&mut stream).await;
                     let allowed = request.to_lowercase().contains(&format!("authorization: bearer {TOKEN}\r\n"));
                     let body = request.split_once("\r\n\r\n").unwrap().1.to_owned();
-                    let (status, answer) = match allowed {
+                    let (status, response) = match allowed {
                         true => ("200 OK", authority.lock().unwrap().clone().sign_request(&body)),
                         false => ("401 Unauthorized", "who are you?".to_owned()),
                     };
-                    let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", answer.len());
-                    stream.write_all(format!("{head}{answer}").as_bytes()).await.unwrap();
+                    let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", response.len());
+                    stream.write_all(format!("{head}{response}").as_bytes()).await.unwrap();
                     let _ = stream.shutdown().await;
                 });
             }

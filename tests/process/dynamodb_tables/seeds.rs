@@ -48,8 +48,8 @@ fn a_template_a_model_a_description_and_a_dump_become_tables_with_their_items() 
 
     let api = sandbox.announced["dynamodb"].as_str().unwrap().trim_start_matches("http://");
     for (operation, file) in [("DescribeTable", "schema.json"), ("Scan", "data/0001.json")] {
-        let answer = call_at(api, operation, &json!({ "TableName": "Shop" }));
-        user.write(&format!("dump/Shop/{file}"), answer.split_once("\r\n\r\n").unwrap().1);
+        let response = call_at(api, operation, &json!({ "TableName": "Shop" }));
+        user.write(&format!("dump/Shop/{file}"), response.split_once("\r\n\r\n").unwrap().1);
     }
     user.ok("table create Again --from dump");
     assert_eq!(items(user, "Again"), SHOP);

@@ -88,10 +88,10 @@ impl Knocker {
         refusal.unwrap_or(("ok".to_owned(), String::new()))
     }
 
-    /// Any call of the DynamoDB API. Returns its answer, or its error.
+    /// Any call of the DynamoDB API. Returns its response, or its error.
     pub async fn call(&self, who: &str, operation: &str, parameters: &Value) -> Value {
-        let answer = self.signed(Some(who), operation, parameters).send().await.unwrap();
-        serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap()
+        let response = self.signed(Some(who), operation, parameters).send().await.unwrap();
+        serde_json::from_slice(&response.bytes().await.unwrap()).unwrap()
     }
 
     fn signed(&self, who: Option<&str>, operation: &str, parameters: &Value) -> reqwest::RequestBuilder {
@@ -114,9 +114,14 @@ impl Knocker {
         let socket = self.connector.connect(host, port.parse().unwrap()).await.unwrap();
         let (opened, _) = dynamo_frames::open(socket, &Call { path: SESSION_PATH.to_owned(), headers }).await?;
         let request = SessionRequest { id: 1, request: Some(session_request::Request::Put(put)) };
-        let (answers, mut answered) = mpsc::unbounded_channel();
+        let (responses, mut answered) = mpsc::unbounded_channel();
         let limits = Limits { message_bytes: 1 << 20, silence: Duration::from_secs(60) };
-        tokio::spawn(Exchange::new(opened, limits, Answers(answers), stream::iter([request]).chain(stream::pending())));
+        tokio::spawn(Exchange::new(
+            opened,
+            limits,
+            Responses(responses),
+            stream::iter([request]).chain(stream::pending()),
+        ));
         Ok(match answered.recv().await.unwrap().response {
             Some(session_response::Response::Failure(failure)) => {
                 Some((short(failure.code().as_str_name()), failure.message))
@@ -126,17 +131,17 @@ impl Knocker {
     }
 }
 
-struct Answers(mpsc::UnboundedSender<SessionResponse>);
+struct Responses(mpsc::UnboundedSender<SessionResponse>);
 
-impl Incoming for Answers {
+impl Incoming for Responses {
     type Message = SessionResponse;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
         Poll::Ready(())
     }
 
-    fn take(&mut self, answer: SessionResponse) {
-        let _ = self.0.send(answer);
+    fn take(&mut self, response: SessionResponse) {
+        let _ = self.0.send(response);
     }
 
     fn ended(&mut self) -> Result<(), Status> {
@@ -155,8 +160,8 @@ fn named(status: Status) -> (String, String) {
 }
 
 async fn refusal_of(request: reqwest::RequestBuilder, name: &str) -> Option<(String, String)> {
-    let answer = request.send().await.unwrap();
-    let status = answer.status().as_u16();
-    let error: Value = serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap();
+    let response = request.send().await.unwrap();
+    let status = response.status().as_u16();
+    let error: Value = serde_json::from_slice(&response.bytes().await.unwrap()).unwrap();
     Some((format!("{status} {}", short(error[name].as_str()?)), error["message"].as_str()?.to_owned()))
 }

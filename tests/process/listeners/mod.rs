@@ -66,7 +66,7 @@ impl House {
         last.1
     }
 
-    /// Sends large puts until one is refused for its caller's share, while another caller's get has an answer that
+    /// Sends large puts until one is refused for its caller's share, while another caller's get has a response that
     /// `will_do`. Returns the refusal's name, and the put's key.
     async fn overload(&self, listener: Listener, will_do: fn(&Value) -> bool) -> (String, String) {
         let began = std::time::Instant::now();

@@ -34,8 +34,8 @@ fn an_application_and_a_copy_work_with_another_endpoint_whether_their_region_liv
 
     let address = eu_nodes.dynamodb_address("node-1");
     let call = |operation: &str, parameters: Value| -> Value {
-        let answer = call_at(&address, operation, &parameters);
-        serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap()
+        let response = call_at(&address, operation, &parameters);
+        serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
     };
     let own_stream = eu.json("table describe Orders")["Table"]["LatestStreamLabel"].take();
     let describe = || {

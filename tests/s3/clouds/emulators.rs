@@ -46,7 +46,7 @@ pub fn azure() -> Store {
         true => with_query(&head.replace(BEARER, ""), AZURE_SAS),
         false => head.to_owned(),
     };
-    let proxy = Proxy::before(&address.to_string(), Adapter { request, answer: |answer| answer });
+    let proxy = Proxy::before(&address.to_string(), Adapter { request, response: |response| response });
     let flags = format!("--azure-endpoint {}/account", proxy.url);
     let url = "https://account.blob.localhost/backups/shop";
     Store { proxy, url, flags, codes: ["BlobNotFound", "ServerBusy"], _server: server, _owner: owner }
@@ -66,15 +66,15 @@ pub fn gcs() -> Store {
         true => with_query(head, "X-Goog-Algorithm=none"),
         false => head.to_owned(),
     };
-    let answer = |answer: Vec<u8>| {
-        let Some(line_end) = answer.iter().position(|byte| *byte == b'\n') else { return answer };
-        let (line, rest) = answer.split_at(line_end + 1);
+    let response = |reply: Vec<u8>| {
+        let Some(line_end) = reply.iter().position(|byte| *byte == b'\n') else { return reply };
+        let (line, rest) = reply.split_at(line_end + 1);
         if line.starts_with(b"HTTP/1.1 404") {
             return [line, b"connection: close\r\n\r\n<Error><Code>NoSuchKey</Code></Error>"].concat();
         }
         [line, b"etag: \"0\"\r\n", rest].concat()
     };
-    let proxy = Proxy::before(&address.to_string(), Adapter { request, answer });
+    let proxy = Proxy::before(&address.to_string(), Adapter { request, response });
     let flags = format!("--gcs-endpoint {}", proxy.url);
     Store { proxy, url: "gs://backups/shop", flags, codes: ["NoSuchKey", "SlowDown"], _server: server, _owner: owner }
 }

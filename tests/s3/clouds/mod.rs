@@ -102,8 +102,8 @@ fn an_archiver_that_can_only_read_counts_as_silent_until_it_can_write() {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.endpoints()[0])).unwrap();
     let mut admin = DynamoDbAdminClient::new(runtime.block_on(endpoint.connect()).unwrap());
     let mut is_silent = || {
-        let answer = runtime.block_on(admin.describe_archiver(DescribeArchiverRequest { all_tables: true }));
-        answer.unwrap().into_inner().silent
+        let response = runtime.block_on(admin.describe_archiver(DescribeArchiverRequest { all_tables: true }));
+        response.unwrap().into_inner().silent
     };
     user.ok("table create Orders --partition-key id:S");
     let place = format!("{} {} --azure-credentials keys", store.url, store.flags);
@@ -149,12 +149,12 @@ fn azure_with_a_workload_identity() {
 
     store.proxy.only(|_| true, Fate::Say(400, r#"{"error": "invalid_client", "error_description": "AADSTS70021"}"#));
     user.refused(&format!("backup list {} {}", store.url, store.flags), "AADSTS70021");
-    for answer in [
+    for response in [
         r#"{"access_token": "two\nlines", "expires_in": 60}"#,
         r#"{"access_token": "dummy-token", "expires_in": 18446744073709551615}"#,
         "<html>",
     ] {
-        store.proxy.only(|_| true, Fate::Say(200, answer));
+        store.proxy.only(|_| true, Fate::Say(200, response));
         user.refused(&format!("backup list {} {}", store.url, store.flags), "its answer can't be read");
     }
 }

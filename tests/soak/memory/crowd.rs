@@ -50,7 +50,7 @@ async fn open(address: &str) -> TcpStream {
     socket
 }
 
-/// Sends all calls, and reads no answer. The node may close any connection.
+/// Sends all calls, and reads no response. The node may close any connection.
 pub async fn send(address: &str) {
     let (calls, mut sockets) = (calls(), Vec::new());
     for _ in 0..CONNECTIONS {

@@ -1,4 +1,4 @@
-//! Clients for the four listeners of a node. They keep little of an answer, and can stall before they read it.
+//! Clients for the four listeners of a node. They keep little of a response, and can stall before they read it.
 
 use std::{
     pin::Pin,
@@ -25,7 +25,7 @@ use tonic::{
 
 /// How long a slow client reads nothing.
 pub const STALL: Duration = Duration::from_secs(4);
-/// What a client keeps of an answer over HTTP.
+/// What a client keeps of a response over HTTP.
 const KEPT_BYTES: usize = 64 << 10;
 /// The errors of a busy cluster, and of a key that has reached its size. Any other one fails the test.
 const PASSING: [&str; 9] = [
@@ -40,7 +40,7 @@ const PASSING: [&str; 9] = [
     "InternalServerError",
 ];
 
-/// The start of the answer, or the name of an error of a busy cluster.
+/// The start of the response, or the name of an error of a busy cluster.
 pub type Reply = Result<String, &'static str>;
 
 fn passing(error: &str) -> &'static str {
@@ -75,13 +75,13 @@ impl Listeners {
         let _ = (&mut socket).take(KEPT_BYTES as u64).read_to_end(&mut kept).await;
         let rest = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await.unwrap_or(0) as usize;
         let text = String::from_utf8_lossy(&kept);
-        let (head, answer) = text.split_once("\r\n\r\n").ok_or("broken")?;
+        let (head, response) = text.split_once("\r\n\r\n").ok_or("broken")?;
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
         if length != Some(&(kept.len() + rest - head.len() - 4).to_string()) {
             return Err("broken");
         }
-        let is_served = head.starts_with("HTTP/1.1 200") || answer.contains("TransactionCanceledException");
-        if is_served { Ok(answer.to_owned()) } else { Err(passing(answer)) }
+        let is_served = head.starts_with("HTTP/1.1 200") || response.contains("TransactionCanceledException");
+        if is_served { Ok(response.to_owned()) } else { Err(passing(response)) }
     }
 
     pub async fn http(&self, method: &str, bucket: &str, key: &str, body: &[u8]) -> Reply {
@@ -97,15 +97,15 @@ impl Listeners {
         self.exchange(&self.dynamodb_address, "POST /", &headers, body.as_bytes()).await
     }
 
-    /// Makes a gRPC call. A client that stalls gives the answer no window, and leaves after a while.
+    /// Makes a gRPC call. A client that stalls gives the response no window, and leaves after a while.
     pub async fn grpc<T, F: Future<Output = Result<tonic::Response<T>, Status>>>(
         &self,
         call: impl FnOnce(Channel) -> F,
     ) -> Result<T, &'static str> {
         let endpoint = Endpoint::new(format!("http://{}", self.address)).unwrap();
         let channel = endpoint.initial_stream_window_size(self.stalls.then_some(0)).connect_lazy();
-        let answer = timeout(if self.stalls { STALL } else { TIMEOUT }, call(channel)).await.map_err(|_| "left")?;
-        answer.map(tonic::Response::into_inner).map_err(|status| {
+        let response = timeout(if self.stalls { STALL } else { TIMEOUT }, call(channel)).await.map_err(|_| "left")?;
+        response.map(tonic::Response::into_inner).map_err(|status| {
             status.metadata().get(dynamo_wire::CODE_METADATA).map_or("broken", |_| passing(&format!("{status:?}")))
         })
     }
@@ -116,28 +116,28 @@ impl Listeners {
         let call = Call { path: SESSION_PATH.to_owned(), ..Call::default() };
         let (opened, _) = dynamo_frames::open(socket, &call).await.map_err(|_| "broken")?;
         let requests = (1..).zip(requests).map(|(id, request)| SessionRequest { id, request: Some(request) });
-        let answers = Answers { stall: Box::pin(sleep(STALL * self.stalls.into())), reply: Err("broken") };
+        let responses = Responses { stall: Box::pin(sleep(STALL * self.stalls.into())), reply: Err("broken") };
         let limits = Limits { message_bytes: usize::MAX, silence: TIMEOUT };
-        let mut exchange = Exchange::new(opened, limits, answers, stream::iter(Vec::from_iter(requests)));
+        let mut exchange = Exchange::new(opened, limits, responses, stream::iter(Vec::from_iter(requests)));
         let _ = (&mut exchange).await;
         exchange.incoming().reply.clone()
     }
 }
 
-struct Answers {
+struct Responses {
     stall: Pin<Box<Sleep>>,
     reply: Reply,
 }
 
-impl Incoming for Answers {
+impl Incoming for Responses {
     type Message = SessionResponse;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.stall.as_mut().poll(cx)
     }
 
-    fn take(&mut self, answer: SessionResponse) {
-        self.reply = match answer.response {
+    fn take(&mut self, response: SessionResponse) {
+        self.reply = match response.response {
             Some(Response::End(_)) => return,
             Some(Response::Failure(failure)) => self.reply.clone().or(Err(failed(&failure))),
             _ => Ok(String::new()),

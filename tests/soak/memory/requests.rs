@@ -139,18 +139,18 @@ impl Kind {
             }
             Self::GrpcBatchGet => {
                 let gets = (0..1000).map(|at| get(["last", "table"][number % 2], spread(at))).collect();
-                let answer =
+                let response =
                     listeners.grpc(async |channel| kv(channel).batch_get(BatchGetRequest { gets }).await).await?;
-                any_of(answer.results.iter().map(|its| match &its.result {
+                any_of(response.results.iter().map(|its| match &its.result {
                     Some(batch_get_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
                 }))
             }
             Self::GrpcBatchPut => {
                 let puts = (number..number + 15).map(put).collect();
-                let answer =
+                let response =
                     listeners.grpc(async |channel| kv(channel).batch_put(BatchPutRequest { puts }).await).await?;
-                any_of(answer.results.iter().map(|its| match &its.result {
+                any_of(response.results.iter().map(|its| match &its.result {
                     Some(batch_put_response::result::Result::Failure(failure)) => Some(failure),
                     _ => None,
                 }))
@@ -167,8 +167,8 @@ impl Kind {
                 let record = Record { key: "noise".into(), values: siblings("noise"), ..Record::default() };
                 let dataset = Some(Bucket { name: "default".into(), ..Bucket::default() }.into());
                 let store = StoreRequest { dataset, records: vec![record], keep_existing: true };
-                let answer = listeners.grpc(async |channel| records(channel).store(store).await).await?;
-                any_of(answer.results.iter().map(|its| its.failure.as_ref()))
+                let response = listeners.grpc(async |channel| records(channel).store(store).await).await?;
+                any_of(response.results.iter().map(|its| its.failure.as_ref()))
             }
             Self::GrpcStatus => {
                 let status = async |channel| AdminClient::new(channel).status(StatusRequest::default()).await;
@@ -243,7 +243,7 @@ impl Kind {
 async fn read_stream(listeners: &Listeners, number: usize) -> Reply {
     let quick = Listeners { stalls: false, ..listeners.clone() };
     let call = async |operation, body: Value| {
-        quick.streams(operation, &body.to_string()).await.map(|answer| answer.parse::<Value>().unwrap())
+        quick.streams(operation, &body.to_string()).await.map(|response| response.parse::<Value>().unwrap())
     };
     let arn = call("ListStreams", json!({"TableName": "things"})).await?["Streams"][0]["StreamArn"].take();
     let shards = call("DescribeStream", json!({"StreamArn": arn})).await?["StreamDescription"]["Shards"].take();

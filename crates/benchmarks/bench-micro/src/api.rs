@@ -1,4 +1,4 @@
-//! Calls of the DynamoDB API, from their signed request to their answer, through three [`Replicas`].
+//! Calls of the DynamoDB API, from their signed request to their response, through three [`Replicas`].
 
 use std::{future::ready, time::Duration};
 
@@ -74,7 +74,7 @@ impl Table {
         request.body(body.into()).expect("the headers are valid").into_parts()
     }
 
-    /// Checks the signature, and returns the answer.
+    /// Checks the signature, and returns the response.
     pub fn call(&self, (head, body): &SignedCall) -> Bytes {
         let target = head.headers["x-amz-target"].to_str().expect("it is text");
         let operation = Operation::from_target(target).expect("the API has it");

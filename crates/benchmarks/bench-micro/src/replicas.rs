@@ -131,9 +131,9 @@ impl Replicas {
                 let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
                 asked.tables.on_request(from, call * replicas + at as u64, peer_request, now);
             }
-            Effect::Response { reply_id: place, answer } => {
+            Effect::Response { reply_id: place, response } => {
                 let asking = &mut self.replicas[(place % replicas) as usize];
-                asking.tables.on_answer(place / replicas, ReplicationResponse::decode(answer.encode()), now);
+                asking.tables.on_response(place / replicas, ReplicationResponse::decode(response.encode()), now);
             }
             Effect::Submit { io_id, partition, op } => {
                 let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));

@@ -1,4 +1,4 @@
-//! A get and a put from the client's frame to the client's answer, through three nodes in one process. They run the
+//! A get and a put from the client's frame to the client's response, through three nodes in one process. They run the
 //! request path that ships, with all decoding, storing, encoding and merging. There is no socket, thread or disk.
 
 use bytes::Bytes;
@@ -49,8 +49,8 @@ impl Cluster {
     /// A client's put with the context of an earlier read. Returns the new context.
     pub fn put(&mut self, key: Bytes, value: Bytes, context: Bytes) -> Bytes {
         match self.call(Request::Put(PutRequest { bucket: BUCKET.to_owned(), key, value, context, w: 0 })) {
-            Response::Put(answer) => answer.context,
-            answer => unreachable!("{answer:?}"),
+            Response::Put(response) => response.context,
+            response => unreachable!("{response:?}"),
         }
     }
 
@@ -73,8 +73,8 @@ impl Cluster {
     /// A client's get. Returns the values and the context.
     pub fn get(&mut self, key: Bytes) -> (Vec<Bytes>, Bytes) {
         match self.call(Request::Get(GetRequest { bucket: BUCKET.to_owned(), key, r: 0 })) {
-            Response::Get(answer) => (answer.values, answer.context),
-            answer => unreachable!("{answer:?}"),
+            Response::Get(response) => (response.values, response.context),
+            response => unreachable!("{response:?}"),
         }
     }
 

@@ -35,12 +35,12 @@ fn what_was_put_is_got_from_any_and_superseded_by_its_context() {
 #[test]
 fn a_put_item_is_got_and_a_scan_asks_only_the_partitions_with_items() {
     let table = Table::with_items(10);
-    let answer = |call| String::from_utf8(table.call(&call).into()).unwrap();
+    let response = |call| String::from_utf8(table.call(&call).into()).unwrap();
     for is_consistent in [false, true] {
         let before = table.replicas.lock().requests;
-        assert!(answer(table.scan(is_consistent)).contains(r#""Count":10"#));
+        assert!(response(table.scan(is_consistent)).contains(r#""Count":10"#));
         assert!(table.replicas.lock().requests - before <= 23);
     }
-    answer(table.put_item(3, 'b'));
-    assert!(answer(table.get_item(3)).contains(&"b".repeat(VALUE_BYTES)));
+    response(table.put_item(3, 'b'));
+    assert!(response(table.get_item(3)).contains(&"b".repeat(VALUE_BYTES)));
 }

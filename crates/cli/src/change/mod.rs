@@ -6,7 +6,7 @@
 //! - [`file`](mod@file): saves a plan
 //! - [`confirm`]: asks for confirmation
 //! - [`flow`]: makes a change, from the plan to the end
-//! - [`tracker`]: reads the progress from the nodes' answers
+//! - [`tracker`]: reads the progress from the nodes' responses
 //! - [`watch`]: waits for the end
 //! - [`decommission_proof`]: whether a node may be switched off afterwards
 

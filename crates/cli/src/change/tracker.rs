@@ -1,8 +1,8 @@
-//! Tracks a ring change by the nodes' answers: its progress, its rate and the time that is left. It reads no clock:
+//! Tracks a ring change by the nodes' responses: its progress, its rate and the time that is left. It reads no clock:
 //! the caller passes the time.
 //!
-//! Any node may answer, and some lag behind. If a node has not heard of the change yet, its answer must not mean that
-//! the ring is settled. If a node still believes in a change that is over, its answer must not mean that the change
+//! Any node may answer, and some lag behind. If a node has not heard of the change yet, its response must not mean that
+//! the ring is settled. If a node still believes in a change that is over, its response must not mean that the change
 //! began again.
 
 use std::{collections::VecDeque, time::Duration};
@@ -21,7 +21,7 @@ const RATE_AFTER: Duration = Duration::from_secs(2);
 #[derive(Debug, Default)]
 pub struct Tracker {
     change: u64,
-    /// The newest version in any answer so far.
+    /// The newest version in any response so far.
     version: u64,
     was_cancelled: bool,
     /// The present step, the bytes that earlier steps have moved since the tracker started, and the bytes of this
@@ -33,7 +33,7 @@ pub struct Tracker {
     history: VecDeque<(Duration, u64)>,
 }
 
-/// The meaning of an answer.
+/// The meaning of a response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Heard {
     /// None: the node lags behind.
@@ -59,7 +59,7 @@ pub struct UnderWay {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Over {
     pub epoch: u64,
-    /// Whether an answer has shown that it was cancelled.
+    /// Whether a response has shown that it was cancelled.
     pub was_cancelled: bool,
     /// Another change that has begun already.
     pub followed_by: Option<String>,
@@ -71,18 +71,18 @@ impl Tracker {
         Self { change, ..Self::default() }
     }
 
-    /// Takes an answer that arrived at this time.
-    pub fn hear(&mut self, now: Duration, answer: &ProgressResponse) -> Heard {
-        if answer.version < self.version.max(self.change) {
+    /// Takes a response that arrived at this time.
+    pub fn hear(&mut self, now: Duration, response: &ProgressResponse) -> Heard {
+        if response.version < self.version.max(self.change) {
             return Heard::Nothing;
         }
-        self.version = answer.version;
-        match &answer.change {
+        self.version = response.version;
+        match &response.change {
             Some(change) if self.change == 0 || change.change == self.change => {
                 Heard::UnderWay(self.under_way(now, change))
             }
             other => Heard::Over(Over {
-                epoch: answer.epoch,
+                epoch: response.epoch,
                 was_cancelled: self.was_cancelled,
                 followed_by: other.as_ref().map(|change| change.what.clone()),
             }),

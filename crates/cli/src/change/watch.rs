@@ -40,9 +40,9 @@ pub async fn until_over(client: &Client, change: u64) -> Result<Waited, Failure>
     let mut show = Show::new();
     let mut tracker = Tracker::new(change);
     let began = Instant::now();
-    let waited = poll(client, |answer| {
-        let heard = match answer {
-            Ok(answer) => tracker.hear(began.elapsed(), answer),
+    let waited = poll(client, |response| {
+        let heard = match response {
+            Ok(response) => tracker.hear(began.elapsed(), response),
             Err(error) => {
                 show.error(error);
                 return None;
@@ -74,11 +74,11 @@ pub async fn poll<T>(
     let looking = async {
         let mut answered = Instant::now();
         loop {
-            let answer = client.ring_changes().progress().await;
-            if let Some(seen) = look(answer.as_ref()) {
+            let response = client.ring_changes().progress().await;
+            if let Some(seen) = look(response.as_ref()) {
                 return Ok(seen);
             }
-            match answer {
+            match response {
                 Ok(_) => answered = Instant::now(),
                 Err(error) if answered.elapsed() > TIMEOUT => return Err(given_up(&error)),
                 Err(_) => {}

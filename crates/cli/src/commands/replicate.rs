@@ -115,7 +115,7 @@ impl RemoteLink {
 
 impl Link for RemoteLink {
     fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
-        async { self.opened()?.call(body).await }.map(|answer| answer.map_err(|error| error.message)).boxed()
+        async { self.opened()?.call(body).await }.map(|response| response.map_err(|error| error.message)).boxed()
     }
 
     fn place(&self) -> String {

@@ -102,8 +102,8 @@ async fn freshen(status: &mut v1::StatusResponse, config: &Config) -> BTreeSet<S
     }
     let mut live: BTreeSet<String> =
         status.nodes.iter().filter(|node| node.name == asked).map(|node| node.id.clone()).collect();
-    while let Some(answer) = questions.join_next().await {
-        let Ok(Some(own)) = answer else { continue };
+    while let Some(response) = questions.join_next().await {
+        let Ok(Some(own)) = response else { continue };
         let Some(node) = status.nodes.iter_mut().find(|node| node.id == own.id) else { continue };
         live.insert(own.id.clone());
         let (state, last_heard_ms) = (std::mem::take(&mut node.state), node.last_heard_ms);

@@ -75,8 +75,8 @@ async fn ask(client: &Client, addresses: Vec<(String, String)>) -> (Vec<ListTask
     let (unheard, addresses): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|(_, address)| address.is_empty());
     silent.extend(unheard.into_iter().map(|(name, _)| (name, "no node knows its address; start it".to_owned())));
     let ask = async |(name, address): (String, String)| (name, client.tasks(&address).await);
-    for (name, answer) in join_all(addresses.into_iter().map(ask)).await {
-        match answer {
+    for (name, response) in join_all(addresses.into_iter().map(ask)).await {
+        match response {
             Ok(list) => lists.extend(list),
             Err(error) => silent.push((name, error.message)),
         }

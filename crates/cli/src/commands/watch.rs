@@ -93,7 +93,7 @@ impl Listener {
             }
         };
         match api.call(operation, parameters).await {
-            Ok(answer) => Ok(ReadStreamResponse { answer: answer.to_string().into(), ..Default::default() }),
+            Ok(response) => Ok(ReadStreamResponse { answer: response.to_string().into(), ..Default::default() }),
             Err(error) if error.0.is_transient() || error.0.is_wrong_key() || error.is("AccessDeniedException") => {
                 Err(error.into())
             }
@@ -189,13 +189,13 @@ impl Command {
     }
 
     fn lines(&self, follower: &mut Follower, response: &ReadStreamResponse) -> Result<String, Failure> {
-        let ReadStreamResponse { answer, error, message } = response;
+        let ReadStreamResponse { answer: reply, error, message } = response;
         let unreadable = |_| Failure::unavailable("a node's answer is no JSON: check the nodes' logs");
-        let answer = match error.is_empty() {
-            true => Ok(serde_json::from_slice(answer).map_err(unreadable)?),
+        let response = match error.is_empty() {
+            true => Ok(serde_json::from_slice(reply).map_err(unreadable)?),
             false => Err((error.as_str(), message.as_str())),
         };
-        let records = follower.on_answer(answer).map_err(|problem| self.explain(problem))?;
+        let records = follower.on_response(response).map_err(|problem| self.explain(problem))?;
         Ok(records.iter().map(|record| format!("{record}\n")).collect())
     }
 

@@ -42,7 +42,7 @@ const SAMPLE_BUCKET: &str = "console-sample";
 #[serde(tag = "call", rename_all = "kebab-case")]
 pub enum Call {
     About,
-    /// The answer has the ring only if its epoch differs.
+    /// The response has the ring only if its epoch differs.
     Cluster {
         epoch: Option<u64>,
     },

@@ -96,14 +96,14 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
 /// The calls run here, because the client's futures for administration can't move between axum's threads. A write goes
 /// on if its page is closed.
 async fn answer_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
-    let answer = async |(call, mut page): QueuedCall| {
+    let response = async |(call, mut page): QueuedCall| {
         let only_reads = call.only_reads();
         tokio::select! {
             result = console.answer(call) => drop(page.send(result)),
             () = page.closed(), if only_reads => {}
         }
     };
-    stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(CALLS_MAX, &answer).await;
+    stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(CALLS_MAX, &response).await;
     unreachable!("axum goes on after each error")
 }
 
@@ -167,10 +167,10 @@ impl Server {
                 "this console only reads: nothing was written; start it with --write",
             );
         }
-        let (page, answer) = oneshot::channel();
+        let (page, response) = oneshot::channel();
         drop(self.calls.send((call, page)).await);
-        match answer.await.unwrap_or_else(|_| Err(Failure::unavailable("the console is ending"))) {
-            Ok(answer) => document(StatusCode::OK, &answer),
+        match response.await.unwrap_or_else(|_| Err(Failure::unavailable("the console is ending"))) {
+            Ok(response) => document(StatusCode::OK, &response),
             Err(Failure::Told(Exit::Unavailable, why)) => refusal(StatusCode::SERVICE_UNAVAILABLE, &why),
             Err(Failure::Told(_, why)) => refusal(StatusCode::BAD_REQUEST, &why),
             Err(Failure::Silent(_) | Failure::BrokenPipe) => unreachable!("a call prints nothing"),

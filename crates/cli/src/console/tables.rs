@@ -60,7 +60,7 @@ impl TableCall {
 pub struct Tables(Mutex<Option<Api>>);
 
 impl Tables {
-    /// Returns the API's answer, which may be one of its errors.
+    /// Returns the API's response, which may be one of its errors.
     pub async fn pass_on(&self, call: TableCall, source: &Source) -> Result<Value, Failure> {
         let operation =
             call.operation().ok_or_else(|| Failure::usage("the console lacks this operation: nothing was done"))?;

@@ -47,15 +47,15 @@ impl HttpFunction {
     async fn exchange(&self, headers: HeaderMap, body: String) -> reqwest::Result<Invocation> {
         let request = self.client.post(self.url.clone()).headers(headers).header(CONTENT_TYPE, "application/json");
         let request = request.body(body);
-        let mut answer = request.send().await?;
+        let mut reply = request.send().await?;
         let mut body = Vec::new();
         while body.len() <= BODY_BYTES_MAX
-            && let Some(chunk) = answer.chunk().await?
+            && let Some(chunk) = reply.chunk().await?
         {
             body.extend_from_slice(&chunk);
         }
-        let response = HttpResponse { status: answer.status().as_u16(), body: body.into() };
-        Ok(Invocation::Answered { response, is_error: answer.headers().contains_key("x-amz-function-error") })
+        let response = HttpResponse { status: reply.status().as_u16(), body: body.into() };
+        Ok(Invocation::Answered { response, is_error: reply.headers().contains_key("x-amz-function-error") })
     }
 }
 

@@ -88,7 +88,7 @@ impl Host for Process {
 pub struct HttpServer {
     pub tables: Api,
     pub streams: Api,
-    /// How long it waits for one answer. The next call then goes to another node.
+    /// How long it waits for one response. The next call then goes to another node.
     pub attempt: Duration,
 }
 

@@ -81,7 +81,7 @@ pub fn running(layout: &Layout) -> io::Result<Vec<Row>> {
     Ok(file.nodes)
 }
 
-/// The answer of the supervisor.
+/// The response of the supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reply {
@@ -99,7 +99,7 @@ pub enum Reply {
     Failed(String),
 }
 
-/// A request, and the sender for its answer.
+/// A request, and the sender for its response.
 pub type PendingRequest = (Request, oneshot::Sender<Reply>);
 
 /// The supervisor's socket. It is removed when this is dropped.
@@ -156,9 +156,9 @@ async fn serve(stream: UnixStream, requests: mpsc::Sender<PendingRequest>) {
                 }
             }
         };
-        let mut answer = serde_json::to_vec(&reply).expect("plain data can be written");
-        answer.push(b'\n');
-        if write.write_all(&answer).await.is_err() {
+        let mut response = serde_json::to_vec(&reply).expect("plain data can be written");
+        response.push(b'\n');
+        if write.write_all(&response).await.is_err() {
             return;
         }
     }
@@ -195,9 +195,9 @@ pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failur
     let mut line = serde_json::to_vec(request).expect("plain data can be written");
     line.push(b'\n');
     write.write_all(&line).await.map_err(lost)?;
-    let mut answer = String::new();
-    BufReader::new(read).read_line(&mut answer).await.map_err(lost)?;
-    match serde_json::from_str(&answer) {
+    let mut response = String::new();
+    BufReader::new(read).read_line(&mut response).await.map_err(lost)?;
+    match serde_json::from_str(&response) {
         Ok(Reply::Refused(message)) => Err(Failure::Told(Exit::Usage, message)),
         Ok(Reply::Failed(message)) => Err(Failure::unavailable(message)),
         Ok(reply) => Ok(reply),
@@ -240,12 +240,12 @@ mod tests {
             let control = Control::listen(&layout, sender).unwrap();
             tokio::spawn(async move {
                 while let Some((request, reply)) = receiver.recv().await {
-                    let answer = match request {
+                    let response = match request {
                         Request::Restart(_) => Reply::Done(row()),
                         Request::Remove(_) => Reply::Left("node-2.left-1".into()),
                         other => Reply::Refused(format!("no {other:?}")),
                     };
-                    reply.send(answer).unwrap();
+                    reply.send(response).unwrap();
                 }
             });
             assert_eq!(ask(&layout, &Request::Restart("node-2".into())).await.unwrap(), row());

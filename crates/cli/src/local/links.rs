@@ -90,8 +90,8 @@ impl Link for LocalLink {
     fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
         Box::pin(async {
             self.travel().await?;
-            let answer = self.connection()?.call(body).await.map_err(|error| error.message)?;
-            self.travel().await.map(|()| answer)
+            let response = self.connection()?.call(body).await.map_err(|error| error.message)?;
+            self.travel().await.map(|()| response)
         })
     }
 

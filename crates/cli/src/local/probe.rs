@@ -34,7 +34,7 @@ mod tests {
 
     #[tokio::test]
     async fn ready_is_what_answers_200_and_nothing_else() {
-        for (answer, ready) in [
+        for (response, ready) in [
             ("HTTP/1.1 200 OK\r\n\r\n", true),
             ("HTTP/1.1 503 Service Unavailable\r\n\r\n", false),
             ("SSH-2.0-OpenSSH_9.2\r\n", false),
@@ -46,9 +46,9 @@ mod tests {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = [0; 64];
                 let _ = stream.read(&mut request).await;
-                let _ = stream.write_all(answer.as_bytes()).await;
+                let _ = stream.write_all(response.as_bytes()).await;
             });
-            assert_eq!(is_ready(&address).await, ready, "{answer}");
+            assert_eq!(is_ready(&address).await, ready, "{response}");
             server.await.unwrap();
             assert!(!is_ready(&address).await, "nobody listens any more");
         }

@@ -1,5 +1,5 @@
 //! Handles the requests of other commands. These functions never wait. What takes time runs in a task, which sends an
-//! event at its end, and then the command gets its answer. A change of the cluster's nodes is saved before it is
+//! event at its end, and then the command gets its response. A change of the cluster's nodes is saved before it is
 //! carried out.
 
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -44,14 +44,14 @@ impl Supervisor {
         if self.node(id).is_some() {
             return act(self, id, reply);
         }
-        let answer = match self.settings.kept_of(id) {
+        let response = match self.settings.kept_of(id) {
             Some(kept) => Reply::Left(self.layout.node_dir(kept).display().to_string()),
             None => {
                 let known: Vec<&str> = self.nodes.iter().map(|node| node.plan.id.as_str()).collect();
                 Reply::Refused(format!("there is no node {id}; there are {}", known.join(", ")))
             }
         };
-        tell(reply, answer);
+        tell(reply, response);
     }
 
     fn known(&mut self, id: &str) -> &mut Node {
@@ -190,7 +190,7 @@ impl Supervisor {
         if !ready {
             node.process.signal(Signal::KILL);
         }
-        let answer = match ended.and_then(|()| self.write_cluster_file()) {
+        let response = match ended.and_then(|()| self.write_cluster_file()) {
             Ok(()) => {
                 dynamo_output::errln!("{id} serves, pid {}", row.pid);
                 Reply::Done(row)
@@ -200,7 +200,7 @@ impl Supervisor {
         if let Some(node) = self.nodes.iter().find(|node| ready && node.plan.id == id) {
             self.watch(node);
         }
-        tell(reply, answer);
+        tell(reply, response);
     }
 
     /// Tells how to remove a node that can't be started and is no member. If its join was cancelled, it can never
@@ -284,6 +284,6 @@ impl Supervisor {
 }
 
 /// The command that asked may have ended.
-fn tell(reply: ReplySender, answer: Reply) {
-    let _ = reply.send(answer);
+fn tell(reply: ReplySender, response: Reply) {
+    let _ = reply.send(response);
 }

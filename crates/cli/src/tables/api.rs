@@ -138,8 +138,8 @@ impl Api {
 
     /// Whether a DynamoDB API answers at the first URL. The request has no credentials.
     pub async fn is_there(&self) -> bool {
-        let answer = self.client.get(self.urls[0].1.clone()).send().await;
-        answer.is_ok_and(|answer| answer.headers().contains_key("x-amzn-requestid"))
+        let response = self.client.get(self.urls[0].1.clone()).send().await;
+        response.is_ok_and(|response| response.headers().contains_key("x-amzn-requestid"))
     }
 
     /// Whether expired credentials may be replaced while the process runs.
@@ -171,7 +171,7 @@ impl Api {
         calls::success(self.send(node, operation, parameters).await?).map_err(CallError)
     }
 
-    /// Returns the API's answer, which may be one of its errors.
+    /// Returns the API's response, which may be one of its errors.
     pub async fn send(
         &self,
         node: Option<usize>,
@@ -216,8 +216,11 @@ impl Api {
             let (given, url) = &self.urls[at];
             let request = self.signer.request(&self.client, url, &target, &body).await.map_err(unsent)?;
             let exchange = async {
-                let answer = request.send().await?;
-                Ok::<_, reqwest::Error>(HttpResponse { status: answer.status().as_u16(), body: answer.bytes().await? })
+                let response = request.send().await?;
+                Ok::<_, reqwest::Error>(HttpResponse {
+                    status: response.status().as_u16(),
+                    body: response.bytes().await?,
+                })
             };
             match exchange.await {
                 Ok(response) => {

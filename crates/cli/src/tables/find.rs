@@ -18,7 +18,7 @@ pub const UNKNOWN: &str = "no DynamoDB API of this cluster is known: nothing was
 pub const TO_USE_THE_KEY: &str = "To use the key, give the URL of the DynamoDB API as --endpoint";
 /// A command knows this many nodes, so that it gets past a lost one.
 pub const NODES: usize = 3;
-/// How long to wait for an answer without which the command can go on.
+/// How long to wait for a response without which the command can go on.
 const GLANCE: Duration = Duration::from_secs(1);
 
 /// Which cluster to ask, for a command that may use the DynamoDB API.
@@ -147,11 +147,11 @@ pub async fn api_port(config: &Config) -> Option<ApiPort> {
     }
     let builder = reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(GLANCE);
     let url = url(address).ok()?;
-    let answer = builder.build().ok()?.get(url.clone()).send().await.ok()?;
-    let is_near = answer.remote_addr().is_some_and(|node| node.ip().is_loopback());
-    let named = answer.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
+    let response = builder.build().ok()?.get(url.clone()).send().await.ok()?;
+    let is_near = response.remote_addr().is_some_and(|node| node.ip().is_loopback());
+    let named = response.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
     let endpoint = named.filter(|address| is_near && address.starts_with("127.0.0.1:")).map(str::to_owned);
-    answer.headers().contains_key("x-amzn-requestid").then_some(ApiPort { url, endpoint })
+    response.headers().contains_key("x-amzn-requestid").then_some(ApiPort { url, endpoint })
 }
 
 /// Without a scheme, it is plaintext. It may have a path, by which a proxy routes.

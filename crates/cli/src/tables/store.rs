@@ -158,7 +158,7 @@ impl ApiStore {
     async fn compare(&self, table: &Keyed<'_>, item: &Value, record: &Record) -> Result<Option<Stored>, Failure> {
         static NOTED: Once = Once::new();
         let key: Value = table.keys.iter().map(|name| (name, item[name].clone())).collect();
-        let answer = match self
+        let response = match self
             .call(Operation::GetItem, &json!({ "TableName": table.name, "Key": key, "ConsistentRead": true }))
             .await
         {
@@ -168,9 +168,9 @@ impl ApiStore {
                 });
                 return Ok(Some(Stored::Kept));
             }
-            answer => answer?,
+            reply => reply?,
         };
-        let found = answer.get("Item").map(|item| table.record(item)).transpose()?;
+        let found = response.get("Item").map(|item| table.record(item)).transpose()?;
         Ok(found.map(|found| if found.values == record.values { Stored::Written } else { Stored::Kept }))
     }
 }
@@ -220,8 +220,8 @@ impl Store for ApiStore {
     }
 
     async fn confirm(&self, dataset: &Dataset) -> Result<(), Failure> {
-        let answer = self.call(Operation::DescribeTable, &json!({ "TableName": dataset.name() })).await?;
-        if dataset.dynamodb_table().is_some_and(|table| table.id == id_of(&answer["Table"])) {
+        let response = self.call(Operation::DescribeTable, &json!({ "TableName": dataset.name() })).await?;
+        if dataset.dynamodb_table().is_some_and(|table| table.id == id_of(&response["Table"])) {
             return Ok(());
         }
         Err(Failure::usage(format!("the table {} was deleted, and another one has its name", dataset.name())))

@@ -1,4 +1,4 @@
-//! Questions on a terminal, and the effects of the answers.
+//! Questions on a terminal, and the effects of the responses.
 
 use std::{
     fs::File,
@@ -11,7 +11,7 @@ use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
 use crate::{Ended, command, fake, fake::Fake};
 
-/// Runs a command with a terminal as its input, and types an answer.
+/// Runs a command with a terminal as its input, and types a response.
 fn typed(fake: &Fake, line: &str, answer: &str) -> Ended {
     let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).unwrap();
     grantpt(&terminal).unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use dynamo_fake_node::{Node, RingAnswer, RingCall, RingReply};
+use dynamo_fake_node::{Node, RingCall, RingReply, RingResponse};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
 use dynamo_wire::v1::{
     ApplyRequest, ApplyResponse, CancelRequest, CancelResponse, DescribeRingResponse, NodeStatus, PlanRequest,
@@ -16,11 +16,11 @@ pub struct State {
     pub epoch: u64,
     /// The plan for any edits. Its version is that of the ring.
     pub plan: PlanResponse,
-    /// The progress of an applied change, one answer for each question.
+    /// The progress of an applied change, one response for each question.
     pub course: Vec<RingChange>,
     /// The rest of that progress.
     pub ahead: Vec<RingChange>,
-    /// An error instead of answers to plans and changes.
+    /// An error instead of responses to plans and changes.
     pub refuses: Option<Status>,
     /// Applies a change without ever answering.
     pub loses_answers: bool,
@@ -33,7 +33,7 @@ pub struct State {
     /// The members before and after a change.
     pub members: Vec<&'static str>,
     pub members_after: Vec<&'static str>,
-    /// The members that are down, and the number of partitions to be filled, one answer for each question.
+    /// The members that are down, and the number of partitions to be filled, one response for each question.
     pub down: Vec<&'static str>,
     pub refilling: Vec<u32>,
     /// The nodes that tombstone collection waits for.
@@ -167,13 +167,13 @@ fn plan() -> PlanResponse {
 }
 
 impl State {
-    fn answer(&mut self, call: &RingCall) -> Result<RingAnswer, Status> {
+    fn answer(&mut self, call: &RingCall) -> Result<RingResponse, Status> {
         match call.clone() {
-            RingCall::Plan(request) => self.plan(request).map(RingAnswer::Plan),
-            RingCall::Apply(request) => self.apply(request).map(RingAnswer::Apply),
-            RingCall::Cancel(request) => self.cancel(request).map(RingAnswer::Cancel),
-            RingCall::Progress => Ok(RingAnswer::Progress(self.progress())),
-            RingCall::Receipt(request) => self.receipt(request.node).map(RingAnswer::Receipt),
+            RingCall::Plan(request) => self.plan(request).map(RingResponse::Plan),
+            RingCall::Apply(request) => self.apply(request).map(RingResponse::Apply),
+            RingCall::Cancel(request) => self.cancel(request).map(RingResponse::Cancel),
+            RingCall::Progress => Ok(RingResponse::Progress(self.progress())),
+            RingCall::Receipt(request) => self.receipt(request.node).map(RingResponse::Receipt),
             RingCall::View(_) => Err(Status::unimplemented("no command asks for it")),
         }
     }

@@ -27,7 +27,7 @@ struct Local {
 }
 
 impl Local {
-    /// `find` is the supervisor's answer about the node in question.
+    /// `find` is the supervisor's response about the node in question.
     fn start(find: &'static str) -> Self {
         let (fake, dir) = (fake(), tempfile::tempdir().unwrap());
         let row = |id: &str| json!({"id": id, "zone": "zone-a", "pid": 7, "endpoint": fake.address, "dir": "d"});

@@ -11,7 +11,7 @@ use tonic::{Response, Status};
 use super::nobody;
 use crate::{
     Client, Code, Error, Fetched, Found, Put, Update, Written, channel::NodeChannel, client::check_quorum,
-    large::ANSWER_BYTES, types::fetched,
+    large::RESPONSE_BYTES, types::fetched,
 };
 
 /// The result of a request, and how it came about.
@@ -137,16 +137,16 @@ impl Client {
         let (shared, mut last) = (&self.shared, nobody());
         for address in shared.nodes_for(key.map(|key| self.ring().partitions().partition_of(Position::of(key)))) {
             let node = match shared.nodes.channel(&address).await {
-                Ok(channel) => InsightClient::new(channel).max_decoding_message_size(ANSWER_BYTES),
+                Ok(channel) => InsightClient::new(channel).max_decoding_message_size(RESPONSE_BYTES),
                 Err(error) => {
                     last = last.followed_by(error);
                     continue;
                 }
             };
             let late = format!("{address} did not answer in time: a write may or may not have happened; try again");
-            let answer = timeout(shared.config.timeout.saturating_add(extra_time), call(node)).await;
-            let answer = answer.map_err(|_| Error::new(Code::Timeout, late))?;
-            return answer.map(Response::into_inner).map_err(|status| Error::from_status(&status, &address));
+            let response = timeout(shared.config.timeout.saturating_add(extra_time), call(node)).await;
+            let reply = response.map_err(|_| Error::new(Code::Timeout, late))?;
+            return reply.map(Response::into_inner).map_err(|status| Error::from_status(&status, &address));
         }
         Err(last)
     }

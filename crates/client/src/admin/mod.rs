@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The largest answer. A cluster with the most buckets that it can have stays far below it.
-const ANSWER_BYTES: usize = 64 << 20;
+const RESPONSE_BYTES: usize = 64 << 20;
 
 impl Client {
     /// The cluster as the first node that answers sees it.
@@ -38,7 +38,7 @@ impl Client {
     /// # Errors
     /// The node does not answer.
     pub async fn status_at(&self, address: &str) -> Result<v1::StatusResponse, Error> {
-        let service = |channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+        let service = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES);
         let status =
             async |mut admin: AdminClient<NodeChannel>| admin.status(StatusRequest {}).await.map(Response::into_inner);
         let late = |_| Error::new(Code::Timeout, format!("{address} did not answer in time"));
@@ -87,7 +87,7 @@ impl Client {
 
     /// Asks one node after the other. Only for calls that can be repeated.
     async fn admin<T>(&self, call: impl AsyncFn(AdminClient<NodeChannel>) -> Result<T, Status>) -> Result<T, Error> {
-        self.call_any(|channel| AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES), call).await
+        self.call_any(|channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES), call).await
     }
 
     /// The same for any service.
@@ -101,7 +101,7 @@ impl Client {
         for address in self.shared.everyone() {
             let attempt_until = until.min(Instant::now() + self.shared.attempt());
             match timeout_at(attempt_until, self.call_one(&address, service, &call)).await {
-                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Ok(response)) => return Ok(response),
                 Ok(Err(error)) => last = last.followed_by(error),
                 Err(_) => {
                     let message =

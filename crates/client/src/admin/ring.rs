@@ -11,7 +11,7 @@ use dynamo_wire::v1::{
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
-use super::{ANSWER_BYTES, nobody};
+use super::{RESPONSE_BYTES, nobody};
 use crate::{
     ask::Shared,
     channel::NodeChannel,
@@ -64,7 +64,7 @@ impl RingChanges<'_> {
         let planned = request.version;
         let applied = self.once(async |mut admin: Admin| admin.apply(request.clone()).await).await;
         match applied {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(lost) => {
                 let found = self.found().await;
                 let found = found.map_or_else(|| NOBODY_KNOWS.to_owned(), |found| begun(&found, planned));
@@ -86,7 +86,7 @@ impl RingChanges<'_> {
     /// change.
     pub async fn cancel(&self, request: CancelRequest) -> Result<CancelResponse, Error> {
         match self.once(async |mut admin: Admin| admin.cancel(request).await).await {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(lost) => {
                 let found = self.found().await;
                 let found = found.map_or_else(|| NOBODY_KNOWS.to_owned(), |found| taken_back(&found));
@@ -156,7 +156,7 @@ impl RingChanges<'_> {
         for address in self.shared.everyone() {
             let timeout = until.min(Instant::now() + self.shared.attempt());
             let error = match self.ask(&address, timeout, timeout, &call).await {
-                NodeResult::Answered(answer) => return Ok(answer),
+                NodeResult::Answered(response) => return Ok(response),
                 // This node may be the one that is cut off, if it reaches no majority, or not the node that it was
                 // asked about.
                 NodeResult::Refused(error) if error.code == Code::NoMajority => error,
@@ -185,7 +185,7 @@ impl RingChanges<'_> {
         for address in self.shared.everyone() {
             let to_connect = until.min(Instant::now() + self.shared.attempt());
             match self.ask(&address, to_connect, until, &call).await {
-                NodeResult::Answered(answer) => return Ok(Ok(answer)),
+                NodeResult::Answered(response) => return Ok(Ok(response)),
                 NodeResult::Refused(error) => return Ok(Err(error)),
                 NodeResult::Lost(why) => return Err(why),
                 NodeResult::Elsewhere(error) => last = last.followed_by(error),
@@ -213,7 +213,7 @@ impl RingChanges<'_> {
                 return NodeResult::Elsewhere(in_time.err().unwrap_or_else(nobody));
             }
         };
-        let admin = RingAdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+        let admin = RingAdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES);
         let ended = match timeout_at(to_answer, call(admin)).await {
             Ok(Ok(response)) => NodeResult::Answered(response.into_inner()),
             Ok(Err(status)) => refused(&status, address),

@@ -16,9 +16,9 @@ use crate::{
 };
 
 /// The time limit of one answer. A busy node delays a page for much less. Pings find a lost node sooner.
-const ANSWER_TIME: Duration = Duration::from_secs(90);
+const RESPONSE_TIME: Duration = Duration::from_secs(90);
 /// The largest page: one key with the most siblings that nodes can exchange, behind other records.
-pub(crate) const ANSWER_BYTES: usize = 320 << 20;
+pub(crate) const RESPONSE_BYTES: usize = 320 << 20;
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A node that has failed is asked last for this long. Each attempt at a lost machine costs seconds.
@@ -67,7 +67,7 @@ impl Attempts {
         request: &R,
         send: impl Fn(RecordsClient<NodeChannel>, R) -> F,
     ) -> Result<T, Error> {
-        let client = |channel| RecordsClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
+        let client = |channel| RecordsClient::new(channel).max_decoding_message_size(RESPONSE_BYTES);
         self.call_over(request, move |channel, request| send(client(channel), request)).await
     }
 
@@ -82,22 +82,22 @@ impl Attempts {
                 self.begin_round();
             }
             self.address = self.left.pop().expect("a client has an endpoint");
-            let answer = match self.channel().await {
+            let response = match self.channel().await {
                 Ok(channel) => self.answer(send(channel, request.clone())).await,
                 Err(error) => Err(error),
             };
-            match answer {
-                Ok(answer) => return Ok(answer.into_inner()),
+            match response {
+                Ok(response) => return Ok(response.into_inner()),
                 Err(error) => self.failed(error).await?,
             }
         }
     }
 
     /// Waits for an answer of the node that was asked last.
-    pub(super) async fn answer<T>(&self, answer: impl Future<Output = Result<T, Status>>) -> Result<T, Error> {
+    pub(super) async fn answer<T>(&self, response: impl Future<Output = Result<T, Status>>) -> Result<T, Error> {
         let address = &self.address;
-        let status = match timeout(ANSWER_TIME, answer).await {
-            Ok(Ok(answer)) => return Ok(answer),
+        let status = match timeout(RESPONSE_TIME, response).await {
+            Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) => status,
             Err(_) => return Err(Error::new(Code::Timeout, format!("{address} did not answer in time; try again"))),
         };

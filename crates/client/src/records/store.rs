@@ -63,9 +63,9 @@ impl Records {
         let mut request = StoreRequest { dataset: Some(dataset.clone()), records, keep_existing };
         let (mut attempts, mut done) = (Attempts::new(self, Some(partition)), Results::new());
         loop {
-            let answer = attempts.call(&request, |mut node, request| async move { node.store(request).await }).await;
-            let results = match answer {
-                Ok(answer) if answer.results.len() == places.len() => answer.results,
+            let response = attempts.call(&request, |mut node, request| async move { node.store(request).await }).await;
+            let results = match response {
+                Ok(response) if response.results.len() == places.len() => response.results,
                 Ok(_) => return Err(Error::new(Code::Internal, "the node's answer does not fit the records")),
                 // The one record is larger than any message that the node reads.
                 Err(error) if bytes > BATCH_BYTES && error.code == Code::InvalidArgument => {

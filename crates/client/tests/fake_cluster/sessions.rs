@@ -14,9 +14,9 @@ async fn a_thousand_requests_at_once_on_one_session_all_get_their_own_answer() {
     let client = cluster.client().await;
     // The higher the last digit of the key, the sooner its answer. So the answers arrive in another order.
     cluster.nodes[0].does(|request| {
-        let answer = normal(request);
+        let response = normal(request);
         let last = crate::support::key(request).last().copied().unwrap_or_default();
-        Reply::Late(Duration::from_millis(u64::from(b'9'.saturating_sub(last)) * 3), answer)
+        Reply::Late(Duration::from_millis(u64::from(b'9'.saturating_sub(last)) * 3), response)
     });
     let mut asking = JoinSet::new();
     for number in 0..1000 {

@@ -65,7 +65,7 @@ pub struct Call<'a> {
     pub rights: &'a Rights,
     /// Counts the units, if the call may meet a limit.
     pub meter: Option<&'a dyn Meter>,
-    /// What the answer says about its surroundings.
+    /// What the response says about its surroundings.
     pub setting: &'a Setting<'a>,
 }
 
@@ -96,7 +96,7 @@ impl<'a> Setting<'a> {
 /// The result of a call.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The answer as JSON, or the error. Pass a long answer through [`whole_json`](crate::whole_json).
+    /// The response as JSON, or the error. Pass a long answer through [`whole_json`](crate::whole_json).
     pub result: Result<Bytes, ApiError>,
     /// The existing tables that the call has used.
     pub tables: Vec<Arc<str>>,
@@ -219,7 +219,7 @@ impl<'a> Context<'a> {
             return streams::run(self).boxed().await;
         }
         match regions::relay::run(self).await? {
-            Some(answer) => Ok(answer),
+            Some(response) => Ok(response),
             None if operation.is_of_recovery() => recovery::run(self).await,
             None => tables::run(self).await,
         }

@@ -12,7 +12,7 @@ pub const DEFAULT_ACCOUNT: &str = "000000000000";
 /// More than any request has at its top.
 const PARAMETERS_MAX: usize = 256;
 
-/// The region and the account in the ARNs of an answer.
+/// The region and the account in the ARNs of a response.
 #[derive(Clone, Copy)]
 pub(crate) struct ArnScope<'a> {
     pub region: &'a str,

@@ -308,7 +308,7 @@ impl ApiError {
         }
     }
 
-    /// The body of the answer, for [`whole_json`](crate::whole_json).
+    /// The body of the response, for [`whole_json`](crate::whole_json).
     pub fn to_json(&self) -> Bytes {
         let (namespace, name) = self.namespace_and_name();
         let mut json = JsonWriter::object();

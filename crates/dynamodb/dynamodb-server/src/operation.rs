@@ -72,16 +72,16 @@ impl Operation {
         if self.is_of_streams() { "DynamoDBStreams" } else { "DynamoDB" }
     }
 
-    /// An upper estimate of the memory that a call needs, with its body and its answer. It assumes items of 400 KB of
+    /// An upper estimate of the memory that a call needs, with its body and its response. It assumes items of 400 KB of
     /// text or binary data. An item of very many tiny values is larger as JSON.
     pub fn memory_bytes(self, body: &[u8]) -> usize {
         let body_len = body.len();
-        let answer_mib = match self {
+        let response_mib = match self {
             Self::Query | Self::Scan | Self::GetRecords | Self::GetShardIterator => 6,
             // A key takes at least 16 bytes of the body.
             Self::BatchGetItem => (body_len / 16).clamp(1, 24),
             Self::TransactGetItems => (body_len / 48).clamp(1, 12),
-            // All partitions send their items at once, also those that the answer has no room for.
+            // All partitions send their items at once, also those that the response has no room for.
             Self::TransactWriteItems | Self::ExecuteTransaction => {
                 let requests = requests_for_items(body).clamp(1, 100);
                 requests.min(12) + (requests.saturating_sub(12) * 2).div_ceil(5)
@@ -96,7 +96,7 @@ impl Operation {
             Self::BatchExecuteStatement | Self::ExecuteTransaction => body_len.saturating_mul(48).min(40 * MIB),
             _ => body_len.saturating_mul(16).min(2 * MIB),
         };
-        body_len.saturating_mul(5).saturating_add(parsed + answer_mib * MIB)
+        body_len.saturating_mul(5).saturating_add(parsed + response_mib * MIB)
     }
 }
 

@@ -49,7 +49,7 @@ pub(crate) enum Change {
     },
 }
 
-/// What the answer must have.
+/// What the response must have.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Wanted {
     pub values: ReturnValues,
@@ -75,7 +75,7 @@ pub(crate) struct Written {
     pub units: Vec<u32>,
 }
 
-/// The answer to a successful write is empty unless the client wants something back.
+/// The response to a successful write is empty unless the client wants something back.
 enum ProgramResponse {
     Written(Written),
     ConditionFailed(Option<Bytes>),
@@ -111,7 +111,7 @@ enum_codec!(ProgramResponse {
     6 => Unmet { item, units },
 });
 
-/// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the answer says so.
+/// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the response says so.
 pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
     let tells_units = program.first() == Some(&WITH_FAILED_UNITS);
     match decode(program).map(|(program, globals)| program.run(&globals, item, tells_units)) {
@@ -136,8 +136,8 @@ fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
     }
 }
 
-fn refusal(answer: &ProgramResponse) -> Evaluated {
-    Evaluated { decision: Decision::Refuse, answer: answer.encode() }
+fn refusal(response: &ProgramResponse) -> Evaluated {
+    Evaluated { decision: Decision::Refuse, response: response.encode() }
 }
 
 impl Program {
@@ -193,8 +193,8 @@ impl Program {
             }));
         }
         let decision = self.decide(globals, old.as_ref())?;
-        let answer = if is_silent { Bytes::new() } else { self.report(globals, old, &decision)?.encode() };
-        Ok(Evaluated { decision, answer })
+        let response = if is_silent { Bytes::new() } else { self.report(globals, old, &decision)?.encode() };
+        Ok(Evaluated { decision, response })
     }
 
     fn decide(&self, globals: &[GlobalIndex], old: Option<&Document>) -> Result<Decision> {
@@ -269,15 +269,15 @@ fn index_units<Place: PartialEq>([old, new]: [Option<(Place, Document)>; 2]) -> 
 impl Written {
     /// Reads the leader's response to a program.
     pub fn from_response(response: Result<Response, Error>) -> Result<(Written, Vec<Touch>)> {
-        let Response::Written { answer, .. } = response? else { return Err(ApiError::strange_response()) };
-        Self::from_answer(answer)
+        let Response::Written { response: reply, .. } = response? else { return Err(ApiError::strange_response()) };
+        Self::from_answer(reply)
     }
 
-    pub fn from_answer(answer: Bytes) -> Result<(Written, Vec<Touch>)> {
-        if answer.is_empty() {
+    pub fn from_answer(response: Bytes) -> Result<(Written, Vec<Touch>)> {
+        if response.is_empty() {
             return Ok(Default::default());
         }
-        match ProgramResponse::decode(answer).ok_or_else(ApiError::strange_response)? {
+        match ProgramResponse::decode(response).ok_or_else(ApiError::strange_response)? {
             ProgramResponse::Written(written) => Ok((written, Vec::new())),
             ProgramResponse::Indexed { written, touches } => Ok((written, touches)),
             ProgramResponse::ConditionFailed(item) => {

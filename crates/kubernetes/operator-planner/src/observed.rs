@@ -175,7 +175,7 @@ pub struct RingView {
     pub version: u64,
     /// The ring's epoch.
     pub epoch: u64,
-    /// Whether a majority of the members confirmed that this version is the newest. The answer of a node that is cut
+    /// Whether a majority of the members confirmed that this version is the newest. The response of a node that is cut
     /// off may be old.
     pub confirmed: bool,
     /// The members and their weights.

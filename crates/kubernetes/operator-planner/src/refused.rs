@@ -7,7 +7,7 @@
 //!   disruption budget, or a StatefulSet's `partition` that holds back a rollout) is retried every [`RESTS_S`].
 //! - A disruption slot ends when its work is refused. That work gets no new slot during the backoff, so that less
 //!   urgent work can run.
-//! - A write without an answer counts as refused until the operator observes its effect.
+//! - A write without a response counts as refused until the operator observes its effect.
 //!
 //! Like the rest of [`Memory`] this is lost with the process. The next operator sends the write, and is refused, once
 //! more.

@@ -54,14 +54,14 @@ async fn create(cluster: &DynamoCluster, node: &Line, found: &[v1::Bucket]) -> K
             Some(other) => kept.errors.push(conflict(&wanted, Some(other))),
             None if refused.contains(&is_table) => {}
             None => {
-                let answer = tokio::time::timeout(TIMEOUT, create_one(node, wanted.clone())).await;
-                if !matches!(answer, Ok(Ok(_))) {
+                let response = tokio::time::timeout(TIMEOUT, create_one(node, wanted.clone())).await;
+                if !matches!(response, Ok(Ok(_))) {
                     refused.insert(is_table);
                 }
-                match answer {
-                    Ok(Ok(answer)) => {
+                match response {
+                    Ok(Ok(response)) => {
                         kept.there.insert(bucket.name.clone());
-                        if answer.into_inner().created {
+                        if response.into_inner().created {
                             kept.created.push(bucket.name.clone());
                         }
                     }

@@ -109,7 +109,7 @@ impl Context {
         let served = match self.client.list_api_group_resources("monitoring.coreos.com/v1").await {
             Ok(list) => list.resources.iter().any(|resource| resource.kind == "ServiceMonitor"),
             Err(kube::Error::Api(status)) if status.is_not_found() => false,
-            // Keep the last answer.
+            // Keep the last response.
             Err(_) => return,
         };
         self.service_monitors.store(served, Ordering::Relaxed);

@@ -22,7 +22,7 @@ use crate::{
     status::{ReportedError, cut, time},
 };
 
-/// The longest time for one object, so that a request without an answer does not stop the others for good.
+/// The longest time for one object, so that a request without a response does not stop the others for good.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub async fn with_timeout<T>(work: impl Future<Output = Result<T, ReportedError>>) -> Result<T, ReportedError> {

@@ -126,7 +126,7 @@ impl Leadership {
     }
 
     /// Renews the Lease with one write, based on the version that was written last. If that is refused, another
-    /// replica wrote to the Lease, or an answer was lost. Only then is the Lease read.
+    /// replica wrote to the Lease, or a response was lost. Only then is the Lease read.
     async fn renew(&self) -> Result<bool, kube::Error> {
         if let Some(lease) = self.known()
             && self.renew_as(lease).await?

@@ -14,15 +14,15 @@ const TIME_LIMIT: Duration = Duration::from_secs(60);
 const EVERY: Duration = Duration::from_secs(1);
 /// The timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The longest answer that is read. The operator's own are much shorter.
-const ANSWER_BYTES: u64 = 64 << 10;
+/// The longest response that is read. The operator's own are much shorter.
+const RESPONSE_BYTES: u64 = 64 << 10;
 
-/// Prints the answer, or why there was none.
+/// Prints the response, or why there was none.
 pub fn main_with(url: &str) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.context("threads can't be started").and_then(|runtime| runtime.block_on(probe(url))) {
-        Ok(answer) => {
-            dynamo_output::outln!("{answer}");
+        Ok(response) => {
+            dynamo_output::outln!("{response}");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -32,10 +32,10 @@ pub fn main_with(url: &str) -> ExitCode {
     }
 }
 
-/// Asks until the answer has status 200.
+/// Asks until the response has status 200.
 ///
 /// # Errors
-/// Time is up. The error has the last answer, or says that there was none.
+/// Time is up. The error has the last response, or says that there was none.
 pub async fn probe(url: &str) -> Result<String> {
     probe_for(url, TIME_LIMIT).await
 }
@@ -48,7 +48,7 @@ async fn probe_for(url: &str, timeout: Duration) -> Result<String> {
     let asking = async {
         loop {
             match tokio::time::timeout(TIMEOUT, ask(authority, path)).await {
-                Ok(Ok(answer)) => return answer,
+                Ok(Ok(response)) => return response,
                 Ok(Err(error)) => last = Some(format!("{error:#}")),
                 Err(_) => last = Some("no answer in time".to_owned()),
             }
@@ -56,7 +56,7 @@ async fn probe_for(url: &str, timeout: Duration) -> Result<String> {
         }
     };
     match tokio::time::timeout(timeout, asking).await {
-        Ok(answer) => Ok(answer),
+        Ok(response) => Ok(response),
         Err(_) => bail!("{url}: {}", last.unwrap_or_else(|| "no answer in time".to_owned())),
     }
 }
@@ -65,10 +65,10 @@ async fn ask(authority: &str, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(authority).await.context("connecting")?;
     let request = format!("GET /{path} HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.context("asking")?;
-    let mut answer = Vec::new();
-    stream.take(ANSWER_BYTES).read_to_end(&mut answer).await.context("reading the answer")?;
-    let answer = String::from_utf8_lossy(&answer);
-    let (head, body) = answer.split_once("\r\n\r\n").context("the answer is not HTTP")?;
+    let mut response = Vec::new();
+    stream.take(RESPONSE_BYTES).read_to_end(&mut response).await.context("reading the answer")?;
+    let reply = String::from_utf8_lossy(&response);
+    let (head, body) = reply.split_once("\r\n\r\n").context("the answer is not HTTP")?;
     let status = head.lines().next().unwrap_or_default();
     ensure!(status.split(' ').nth(1) == Some("200"), "it answers {status:?}: {}", body.trim());
     Ok(body.trim().to_owned())

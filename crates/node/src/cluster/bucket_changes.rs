@@ -146,12 +146,12 @@ impl Membership {
     async fn fetch_buckets(self: &Arc<Self>, id: NodeId) -> Result<(), Status> {
         let envelope = self.envelope(self.my_address(), Message::Buckets(Vec::new()));
         let mut peer = BucketSyncClient::new(self.channel((&self.address(id), Some(id)))?);
-        let answer = tokio::time::timeout(SYNC_TIMEOUT, peer.sync_buckets(envelope)).await;
-        let answer = answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
-        if id_from_wire(&answer.from) != Some(id) {
+        let response = tokio::time::timeout(SYNC_TIMEOUT, peer.sync_buckets(envelope)).await;
+        let reply = response.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
+        if id_from_wire(&reply.from) != Some(id) {
             return Err(Status::unavailable("another node has its address"));
         }
-        let theirs = answer.table.unwrap_or_default().buckets;
+        let theirs = reply.table.unwrap_or_default().buckets;
         self.merge_buckets(theirs.into_iter().filter_map(bucket_from_wire).collect());
         Ok(())
     }

@@ -17,7 +17,7 @@ use super::{gossip_wire::id_to_wire, membership::Membership};
 
 /// How often the node looks at its store, and asks the rival that it waits for. A handover takes up to four ticks.
 const TICK: Duration = Duration::from_millis(250);
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Membership {
     /// Runs until `stop` turns true.
@@ -57,7 +57,7 @@ impl Membership {
         }
         let Some(Claim { ticket: permit, .. }) = claim else { return };
         let ask = async |rival| match self.show_permit(rival, permit).await {
-            Ok(claim) => node.compaction_turn.lock().on_answer(rival, claim),
+            Ok(claim) => node.compaction_turn.lock().on_response(rival, claim),
             Err(_) => node.compaction_turn.lock().on_silence(rival, node.clock.now_us()),
         };
         join_all(asked.into_iter().map(ask)).await;
@@ -72,9 +72,9 @@ impl Membership {
         let cluster = self.node.cluster.name.clone();
         let request = CompactionTurnRequest { cluster, from: id_to_wire(self.me()), ticket: permit };
         let mut peer = CompactionTurnsClient::new(self.channel((&self.address(rival), Some(rival)))?);
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, peer.ask(request)).await;
-        let answer = answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
-        Ok(answer.ticket.map(|permit| Claim { ticket: permit, is_held: answer.held }))
+        let response = tokio::time::timeout(RESPONSE_TIMEOUT, peer.ask(request)).await;
+        let reply = response.map_err(|_| Status::deadline_exceeded("no answer in time"))??.into_inner();
+        Ok(reply.ticket.map(|permit| Claim { ticket: permit, is_held: reply.held }))
     }
 }
 

@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 
 use crate::cluster::{gossip_wire, membership::Membership};
 
-/// How long a node waits for an answer from the known address. A host that is gone may not even refuse, and the caller
+/// How long a node waits for a response from the known address. A host that is gone may not even refuse, and the caller
 /// waits for this.
 const TIMEOUT: Duration = Duration::from_millis(250);
 

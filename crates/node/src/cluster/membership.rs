@@ -238,7 +238,7 @@ impl Membership {
         self.with(|machine| machine.info(id).map_or_else(|| id.to_string(), |info| info.name.clone()))
     }
 
-    /// Reports what the links observed since the last check: an answer, or silence while requests are waiting.
+    /// Reports what the links observed since the last check: a response, or silence while requests are waiting.
     fn look_at_links(self: &Arc<Self>) {
         let (now, timeout) = (self.node.clock.now_us(), self.node.requests.settings.replica_us);
         for peer in self.node.cluster.view().peers() {

@@ -175,8 +175,8 @@ mod tests {
         assert!(why.contains("upgrade this node first"), "{why}");
         let older = spoken(PEER_PROTOCOL_LOWEST - 1, PEER_PROTOCOL_LOWEST - 1);
         assert!(older.common().unwrap_err().contains("upgrade the caller first"));
-        for answer in [&b"99"[..], b"", b"x", b"0"] {
-            assert!(Versions::answered(Some(answer)).is_err(), "{answer:?}");
+        for response in [&b"99"[..], b"", b"x", b"0"] {
+            assert!(Versions::answered(Some(response)).is_err(), "{response:?}");
         }
         assert_eq!(Versions::answered(Some(PEER_PROTOCOL.to_string().as_bytes())), Ok(PEER_PROTOCOL));
     }

@@ -34,15 +34,15 @@ pub struct DynamoDbConfig {
     pub certificate_file: Option<PathBuf>,
     /// PEM: its key.
     pub key_file: Option<PathBuf>,
-    /// MiB for requests and their answers. 0 derives it from the memory limit.
+    /// MiB for requests and their responses. 0 derives it from the memory limit.
     pub memory_mib: u64,
     /// Connections; one more is closed at once. 0 derives it from the memory limit.
     pub connections: usize,
     /// Milliseconds that a connection may take to send the headers of its next request.
     pub idle_ms: u64,
-    /// Milliseconds that a client may take to send a request's body, and again to read the answer.
+    /// Milliseconds that a client may take to send a request's body, and again to read the response.
     pub transfer_ms: u64,
-    /// Milliseconds after which a connection ends with its next answer. Each gets between half and all of them.
+    /// Milliseconds after which a connection ends with its next response. Each gets between half and all of them.
     pub max_age_ms: u64,
     /// Milliseconds without a call after which `prestop` takes it that load balancers have turned away.
     pub quiet_ms: u64,

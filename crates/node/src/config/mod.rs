@@ -250,7 +250,7 @@ pub struct TimeoutsConfig {
     pub hedge_ms: u64,
     /// Finishing requests at shutdown.
     pub drain_ms: u64,
-    /// Receiving the body of a request to the HTTP API, and sending its answer. Also a pause in a large gRPC message.
+    /// Receiving the body of a request to the HTTP API, and sending its response. Also a pause in a large gRPC message.
     pub http_transfer_ms: u64,
     /// How long a jump of the wall clock has to last before the node believes it.
     pub clock_jump_ms: u64,

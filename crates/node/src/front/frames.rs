@@ -1,6 +1,6 @@
 //! Serves a client's session (§6.4): many requests over one connection. When the session ends, the node first answers
 //! each request that it has begun, and then sends a last message. The client then knows that the node has not begun
-//! any request without an answer, and asks another node. So a node that stops in order leaves no client in doubt.
+//! any request without a response, and asks another node. So a node that stops in order leaves no client in doubt.
 
 use std::{
     sync::Arc,
@@ -75,13 +75,13 @@ impl Framed for SessionService {
     /// Serves a session until the client closes it or is lost, its credentials become invalid, or the node stops.
     /// Requests that have begun are finished.
     async fn serve(&self, Session { open, principal }: Session, opened: Opened<Connection>) -> Result<(), Status> {
-        let (answers, queue) = mpsc::channel(self.node.limits.session_inflight);
+        let (responses, queue) = mpsc::channel(self.node.limits.session_inflight);
         let inflow = Inflow::of_session(&self.node.memory);
-        let requests = Requests { node: self.node.clone(), inflow, answers: Some(answers), principal };
+        let requests = Requests { node: self.node.clone(), inflow, responses: Some(responses), principal };
         // The queue ends once each reserved place was used.
         let end = SessionResponse { id: 0, response: Some(Response::End(SessionEnd {})) };
-        let answers = Queue::new(queue).chain(stream::iter([end]));
-        open.run(Exchange::new(opened, self.limits, requests, answers)).await
+        let responses = Queue::new(queue).chain(stream::iter([end]));
+        open.run(Exchange::new(opened, self.limits, requests, responses)).await
     }
 }
 
@@ -91,18 +91,18 @@ struct Requests {
     inflow: Inflow,
     /// Where answers go. When this is `None`, the session ends: requests that still arrive are read but not begun,
     /// until the client has read the last message and closes the connection.
-    answers: Option<mpsc::Sender<SessionResponse>>,
+    responses: Option<mpsc::Sender<SessionResponse>>,
     principal: Arc<Principal>,
 }
 
 impl Incoming for Requests {
     type Message = SessionRequest;
 
-    /// A request is taken only if there is a place for its answer. So requests of a client that does not read its
-    /// answers are not read. Only this type reserves places, and each answer that is sent frees one.
+    /// A request is taken only if there is a place for its response. So requests of a client that does not read its
+    /// answers are not read. Only this type reserves places, and each response that is sent frees one.
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<()> {
-        match &self.answers {
-            Some(answers) if answers.capacity() == 0 => Poll::Pending,
+        match &self.responses {
+            Some(responses) if responses.capacity() == 0 => Poll::Pending,
             _ => Poll::Ready(()),
         }
     }
@@ -115,15 +115,15 @@ impl Incoming for Requests {
         let memory = self.inflow.take();
         self.node.front.renew(&mut self.principal);
         if !self.principal.caller.rights.have(Right::Read) {
-            self.answers = None;
+            self.responses = None;
         }
-        let Some(answers) = self.answers.clone() else { return };
-        let permit = answers.try_reserve_owned().expect("`poll_ready` has seen one");
+        let Some(responses) = self.responses.clone() else { return };
+        let permit = responses.try_reserve_owned().expect("`poll_ready` has seen one");
         begin(&self.node, &self.principal, request, (permit, memory));
     }
 
     fn ended(&mut self) -> Result<(), Status> {
-        self.answers = None;
+        self.responses = None;
         Ok(())
     }
 }
@@ -149,7 +149,7 @@ fn begin(
         Some(session_request::Request::Update(update)) => ClientRequest::Update(update),
         Some(session_request::Request::Write(write)) => {
             return admit_then(node, principal, write, intent_of_write, |node, write, admitted| match admitted {
-                Ok(permit) => requests::begin_write(node, permit, write, |answer| reply_permit.fill_write(answer)),
+                Ok(permit) => requests::begin_write(node, permit, write, |response| reply_permit.fill_write(response)),
                 Err(refusal) => reply_permit.fill(Err(requests::counted(node, refusal.into()))),
             });
         }

@@ -234,7 +234,7 @@ pub async fn admit_request(
     admit(node, principal, intent_of(request)).await.map_err(|refusal| requests::counted(node, refusal.into()))
 }
 
-/// Admits a request to a bucket, and waits for its answer.
+/// Admits a request to a bucket, and waits for its response.
 async fn call(node: &Arc<LocalNode>, principal: &Arc<Principal>, request: ClientRequest) -> ClientResult {
     let permit = admit_request(node, principal, &request).await?;
     requests::call(node, permit, request).await

@@ -57,7 +57,7 @@ pub struct Clients {
     pub insight: Arc<InsightService>,
     /// Their open sessions.
     pub sessions: GracefulClose,
-    /// The time for a body or an answer of the HTTP API.
+    /// The time for a body or a response of the HTTP API.
     pub http_transfer: Duration,
     /// With TLS they are served on this port.
     pub metrics: Metrics,

@@ -30,7 +30,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const URGENT: Duration = Duration::from_millis(10);
 /// A larger cluster takes several rounds to reach all peers.
 const PEERS_IN_A_ROUND: usize = 12;
-/// The time for an answer, and the pause after a failure.
+/// The time for a response, and the pause after a failure.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[tonic::async_trait]
@@ -86,7 +86,7 @@ async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
 async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, report: DoorReport) -> NodeId {
     let call = async { DoorPeerClient::new(peers.channel(peer)?).exchange(peers.request(peer, report)?).await };
     match peers.wait(peer, TIMEOUT, call).await {
-        Ok(answer) => take(&node, peer, answer),
+        Ok(response) => take(&node, peer, response),
         Err(_) => sleep(TIMEOUT).await,
     }
     peer

@@ -18,7 +18,7 @@ pub(super) struct SlowCall<'a> {
     pub caller: &'a str,
     /// The bucket, or the tables.
     pub dataset: &'a str,
-    /// From its arrival to its answer.
+    /// From its arrival to its response.
     pub took_us: u64,
     /// The part of that in which it has waited for its turn.
     pub waited_us: u64,
@@ -38,7 +38,7 @@ pub struct SlowPart {
 /// What leads from a client's own log or trace to a line.
 #[derive(Clone)]
 pub struct RequestIds {
-    /// The answer has it in a header.
+    /// The response has it in a header.
     pub request: HeaderValue,
     trace: Option<Box<str>>,
 }

@@ -94,8 +94,8 @@ impl InsightService {
             Ok(permit) => requests::begin(&self.node, request, ReplyTo::Client(permit, Destination::Explained(caller))),
             Err(refused) => drop(caller.send((Err(refused), Vec::new()))),
         }
-        let (answer, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
-        let result = Some(match answer {
+        let (response, events) = explained.await.unwrap_or_else(|_| (Err(Refused::lost()), Vec::new()));
+        let result = Some(match response {
             Ok(ClientResponse::Get(found)) => explanation::Result::Get(found),
             Ok(ClientResponse::Fetched(fetched)) => explanation::Result::Fetch(fetched.into_response()),
             Ok(ClientResponse::Written { context, siblings }) => {

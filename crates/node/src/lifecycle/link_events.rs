@@ -34,8 +34,8 @@ impl LinkEvents for Events {
     }
 
     fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
-        if let Some(Reply::Table(answer)) = reply.reply {
-            return tables::on_answer(&self.node, answer);
+        if let Some(Reply::Table(response)) = reply.reply {
+            return tables::on_response(&self.node, response);
         }
         match class {
             Class::Foreground => coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node)),

@@ -12,7 +12,7 @@ const CONNECT: Duration = Duration::from_secs(2);
 /// How long to wait beyond the time that the node was given.
 const MORE: Duration = Duration::from_secs(5);
 
-/// Asks the node with this `node.http_listen` to drain within `seconds`. Returns its answer.
+/// Asks the node with this `node.http_listen` to drain within `seconds`. Returns its response.
 ///
 /// # Errors
 /// No node is there, or it does not answer in time.
@@ -44,9 +44,9 @@ fn ask_at(address: SocketAddr, seconds: u64) -> io::Result<String> {
         "POST /prestop?seconds={seconds} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     if head.starts_with("HTTP/1.1 200 ") {
         return Ok(body.to_owned());
     }

@@ -185,16 +185,16 @@ mod tests {
 
     use super::*;
 
-    /// The answer of `/readyz`, and that of the health service, which is the same for each name.
+    /// The response of `/readyz`, and that of the health service, which is the same for each name.
     async fn told(readiness: &Readiness) -> (&'static str, i32) {
         let service = HealthService::from_health_reporter(readiness.health.clone());
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for service_name in SERVICES {
             let request = HealthCheckRequest { service: service_name.to_owned() };
-            answers.push(service.check(Request::new(request)).await.unwrap().into_inner().status);
+            responses.push(service.check(Request::new(request)).await.unwrap().into_inner().status);
         }
-        assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
-        (readiness.answer().await.1, answers[0])
+        assert!(responses.iter().all(|response| *response == responses[0]), "{responses:?}");
+        (readiness.answer().await.1, responses[0])
     }
 
     #[tokio::test]

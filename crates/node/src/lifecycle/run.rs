@@ -470,7 +470,7 @@ impl Assembly {
     }
 }
 
-/// A client or peer that reads its answers closes its connection at once. Others are not waited for.
+/// A client or peer that reads its responses closes its connection at once. Others are not waited for.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
 
 async fn drain(node: &LocalNode, timeout: Duration) {

@@ -1,7 +1,7 @@
 //! Drives the node's maintenance, the state machine [`Maintenance`]. It votes on the ring, changes it step by step, and
 //! fills, compares and surrenders partitions (§4.7, 4.9).
 //!
-//! One task owns it. Requests of peers, their answers over the background links, results of the engine and requests
+//! One task owns it. Requests of peers, their responses over the background links, results of the engine and requests
 //! of administrators come to this task. It sends, reads and writes what maintenance asks for, and switches requests to
 //! a newer ring.
 
@@ -51,7 +51,7 @@ pub enum MaintenanceEvent {
         id: u64,
         /// The request.
         request: Bytes,
-        /// The reserved place for the answer in the stream.
+        /// The reserved place for the response in the stream.
         permit: OwnedPermit<ReplicaReply>,
     },
     /// A peer has answered.
@@ -251,11 +251,11 @@ impl MaintenanceTask {
         match news {
             MaintenanceEvent::Request { from, id, request, permit } => self.questioned(from, id, &request, permit),
             MaintenanceEvent::Reply(ReplicaReply { id, reply }) => {
-                let answer = match reply {
-                    Some(Reply::Keep(KeepAnswer { answer })) => MaintenanceResponse::decode(&answer).ok(),
+                let response = match reply {
+                    Some(Reply::Keep(KeepAnswer { answer: reply })) => MaintenanceResponse::decode(&reply).ok(),
                     _ => None,
                 };
-                self.answered(id & !MARK, answer);
+                self.answered(id & !MARK, response);
             }
             MaintenanceEvent::Lost(peer) => {
                 for id in self.calls.to(peer) {
@@ -300,9 +300,9 @@ impl MaintenanceTask {
         self.drive(|maintenance, at, effects| maintenance.on_request(from, call, peer_request, at, effects));
     }
 
-    fn answered(&mut self, call: u64, answer: Option<MaintenanceResponse>) {
+    fn answered(&mut self, call: u64, response: Option<MaintenanceResponse>) {
         if self.calls.close(call) {
-            self.drive(|maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
+            self.drive(|maintenance, at, effects| maintenance.on_response(call, response, at, effects));
         }
     }
 
@@ -320,7 +320,7 @@ impl MaintenanceTask {
         while let Some(call) = self.calls.close_unsent() {
             let mut effects = Effects::new();
             let at = DriverContext { now, random: rand::random(), trees: &trees };
-            self.maintenance.on_answer(call, None, &at, &mut effects);
+            self.maintenance.on_response(call, None, &at, &mut effects);
             self.carry_out(effects);
         }
         self.apply_verdict();
@@ -341,7 +341,7 @@ impl MaintenanceTask {
         for effect in effects {
             match effect {
                 Effect::Request { to, call, request } => self.ask(to, call, request),
-                Effect::Response { call, answer: said } => {
+                Effect::Response { call, response: said } => {
                     if let Some((id, permit)) = self.places.remove(&call) {
                         answer(id, permit, &said);
                     }
@@ -433,8 +433,8 @@ pub fn view(network: &Network, membership: &Membership, version: u64, ring_confi
     View::new(ring_config.clone(), peers, network.me())
 }
 
-fn answer(id: u64, permit: OwnedPermit<ReplicaReply>, answer: &MaintenanceResponse) {
-    permit.send(ReplicaReply { id, reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })) });
+fn answer(id: u64, permit: OwnedPermit<ReplicaReply>, response: &MaintenanceResponse) {
+    permit.send(ReplicaReply { id, reply: Some(Reply::Keep(KeepAnswer { answer: response.encode().into() })) });
 }
 
 /// The newest ring configuration that this node's disk knows to be chosen.

@@ -41,7 +41,7 @@ pub fn for_clients(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -
     routes.into_axum_router().layer(from_fn_with_state((memory, timeout), client_call)).into()
 }
 
-/// The same for the answers to peers.
+/// The same for the responses to peers.
 pub fn for_peers(routes: Routes, memory: Arc<NodeMemory>, timeout: Duration) -> Routes {
     routes.into_axum_router().layer(from_fn_with_state((memory, timeout), peer_call)).into()
 }
@@ -54,11 +54,11 @@ async fn client_call(State((memory, timeout)): Shared, request: Request, next: N
     let reserved = Arc::new(OnceLock::new());
     let request = request.map(|body| counted_message(body, memory.clone(), reserved.clone(), timeout));
     let response = next.run(request).await;
-    if is_unary { response.map(|body| counted_answer(body, &memory.records, timeout)) } else { response }
+    if is_unary { response.map(|body| counted_response(body, &memory.records, timeout)) } else { response }
 }
 
 async fn peer_call(State((memory, timeout)): Shared, request: Request, next: Next) -> Response {
-    next.run(request).await.map(|body| counted_answer(body, &memory.replies, timeout))
+    next.run(request).await.map(|body| counted_response(body, &memory.replies, timeout))
 }
 
 /// The first message of a call, while it arrives.
@@ -107,9 +107,9 @@ impl Arriving {
     }
 }
 
-/// The answer to a unary call is ready, and its first frame is the whole message. Encoding it drops the message, and so
-/// returns the memory that its request had reserved. The encoded copy takes that place.
-fn counted_answer(mut body: Body, pool: &Pool, timeout: Duration) -> Body {
+/// The response to a unary call is ready, and its first frame is the whole message. Encoding it drops the message, and
+/// so returns the memory that its request had reserved. The encoded copy takes that place.
+fn counted_response(mut body: Body, pool: &Pool, timeout: Duration) -> Body {
     let Some(Some(first)) = body.frame().now_or_never() else { return body };
     let rest = BodyStream::new(body);
     match first.as_ref().ok().and_then(Frame::data_ref).filter(|message| message.len() > PIECE_BYTES) {
@@ -154,9 +154,9 @@ mod tests {
     #[tokio::test]
     async fn an_answer_counts_until_it_is_read() {
         let (memory, message) = (of_16_mib(), Bytes::from_iter((0..251).cycle().take(1 << 20)));
-        let answer = counted_answer(message.clone().into(), &memory.records, TIMEOUT);
+        let response = counted_response(message.clone().into(), &memory.records, TIMEOUT);
         assert_eq!(memory.reserved_bytes(), 1 << 20);
-        assert!(answer.collect().await.unwrap().to_bytes() == message);
+        assert!(response.collect().await.unwrap().to_bytes() == message);
         assert_eq!(memory.reserved_bytes(), 0);
     }
 }

@@ -32,7 +32,7 @@ pub struct NodeMemory {
     sessions: Pool,
     /// The same for gRPC calls.
     calls: Pool,
-    /// For the records that this node coordinates, until the client has its answer.
+    /// For the records that this node coordinates, until the client has its response.
     records: Pool,
     /// For the records that peers have asked for, until they are sent.
     replies: Pool,

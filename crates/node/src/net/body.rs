@@ -43,7 +43,7 @@ impl<B: hyper::body::Body<Data = Bytes> + Unpin> Body<B> {
         Ok((bytes.into(), reservation))
     }
 
-    /// Reads the rest and keeps nothing. Most clients send their whole request before they read the answer. If the
+    /// Reads the rest and keeps nothing. Most clients send their whole request before they read the response. If the
     /// connection were closed instead, they would never see the reason of a refusal.
     pub async fn discard(mut self) {
         while Instant::now() < self.deadline && matches!(self.next_chunk().await, Ok(Some(_))) {}

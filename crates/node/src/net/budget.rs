@@ -38,7 +38,7 @@ pub enum Overrun {
 pub struct Budget {
     /// For bodies, until their calls begin.
     pub bodies: Pool,
-    /// For calls, until their answers are sent.
+    /// For calls, until their responses are sent.
     pub calls: Pool,
 }
 
@@ -140,10 +140,10 @@ impl Reservation {
         self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
     }
 
-    /// Keeps the answer's share until the returned bytes are dropped, and frees the rest now.
-    pub fn attach(self, answer: Bytes) -> Bytes {
-        let units = answer.len().div_ceil(UNIT).min(self.units());
-        holding(answer, self.0.and_then(|mut permit| permit.split(units)))
+    /// Keeps the response's share until the returned bytes are dropped, and frees the rest now.
+    pub fn attach(self, response: Bytes) -> Bytes {
+        let units = response.len().div_ceil(UNIT).min(self.units());
+        holding(response, self.0.and_then(|mut permit| permit.split(units)))
     }
 }
 
@@ -154,9 +154,9 @@ mod tests {
     #[tokio::test]
     async fn an_answer_keeps_its_share_until_its_last_byte_is_dropped() {
         let budget = Budget::new(1 << 20);
-        let answer = budget.calls.reserve(usize::MAX).await.unwrap().attach(vec![0; 4096].into());
-        let rest = answer.slice(4095..);
-        drop(answer);
+        let response = budget.calls.reserve(usize::MAX).await.unwrap().attach(vec![0; 4096].into());
+        let rest = response.slice(4095..);
+        drop(response);
         assert_eq!(budget.reserved_bytes(), 4096);
         drop(rest);
         assert_eq!(budget.reserved_bytes(), 0);

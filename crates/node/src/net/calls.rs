@@ -35,19 +35,20 @@ impl PeerCalls {
         Self { identity, membership, channels: Mutex::default() }
     }
 
-    /// Waits for the answer to a call.
+    /// Waits for the response to a call.
     pub async fn wait<T>(
         &self,
         peer: NodeId,
         time: Duration,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Status> {
-        let answer = timeout(time, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
-        if let Err(status) = &answer {
+        let response =
+            timeout(time, call).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")));
+        if let Err(status) = &response {
             tracing::debug!(target: "dynamo_node::records", %peer, %status, "a peer does not answer a call");
             self.channels.lock().remove(&peer);
         }
-        answer.map(Response::into_inner)
+        response.map(Response::into_inner)
     }
 
     /// Adds the headers that [`admit_peer`] checks.

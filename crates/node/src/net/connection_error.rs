@@ -28,7 +28,7 @@ pub fn lost(status: &Status) -> Lost {
     }
 }
 
-/// Whether the connection had been open. An error without a cause is an answer of the peer. A [`ConnectError`] means
+/// Whether the connection had been open. An error without a cause is a response of the peer. A [`ConnectError`] means
 /// that it could not be opened.
 fn was_open(status: &Status) -> bool {
     let mut cause = status.source();

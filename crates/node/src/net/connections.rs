@@ -37,7 +37,7 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 /// once.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// A client that speaks frames has this long to open its session and take the answer.
+/// A client that speaks frames has this long to open its session and take the response.
 const OPENING: Duration = Duration::from_secs(5);
 
 /// A service over frames on a port.
@@ -47,7 +47,7 @@ pub trait Framed: Send + Sync + 'static {
     /// What is known about a caller.
     type Caller: Send;
 
-    /// Decides whether a caller may connect. Returns the headers of the answer.
+    /// Decides whether a caller may connect. Returns the headers of the response.
     ///
     /// # Errors
     /// The reason for the refusal.

@@ -1,5 +1,5 @@
 //! The body of a large answer, which is dropped if its client does not read it in time. A client of HTTP/2 can stall
-//! one answer for ever, and the answer would keep its memory.
+//! one response for ever, and the response would keep its memory.
 
 use std::{io, sync::Arc, task::Poll, time::Duration};
 
@@ -17,16 +17,16 @@ pub const PIECE_BYTES: usize = 16 << 10;
 /// How long a client may take.
 #[derive(Clone, Copy)]
 pub enum ClientTimeout {
-    /// For the whole answer.
+    /// For the whole response.
     InAll(Duration),
     /// For each piece, or up to twice as long.
     ForEach(Duration),
 }
 
-/// Copies of the answer's pieces. A slice would keep the whole answer in memory.
-pub fn pieces_of(answer: Bytes) -> impl Iterator<Item = Bytes> + Send {
-    let starts = (0..answer.len()).step_by(PIECE_BYTES);
-    starts.map(move |start| Bytes::copy_from_slice(&answer[start..answer.len().min(start + PIECE_BYTES)]))
+/// Copies of the response's pieces. A slice would keep the whole response in memory.
+pub fn pieces_of(response: Bytes) -> impl Iterator<Item = Bytes> + Send {
+    let starts = (0..response.len()).step_by(PIECE_BYTES);
+    starts.map(move |start| Bytes::copy_from_slice(&response[start..response.len().min(start + PIECE_BYTES)]))
 }
 
 /// A body of these pieces. `memory` is dropped with them.

@@ -1,5 +1,5 @@
 //! How connections end when the node stops in order. The node answers each request that it has begun, and then closes
-//! the connection with a last message. A client that has no answer by then knows that its request was not begun, and
+//! the connection with a last message. A client that has no response by then knows that its request was not begun, and
 //! asks another node.
 
 use std::{sync::Arc, time::Duration};
@@ -38,8 +38,8 @@ impl GracefulClose {
         Ok(Open(ending))
     }
 
-    /// Takes no more requests on any connection. Each ends once its answers are given. Waits until the other ends have
-    /// closed them too, but no longer than `timeout`: a connection that is closed with something unread in it may
+    /// Takes no more requests on any connection. Each ends once its responses are given. Waits until the other ends
+    /// have closed them too, but no longer than `timeout`: a connection that is closed with something unread in it may
     /// lose the last answers.
     pub async fn end(&self, timeout: Duration) {
         self.ending.send_replace(true);

@@ -18,7 +18,7 @@ type BoxError = Box<dyn Error + Send + Sync>;
 pub struct Http1Limits {
     /// It ends after this time without the head of a request.
     pub idle: Duration,
-    /// The time for a client to read an answer.
+    /// The time for a client to read a response.
     pub transfer: Duration,
     /// Its buffer for reading. A request's head has to fit into it.
     pub buffer_bytes: usize,
@@ -32,7 +32,7 @@ where
 {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(limits.idle).max_buf_size(limits.buffer_bytes).half_close(true);
-    // Otherwise hyper may copy an answer into its own buffer, which no budget counts.
+    // Otherwise hyper may copy a response into its own buffer, which no budget counts.
     http.writev(true);
     let mut served =
         pin!(http.serve_connection(TokioIo::new(WriteDeadline::new(connection, limits.transfer)), service));

@@ -203,7 +203,7 @@ impl Link {
     /// Logs why a peer refuses the stream, but only when the reason changes.
     fn note(&self, status: &Status, refused: &mut String) {
         let (peer, class) = (self.peer, self.class);
-        // If the peer has refused this node's own certificate, that shows only when the first answer is read.
+        // If the peer has refused this node's own certificate, that shows only when the first response is read.
         let why = match (status.code(), dynamo_tls::refusal(status)) {
             (_, Some(why)) => why,
             (Code::FailedPrecondition, None) => status.message().to_owned(),

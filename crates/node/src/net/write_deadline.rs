@@ -1,4 +1,4 @@
-//! Ends a connection whose client does not read its answer in time. The answer would hold its memory for ever.
+//! Ends a connection whose client does not read its response in time. The response would hold its memory for ever.
 
 use std::{
     io,

@@ -41,7 +41,7 @@ pub async fn serve_peers(
     let scans = Routes::new(records::peer_service(records));
     let service = NodeService { node: node.clone(), membership };
     server()
-        .add_routes(memory::grpc::for_peers(scans, node.memory.clone(), records::ANSWER_TIME))
+        .add_routes(memory::grpc::for_peers(scans, node.memory.clone(), records::RESPONSE_TIME))
         .add_service(BucketSyncServer::new(service.clone()))
         .add_service(GossipServer::new(service.clone()))
         .add_service(CompactionTurnsServer::new(service.clone()))

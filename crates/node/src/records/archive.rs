@@ -17,7 +17,7 @@ impl NodeRecords {
         let (database, backend) = (self.dynamodb.database(), &self.dynamodb.background());
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
         let mut clock = Bytes::new();
-        let answer = match request.call.ok_or_else(unknown)? {
+        let response = match request.call.ok_or_else(unknown)? {
             Call::Collect(body) => {
                 let collected = collect(backend, Collect::decode(body).ok_or_else(unknown)?, request.archived_us).await;
                 let collected = collected.inspect(|(_, report)| clock = report.encode());
@@ -37,6 +37,6 @@ impl NodeRecords {
                 recovery::release(database, backend, &location).await.map(|()| Bytes::new())
             }
         };
-        Ok(ArchiveResponse { answer: answer.map_err(api_refusal)?, clock })
+        Ok(ArchiveResponse { answer: response.map_err(api_refusal)?, clock })
     }
 }

@@ -37,7 +37,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 pub use self::{
-    datasets::api_refusal, listing::Listing, peers::ANSWER_TIME, replica::peer_service, service::routes,
+    datasets::api_refusal, listing::Listing, peers::RESPONSE_TIME, replica::peer_service, service::routes,
     throttle::Throttle,
 };
 use self::{observe::RecordMetrics, peers::Peers, store::Window};

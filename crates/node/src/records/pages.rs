@@ -88,17 +88,18 @@ impl NodeRecords {
         mut reserved_bytes: usize,
     ) -> Result<Result<ScanResponse, Outgrown>, Refused> {
         let mut scan = BucketScan::new(request, Limits::default(), &NodeHost::new(&self.node))?;
-        let (mut answers, mut answered_bytes) = (Vec::new(), 0);
+        let (mut responses, mut answered_bytes) = (Vec::new(), 0);
         loop {
-            let step = scan.step(answers, &mut self.surveys.lock(), &NodeHost::new(&self.node));
-            answers = match step {
+            let step = scan.step(responses, &mut self.surveys.lock(), &NodeHost::new(&self.node));
+            responses = match step {
                 Step::Request(requests) => join_all(requests.into_iter().map(|(to, what)| self.ask(to, what))).await,
                 Step::Done(page) => {
                     self.count_read(scan.bytes_read());
                     return page.map(Ok);
                 }
             };
-            answered_bytes += answers.iter().flat_map(|(_, answer)| answer).map(NodeScanResponse::bytes).sum::<usize>();
+            answered_bytes +=
+                responses.iter().flat_map(|(_, response)| response).map(NodeScanResponse::bytes).sum::<usize>();
             let needed = when_sent(answered_bytes, 1);
             if needed > reserved_bytes {
                 drop(memory);

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A peer does not wait for the background rate. But its disk may be slow, and a key may have 100 MiB of siblings.
-pub const ANSWER_TIME: Duration = Duration::from_secs(15);
+pub const RESPONSE_TIME: Duration = Duration::from_secs(15);
 /// A peer has its table of buckets in memory.
 const BUCKETS_TIME: Duration = Duration::from_secs(3);
 
@@ -25,7 +25,7 @@ impl Peers {
     pub async fn ask(&self, to: NodeId, request: NodeScanRequest) -> Option<NodeScanResponse> {
         let peer_request = ScanMessage { body: request.encode() };
         let call = async { self.client(to)?.ask(self.0.request(to, peer_request)?).await };
-        NodeScanResponse::decode(self.0.wait(to, ANSWER_TIME, call).await.ok()?.body)
+        NodeScanResponse::decode(self.0.wait(to, RESPONSE_TIME, call).await.ok()?.body)
     }
 
     /// The peer's table of buckets, as a message for gossip.

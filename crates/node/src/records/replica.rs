@@ -14,7 +14,7 @@ use dynamo_wire::v1::{
 use tokio::sync::{SemaphorePermit, oneshot};
 use tonic::{Request, Response, Status};
 
-use super::{ANSWER_TIME, NodeRecords};
+use super::{NodeRecords, RESPONSE_TIME};
 use crate::{
     cluster::gossip_wire,
     net::calls::admit_peer,
@@ -31,19 +31,19 @@ pub fn peer_service(records: Arc<NodeRecords>) -> ScanPeerServer<NodeRecords> {
 }
 
 impl NodeRecords {
-    /// Also returns the reading thread's place. Keep it until the answer's memory is reserved.
+    /// Also returns the reading thread's place. Keep it until the response's memory is reserved.
     pub(super) async fn answer(&self, request: NodeScanRequest) -> (NodeScanResponse, Option<SemaphorePermit<'_>>) {
         let served = serve(request, &NodeHost::new(&self.node), &*self.node.store);
         let (read, reading) = match served {
-            Served::Response(answer) => return (answer, None),
+            Served::Response(response) => return (response, None),
             Served::Read(read, reading) => (read, reading),
         };
         let thread = self.reads.acquire().await.ok();
         let result = self.read(read).await;
         let mut host = NodeHost::new(&self.node);
-        let (answer, damaged) = reading.finish(result, &host, &*self.node.store);
+        let (response, damaged) = reading.finish(result, &host, &*self.node.store);
         damaged.into_iter().for_each(|record| host.notify(Notice::Damaged(record)));
-        (answer, thread)
+        (response, thread)
     }
 
     async fn read(&self, read: Read) -> Result<Outcome, StoreError> {
@@ -60,10 +60,10 @@ impl ScanPeer for NodeRecords {
     async fn ask(&self, request: Request<ScanMessage>) -> Result<Response<ScanMessage>, Status> {
         let peer_request = NodeScanRequest::decode(admit_peer(&self.node, request)?.body);
         let request = peer_request.ok_or_else(|| Status::invalid_argument("the question can't be read"))?;
-        let (answer, _thread) = self.answer(request).await;
+        let (response, _thread) = self.answer(request).await;
         let _memory =
-            self.node.memory.wait_for_reply(when_sent(answer.bytes(), 1), ANSWER_TIME).await.map_err(status)?;
-        Ok(Response::new(ScanMessage { body: answer.encode() }))
+            self.node.memory.wait_for_reply(when_sent(response.bytes(), 1), RESPONSE_TIME).await.map_err(status)?;
+        Ok(Response::new(ScanMessage { body: response.encode() }))
     }
 
     async fn known_buckets(&self, request: Request<KnownBucketsRequest>) -> Result<Response<GossipMessage>, Status> {

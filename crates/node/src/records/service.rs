@@ -47,7 +47,7 @@ pub fn routes(records: Arc<NodeRecords>) -> Routes {
     Routes::new(service).into_axum_router().route_layer(from_fn_with_state(places, limit)).into()
 }
 
-/// A call has its permit from before its message is read until its answer is sent.
+/// A call has its permit from before its message is read until its response is sent.
 async fn limit(State(permits): State<Arc<Permits>>, call: http::Request<Body>, next: Next) -> http::Response<Body> {
     let places = match call.uri().path() {
         "/dynamo.v1.Records/ListKeys" => &permits.listings,

@@ -37,7 +37,7 @@ use crate::{
 
 /// The most records in a call.
 pub(super) const RECORDS_MAX: usize = 1000;
-/// Records that have not begun after this time are refused, so that the caller gets an answer before it gives up.
+/// Records that have not begun after this time are refused, so that the caller gets a response before it gives up.
 const CALL_TIME: Duration = Duration::from_secs(30);
 /// A bucket's group with fewer records is not worth a request to each replica.
 const SHARED_READ_MIN: usize = 8;
@@ -186,8 +186,8 @@ impl NodeRecords {
         let Some((vacancy, requests)) = keys.and_then(|keys| Vacancy::new(&keys, &NodeHost::new(&self.node))) else {
             return Vec::new();
         };
-        let answers = join_all(requests.into_iter().map(|(to, request)| self.ask(to, request)));
-        timeout(SHARED_READ_TIME, answers).await.map_or(Vec::new(), |answers| vacancy.vacant(&answers))
+        let responses = join_all(requests.into_iter().map(|(to, request)| self.ask(to, request)));
+        timeout(SHARED_READ_TIME, responses).await.map_or(Vec::new(), |responses| vacancy.vacant(&responses))
     }
 
     /// Writes the items at once. Returns for each whether it was written, or nothing if they have to go one by one.
@@ -232,9 +232,9 @@ impl NodeRecords {
         is_vacant: bool,
     ) -> StoreResult {
         let mut restore = Restore::new(bucket, record, keep, &NodeHost::new(&self.node))?;
-        let mut answer = is_vacant.then(Restore::nothing_found);
+        let mut response = is_vacant.then(Restore::nothing_found);
         loop {
-            answer = match restore.step(answer) {
+            response = match restore.step(response) {
                 RestoreStep::Request(request) => Some(requests::call(&self.node, permit.clone(), request).await),
                 RestoreStep::Done(stored) => return stored,
             };

@@ -24,7 +24,7 @@ impl NodeRecords {
         let timeout = Duration::from_micros(self.node.requests.settings.deadline_us);
         let _memory = self.node.memory.wait_for_request(operation.memory_bytes(&request.parameters), timeout).await?;
         match self.dynamodb.call(permit, operation, request.parameters, &Setting::of_region(REGION)).await.result {
-            Ok(answer) => Ok(ReadStreamResponse { answer, ..ReadStreamResponse::default() }),
+            Ok(response) => Ok(ReadStreamResponse { answer: response, ..ReadStreamResponse::default() }),
             Err(error) if error.may_pass() => Err(api_refusal(error)),
             Err(error) => {
                 let (error, message) = (error.name().to_owned(), error.message().to_owned());

@@ -37,7 +37,7 @@ pub struct NodeHost<'a> {
     view: OnceCell<Guard<Arc<View>>>,
     /// The bucket of the request that begins, which saves its first step a second lookup.
     bucket: Cell<Option<Arc<BucketSettings>>>,
-    /// Of the request that this step has answered. The step reports after its answer that it was slow.
+    /// Of the request that this step has answered. The step reports after its response that it was slow.
     answered: Option<Permit>,
 }
 
@@ -143,19 +143,19 @@ impl Host for NodeHost<'_> {
         self.node.requests.table.step(id, |request| request.step(news, &mut Self::new(self.node)));
     }
 
-    fn answer(&mut self, caller: ReplyTo, answer: ClientResult) {
-        self.explain(caller, answer, Vec::new());
+    fn answer(&mut self, caller: ReplyTo, response: ClientResult) {
+        self.explain(caller, response, Vec::new());
     }
 
     fn wants_timeline(caller: &ReplyTo) -> bool {
         matches!(caller, ReplyTo::Client(_, Destination::Explained(_)))
     }
 
-    fn explain(&mut self, caller: ReplyTo, answer: ClientResult, timeline: Vec<TimelineEvent>) {
-        if let Err(refused) = &answer {
+    fn explain(&mut self, caller: ReplyTo, response: ClientResult, timeline: Vec<TimelineEvent>) {
+        if let Err(refused) = &response {
             self.node.metrics.refused(refused.code);
         }
-        self.answered = caller.give(answer, || timeline);
+        self.answered = caller.give(response, || timeline);
     }
 
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {

@@ -84,7 +84,7 @@ impl Requests {
     }
 }
 
-/// Begins a client's request. The answer goes to `reply`, at once or later.
+/// Begins a client's request. The response goes to `reply`, at once or later.
 pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
     match node.buckets.get(request.bucket()) {
         Ok(bucket) if bucket.table => items::begin_plain(node, &bucket, request, reply),
@@ -110,23 +110,23 @@ pub fn begin(node: &Arc<LocalNode>, request: ClientRequest, reply: ReplyTo) {
 
 /// The same for a caller that waits.
 pub async fn call(node: &Arc<LocalNode>, permit: Permit, request: ClientRequest) -> ClientResult {
-    let (caller, answer) = oneshot::channel();
+    let (caller, response) = oneshot::channel();
     begin(node, request, ReplyTo::Client(permit, Destination::Call(caller)));
-    answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+    response.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
-/// The same for a get whose caller holds the answers of other gets.
+/// The same for a get whose caller holds the responses of other gets.
 pub async fn call_in_batch(node: &Arc<LocalNode>, permit: Permit, get: ClientRequest) -> ClientResult {
-    let (caller, answer) = oneshot::channel();
+    let (caller, response) = oneshot::channel();
     begin(node, get, ReplyTo::Client(permit, Destination::InBatch(caller)));
-    answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+    response.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// The same for a conditional write or an add.
 pub async fn write(node: &Arc<LocalNode>, permit: Permit, write: WriteRequest) -> Result<WriteResponse, Refused> {
-    let (caller, answer) = oneshot::channel();
-    begin_write(node, permit, write, |answer| drop(caller.send(answer)));
-    answer.await.unwrap_or_else(|_| Err(Refused::lost()))
+    let (caller, response) = oneshot::channel();
+    begin_write(node, permit, write, |response| drop(caller.send(response)));
+    response.await.unwrap_or_else(|_| Err(Refused::lost()))
 }
 
 /// Counts the error of a request that was not begun.

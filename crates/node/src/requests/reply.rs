@@ -1,4 +1,4 @@
-//! Where the answer to a request goes: to a unary call, a session, or a peer that has forwarded it.
+//! Where the response to a request goes: to a unary call, a session, or a peer that has forwarded it.
 
 use dynamo_bucket_requests::{ClientResponse, ClientResult, Refused, forwarded_reply};
 use dynamo_wire::v1::{
@@ -13,7 +13,7 @@ use crate::{front::Permit, net::budget::Reservation};
 /// The other gets of a batch hold their memory until the whole batch is answered, so waiting for long would not help.
 const BATCH_TIMEOUT_US: u64 = 500_000;
 
-/// Where an answer goes. The permit for it is reserved beforehand, so that giving the answer never waits.
+/// Where a response goes. The permit for it is reserved beforehand, so that giving the response never waits.
 pub enum ReplyTo {
     /// To a client whose request was admitted.
     Client(Permit, Destination),
@@ -26,7 +26,7 @@ pub enum ReplyTo {
     },
 }
 
-/// Where a client's answer goes.
+/// Where a client's response goes.
 pub enum Destination {
     /// To a unary call, which waits for it.
     Call(oneshot::Sender<ClientResult>),
@@ -38,8 +38,8 @@ pub enum Destination {
     Session(ReplyPermit),
 }
 
-/// The reserved permit for an answer in a session's queue. If it is dropped without an answer, the client gets an error
-/// that says so. Otherwise the client would believe at the end of the session that the request was never begun.
+/// The reserved permit for a response in a session's queue. If it is dropped without a response, the client gets an
+/// error that says so. Otherwise the client would believe at the end of the session that the request was never begun.
 pub struct ReplyPermit {
     /// The client's number for the request.
     id: u64,
@@ -58,7 +58,7 @@ pub enum WriteKind {
 }
 
 impl ReplyPermit {
-    /// The permit for the answer to the client's request `id`.
+    /// The permit for the response to the client's request `id`.
     pub fn new(
         id: u64,
         kind: WriteKind,
@@ -69,13 +69,13 @@ impl ReplyPermit {
     }
 
     /// Answers the request.
-    pub fn fill(mut self, answer: ClientResult) {
-        self.send(session_response(answer, self.kind));
+    pub fn fill(mut self, response: ClientResult) {
+        self.send(session_response(response, self.kind));
     }
 
     /// Answers a conditional write or an add.
-    pub fn fill_write(mut self, answer: Result<WriteResponse, Refused>) {
-        match answer {
+    pub fn fill_write(mut self, response: Result<WriteResponse, Refused>) {
+        match response {
             Ok(written) => self.send(session_response::Response::Write(written)),
             Err(refused) => self.fill(Err(refused)),
         }
@@ -107,31 +107,31 @@ impl ReplyTo {
         if matches!(self, Self::Client(_, Destination::InBatch(_))) { BATCH_TIMEOUT_US } else { u64::MAX }
     }
 
-    /// Gives the answer, and returns the permit. The answer is dropped if the caller has closed its connection.
+    /// Gives the response, and returns the permit. The response is dropped if the caller has closed its connection.
     /// The timeline is made only if the caller wants it.
-    pub fn give(self, answer: ClientResult, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
+    pub fn give(self, response: ClientResult, timeline: impl FnOnce() -> Vec<TimelineEvent>) -> Option<Permit> {
         let (permit, destination) = match self {
             Self::Client(call_permit, destination) => (call_permit, destination),
             Self::Peer { id, permit: reply_permit } => {
-                reply_permit.send(forwarded_reply(id, answer));
+                reply_permit.send(forwarded_reply(id, response));
                 return None;
             }
         };
-        if let Ok(ClientResponse::Get(found)) = &answer {
+        if let Ok(ClientResponse::Get(found)) = &response {
             permit.note_read(found.values.iter().map(|value| value.len()).sum());
         }
         match destination {
-            Destination::Explained(caller) => drop(caller.send((answer, timeline()))),
-            Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(answer)),
-            Destination::Session(reply_permit) => reply_permit.fill(answer),
+            Destination::Explained(caller) => drop(caller.send((response, timeline()))),
+            Destination::Call(caller) | Destination::InBatch(caller) => drop(caller.send(response)),
+            Destination::Session(reply_permit) => reply_permit.fill(response),
         }
         Some(permit)
     }
 }
 
-fn session_response(answer: ClientResult, kind: WriteKind) -> session_response::Response {
+fn session_response(response: ClientResult, kind: WriteKind) -> session_response::Response {
     use session_response::Response;
-    match answer {
+    match response {
         Ok(ClientResponse::Get(get)) => Response::Get(get),
         Ok(ClientResponse::Fetched(fetched)) => Response::Fetch(Box::new(fetched.into_response())),
         Ok(ClientResponse::Written { context, siblings }) => match kind {

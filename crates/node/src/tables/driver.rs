@@ -17,11 +17,11 @@ use tokio::sync::mpsc::OwnedPermit;
 use super::{Trip, replies::counted_reply};
 use crate::{local_node::LocalNode, store::Done};
 
-/// The machine, and where its answers go.
+/// The machine, and where its responses go.
 pub(super) struct Driver {
     pub machine: Tables,
     pub callers: Slab<Caller>,
-    /// For each open request of a peer: the peer's number for it, and the answer's place in the stream.
+    /// For each open request of a peer: the peer's number for it, and the response's place in the stream.
     pub places: Slab<(u64, OwnedPermit<ReplicaReply>)>,
 }
 
@@ -72,7 +72,7 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
                 }
                 reply(result, Trip { partition, took_us, attempts });
             }
-            Later::Response((call, permit), answer) => drop(permit.send(counted_reply(node, call, answer))),
+            Later::Response((call, permit), response) => drop(permit.send(counted_reply(node, call, response))),
             Later::Logged(logged) => node.tables.database.on_logged(logged, now / 1000),
         }
     }
@@ -104,16 +104,16 @@ impl Driver {
             }
             Effect::Response {
                 reply_id,
-                answer:
-                    answer @ (ReplicationResponse::Served(_)
+                response:
+                    response @ (ReplicationResponse::Served(_)
                     | ReplicationResponse::Difference { .. }
                     | ReplicationResponse::History(_)),
             } => {
-                return Some(Later::Response(self.places.try_remove(reply_id as usize)?, answer));
+                return Some(Later::Response(self.places.try_remove(reply_id as usize)?, response));
             }
-            Effect::Response { reply_id, answer } => {
+            Effect::Response { reply_id, response } => {
                 let (call, permit) = self.places.try_remove(reply_id as usize)?;
-                permit.send(answer.to_wire(call));
+                permit.send(response.to_wire(call));
             }
             Effect::Submit { io_id, partition, op } => {
                 let taken = node.store.submit(Op::Table(partition, op), Done::Table(node.clone(), io_id));

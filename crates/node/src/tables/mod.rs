@@ -177,9 +177,9 @@ pub fn on_request(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, pe
 }
 
 /// A peer has answered.
-pub fn on_answer(node: &Arc<LocalNode>, message: TableMessage) {
-    let answer = ReplicationResponse::decode(message.body);
-    step(node, |machine, now| machine.on_answer(message.call, answer, now));
+pub fn on_response(node: &Arc<LocalNode>, message: TableMessage) {
+    let response = ReplicationResponse::decode(message.body);
+    step(node, |machine, now| machine.on_response(message.call, response, now));
 }
 
 /// See [`Tables::exchange`].

@@ -19,14 +19,14 @@ pub fn counted_item(node: &LocalNode, mut outcome: Outcome) -> Result<Outcome, S
     Ok(outcome)
 }
 
-/// Encodes the answer to a peer's `call`, and counts it until it is sent.
-pub(super) fn counted_reply(node: &LocalNode, call: u64, answer: ReplicationResponse) -> ReplicaReply {
+/// Encodes the response to a peer's `call`, and counts it until it is sent.
+pub(super) fn counted_reply(node: &LocalNode, call: u64, response: ReplicationResponse) -> ReplicaReply {
     let is_read = matches!(
-        answer,
+        response,
         ReplicationResponse::Served(Served::Done { result: Ok(Response::Item(_) | Response::Page { .. }), .. })
     );
-    let mut reply = answer.to_wire(call);
-    drop(answer);
+    let mut reply = response.to_wire(call);
+    drop(response);
     if let (true, Some(Reply::Table(message))) = (is_read, &mut reply.reply)
         && !node.memory.hold_reply(&mut message.body)
     {

@@ -21,7 +21,7 @@ tokio::task_local! {
 pub struct Trip {
     /// Its partition.
     pub partition: u16,
-    /// From its arrival to its answer.
+    /// From its arrival to its response.
     pub took_us: u64,
     pub(super) attempts: Option<Attempts>,
 }

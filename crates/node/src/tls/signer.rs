@@ -49,7 +49,7 @@ const RETRY_MAX: Duration = Duration::from_secs(300);
 /// How often the clock is checked. It may be set in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// No chain of certificates is nearly as large.
-const ANSWER_BYTES_MAX: usize = 256 << 10;
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
 
 /// Gets certificates for this node from the signer.
 pub struct Signer {
@@ -231,9 +231,9 @@ impl Signer {
             .header(CONTENT_TYPE, "application/x-pem-file")
             .body(Full::new(Bytes::from(request)))
             .context("the token can't be sent")?;
-        let answer = sender.send_request(request).await.context("the signer was lost")?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
+        let response = sender.send_request(request).await.context("the signer was lost")?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
         driving.abort();
         let body = body.map_err(|error| anyhow!("the signer's answer: {error}"))?.to_bytes();
         let text = String::from_utf8_lossy(&body).into_owned();

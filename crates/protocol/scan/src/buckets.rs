@@ -58,17 +58,17 @@ impl BucketScan {
         self.bytes_read
     }
 
-    /// Takes the answers to the last step's requests: none at first. `None` stands for a call that failed.
+    /// Takes the responses to the last step's requests: none at first. `None` stands for a call that failed.
     pub fn step(
         &mut self,
-        mut answers: Vec<(NodeId, Option<NodeScanResponse>)>,
+        mut responses: Vec<(NodeId, Option<NodeScanResponse>)>,
         surveys: &mut Surveys,
         node: &impl Surroundings,
     ) -> Step {
         loop {
             let (mut round, needed) = self.round.take().unwrap_or_else(|| self.begin_round(surveys, node));
             let survey = surveys.of(self.page.request.scan, round.epoch);
-            round.on_answers(std::mem::take(&mut answers), survey, node.now_us());
+            round.on_responses(std::mem::take(&mut responses), survey, node.now_us());
             if round.outdated {
                 let message = "the ring has changed during the scan: the page was not read; ask for it again";
                 return Step::Done(Err(Refused::new(ErrorCode::NotReady, message)));

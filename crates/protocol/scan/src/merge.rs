@@ -27,7 +27,7 @@ impl Merge {
         Self { range, bytes: 0, keys: BTreeMap::new() }
     }
 
-    /// Takes an answer. Returns its entries that have only a digest, or `None` if the answer is invalid.
+    /// Takes a response. Returns its entries that have only a digest, or `None` if the response is invalid.
     pub fn add(&mut self, entries: Vec<Entry>, cut: Option<Bytes>) -> Option<Vec<Entry>> {
         match cut {
             // The scan would never end.

@@ -73,7 +73,7 @@ pub struct Found {
     pub cut: Option<Bytes>,
     /// The root of the partition's hash tree before the read.
     pub root: u64,
-    /// False if the answer may lack writes that the node has acknowledged. Its entries are still valid.
+    /// False if the response may lack writes that the node has acknowledged. Its entries are still valid.
     pub complete: bool,
 }
 

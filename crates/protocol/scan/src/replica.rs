@@ -13,7 +13,7 @@ const READ_BYTES_MAX: usize = 2 << 20;
 /// What the driver does with a request.
 #[derive(Debug)]
 pub enum Served {
-    /// It sends this answer.
+    /// It sends this response.
     Response(NodeScanResponse),
     /// It asks the store, and passes the result to [`Reading::finish`].
     Read(Read, Reading),
@@ -74,7 +74,7 @@ fn is_complete(request: &NodeScanRequest, node: &impl Surroundings, disk: &impl 
 }
 
 impl Reading {
-    /// Makes the answer. Also returns the damaged records, which the driver reports to maintenance.
+    /// Makes the response. Also returns the damaged records, which the driver reports to maintenance.
     ///
     /// `node` must show the state after the read: meanwhile the node may have deleted records or collected tombstones.
     pub fn finish(

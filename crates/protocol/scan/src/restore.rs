@@ -30,7 +30,7 @@ pub enum Stored {
 /// What the driver of a [`Restore`] does next.
 #[derive(Debug)]
 pub enum RestoreStep {
-    /// It coordinates this request, and passes the answer to the next step.
+    /// It coordinates this request, and passes the response to the next step.
     Request(ClientRequest),
     /// It reports the result, and makes no further step.
     Done(Result<Stored, Refused>),
@@ -88,10 +88,10 @@ impl Restore {
         Ok(ClientResponse::Get(GetResponse::default()))
     }
 
-    /// Takes the answer to the last step's request: none at first.
-    pub fn step(&mut self, answer: Option<ClientResult>) -> RestoreStep {
-        let was_wide = answer.is_some() && std::mem::take(&mut self.r) > 0;
-        match answer {
+    /// Takes the response to the last step's request: none at first.
+    pub fn step(&mut self, response: Option<ClientResult>) -> RestoreStep {
+        let was_wide = response.is_some() && std::mem::take(&mut self.r) > 0;
+        match response {
             None if self.keep_existing || self.record.context.is_empty() => self.get(),
             None => {
                 self.r = 0;
@@ -123,7 +123,7 @@ impl Restore {
     fn on_found(&mut self, found: GetResponse) -> RestoreStep {
         let Record { values, context, .. } = &mut self.record;
         if context.is_empty() {
-            // A copy, because the answer's context keeps the memory of the read reserved.
+            // A copy, because the response's context keeps the memory of the read reserved.
             *context = Bytes::copy_from_slice(&found.context);
         }
         if self.keep_existing {

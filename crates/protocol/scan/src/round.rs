@@ -134,13 +134,18 @@ impl Round {
         }
     }
 
-    /// Takes the answers to the last requests. A node that is not among them has failed.
-    pub fn on_answers(&mut self, answers: Vec<(NodeId, Option<NodeScanResponse>)>, survey: &mut Survey, now_us: u64) {
-        for (from, answer) in answers {
-            if let Some(answer) = answer
+    /// Takes the responses to the last requests. A node that is not among them has failed.
+    pub fn on_responses(
+        &mut self,
+        responses: Vec<(NodeId, Option<NodeScanResponse>)>,
+        survey: &mut Survey,
+        now_us: u64,
+    ) {
+        for (from, response) in responses {
+            if let Some(reply) = response
                 && self.asked.remove(&from)
             {
-                self.on_answer(from, answer, survey);
+                self.on_response(from, reply, survey);
             }
         }
         for silent in take(&mut self.asked) {
@@ -149,8 +154,8 @@ impl Round {
         }
     }
 
-    fn on_answer(&mut self, from: NodeId, answer: NodeScanResponse, survey: &mut Survey) {
-        match answer {
+    fn on_response(&mut self, from: NodeId, response: NodeScanResponse, survey: &mut Survey) {
+        match response {
             NodeScanResponse::Holds(held) if self.stage == Stage::Survey => {
                 self.holders.extend(held.contains(&self.partition).then_some(from));
                 survey.answered(from, held);

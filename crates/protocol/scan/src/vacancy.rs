@@ -51,16 +51,16 @@ impl Vacancy {
         Some((Self { keys, replicas: requests.len() }, requests))
     }
 
-    /// For each key, whether all replicas are known to lack it. `answers` has `None` for a call that has failed.
-    pub fn vacant(self, answers: &[(NodeId, Option<NodeScanResponse>)]) -> Vec<bool> {
-        let lacks = |key: &Bytes, answer: &Option<NodeScanResponse>| match answer {
+    /// For each key, whether all replicas are known to lack it. `responses` has `None` for a call that has failed.
+    pub fn vacant(self, responses: &[(NodeId, Option<NodeScanResponse>)]) -> Vec<bool> {
+        let lacks = |key: &Bytes, response: &Option<NodeScanResponse>| match response {
             Some(NodeScanResponse::Found(found)) => {
                 let was_read = found.complete && found.cut.as_ref().is_none_or(|cut| key <= cut);
                 was_read && found.entries.iter().all(|entry| entry.key != key)
             }
             _ => false,
         };
-        let all_lack = |key| answers.iter().filter(|(_, answer)| lacks(key, answer)).count() == self.replicas;
+        let all_lack = |key| responses.iter().filter(|(_, response)| lacks(key, response)).count() == self.replicas;
         self.keys.iter().map(all_lack).collect()
     }
 }

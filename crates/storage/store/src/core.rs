@@ -17,7 +17,6 @@ use dynamo_ring::Partition;
 use tracing::{error, info, warn};
 
 use crate::{
-    answer,
     counters::{self, Counters, Totals},
     engine::{Batch, Engine, EngineError, Scan, Space},
     epochs::{self, Epochs},
@@ -27,6 +26,7 @@ use crate::{
     live::Live,
     per_partition::PerPartition,
     plan::{Bounds, PlanSettings, Planned, Planner, Sweeps},
+    reads,
     store::{Identity, Op, Outcome, Read},
     tables::{
         HistoryFiles, HistoryInMemory, ReplicaState,
@@ -340,9 +340,9 @@ impl Core {
     /// Answers a request.
     ///
     /// # Errors
-    /// Damaged records, refusals and engine errors; never "not found", which is an answer.
+    /// Damaged records, refusals and engine errors; never "not found", which is a response.
     pub fn read(&self, read: &Read) -> Result<Outcome, StoreError> {
-        answer::answer(&*self.live.engine, &self.live, read)
+        reads::answer(&*self.live.engine, &self.live, read)
     }
 
     /// Reads a partition's hash tree as of the last commit. The tree is locked meanwhile, so `read` should be short.

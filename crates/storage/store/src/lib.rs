@@ -12,7 +12,7 @@
 //! | [`epochs`] | key epochs |
 //! | [`counters`] | live figures |
 //! | [`tables`] | the items of tables |
-//! | `answer` | reads |
+//! | `reads` | reads |
 //! | [`Store`] | threads, queues and group commit |
 //!
 //! This crate knows nothing of rings and quorums, and delivers no hints: the caller decides what to write, and when.
@@ -20,7 +20,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-mod answer;
 pub mod apply;
 mod core;
 pub mod counters;
@@ -35,19 +34,20 @@ pub mod key;
 mod live;
 mod per_partition;
 mod plan;
+mod reads;
 pub mod record;
 mod space;
 mod store;
 pub mod tables;
 mod trees;
 
-pub use answer::RangeRead;
 pub use counters::{Counters, DiskState, HintCount};
 pub use directory::{DIRECTORY_FORMAT, DataDir};
 pub use error::StoreError;
 pub use facts::PartitionFacts;
 pub use highwater::HighWater;
 pub use key::{KeyError, KeyParts, RecordKey, tree_hash};
+pub use reads::RangeRead;
 pub use space::{Room, SpaceProbe, disk_probe};
 pub use store::{
     Applied, Busy, CompactionPhase, CompactionStatus, Completion, Durability, HintEntry, Hinted, Identity, Op, Outcome,

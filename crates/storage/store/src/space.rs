@@ -1,4 +1,4 @@
-//! Asks for free space on the disk, and says what it is enough for. Tests can give their own answer.
+//! Asks for free space on the disk, and says what it is enough for. Tests can give their own response.
 
 use std::{io, path::Path};
 

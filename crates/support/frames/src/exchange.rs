@@ -238,8 +238,8 @@ where
         if self.writing == Writing::Closed {
             return Err(Status::unavailable("the other side has not closed the connection in time"));
         }
-        // If this side can't ping or can't read the answer, the other side is alive as long as it takes the bytes that
-        // are sent.
+        // If this side can't ping or can't read the response, the other side is alive as long as it takes the bytes
+        // that are sent.
         let can_ask = self.reading == Reading::On && self.writing == Writing::On;
         if heard || !can_ask && (written || self.to_send.is_empty()) {
             self.pinged = false;
@@ -269,7 +269,7 @@ where
         loop {
             let mut again = this.take(cx)?;
             let more = this.fill(cx);
-            // The write has made room: for more messages to send, or for the answers to messages that wait to be
+            // The write has made room: for more messages to send, or for the responses to messages that wait to be
             // received.
             again |= this.send(cx)? && (more || this.reading == Reading::Held);
             if this.reading == Reading::Ended && this.writing == Writing::Closed {

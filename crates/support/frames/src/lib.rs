@@ -9,7 +9,7 @@
 //!
 //! The format: `DYNAMO`, two bytes for the version of the format, then frames:
 //! `1 + length u32, little-endian | protocol buffer`. The first frame of each side belongs to [`opening`]. Each later
-//! frame is one message. A 0 instead of a length is a ping, and `u32::MAX` is the answer to it, a pong. A side that
+//! frame is one message. A 0 instead of a length is a ping, and `u32::MAX` is the response to it, a pong. A side that
 //! has nothing more to send closes its half of the connection.
 //!
 //! This crate knows none of the project's messages. It does not decide who may open a connection: the caller does

@@ -97,7 +97,7 @@ pub struct Opened<T> {
     pub(crate) received: Received,
 }
 
-/// Opens a new connection. Returns it with the headers of the other side's answer.
+/// Opens a new connection. Returns it with the headers of the other side's response.
 ///
 /// # Errors
 /// The other side refused, or the connection broke ([`Code::Unavailable`]).
@@ -115,7 +115,7 @@ pub async fn open<T: AsyncRead + AsyncWrite + Unpin>(mut io: T, call: &Call) -> 
     }
 }
 
-/// A connection whose caller waits for an answer.
+/// A connection whose caller waits for a response.
 pub struct Pending<T> {
     io: T,
     received: Received,
@@ -152,9 +152,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Pending<T> {
         self.io.shutdown().await.map_err(broke)
     }
 
-    async fn answer(&mut self, answer: OpeningResponse) -> Result<(), Status> {
+    async fn answer(&mut self, response: OpeningResponse) -> Result<(), Status> {
         let mut bytes = BytesMut::new();
-        put(&answer, &mut bytes);
+        put(&response, &mut bytes);
         self.io.write_all_buf(&mut bytes).await.map_err(broke)?;
         self.io.flush().await.map_err(broke)
     }

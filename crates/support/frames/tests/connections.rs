@@ -71,9 +71,9 @@ fn queue(receiver: mpsc::Receiver<Message>) -> impl futures_util::Stream<Item = 
 #[tokio::test]
 async fn all_that_is_sent_comes_back_in_order_through_a_narrow_way_and_both_ends_close() {
     let (one, other) = connected().await;
-    let (back, answers) = mpsc::channel(3);
+    let (back, responses) = mpsc::channel(3);
     let came = Arc::new(Mutex::new(Vec::new()));
-    let echo = Exchange::new(other, LIMITS, Echo { came: came.clone(), back: Some(back) }, queue(answers));
+    let echo = Exchange::new(other, LIMITS, Echo { came: came.clone(), back: Some(back) }, queue(responses));
     let messages: Vec<Message> = (1..500usize).map(|n| vec![n as u8; n * n % 70_001 + 1]).collect();
     let returned = Arc::new(Mutex::new(Vec::new()));
     let here = Echo { came: returned.clone(), back: None };

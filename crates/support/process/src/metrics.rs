@@ -11,7 +11,7 @@ use rustix::{
     process::{Resource, getrlimit},
 };
 
-/// The media type of [`Metrics::render`]. Prometheus 3 refuses an answer without a type that it knows.
+/// The media type of [`Metrics::render`]. Prometheus 3 refuses a response without a type that it knows.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// All metrics of this process.

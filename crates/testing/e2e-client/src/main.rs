@@ -1,8 +1,8 @@
 //! `dynamo-e2e-client`: a test client that writes and reads while parts of a real cluster fail. It records what it did
 //! and saw in a history file. The simulator's checkers (`crates/testing/history`) then judge that history.
 //!
-//! A client does not see deletes, nor the outcome of a write that got no answer. The simulator knows both, but the test
-//! client has to infer them (`record.rs`). So it may miss a violation, but never reports a false one.
+//! A client does not see deletes, nor the outcome of a write that got no response. The simulator knows both, but the
+//! test client has to infer them (`record.rs`). So it may miss a violation, but never reports a false one.
 
 mod line;
 mod record;

@@ -299,7 +299,7 @@ impl Past {
 
     /// Concludes which versions existed, as far as a client can tell. A write existed if it was acknowledged, or if
     /// its value was ever read. It is assumed to exist from the moment when it was sent, which is the earliest
-    /// possible one. A delete without an answer may have been carried out, so the writes that it covers do not count
+    /// possible one. A delete without a response may have been carried out, so the writes that it covers do not count
     /// as lost.
     fn infer(&mut self) {
         let reads = self.history.reads.iter().flat_map(|read| read.found.iter());

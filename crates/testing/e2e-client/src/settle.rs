@@ -20,7 +20,7 @@ const AT_ONCE: usize = 64;
 /// The pause between two rounds over the keys that are not settled.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// One node's answer for a key, or its error.
+/// One node's response for a key, or its error.
 type Told = Result<(Vec<WriteId>, Vec<String>), String>;
 
 /// Reads all keys, and records the final values of each in the history.
@@ -106,7 +106,7 @@ impl Node {
     }
 }
 
-/// How the nodes' answers differ, if they do.
+/// How the nodes' responses differ, if they do.
 fn differs(tellings: &[(&str, &Told)]) -> Option<String> {
     let (first, rest) = tellings.split_first()?;
     let is_other = |(_, told): &&(&str, &Told)| told.is_err() || *told != first.1;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub use self::{
     node::Node,
-    ring::{RingAnswer, RingCall, RingReply},
+    ring::{RingCall, RingReply, RingResponse},
     script::{Reply, fail, key_of, normal},
 };
 

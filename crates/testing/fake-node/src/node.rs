@@ -23,7 +23,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
 use super::{
-    ring::{RingAnswer, RingCall, RingReply, RingScript},
+    ring::{RingCall, RingReply, RingResponse, RingScript},
     script::{Reply, Script, key_of, normal},
     service::Service,
     until,
@@ -42,7 +42,7 @@ pub struct State {
     pub description: Mutex<Result<DescribeRingResponse, Status>>,
     /// The nodes in its status.
     pub nodes: Mutex<Vec<NodeStatus>>,
-    /// An error instead of answers to admin calls.
+    /// An error instead of responses to admin calls.
     pub admin: Mutex<Option<Status>>,
     /// The reaction to calls for ring changes, and the calls that came.
     pub ring: Mutex<RingScript>,
@@ -135,7 +135,7 @@ impl Node {
             description: Mutex::new(Ok(DescribeRingResponse::default())),
             nodes: Mutex::default(),
             admin: Mutex::default(),
-            ring: Mutex::new(Arc::new(|_| RingReply::Say(RingAnswer::Progress(ProgressResponse::default())))),
+            ring: Mutex::new(Arc::new(|_| RingReply::Say(RingResponse::Progress(ProgressResponse::default())))),
             ring_calls: Mutex::default(),
             no_session: Mutex::default(),
             reads: watch::channel(true).0,

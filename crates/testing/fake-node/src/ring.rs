@@ -22,10 +22,10 @@ pub enum RingCall {
     View(ViewRequest),
 }
 
-/// An answer to such a call.
+/// A response to such a call.
 #[derive(Debug, Clone)]
 #[allow(missing_docs, reason = "the methods of RingAdmin")]
-pub enum RingAnswer {
+pub enum RingResponse {
     Plan(PlanResponse),
     Apply(ApplyResponse),
     Cancel(CancelResponse),
@@ -38,7 +38,7 @@ pub enum RingAnswer {
 #[derive(Debug, Clone)]
 pub enum RingReply {
     /// Answers.
-    Say(RingAnswer),
+    Say(RingResponse),
     /// Answers with an error.
     Refuse(Status),
     /// Does not answer.
@@ -51,11 +51,11 @@ pub enum RingReply {
 pub type RingScript = Arc<dyn Fn(&RingCall) -> RingReply + Send + Sync>;
 
 impl Service {
-    async fn on_ring(&self, call: RingCall) -> Result<RingAnswer, Status> {
+    async fn on_ring(&self, call: RingCall) -> Result<RingResponse, Status> {
         self.state.ring_calls.lock().unwrap().push(call.clone());
         let script = self.state.ring.lock().unwrap().clone();
         match script(&call) {
-            RingReply::Say(answer) => Ok(answer),
+            RingReply::Say(response) => Ok(response),
             RingReply::Refuse(status) => Err(status),
             RingReply::Never => std::future::pending().await,
             RingReply::Cut => {
@@ -70,42 +70,42 @@ impl Service {
 impl RingAdmin for Service {
     async fn plan(&self, request: Request<PlanRequest>) -> Result<Response<PlanResponse>, Status> {
         match self.on_ring(RingCall::Plan(request.into_inner())).await? {
-            RingAnswer::Plan(plan) => Ok(Response::new(plan)),
+            RingResponse::Plan(plan) => Ok(Response::new(plan)),
             other => panic!("{other:?} to a plan"),
         }
     }
 
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
         match self.on_ring(RingCall::Apply(request.into_inner())).await? {
-            RingAnswer::Apply(apply) => Ok(Response::new(apply)),
+            RingResponse::Apply(apply) => Ok(Response::new(apply)),
             other => panic!("{other:?} to a change"),
         }
     }
 
     async fn cancel(&self, request: Request<CancelRequest>) -> Result<Response<CancelResponse>, Status> {
         match self.on_ring(RingCall::Cancel(request.into_inner())).await? {
-            RingAnswer::Cancel(cancel) => Ok(Response::new(cancel)),
+            RingResponse::Cancel(cancel) => Ok(Response::new(cancel)),
             other => panic!("{other:?} to a cancel"),
         }
     }
 
     async fn progress(&self, _: Request<ProgressRequest>) -> Result<Response<ProgressResponse>, Status> {
         match self.on_ring(RingCall::Progress).await? {
-            RingAnswer::Progress(progress) => Ok(Response::new(progress)),
+            RingResponse::Progress(progress) => Ok(Response::new(progress)),
             other => panic!("{other:?} to a question for progress"),
         }
     }
 
     async fn receipt(&self, request: Request<ReceiptRequest>) -> Result<Response<ReceiptResponse>, Status> {
         match self.on_ring(RingCall::Receipt(request.into_inner())).await? {
-            RingAnswer::Receipt(receipt) => Ok(Response::new(receipt)),
+            RingResponse::Receipt(receipt) => Ok(Response::new(receipt)),
             other => panic!("{other:?} to a question for a receipt"),
         }
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
         match self.on_ring(RingCall::View(request.into_inner())).await? {
-            RingAnswer::View(view) => Ok(Response::new(*view)),
+            RingResponse::View(view) => Ok(Response::new(*view)),
             other => panic!("{other:?} to a question for a view"),
         }
     }

@@ -13,13 +13,13 @@ use dynamo_wire::v1::{
 pub enum Reply {
     /// Answers.
     Say(Response),
-    /// Sends an answer without content, as a node of a later version might.
+    /// Sends a response without content, as a node of a later version might.
     Empty,
     /// Answers after this time (real time), and answers other requests meanwhile.
     Late(Duration, Response),
     /// Does not answer.
     Never,
-    /// Sends an answer to an unknown request, and then the right one.
+    /// Sends a response to an unknown request, and then the right one.
     Astray(Response),
     /// Answers twice; the second answer is a refusal.
     Twice(Response),

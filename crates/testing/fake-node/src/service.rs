@@ -101,10 +101,10 @@ impl Kv for Service {
 }
 
 impl Service {
-    fn admin<T>(&self, answer: T) -> Result<Response<T>, Status> {
+    fn admin<T>(&self, response: T) -> Result<Response<T>, Status> {
         match self.state.admin.lock().unwrap().clone() {
             Some(status) => Err(status),
-            None => Ok(Response::new(answer)),
+            None => Ok(Response::new(response)),
         }
     }
 }

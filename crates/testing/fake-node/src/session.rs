@@ -22,12 +22,12 @@ use super::{
     service::Service,
 };
 
-/// The answers to send. `None` ends the stream.
-type Answers = mpsc::UnboundedSender<Option<SessionResponse>>;
+/// The responses to send. `None` ends the stream.
+type Responses = mpsc::UnboundedSender<Option<SessionResponse>>;
 
 struct Requests {
     service: Service,
-    answers: Answers,
+    responses: Responses,
 }
 
 impl Service {
@@ -50,11 +50,11 @@ impl Service {
         }
         let said = ours.map(|ours| (HeaderName::from_static(CLUSTER_METADATA), ours));
         let opened = pending.consent(&said.into_iter().collect()).await?;
-        let (answers, mut queue) = mpsc::unbounded_channel();
+        let (responses, mut queue) = mpsc::unbounded_channel();
         let queue = poll_fn(move |cx| queue.poll_recv(cx).map(Option::flatten));
         let limits = Limits { message_bytes, silence: Duration::from_secs(3600) };
         let mut reads = self.state.reads.subscribe();
-        let mut exchange = pin!(Exchange::new(opened, limits, Requests { service: self, answers }, queue));
+        let mut exchange = pin!(Exchange::new(opened, limits, Requests { service: self, responses }, queue));
         loop {
             let _ = reads.wait_for(|reads| *reads).await;
             tokio::select! {
@@ -102,32 +102,32 @@ impl Incoming for Requests {
 impl Requests {
     fn carry_out(&self, id: u64, reply: Reply) {
         match reply {
-            Reply::Say(response) => send(&self.answers, id, Some(response)),
-            Reply::Empty => send(&self.answers, id, None),
+            Reply::Say(response) => send(&self.responses, id, Some(response)),
+            Reply::Empty => send(&self.responses, id, None),
             Reply::Late(delay, response) => {
-                let answers = self.answers.clone();
+                let responses = self.responses.clone();
                 tokio::spawn(async move {
                     tokio::time::sleep(delay).await;
-                    send(&answers, id, Some(response));
+                    send(&responses, id, Some(response));
                 });
             }
             Reply::Never => {}
             Reply::Astray(response) => {
-                send(&self.answers, id + 1_000_000, Some(response.clone()));
-                send(&self.answers, id, Some(response));
+                send(&self.responses, id + 1_000_000, Some(response.clone()));
+                send(&self.responses, id, Some(response));
             }
             Reply::Twice(response) => {
-                send(&self.answers, id, Some(response));
-                send(&self.answers, id, Some(fail(ErrorCode::Internal)));
+                send(&self.responses, id, Some(response));
+                send(&self.responses, id, Some(fail(ErrorCode::Internal)));
             }
-            Reply::End => send(&self.answers, 0, Some(Response::End(SessionEnd {}))),
-            Reply::HangUp => drop(self.answers.send(None)),
+            Reply::End => send(&self.responses, 0, Some(Response::End(SessionEnd {}))),
+            Reply::HangUp => drop(self.responses.send(None)),
             Reply::Cut => self.service.state.cut(),
             Reply::Babble => self.service.state.babble(),
         }
     }
 }
 
-fn send(answers: &Answers, id: u64, response: Option<Response>) {
-    let _ = answers.send(Some(SessionResponse { id, response }));
+fn send(responses: &Responses, id: u64, response: Option<Response>) {
+    let _ = responses.send(Some(SessionResponse { id, response }));
 }

@@ -1,7 +1,7 @@
 //! What clients did and saw, and which write causally follows which. The checkers take this as the truth.
 //!
 //! Causality follows from what clients were shown, and not from what contexts claim. A write follows the writes whose
-//! values or deletes were in the answers that gave its client the context, and everything that those follow.
+//! values or deletes were in the responses that gave its client the context, and everything that those follow.
 
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -17,7 +17,7 @@ pub type Seen = Rc<[WriteId]>;
 /// What a client knows about an attempt to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOutcome {
-    /// There was no answer, or one that says that the write may have happened.
+    /// There was no response, or one that says that the write may have happened.
     Unknown,
     /// The write was acknowledged.
     Acknowledged,
@@ -38,9 +38,9 @@ pub struct WriteRecord {
     pub seen: Seen,
     /// When it was sent.
     pub began_us: u64,
-    /// When the client got the answer. None if it did not get one.
+    /// When the client got the response. None if it did not get one.
     pub ended_us: Option<u64>,
-    /// The answer.
+    /// The response.
     pub outcome: WriteOutcome,
     /// The version that was minted for it.
     pub minted: Option<Minted>,

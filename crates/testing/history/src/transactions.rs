@@ -42,7 +42,7 @@ impl Transaction {
         Self { writes: Vec::new(), reads: Vec::new(), checks: Vec::new(), began_us, outcome: Outcome::Unknown }
     }
 
-    /// Takes the answer to one of its calls.
+    /// Takes the response to one of its calls.
     pub fn hear(&mut self, outcome: Outcome) {
         self.outcome = match (self.outcome, outcome) {
             (Outcome::Unknown, _) => outcome,

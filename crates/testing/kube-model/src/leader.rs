@@ -20,7 +20,7 @@ pub struct Leader {
     pub spec: Wanted,
     /// It does nothing before this time.
     pub asleep_until: u64,
-    /// When it began to ask the nodes for the ring, as long as there is no answer.
+    /// When it began to ask the nodes for the ring, as long as there is no response.
     looking_since: Option<u64>,
     pending: Option<Pending>,
 }
@@ -42,7 +42,7 @@ impl Leader {
 }
 
 impl<S: Store> World<S> {
-    /// What the operator with the number `at` observes, with the nodes' last answer.
+    /// What the operator with the number `at` observes, with the nodes' last response.
     pub fn observe(&self, at: usize) -> Observed {
         self.observed(at, self.nodes.told(at, self.now).unwrap_or_default())
     }

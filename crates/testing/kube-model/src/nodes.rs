@@ -318,7 +318,7 @@ impl Nodes {
         (down + back) as u64
     }
 
-    /// A node's answer to whether it has handed everything over.
+    /// A node's response to whether it has handed everything over.
     pub fn proof(&self, pod: &PodId) -> Option<ProofView> {
         let disk = self.up.get(pod)?;
         let owes = self.members.contains_key(pod) || self.leavers.contains_key(pod);

@@ -23,7 +23,7 @@ pub struct Told {
 pub enum ChangeResult {
     /// The change was made, or none was requested.
     Done,
-    /// There is no answer yet.
+    /// There is no response yet.
     Waits,
     /// The change was refused, or its result is unknown.
     Failed,
@@ -59,7 +59,7 @@ pub trait Store {
     /// Begins an operator's look at the ring.
     fn reconcile(&mut self, _operator: usize, _now: u64) {}
 
-    /// The result of the operator's last reconcile. `None`: there is no answer yet.
+    /// The result of the operator's last reconcile. `None`: there is no response yet.
     fn told(&self, operator: usize, now: u64) -> Option<Told>;
 
     /// Requests a ring change, like `RingAdmin.Apply`.

@@ -1,4 +1,4 @@
-//! The clients of the DynamoDB API: turns planned calls into JSON, and keeps their answers for the checkers.
+//! The clients of the DynamoDB API: turns planned calls into JSON, and keeps their responses for the checkers.
 
 use std::collections::BTreeMap;
 
@@ -31,10 +31,10 @@ pub struct Called {
     pub command: Option<Command>,
     /// The item's number is 0 in the other tables.
     pub outcome: Outcome,
-    /// Whether the answer says that there is no such table.
+    /// Whether the response says that there is no such table.
     pub no_table: bool,
-    /// The answer to a successful scan or description of `tagged`.
-    pub answer: Json,
+    /// The response to a successful scan or description of `tagged`.
+    pub response: Json,
     pub began_us: u64,
     /// Until it is answered: the deadline of its last request.
     pub ended_us: u64,
@@ -48,7 +48,7 @@ pub struct ApiClients {
     pub bank: BankClients,
     pub stream: StreamClient,
     pub archive: ArchiveClient,
-    /// The number that each item of `numbers` had in its last answer.
+    /// The number that each item of `numbers` had in its last response.
     seen: BTreeMap<u16, Value>,
     chance: Chance,
 }
@@ -152,11 +152,11 @@ impl ApiClients {
 }
 
 /// The number that the item has after a successful call. A table that is being deleted counts as `None`.
-fn value_in(answer: &Json, called: &Called) -> Value {
-    let item = if answer["Item"].is_null() { &answer["Attributes"] } else { &answer["Item"] };
+fn value_in(response: &Json, called: &Called) -> Value {
+    let item = if response["Item"].is_null() { &response["Attributes"] } else { &response["Item"] };
     match (called.command, called.call.what) {
         (Some(Command::Set(value) | Command::SetIf { value, .. }), _) => value,
-        (_, CallKind::DescribeScratch) => (answer["Table"]["TableStatus"] == "ACTIVE").then_some(0),
+        (_, CallKind::DescribeScratch) => (response["Table"]["TableStatus"] == "ACTIVE").then_some(0),
         _ => item["n"]["N"].as_str().map(|number| number.parse().expect("clients write only whole numbers")),
     }
 }
@@ -181,7 +181,7 @@ impl Kernel {
             command,
             outcome,
             no_table: false,
-            answer: Json::Null,
+            response: Json::Null,
             began_us: now,
             ended_us: now,
         });
@@ -194,7 +194,7 @@ impl Kernel {
         self.api_clients.calls[number].ended_us = self.now + DEADLINE_US;
     }
 
-    /// Records a call's answer.
+    /// Records a call's response.
     pub fn api_answer(&mut self, number: usize, result: &Result<Bytes, ApiError>) {
         say!(self, "call {number} is answered: {result:?}");
         self.api_clients.bank.answer(number, result, self.now);
@@ -207,13 +207,15 @@ impl Kernel {
         let called = &mut self.api_clients.calls[number];
         called.ended_us = self.now;
         called.outcome = match result {
-            Ok(answer) => Outcome::Done(value_in(&serde_json::from_slice(answer).expect("an answer is JSON"), called)),
+            Ok(response) => {
+                Outcome::Done(value_in(&serde_json::from_slice(response).expect("an answer is JSON"), called))
+            }
             Err(error) if error.name() == "ConditionalCheckFailedException" => Outcome::ConditionFailed,
             Err(error) if error.status() == 500 => Outcome::Unknown,
             Err(_) => Outcome::Refused,
         };
-        if let (Ok(answer), CallKind::ScanTagged | CallKind::DescribeTagged) = (result, called.call.what) {
-            called.answer = serde_json::from_slice(answer).expect("an answer is JSON");
+        if let (Ok(response), CallKind::ScanTagged | CallKind::DescribeTagged) = (result, called.call.what) {
+            called.response = serde_json::from_slice(response).expect("an answer is JSON");
         }
         called.no_table = result.as_ref().is_err_and(|error| error.name() == "ResourceNotFoundException");
         if let (Outcome::Done(value), Some(_)) = (called.outcome, called.command) {

@@ -175,15 +175,20 @@ impl ArchiveClient {
         asked
     }
 
-    pub fn answer(&mut self, number: u64, answer: Result<ArchiveResponse, DatabaseError>, known_bad: Option<KnownBad>) {
-        if let Ok(ArchiveResponse::Table(table)) = answer {
+    pub fn answer(
+        &mut self,
+        number: u64,
+        response: Result<ArchiveResponse, DatabaseError>,
+        known_bad: Option<KnownBad>,
+    ) {
+        if let Ok(ArchiveResponse::Table(table)) = response {
             self.table = self.table.or(table);
         }
         let Some(session) = &mut self.session else { return };
         if session.open.extract_if(.., |_, (open, _)| *open == number).count() == 0 {
             return;
         }
-        match (answer, &mut session.scanning) {
+        match (response, &mut session.scanning) {
             (Ok(ArchiveResponse::Scanned(partition, items)), Some(base)) if base.scanned == partition => {
                 base.items.extend(items);
                 base.scanned += 1;

@@ -114,9 +114,9 @@ impl BankClients {
         let Some(&place) = self.calls.get(&number) else { return };
         let transaction = &mut self.history[place];
         match result {
-            Ok(answer) => {
-                let answer: Json = serde_json::from_slice(answer).expect("an answer is JSON");
-                let items = answer["Responses"].as_array().map_or(std::slice::from_ref(&answer), Vec::as_slice);
+            Ok(response) => {
+                let reply: Json = serde_json::from_slice(response).expect("an answer is JSON");
+                let items = reply["Responses"].as_array().map_or(std::slice::from_ref(&reply), Vec::as_slice);
                 let number = |value: &Json| value["N"].as_str().map_or(0, |text| text.parse().expect("it is whole"));
                 for ((account, seen), item) in transaction.reads.iter_mut().zip(items) {
                     let list = item["Item"]["l"]["L"].as_array().into_iter().flatten();

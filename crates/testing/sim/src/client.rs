@@ -1,4 +1,4 @@
-//! Simulated clients. Each client does one operation after the other. It waits for an answer for a limited time, and
+//! Simulated clients. Each client does one operation after the other. It waits for a response for a limited time, and
 //! then tries again at another node. A write that is tried again counts as a new write, with its own value.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use crate::{
     world::{Event, Kernel, Power, say},
 };
 
-/// How long a client waits for an answer, microseconds. Some clients are patient, and some are not.
+/// How long a client waits for a response, microseconds. Some clients are patient, and some are not.
 const TIMEOUT_US: [u64; 2] = [6_000_000, 1_500_000];
 /// How often a client tries an operation.
 const TRIES: u32 = 4;
@@ -173,13 +173,13 @@ impl Client {
         (write, Operation::Put(PutRequest { bucket, key, value, context, w: 0 }))
     }
 
-    /// Takes an answer. The client ignores one that comes too late.
-    pub fn on_answer(&mut self, attempt: u32, ClientReply { answer, covered }: ClientReply, kernel: &mut Kernel) {
+    /// Takes a response. The client ignores one that comes too late.
+    pub fn on_response(&mut self, attempt: u32, ClientReply { response, covered }: ClientReply, kernel: &mut Kernel) {
         if attempt != self.attempt || self.current.is_none() {
             return;
         }
         self.attempt += 1;
-        match answer {
+        match response {
             Ok(ClientResponse::Get(GetResponse { values, context })) => self.got(&values, &covered, context, kernel),
             Ok(ClientResponse::Fetched(fetched)) => self.fetched(*fetched, &covered, kernel),
             Ok(ClientResponse::Written { context, .. }) => self.written(context, kernel),

@@ -1,7 +1,7 @@
 //! Determines what a client can expect of a write (§2.3, 4.6), from which nodes reach each other when the write
 //! begins.
 //!
-//! There is only a guarantee if the answer is clear. Nothing may have changed for so long that every node should know
+//! There is only a guarantee if the response is clear. Nothing may have changed for so long that every node should know
 //! the situation. The nodes that reach each other must form a group in which each reaches each, and no node outside
 //! may reach any of them in even one direction.
 

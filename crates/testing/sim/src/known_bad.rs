@@ -137,7 +137,7 @@ pub enum BadBackup {
     ReplicasFirst,
     /// A replica that is being filled counts as one that has answered.
     IncompleteCounted,
-    /// Nodes leave deleted keys out of their answers.
+    /// Nodes leave deleted keys out of their responses.
     TombstonesIgnored,
     /// A scan of a table is eventually consistent.
     EventualTable,
@@ -190,7 +190,7 @@ pub enum BadTable {
     NotSetAside,
     /// A replica that is elected while it catches up leads with what it has copied so far.
     NoUndo,
-    /// A follower uses an answer that has overtaken the leader's writes.
+    /// A follower uses a response that has overtaken the leader's writes.
     CopiesFromTheFuture,
     /// The history has no checksums, so a follower takes a damaged key for the one that has changed.
     HistoryUnchecked,

@@ -32,10 +32,10 @@ pub struct ClientRequest {
     pub request: dynamo_bucket_requests::ClientRequest,
 }
 
-/// The answer to a client.
+/// The response to a client.
 #[derive(Debug)]
 pub struct ClientReply {
-    pub answer: dynamo_bucket_requests::ClientResult,
+    pub response: dynamo_bucket_requests::ClientResult,
     /// What a context covers beside values: the deletes among the siblings, or all updates of a typed key.
     pub covered: SmallVec<[WriteId; 1]>,
 }

@@ -53,16 +53,16 @@ impl ShardEnds {
         self.reads_after = body["ShardIterator"].as_str().and_then(|text| text.rsplit('|').nth(3)).map(str::to_owned);
     }
 
-    fn on_answer(&mut self, stream: &str, answer: &Json) {
+    fn on_response(&mut self, stream: &str, response: &Json) {
         // A sequence number has a 1, seven digits of the shard's number, and the position.
         let parse = |sequence: &str| {
             let shard = sequence.get(1..8)?.parse::<u32>().ok()?;
             Some(((stream.to_owned(), shard), sequence.get(8..)?.parse::<u64>().ok()?))
         };
-        let shards = answer["StreamDescription"]["Shards"].as_array().into_iter().flatten();
+        let shards = response["StreamDescription"]["Shards"].as_array().into_iter().flatten();
         let listed = shards.filter_map(|shard| shard["SequenceNumberRange"]["EndingSequenceNumber"].as_str());
         self.listed.extend(listed.filter_map(parse));
-        if let Some(records) = answer["Records"].as_array().filter(|_| answer["NextShardIterator"].is_null()) {
+        if let Some(records) = response["Records"].as_array().filter(|_| response["NextShardIterator"].is_null()) {
             let last = records.last().and_then(|record| record["dynamodb"]["SequenceNumber"].as_str());
             self.read.extend(last.or(self.reads_after.as_deref()).and_then(parse));
         }
@@ -132,8 +132,9 @@ impl StreamClient {
     }
 
     pub fn answer(&mut self, number: usize, result: &Result<Bytes, ApiError>, now_us: u64) {
-        let answer = result.as_ref().map(|answer| serde_json::from_slice::<Json>(answer).expect("an answer is JSON"));
-        for table in answer.iter().flat_map(|answer| [&answer["Table"], &answer["TableDescription"]]) {
+        let response =
+            result.as_ref().map(|response| serde_json::from_slice::<Json>(response).expect("an answer is JSON"));
+        for table in response.iter().flat_map(|response| [&response["Table"], &response["TableDescription"]]) {
             if let Some(arn) = table["LatestStreamArn"].as_str().filter(|_| table["TableStatus"] == "ACTIVE") {
                 self.enabled_us.entry(arn.to_owned()).or_insert(now_us);
             }
@@ -141,10 +142,10 @@ impl StreamClient {
         if self.open.take_if(|(open, _)| *open == number).is_none() || result.as_ref().is_err_and(ApiError::may_pass) {
             return;
         }
-        if let Ok(answer) = &answer {
-            self.ends.on_answer(&self.follower.bookmark().stream, answer);
+        if let Ok(reply) = &response {
+            self.ends.on_response(&self.follower.bookmark().stream, reply);
         }
-        match self.follower.on_answer(answer.map_err(|error| (error.name(), error.message()))) {
+        match self.follower.on_response(response.map_err(|error| (error.name(), error.message()))) {
             Ok(records) => self.records.extend(records),
             // The table or its stream does not exist yet.
             Err(_) if self.follower.bookmark().stream.is_empty() => {}

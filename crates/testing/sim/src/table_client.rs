@@ -24,7 +24,7 @@ pub const TABLE: &str = "table";
 pub const DEADLINE_US: u64 = 5_000_000;
 /// Few partitions have items, so that requests meet.
 const PARTITIONS_USED: u16 = 4;
-/// The caller of each transfer. Nothing waits for its answer: the checker looks at the disks.
+/// The caller of each transfer. Nothing waits for its response: the checker looks at the disks.
 const TRANSFER_CALLER: u64 = 1 << 60;
 /// A write is left out while its item has this many open ones at its coordinator, or in all. This bounds the checker's
 /// search.
@@ -33,8 +33,8 @@ const OPEN_WRITES_MAX: (usize, usize) = (2, 7);
 /// What each retry adds to the caller of a write.
 const RETRY_CALLER: u64 = 1 << 32;
 const RETRIES_MAX: u64 = 2;
-/// The share of answers that a retrying client does not get.
-const LOST_ANSWERS_PERMILLE: u32 = 30;
+/// The share of responses that a retrying client does not get.
+const LOST_RESPONSES_PERMILLE: u32 = 30;
 /// The share of additions whose first attempt arrives after its retry.
 const LATE_PERMILLE: u32 = 30;
 /// Marks the arrival of such an attempt.
@@ -45,7 +45,7 @@ pub struct TableClients {
     pub history: Vec<Operation>,
     /// The unanswered requests, by their place in the history.
     open: BTreeMap<usize, TableRequest>,
-    /// The version and value that each item had in its last answer.
+    /// The version and value that each item had in its last response.
     seen: BTreeMap<u16, (LogPosition, i64)>,
     /// The writes that may be repeated, by the caller of their last attempt.
     repeatable: BTreeMap<u64, Request>,
@@ -136,7 +136,7 @@ impl TableClients {
                 return Outcome::ConditionFailed;
             }
             (Response::Written { version, .. }, Command::Set(value) | Command::SetIf { value, .. }) => (version, value),
-            (Response::Written { version, answer, .. }, _) => (version, Some(number_in(&answer))),
+            (Response::Written { version, response, .. }, _) => (version, Some(number_in(&response))),
             (response, command) => panic!("{response:?} answers {command:?}"),
         };
         // Only a known-bad variant gives the default version.
@@ -216,7 +216,7 @@ impl Kernel {
         (caller, request.once(invocation))
     }
 
-    /// The next attempt of a write, unless this one has had its answer or was repeated already.
+    /// The next attempt of a write, unless this one has had its response or was repeated already.
     pub fn table_retry(&mut self, attempt: u64) -> Option<(u64, Request)> {
         if let Some(caller) = attempt.checked_sub(LATE_CALLER) {
             return self.late_attempt(caller);
@@ -256,7 +256,7 @@ impl Kernel {
             return false;
         }
         let is_open = match result {
-            Ok(_) => is_running && clients.chance.permille(LOST_ANSWERS_PERMILLE),
+            Ok(_) => is_running && clients.chance.permille(LOST_RESPONSES_PERMILLE),
             Err(error) => *error == Error::MayBeWritten || caller >= RETRY_CALLER,
         };
         if is_open {

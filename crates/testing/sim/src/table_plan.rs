@@ -21,7 +21,7 @@ pub struct TablePlan {
 pub enum Retries {
     /// All attempts together are one operation.
     Once,
-    /// The replicas may have forgotten an attempt, which then counts too. An answer still shows a write that has
+    /// The replicas may have forgotten an attempt, which then counts too. A response still shows a write that has
     /// happened.
     AtLeastOnce,
 }

@@ -29,7 +29,7 @@ pub struct Write {
     pub namespace: String,
     /// The object's name. Empty for creations, because the log does not have it there.
     pub name: String,
-    /// The status code of the answer. `None`: there is no answer yet.
+    /// The status code of the response. `None`: there is no response yet.
     pub code: Option<u16>,
 }
 

@@ -64,7 +64,7 @@ pub fn server(dir: &Path, etcd_port: u16, port: u16, accounts: bool) -> Vec<OsSt
         // As on OpenShift: a client needs the right to delete an object before it may change its owner.
         "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
         "--service-account-issuer=https://kubernetes.default.svc",
-        // A write is in the log before it is carried out, so a test that has its answer finds it there. The log stays
+        // A write is in the log before it is carried out, so a test that has its response finds it there. The log stays
         // one file.
         "--audit-log-mode=blocking",
         "--audit-log-maxsize=10000",

@@ -149,9 +149,9 @@ impl ControlPlane {
         let spec = TokenRequestSpec { expiration_seconds: Some(3600), ..TokenRequestSpec::default() };
         let request = TokenRequest { spec, ..TokenRequest::default() };
         let accounts = Api::<ServiceAccount>::namespaced(self.admin.clone(), namespace);
-        let answer = accounts.create_token_request(name, &PostParams::default(), &request).await;
-        let answer = answer.unwrap_or_else(|error| panic!("no token of {namespace}/{name}: {error}"));
-        let token = answer.status.expect("a token request is answered").token;
+        let response = accounts.create_token_request(name, &PostParams::default(), &request).await;
+        let reply = response.unwrap_or_else(|error| panic!("no token of {namespace}/{name}: {error}"));
+        let token = reply.status.expect("a token request is answered").token;
         client(self.servers.config(self.namespace(), &json!({ "token": token })).await)
     }
 

@@ -73,7 +73,7 @@ async fn users_and_accounts_may_what_roles_say_and_each_write_is_counted_as_thei
     assert_eq!(code(unauthenticated_caller.create(&put, &map("three")).await), 403);
     assert_eq!(code(account.delete("one", &DeleteParams::default()).await), 403);
 
-    // All requests are answered, so they are in the log. Their answers may be logged a little later.
+    // All requests are answered, so they are in the log. Their responses may be logged a little later.
     let writes = plane.writes_since(mark);
     let keeper = "system:serviceaccount:default:keeper";
     let expected = [((keeper, "configmaps"), 3), (("mia", "configmaps"), 1), (("sam", "configmaps"), 1)];

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::{cluster::Cluster, http};
 
-/// Calls the DynamoDB API of node-1 about the table `things`. Returns the answer, with its status line.
+/// Calls the DynamoDB API of node-1 about the table `things`. Returns the response, with its status line.
 pub fn call(cluster: &Cluster, operation: &str, mut parameters: Value) -> String {
     if parameters.get("RequestItems").is_none() {
         parameters["TableName"] = "things".into();

@@ -1,7 +1,7 @@
-//! Clients that raise shared counters, by adds and by conditional writes, and check each answer.
+//! Clients that raise shared counters, by adds and by conditional writes, and check each response.
 //!
-//! No two writes may reach the same value, no answer may be older than one that came before its request, and no counter
-//! may exceed the number of writes that can have happened.
+//! No two writes may reach the same value, no response may be older than one that came before its request, and no
+//! counter may exceed the number of writes that can have happened.
 
 use std::{
     collections::BTreeSet,
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(60);
 
 #[derive(Default)]
 struct Seen {
-    /// The highest value in any answer.
+    /// The highest value in any response.
     highest: i64,
     /// The writes that were begun, and are not known to have changed nothing.
     possible: i64,

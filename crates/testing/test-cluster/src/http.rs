@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-/// Gets the answer as text, headers included. A TLS port answers with something that is not text, or closes the
+/// Gets the response as text, headers included. A TLS port answers with something that is not text, or closes the
 /// connection. Then the result has what came before that.
 pub fn get(address: &str, path: &str) -> io::Result<String> {
     exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"))
@@ -22,9 +22,9 @@ fn exchange(address: &str, request: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(request.as_bytes())?;
-    let mut answer = String::new();
-    let _ = stream.read_to_string(&mut answer);
-    Ok(answer)
+    let mut response = String::new();
+    let _ = stream.read_to_string(&mut response);
+    Ok(response)
 }
 
 /// A gauge of a node. 0 if the node does not have it yet, or does not answer.

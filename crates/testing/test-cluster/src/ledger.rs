@@ -52,9 +52,9 @@ impl Group {
 
     /// Makes a transaction, or repeats the one whose outcome is unknown. Returns whether it has committed.
     pub fn transact(&mut self, api: &Api) -> bool {
-        let answer = api.try_call(self.ended, "TransactWriteItems", &self.request());
+        let response = api.try_call(self.ended, "TransactWriteItems", &self.request());
         // A resolver cancels a transaction whose coordinator has stopped.
-        let committed = answer.inspect_err(|body| assert!(body.contains("TransactionConflict"), "{body}")).is_ok();
+        let committed = response.inspect_err(|body| assert!(body.contains("TransactionConflict"), "{body}")).is_ok();
         (self.ended, self.commits) = (self.ended + 1, self.commits + u64::from(committed));
         committed
     }

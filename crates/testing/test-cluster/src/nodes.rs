@@ -590,5 +590,5 @@ fn free_ports() -> Vec<u16> {
 }
 
 fn is_ready(address: &str) -> bool {
-    http::get(address, "/readyz").is_ok_and(|answer| answer.starts_with("HTTP/1.1 200"))
+    http::get(address, "/readyz").is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
 }

@@ -34,7 +34,7 @@ pub struct Cluster {
     pub queue: VecDeque<(usize, Work)>,
     /// The requests in flight, and their coordinators.
     pub requests: Vec<(RequestId, usize, Box<Request<Caller>>)>,
-    pub answers: Vec<ClientResult>,
+    pub responses: Vec<ClientResult>,
     /// That of the last request that has asked for one.
     pub timeline: Vec<TimelineEvent>,
     /// The replicas that slow requests have waited for.
@@ -92,7 +92,7 @@ impl Cluster {
             cached: true,
             queue: VecDeque::new(),
             requests: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             timeline: Vec::new(),
             late: Vec::new(),
             notices: Vec::new(),
@@ -122,10 +122,10 @@ impl Cluster {
         coordinator::begin(request, Caller::Client, self);
     }
 
-    /// Works until the queue is empty. Returns the client's answer, if there is one by then.
+    /// Works until the queue is empty. Returns the client's response, if there is one by then.
     pub fn run(&mut self) -> Option<ClientResult> {
         while self.work() {}
-        self.answers.pop()
+        self.responses.pop()
     }
 
     /// Does the first work in the queue. Returns false if there is none.
@@ -219,18 +219,18 @@ impl Host for Cluster {
             self.requests.push((id, node, request));
         }
     }
-    fn answer(&mut self, caller: Caller, answer: ClientResult) {
+    fn answer(&mut self, caller: Caller, response: ClientResult) {
         match caller {
-            Caller::Client | Caller::Explained => self.answers.push(answer),
-            Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, answer)),
+            Caller::Client | Caller::Explained => self.responses.push(response),
+            Caller::Peer(peer, id) => self.reply(peer, forwarded_reply(id, response)),
         }
     }
     fn wants_timeline(caller: &Caller) -> bool {
         matches!(caller, Caller::Explained)
     }
-    fn explain(&mut self, caller: Caller, answer: ClientResult, timeline: Vec<TimelineEvent>) {
+    fn explain(&mut self, caller: Caller, response: ClientResult, timeline: Vec<TimelineEvent>) {
         self.timeline = timeline;
-        self.answer(caller, answer);
+        self.answer(caller, response);
     }
     fn send(&mut self, to: NodeId, _: Class, request: ReplicaRequest) -> Result<(), Unsent> {
         let to = self.index(to);

@@ -92,7 +92,7 @@ pub(crate) async fn describe(
     coverage: Coverage,
 ) -> Result<DescribeDatasetsResponse, crate::Error> {
     let description = cluster.describe(coverage).await?;
-    PartitionCount::try_from(description.partitions).map_err(|_| bad_answer("an invalid number of partitions"))?;
+    PartitionCount::try_from(description.partitions).map_err(|_| bad_response("an invalid number of partitions"))?;
     Ok(description)
 }
 
@@ -104,14 +104,14 @@ pub(crate) fn new_scan() -> u64 {
 /// Checks what the callers of a scan rely on, so that a wrong answer causes no panic and no endless loop.
 pub(crate) fn check_page(page: &ScanResponse, after: &[u8], datasets: usize) -> Result<(), crate::Error> {
     if !page.next.is_empty() && page.next[..] <= *after {
-        return Err(bad_answer("a cursor that does not advance"));
+        return Err(bad_response("a cursor that does not advance"));
     }
     if page.records.iter().any(|record| record.dataset as usize >= datasets) {
-        return Err(bad_answer("a record of an unknown bucket"));
+        return Err(bad_response("a record of an unknown bucket"));
     }
     Ok(())
 }
 
-pub(crate) fn bad_answer(what: &str) -> crate::Error {
+pub(crate) fn bad_response(what: &str) -> crate::Error {
     crate::Error::Failed(format!("a node sent {what}: the command stopped; check the nodes' logs, and run it again"))
 }

@@ -11,7 +11,7 @@ use crate::{
     host::{Host, HttpResponse, LocalBoxFuture, Server},
 };
 
-/// After this time, a write without an answer has usually arrived or is lost for good.
+/// After this time, a write without a response has usually arrived or is lost for good.
 pub const LOST_WRITE_MS: u64 = 5000;
 /// The most items of a `BatchWriteItem`.
 pub const BATCH_ITEMS: usize = 25;
@@ -30,12 +30,12 @@ pub fn parse(operation: Operation, response: &HttpResponse, server: &str) -> Res
     if is_success && body.is_empty() && matches!(operation, Operation::TagResource | Operation::UntagResource) {
         return Ok(json!({}));
     }
-    let answer: Value = serde_json::from_slice(body).unwrap_or_default();
-    let is_of_api = answer.is_object() && answer.get("error").is_none();
-    if is_of_api && (answer["__type"].is_string() || is_success && has_content(operation, &answer)) {
-        return Ok(answer);
+    let response: Value = serde_json::from_slice(body).unwrap_or_default();
+    let is_of_api = response.is_object() && response.get("error").is_none();
+    if is_of_api && (response["__type"].is_string() || is_success && has_content(operation, &response)) {
+        return Ok(response);
     }
-    let is_cut_short = is_of_api || answer.is_null() && matches!(body, [] | [b'{', ..]);
+    let is_cut_short = is_of_api || response.is_null() && matches!(body, [] | [b'{', ..]);
     Err(match status {
         429 | 500.. => Error::Unavailable(format!("{server} answers with the status {status}")),
         _ if is_success && is_cut_short => Error::Unavailable(format!("{server} gives an incomplete answer")),
@@ -43,9 +43,9 @@ pub fn parse(operation: Operation, response: &HttpResponse, server: &str) -> Res
     })
 }
 
-/// Without its content, an answer would look like the end of a table or a shard, or like missing items.
-fn has_content(operation: Operation, answer: &Value) -> bool {
-    let has = |member: &str| !answer[member].is_null();
+/// Without its content, a response would look like the end of a table or a shard, or like missing items.
+fn has_content(operation: Operation, response: &Value) -> bool {
+    let has = |member: &str| !response[member].is_null();
     match operation {
         Operation::Scan | Operation::Query => has("Items") || has("Count"),
         Operation::BatchGetItem => has("Responses"),
@@ -59,11 +59,11 @@ fn has_content(operation: Operation, answer: &Value) -> bool {
     }
 }
 
-/// Turns an answer that is an error of the API into [`Error::Api`].
-pub fn success(answer: Value) -> Result<Value> {
-    let Some(kind) = answer["__type"].as_str() else { return Ok(answer) };
+/// Turns a response that is an error of the API into [`Error::Api`].
+pub fn success(response: Value) -> Result<Value> {
+    let Some(kind) = response["__type"].as_str() else { return Ok(response) };
     let name = kind.rsplit('#').next().unwrap_or(kind);
-    let message = answer["message"].as_str().or(answer["Message"].as_str()).unwrap_or(name);
+    let message = response["message"].as_str().or(response["Message"].as_str()).unwrap_or(name);
     Err(Error::Api { name: name.to_owned(), message: message.to_owned() })
 }
 
@@ -136,12 +136,12 @@ impl Client {
             let count = left.iter().take_while(fits).count();
             call["RequestItems"][table] = left.drain(..count).collect();
             let on_unsure = || list(&call["RequestItems"][table]).for_each(on_lost);
-            let mut answer = self.repeat(Operation::BatchWriteItem, &call, &on_unsure).await;
-            left.extend(match &mut answer {
-                Ok(answer) => take_list(&mut answer["UnprocessedItems"][table]),
+            let mut response = self.repeat(Operation::BatchWriteItem, &call, &on_unsure).await;
+            left.extend(match &mut response {
+                Ok(reply) => take_list(&mut reply["UnprocessedItems"][table]),
                 Err(_) => take_list(&mut call["RequestItems"][table]),
             });
-            answer.map(drop)
+            response.map(drop)
         };
         self.until_processed(requests, attempt).await
     }

@@ -33,7 +33,7 @@ pub trait Host {
 
 /// A server of the DynamoDB API and of its streams.
 pub trait Server {
-    /// Makes one attempt of a call. It ends with [`Error::Unavailable`](crate::Error) if no answer comes in time.
+    /// Makes one attempt of a call. It ends with [`Error::Unavailable`](crate::Error) if no response comes in time.
     fn send<'a>(&'a self, operation: Operation, parameters: &'a Value) -> LocalBoxFuture<'a, Result<HttpResponse>>;
     /// Whether expired credentials may be replaced while the process runs.
     fn can_renew(&self) -> bool;
@@ -50,7 +50,7 @@ pub struct HttpResponse {
 
 /// The handler of a trigger.
 pub trait Function {
-    /// Posts a body, and waits for the answer without a limit.
+    /// Posts a body, and waits for the response without a limit.
     fn post(&self, body: String) -> LocalBoxFuture<'_, Invocation>;
     /// Its address, without the parts that may be secret.
     fn shown(&self) -> String;
@@ -61,14 +61,14 @@ pub trait Function {
 pub enum Invocation {
     /// The handler has answered. A body may be cut once it exceeds [`BODY_BYTES_MAX`](crate::trigger::BODY_BYTES_MAX).
     Answered {
-        /// The answer.
+        /// The response.
         response: HttpResponse,
         /// Whether it has the header `X-Amz-Function-Error`.
         is_error: bool,
     },
     /// The handler has not got the call, for this reason.
     Unreachable(String),
-    /// The connection has ended without an answer.
+    /// The connection has ended without a response.
     BrokenOff(String),
 }
 

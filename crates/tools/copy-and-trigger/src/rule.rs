@@ -13,17 +13,17 @@ pub enum Rule {
     GapIsCompared,
     /// The cut waits until the definitions are equal.
     DefinitionsAreCompared,
-    /// After a write without an answer, the next write of its keys waits, and they are rechecked.
+    /// After a write without a response, the next write of its keys waits, and they are rechecked.
     LostWriteIsAwaited,
     /// The way back overwrites no late write.
     LateWritesStop,
-    /// An answer without its content is a failure.
+    /// A response without its content is a failure.
     EmptyAnswerFails,
     /// A shard is read after its parent.
     ParentsFirst,
     /// A trigger stores a gap together with the position behind it.
     GapIsReported,
-    /// A handler's answer that can't be read is a failure.
+    /// A handler's response that can't be read is a failure.
     UnreadAnswerFails,
     /// The position stays in front of the oldest record that is not settled.
     PositionWaits,

@@ -17,7 +17,7 @@ pub type StoreResults = Result<Vec<Result<Stored, Failure>>, Failure>;
 /// The calls of `records.proto`. Each waits through passing failures.
 #[async_trait]
 pub trait Store: Send + Sync {
-    /// The cluster. Of its datasets, the answer may have only the one with this name.
+    /// The cluster. Of its datasets, the response may have only the one with this name.
     async fn describe(&self, name: &Name, coverage: Coverage) -> Result<DescribeDatasetsResponse, Failure>;
     /// Creates a dataset.
     async fn create(&self, dataset: Dataset) -> Result<CreateDatasetResponse, Failure>;

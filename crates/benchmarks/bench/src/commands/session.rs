@@ -43,7 +43,7 @@ const WARMUP_SLICE: Duration = Duration::from_secs(1);
 
 /// The most requests of an open loop that may be under way at once. A store that keeps up has far fewer.
 const IN_FLIGHT: usize = 1024;
-/// After the last request of an open loop was due, requests without an answer are given up after this time.
+/// After the last request of an open loop was due, requests without a response are given up after this time.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stores, and how they are measured.

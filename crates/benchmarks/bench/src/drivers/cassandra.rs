@@ -86,8 +86,8 @@ impl Driver for Cassandra {
 
     async fn put(&self, _: usize, number: u64, value: Bytes) -> Result<()> {
         if let Some((update, _)) = self.update.as_ref().filter(|(_, ledger)| ledger.has(number)) {
-            let answer = self.session.execute_unpaged(update, (&value[..], &key(number)[..])).await?;
-            let row: Row = answer.into_rows_result()?.first_row()?;
+            let response = self.session.execute_unpaged(update, (&value[..], &key(number)[..])).await?;
+            let row: Row = response.into_rows_result()?.first_row()?;
             ensure!(row.columns.first() == Some(&Some(CqlValue::Boolean(true))), "the transaction was not applied");
             return Ok(());
         }

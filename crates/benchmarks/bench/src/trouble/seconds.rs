@@ -30,7 +30,7 @@ pub struct Seconds {
     pub failed_by_s: Vec<u64>,
 }
 
-/// The figures before, during and after the fault. None if there was no such time, or no answer in it.
+/// The figures before, during and after the fault. None if there was no such time, or no response in it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     /// When the fault began, in measured seconds.

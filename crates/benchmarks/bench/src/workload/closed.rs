@@ -1,4 +1,4 @@
-//! A closed loop: each client has one request under way, and sends the next when it has the answer.
+//! A closed loop: each client has one request under way, and sends the next when it has the response.
 
 use std::{
     sync::Arc,

@@ -20,7 +20,7 @@ use super::draw::stamp_of;
 struct Entry {
     /// If all stamps that are found are below this, a write was lost. 0: no write was acknowledged.
     floor: u64,
-    /// The stamps of writes without an answer, oldest first.
+    /// The stamps of writes without a response, oldest first.
     under_way: Vec<u64>,
 }
 

@@ -33,7 +33,7 @@ pub struct Offer {
     pub measured: Duration,
     /// The number of parts of equal length for which there are separate results. At least one.
     pub slices: u32,
-    /// After the last request was due, requests without an answer are given up after this time.
+    /// After the last request was due, requests without a response are given up after this time.
     pub timeout: Duration,
     /// The servers' processes.
     pub servers: Vec<u32>,
@@ -44,11 +44,11 @@ pub struct Offer {
 /// The results for the requests that were due within the measured time.
 #[derive(Debug)]
 pub struct Arrived {
-    /// All requests. Those without an answer are included, with the shortest time that they had waited.
+    /// All requests. Those without a response are included, with the shortest time that they had waited.
     pub tally: Tally,
     /// How many requests were due.
     pub due: u64,
-    /// How many had no answer when they were given up.
+    /// How many had no response when they were given up.
     pub unanswered: u64,
     /// The results for each part of the time, by when the requests were due.
     pub slices: Vec<Slice>,
@@ -63,7 +63,7 @@ pub struct Slice {
     pub tally: Tally,
     /// How many requests were due.
     pub due: u64,
-    /// How many had no answer when they were given up.
+    /// How many had no response when they were given up.
     pub unanswered: u64,
 }
 
@@ -109,7 +109,7 @@ impl Queue {
     }
 }
 
-/// Offers the load for the time, and waits for the answers. At most [`Requests::clients`] requests are under way at
+/// Offers the load for the time, and waits for the responses. At most [`Requests::clients`] requests are under way at
 /// once.
 ///
 /// # Errors
@@ -176,7 +176,7 @@ async fn client(requests: Arc<impl Requests>, number: usize, queue: Arc<Queue>) 
     }
 }
 
-/// Adds up the results. A request without an answer waited for at least `timeout`, and counts with that time.
+/// Adds up the results. A request without a response waited for at least `timeout`, and counts with that time.
 fn sum(slices: &[Mutex<Tally>], due: u64, timeout: Duration, usage: impl Fn(u64) -> Usage) -> Arrived {
     let count = slices.len() as u64;
     let first_of = |slice: usize| (slice as u64 * due).div_ceil(count);

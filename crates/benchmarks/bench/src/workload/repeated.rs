@@ -39,9 +39,9 @@ impl<F: Fn(usize) -> R + Send + Sync + 'static, R: Future<Output = Result<Comple
     }
 
     async fn send(&self, client: usize, _: &mut Draws) -> Result<Completion> {
-        let answer = (self.request)(client).await?;
+        let response = (self.request)(client).await?;
         self.done.fetch_add(1, Ordering::Relaxed);
-        Ok(answer)
+        Ok(response)
     }
 }
 

@@ -74,7 +74,7 @@ impl Command {
     }
 }
 
-/// Checks that the node has joined. A change that was cancelled quickly may have ended before any answer showed that.
+/// Checks that the node has joined. A change that was cancelled quickly may have ended before any response showed that.
 async fn check_member(client: &Client, id: &str, layout: &Layout) -> Result<(), Failure> {
     let until = Instant::now() + SEEN_WITHIN;
     while !is_member(client, id).await? {

@@ -324,7 +324,7 @@ async fn founded(supervisor: &Supervisor, layout: &Layout) {
     let looking = async {
         let config = Config { tls: layout.caller(), ..Config::new(endpoints.collect()) };
         let client = Client::connect(config).await.ok()?;
-        let whole = |answer: Result<&ProgressResponse, &_>| (answer.ok()?.refilling == 0).then_some(());
+        let whole = |response: Result<&ProgressResponse, &_>| (response.ok()?.refilling == 0).then_some(());
         watch::poll(&client, whole).await.ok()
     };
     let _ = tokio::time::timeout(FOUNDED_WITHIN, looking).await;

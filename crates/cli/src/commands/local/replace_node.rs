@@ -125,8 +125,8 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
     let bar = ProgressBar::new(0).with_style(style).with_prefix(format!("{id} is filled from the other replicas"));
     bar.enable_steady_tick(Duration::from_millis(100));
     let mut most = 0;
-    let seen = watch::poll(client, |answer| {
-        let refilling = u64::from(answer.ok()?.refilling);
+    let seen = watch::poll(client, |response| {
+        let refilling = u64::from(response.ok()?.refilling);
         most = most.max(refilling);
         bar.set_length(most);
         bar.set_position(most - refilling);
@@ -148,10 +148,10 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
 /// Gives the other nodes a moment to hear that the node is complete, so that `dynamo ring status` shows it. The node
 /// is complete in any case.
 async fn seen_full(others: &Client, id: &str, version: u64) {
-    let heard = |answer: &ProgressResponse| {
-        answer.version >= version && answer.refilling == 0 && !answer.behind.iter().any(|node| node == id)
+    let heard = |response: &ProgressResponse| {
+        response.version >= version && response.refilling == 0 && !response.behind.iter().any(|node| node == id)
     };
-    let hearing = watch::poll(others, |answer| answer.is_ok_and(heard).then_some(()));
+    let hearing = watch::poll(others, |response| response.is_ok_and(heard).then_some(()));
     let _ = tokio::time::timeout(HEARD_WITHIN, hearing).await;
 }
 

@@ -102,7 +102,7 @@ pub async fn global_tables(client: &Client) -> Result<Vec<(String, Vec<String>)>
     let status = match client.records().with_patience(TIMEOUT).describe_regions().await {
         // The nodes run a release without regions.
         Err(error) if error.code == Code::InvalidArgument => RegionStatus::default(),
-        answer => parse(&answer?)?,
+        response => parse(&response?)?,
     };
     let others = |table: &TableRegions| (table.name.clone(), Vec::from_iter(table.others(status.region()).cloned()));
     Ok(status.tables.iter().map(others).filter(|(_, others)| !others.is_empty()).collect())

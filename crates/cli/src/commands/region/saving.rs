@@ -71,8 +71,8 @@ pub(super) async fn save(
     let mut next = Some(FormerCursor::default());
     while let Some(cursor) = next {
         progress.position(cursor.partition.into(), partitions.into());
-        let answer = call(records, table, RejoinCall::Compare { former, cursor }).await?;
-        let page = Differences::decode(answer).ok_or_else(unreadable)?;
+        let response = call(records, table, RejoinCall::Compare { former, cursor }).await?;
+        let page = Differences::decode(response).ok_or_else(unreadable)?;
         for difference in page.list {
             let file = match files.entry(difference.kind) {
                 Entry::Occupied(entry) => entry.into_mut(),

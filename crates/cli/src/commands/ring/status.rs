@@ -65,15 +65,15 @@ impl Command {
 /// Prints a JSON document whenever something changes, one per line.
 async fn watch_documents(client: &Client) -> Result<(), Failure> {
     let mut last = None;
-    let seen = watch::poll(client, |answer| {
-        let Ok(answer) = answer else { return None };
-        if last.as_ref() != Some(answer) {
-            last = Some(answer.clone());
-            if let Err(failure) = output::document(&document(answer)) {
+    let seen = watch::poll(client, |response| {
+        let Ok(reply) = response else { return None };
+        if last.as_ref() != Some(reply) {
+            last = Some(reply.clone());
+            if let Err(failure) = output::document(&document(reply)) {
                 return Some(Err(failure));
             }
         }
-        answer.change.is_none().then_some(Ok(()))
+        reply.change.is_none().then_some(Ok(()))
     });
     seen.await?.unwrap_or(Err(Failure::Silent(Exit::Unavailable)))
 }

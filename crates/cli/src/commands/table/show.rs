@@ -81,7 +81,7 @@ impl Describe {
 pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(), Failure> {
     let mut table = description::of(api, name).await?;
     description::complete(api, &mut table).await?;
-    // A table that is being restored or deleted has no answer to this.
+    // A table that is being restored or deleted has no response to this.
     description::add_recovery(api, &mut table).await.ok();
     if output.json() { output::line(inert(&json!({ "Table": table.0 }).to_string())) } else { print(&table) }
 }

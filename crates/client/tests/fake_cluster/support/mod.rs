@@ -7,7 +7,7 @@ use std::{future::Future, time::Duration};
 
 use bytes::Bytes;
 use dynamo_client::{Client, Error, Found, Put, Written};
-pub use dynamo_fake_node::{LONG, Node, Reply, RingAnswer, RingCall, RingReply, fail, key_of as key, normal, until};
+pub use dynamo_fake_node::{LONG, Node, Reply, RingCall, RingReply, RingResponse, fail, key_of as key, normal, until};
 
 pub use self::{
     clock::{Clock, hurried},

@@ -76,7 +76,7 @@ impl Consumed {
         parts.for_each(|(global, halves)| context.charge(table, global, direction, halves));
     }
 
-    /// Charges a call about one table, and ends its answer.
+    /// Charges a call about one table, and ends its response.
     pub fn finish(&self, context: &Context<'_>, table: &Table, detail: Detail, mut json: JsonWriter) -> Bytes {
         self.charge(context, table);
         if detail != Detail::None {
@@ -121,7 +121,7 @@ impl ConsumedByTable {
         &mut self.0[at].1
     }
 
-    /// Charges the call, and ends its answer.
+    /// Charges the call, and ends its response.
     pub fn finish(&self, context: &Context<'_>, detail: Detail, kind: Kind, mut json: JsonWriter) -> Bytes {
         self.0.iter().for_each(|(table, sum)| sum.charge(context, table));
         if detail != Detail::None && !self.0.is_empty() {

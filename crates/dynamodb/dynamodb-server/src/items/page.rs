@@ -92,7 +92,7 @@ fn check_select(select: Option<&str>, input: &Input) -> Result<()> {
     }
 }
 
-/// An answer that is being filled.
+/// A response that is being filled.
 pub(super) struct Page<'a> {
     pub table: &'a Table,
     /// Set for a local index. The items are then those of the table.
@@ -230,7 +230,7 @@ impl<'a> Page<'a> {
         Ok(())
     }
 
-    /// The answer of a `Query` or a `Scan`.
+    /// The response of a `Query` or a `Scan`.
     pub fn finish(self, context: &Context<'_>) -> Bytes {
         let (matched, scanned) = (self.matched, self.scanned);
         self.finish_with(context, |json, last_key| {

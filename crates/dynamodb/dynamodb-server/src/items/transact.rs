@@ -231,7 +231,7 @@ impl Transaction {
         let request_hash = hash_of(&meaning);
         drop(meaning);
         let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms: context.arrived_ms };
-        let answers = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
+        let responses = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
             Ending::Committed(answers) => answers,
             Ending::Cancelled(reasons) => {
                 let errors = errors_of(reasons);
@@ -248,19 +248,19 @@ impl Transaction {
         };
         let mut sums = ConsumedByTable::default();
         for (at, (table, key)) in subjects.iter().enumerate() {
-            let answer = answers.as_ref().and_then(|answers| Written::from_answer(answers[at].clone()).ok());
-            let ((written, touches), mut plain) = (answer.unwrap_or_default(), Consumed::default());
+            let response = responses.as_ref().and_then(|responses| Written::from_answer(responses[at].clone()).ok());
+            let ((written, touches), mut plain) = (response.unwrap_or_default(), Consumed::default());
             if !touches.is_empty() {
                 context.note_touches(table, partition_of(context.backend.partitions(), &key.partition_key), touches);
             }
             // A repeated call only reads.
-            plain.add_write(if answers.is_some() { &written.units } else { &[1] });
+            plain.add_write(if responses.is_some() { &written.units } else { &[1] });
             sums.of(table).add_transacted(&plain);
         }
-        Ok((sums, if answers.is_some() { "WriteCapacityUnits" } else { "ReadCapacityUnits" }))
+        Ok((sums, if responses.is_some() { "WriteCapacityUnits" } else { "ReadCapacityUnits" }))
     }
 
-    /// Returns the answer. `show` says what it has of the item at a position.
+    /// Returns the response. `show` says what it has of the item at a position.
     pub async fn read(
         self,
         context: &Context<'_>,
@@ -300,7 +300,9 @@ fn errors_of(reasons: Vec<Reason>) -> Vec<Option<ApiError>> {
         Reason::None => None,
         Reason::Conflict => Some(ApiError::new(ErrorKind::Cancelled, "Transaction is ongoing for the item")),
         // A decision keeps no long answer, and only an item makes one long.
-        Reason::Refused(answer) => Some(Written::from_answer(answer).err().unwrap_or(ApiError::condition_failed(None))),
+        Reason::Refused(response) => {
+            Some(Written::from_answer(response).err().unwrap_or(ApiError::condition_failed(None)))
+        }
     };
     reasons.into_iter().map(explain).collect()
 }

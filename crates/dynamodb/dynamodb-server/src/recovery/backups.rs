@@ -24,7 +24,7 @@ use crate::{
 /// The archiver hears of all of them in each report.
 const BACKUPS_MAX: usize = 10_000;
 /// The nodes' readings of the cluster's time differ by less than this. A backup's time is so much after the call's
-/// arrival, and its answer as much again, so the backup has each write before the call and none after it.
+/// arrival, and its response as much again, so the backup has each write before the call and none after it.
 pub(super) const SPREAD_MS: u64 = 100;
 /// How long the call waits for the backup of a table without recovery, which has a later state.
 const WAIT_MS: u64 = 5000;
@@ -159,11 +159,11 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Jso
     });
     let summaries =
         Vec::from_iter(shown.by_ref().take(limit).map(|backup| with_table(details(backup, scope), backup, scope)));
-    let mut answer = json!({ "BackupSummaries": summaries });
+    let mut response = json!({ "BackupSummaries": summaries });
     if shown.next().is_some() {
-        answer["LastEvaluatedBackupArn"] = summaries[limit - 1]["BackupArn"].clone();
+        response["LastEvaluatedBackupArn"] = summaries[limit - 1]["BackupArn"].clone();
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn with_table(mut object: Json, backup: &OrderedBackup, scope: ArnScope<'_>) -> Json {

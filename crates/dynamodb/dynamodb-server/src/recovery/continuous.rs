@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(crate) const DAYS_MAX: i64 = 35;
-/// How long a call waits for the archiver's next round: for two of them, and less than SDKs wait for an answer.
+/// How long a call waits for the archiver's next round: for two of them, and less than SDKs wait for a response.
 const ROUND_WAIT_MS: u64 = 20_000;
 const ROUND_PAUSE_MS: u64 = 500;
 

@@ -78,7 +78,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         return Ok(transfers::run(context).await?.to_string().into());
     }
     let input: &Input = &parse(&context.call.body)?;
-    let answer = match context.call.operation {
+    let response = match context.call.operation {
         Operation::DescribeContinuousBackups => continuous::describe(context, input).await?,
         Operation::UpdateContinuousBackups => continuous::update(context, input).await?,
         Operation::RestoreTableToPointInTime => restore::to_time(context, input).await?,
@@ -88,7 +88,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::DeleteBackup => backups::delete(context, input).await?,
         _ => backups::list(context, input).await?,
     };
-    Ok(answer.to_string().into())
+    Ok(response.to_string().into())
 }
 
 fn error(name: &'static str, message: String) -> ApiError {

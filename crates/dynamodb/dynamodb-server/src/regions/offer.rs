@@ -58,12 +58,12 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     let links = Vec::from_iter(site.links.iter().filter(|link| from.is_none_or(|from| from == link.region)));
     ensure!(!links.is_empty(), "this region has no link to {:.32}: nothing was changed", from.unwrap_or("another one"));
     let requests = links.iter().map(|link| ask(backend, table, &site.region, &link.region).boxed());
-    let answers = join_all(Vec::from_iter(requests)).await;
+    let responses = join_all(Vec::from_iter(requests)).await;
 
     let mut offers = Vec::new();
     let mut refusals = Vec::new();
-    for (link, answer) in links.iter().zip(answers) {
-        match answer {
+    for (link, response) in links.iter().zip(responses) {
+        match response {
             Ok(offer) => offers.push((&link.region, offer)),
             Err(error) => {
                 refusals.push(format!("{}: {}", link.region, link.problem.as_ref().unwrap_or(&error.message)))
@@ -102,7 +102,7 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
 async fn ask(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
     let request = RelayRequest { table, region, operation: OPERATION, body: own.as_bytes() };
     let offer: Offer = match relay::send(backend, request, RelayTimeout::WhileHeard).await? {
-        RelayResponse::Response(answer) => parse(answer.as_bytes())?,
+        RelayResponse::Response(response) => parse(response.as_bytes())?,
         RelayResponse::Silence => refuse!("it does not answer"),
         RelayResponse::Refusal(error) => return Err(error),
     };

@@ -4,7 +4,7 @@
 //! An application that has failed over signs in the same way. So a description is always that of this cluster's table,
 //! and this cluster answers the other requests itself while that region is away. It never takes that region's changes.
 //!
-//! Nodes can't reach other regions. So a call waits at the mailbox until the replicator has brought its answer.
+//! Nodes can't reach other regions. So a call waits at the mailbox until the replicator has brought its response.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +83,7 @@ async fn check_arn(backend: &dyn Backend, call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The answer to a call whose signature names another region of its table. `None` leaves the call to this cluster.
+/// The response to a call whose signature names another region of its table. `None` leaves the call to this cluster.
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
     let Call { operation, body, setting, .. } = &context.call;
     let backend = context.backend;
@@ -117,7 +117,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
             )));
         }
         RelayResponse::Silence => None,
-        // That region is away, or has lost the table. Any other refusal is its answer.
+        // That region is away, or has lost the table. Any other refusal is its response.
         RelayResponse::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. })
             if kind != Kind::Change =>
         {
@@ -195,7 +195,7 @@ pub(super) async fn send(
         table: (table.name.to_string(), table.definition.global.as_ref().map_or(0, |global| global.membership.id)),
         operation: operation.to_owned(),
         body: text(body).into_owned(),
-        answer: None,
+        response: None,
     };
     mailbox::put(backend, &relay, Condition::Always).await?;
     let reply = wait_for_reply(backend, &relay, timeout).await;
@@ -210,7 +210,7 @@ async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTime
     while backend.now_ms() < until_ms && timeout.lasts(backend, &relay.region).await? {
         backend.sleep(PAUSE_MS).await;
         last_look = match mailbox::get::<Relay>(backend, &relay.name()).await {
-            Ok(found) => match found.and_then(|(relay, _)| relay.answer) {
+            Ok(found) => match found.and_then(|(relay, _)| relay.response) {
                 Some(Ok(json)) => return Ok(RelayResponse::Response(json)),
                 Some(Err((name, message))) => return Ok(RelayResponse::Refusal(carried_error(&name, message))),
                 None => Ok(RelayResponse::Silence),
@@ -239,7 +239,7 @@ pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
     for (relay, _) in mailbox::list::<Relay>(backend, "").await? {
         if about_now_ms(backend).abs_diff(relay.asked_ms) > 2 * WAIT_MS {
             mailbox::delete(backend, &relay).await?;
-        } else if relay.answer.is_none() {
+        } else if relay.response.is_none() {
             waiting.push(relay);
         }
     }

@@ -44,11 +44,11 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
         json!({ "StreamArn": arn, "TableName": table, "StreamLabel": names::label(*created_ms) })
     };
     let streams = Vec::from_iter(shown.by_ref().take(limit).map(describe));
-    let mut answer = json!({ "Streams": streams });
+    let mut response = json!({ "Streams": streams });
     if shown.next().is_some() {
-        answer["LastEvaluatedStreamArn"] = streams[limit - 1]["StreamArn"].clone();
+        response["LastEvaluatedStreamArn"] = streams[limit - 1]["StreamArn"].clone();
     }
-    Ok(answer.to_string().into())
+    Ok(response.to_string().into())
 }
 
 /// Each stream's table and beginning, and whether any table was found. A stream moves from its table to the ended

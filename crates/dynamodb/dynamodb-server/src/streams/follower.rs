@@ -43,7 +43,7 @@ impl Follower {
         Self { bookmark, start, listing: Some(Vec::new()), parents, is_disabled, readers, round, has_progressed: true }
     }
 
-    /// It lies behind all records that [`Follower::on_answer`] has returned.
+    /// It lies behind all records that [`Follower::on_response`] has returned.
     pub fn bookmark(&self) -> &Bookmark {
         &self.bookmark
     }
@@ -81,20 +81,20 @@ impl Follower {
         if std::mem::take(&mut self.has_progressed) { self.next_step() } else { NextStep::Pause }
     }
 
-    /// Takes the answer to the last call, and returns its records. An error is a name and a message.
-    pub fn on_answer(&mut self, answer: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
-        let Some(listed) = &mut self.listing else { return self.on_page(answer) };
-        let mut answer = answer.map_err(|(_, message)| StreamProblem::Refused(message.to_owned()))?;
+    /// Takes the response to the last call, and returns its records. An error is a name and a message.
+    pub fn on_response(&mut self, response: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
+        let Some(listed) = &mut self.listing else { return self.on_page(response) };
+        let mut reply = response.map_err(|(_, message)| StreamProblem::Refused(message.to_owned()))?;
         let list = |list: &mut Json| list.as_array_mut().map(std::mem::take).unwrap_or_default();
         if self.bookmark.stream.is_empty() {
-            listed.extend(list(&mut answer["Streams"]));
-            if answer["LastEvaluatedStreamArn"].is_null() {
+            listed.extend(list(&mut reply["Streams"]));
+            if reply["LastEvaluatedStreamArn"].is_null() {
                 let newest = std::mem::take(listed).pop().and_then(|its| its["StreamArn"].as_str().map(str::to_owned));
                 self.bookmark.stream = newest.ok_or(StreamProblem::NoStream)?;
             }
             return Ok(Vec::new());
         }
-        let description = &mut answer["StreamDescription"];
+        let description = &mut reply["StreamDescription"];
         // The status of the first page counts, because shards may be added between two pages until the stream ends.
         self.is_disabled |= listed.is_empty() && description["StreamStatus"] == "DISABLED";
         listed.extend(list(&mut description["Shards"]));
@@ -109,10 +109,10 @@ impl Follower {
         Ok(Vec::new())
     }
 
-    fn on_page(&mut self, answer: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
+    fn on_page(&mut self, response: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
         let Some(shard) = self.round.front().cloned() else { return Ok(Vec::new()) };
         let reader = self.readers.get_mut(&shard).expect("each shard of a round has a reader");
-        let (had_iterator, records) = (reader.iterator.is_some(), reader.on_answer(answer)?);
+        let (had_iterator, records) = (reader.iterator.is_some(), reader.on_response(response)?);
         self.has_progressed |= !records.is_empty() || !had_iterator || reader.iterator.is_none();
         self.bookmark.advance(&shard, reader.cursor.clone());
         self.round.pop_front();

@@ -22,7 +22,7 @@ pub enum StreamProblem {
 /// The reader of one shard.
 #[derive(Debug, Clone)]
 pub struct ShardReader {
-    /// It lies behind all records that [`ShardReader::on_answer`] has returned.
+    /// It lies behind all records that [`ShardReader::on_response`] has returned.
     pub cursor: ShardCursor,
     /// The iterator for that place, if it has one.
     pub iterator: Option<String>,
@@ -50,10 +50,10 @@ impl ShardReader {
         self.iterator.as_deref().and_then(ShardIterator::parse).is_some()
     }
 
-    /// Takes the answer to the last call, and returns its records. An error is a name and a message.
-    pub fn on_answer(&mut self, answer: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
-        let mut answer = match answer {
-            Ok(answer) => answer,
+    /// Takes the response to the last call, and returns its records. An error is a name and a message.
+    pub fn on_response(&mut self, response: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
+        let mut reply = match response {
+            Ok(response) => response,
             Err(("ExpiredIteratorException", _)) => {
                 self.iterator = None;
                 return Ok(Vec::new());
@@ -62,8 +62,8 @@ impl ShardReader {
             Err((_, message)) => return Err(StreamProblem::Refused(message.to_owned())),
         };
         let text = |value: &Json| value.as_str().map(str::to_owned);
-        self.iterator = text(&answer["NextShardIterator"]).or_else(|| text(&answer["ShardIterator"]));
-        let records = answer["Records"].as_array_mut().map(std::mem::take).unwrap_or_default();
+        self.iterator = text(&reply["NextShardIterator"]).or_else(|| text(&reply["ShardIterator"]));
+        let records = reply["Records"].as_array_mut().map(std::mem::take).unwrap_or_default();
         // Our iterators name their place, also before the first record.
         let own = self.iterator.as_deref().and_then(ShardIterator::parse).filter(|its| !its.is_horizon);
         let last =

@@ -1,5 +1,5 @@
 //! The operations that describe a feature that the store does not have. Tools call them for each table, so they get
-//! DynamoDB's answer for a feature that is off. The operations that would switch it on are unknown.
+//! DynamoDB's response for a feature that is off. The operations that would switch it on are unknown.
 
 use dynamo_admission::Access;
 use serde_json::{Value as Json, json};
@@ -60,13 +60,13 @@ async fn find_resource(context: &mut Context<'_>, input: &Input) -> Result<()> {
 
 async fn insights(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let table = find(context, input, Access::Describe).await?;
-    let mut answer = json!({ "TableName": *table.name, "ContributorInsightsStatus": "DISABLED" });
+    let mut response = json!({ "TableName": *table.name, "ContributorInsightsStatus": "DISABLED" });
     if let Some(index) = &input.index_name {
         if !global::is_taken(index, &table.definition) {
             let message = format!("Requested resource not found: Index {index} for table {}", table.name);
             return Err(ApiError::new(ErrorKind::NotFound, message));
         }
-        answer["IndexName"] = index.as_str().into();
+        response["IndexName"] = index.as_str().into();
     }
-    Ok(answer)
+    Ok(response)
 }

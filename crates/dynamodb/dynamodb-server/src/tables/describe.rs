@@ -1,4 +1,4 @@
-//! The answers that describe a table.
+//! The responses that describe a table.
 
 use std::collections::BTreeMap;
 
@@ -199,7 +199,7 @@ fn add_throughput(billing: &Billing, description: &mut Json) {
     }
 }
 
-/// Shows the -1 with which the call has removed a limit. DynamoDB does that only in the answer to this call.
+/// Shows the -1 with which the call has removed a limit. DynamoDB does that only in the response to this call.
 pub(super) fn add_removed_limits(given: &Throughput, description: &mut Json) {
     for (name, units) in LIMIT_NAMES.into_iter().zip([given.read, given.write]) {
         if units == Some(-1) {

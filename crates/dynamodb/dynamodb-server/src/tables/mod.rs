@@ -37,7 +37,7 @@ use crate::{
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     let input: &Input = &parse(&context.call.body)?;
-    let answer = match context.call.operation {
+    let response = match context.call.operation {
         Operation::CreateTable => create(context, input).await?,
         Operation::DeleteTable => delete(context, input).await?,
         Operation::ListTables => list(context, input).await?,
@@ -77,7 +77,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         }
         _ => absent_features::describe(context, input).await?,
     };
-    Ok(answer.to_string().into())
+    Ok(response.to_string().into())
 }
 
 fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> BoxFuture<'a, Result<Arc<Table>>> {

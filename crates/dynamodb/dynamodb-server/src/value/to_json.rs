@@ -7,26 +7,26 @@ use bytes::{Buf, Bytes};
 
 use super::{Document, Type, Value, number::Number, text};
 
-/// An answer of more bytes may have items that are not JSON yet. See [`whole_json`].
+/// A response of more bytes may have items that are not JSON yet. See [`whole_json`].
 const WHOLE_JSON_BYTES: usize = 4 << 20;
 /// Stands before the length of such an item, and behind the item. JSON never has this byte.
 const MARK: u8 = 0;
 
-/// Whether an answer can be sent as it is.
-pub fn is_whole_json(answer: &[u8]) -> bool {
-    answer.len() <= WHOLE_JSON_BYTES || memchr::memchr(MARK, answer).is_none()
+/// Whether a response can be sent as it is.
+pub fn is_whole_json(response: &[u8]) -> bool {
+    response.len() <= WHOLE_JSON_BYTES || memchr::memchr(MARK, response).is_none()
 }
 
-/// The text of an answer, in pieces. Exponents make an item up to 45 times as long, and some answers can't end early.
+/// The text of a response, in pieces. Exponents make an item up to 45 times as long, and some answers can't end early.
 /// So they keep their further items in the stored format, and this writes one at a time.
-pub fn whole_json(mut answer: Bytes) -> impl Iterator<Item = Bytes> {
+pub fn whole_json(mut response: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
-        if *answer.first()? != MARK {
-            return Some(answer.split_to(memchr::memchr(MARK, &answer).unwrap_or(answer.len())));
+        if *response.first()? != MARK {
+            return Some(response.split_to(memchr::memchr(MARK, &response).unwrap_or(response.len())));
         }
-        answer.advance(1);
-        let length = answer.get_u32() as usize;
-        let item = Document::open(answer.split_to(length + 1).slice(..length)).expect("it was a document");
+        response.advance(1);
+        let length = response.get_u32() as usize;
+        let item = Document::open(response.split_to(length + 1).slice(..length)).expect("it was a document");
         let mut json = JsonWriter(Vec::new());
         json.document(&item);
         Some(json.0.into())
@@ -105,7 +105,7 @@ impl JsonWriter {
         self.payload(document.root())
     }
 
-    /// The same in an answer that has no limit on its length.
+    /// The same in a response that has no limit on its length.
     pub fn document_or_later(&mut self, document: &Document) -> &mut Self {
         if self.0.len() <= WHOLE_JSON_BYTES {
             return self.document(document);

@@ -12,7 +12,7 @@ fn a_table_is_described_as_one_whose_features_are_off() {
     let insights = json!({"TableName": "things", "ContributorInsightsStatus": "DISABLED"});
     let index = json!({"IndexName": "by_g"});
     assert_eq!(node.ok("DescribeContributorInsights", index.clone()), with(insights.clone(), index));
-    for (operation, answer) in [
+    for (operation, response) in [
         ("DescribeContributorInsights", insights),
         ("DescribeKinesisStreamingDestination", json!({"TableName": "things", "KinesisDataStreamDestinations": []})),
         ("ListContributorInsights", json!({"ContributorInsightsSummaries": []})),
@@ -20,7 +20,7 @@ fn a_table_is_described_as_one_whose_features_are_off() {
         ("ListImports", json!({"ImportSummaryList": []})),
         ("ListGlobalTables", json!({"GlobalTables": []})),
     ] {
-        assert_eq!(node.ok(operation, json!({})), answer);
+        assert_eq!(node.ok(operation, json!({})), response);
     }
     for (operation, name) in [
         ("GetResourcePolicy", "PolicyNotFoundException"),

@@ -20,8 +20,8 @@ fn what_fails_is_unprocessed_unless_everything_fails() {
 
     let how = json!({"ConsistentRead": true, "ProjectionExpression": "#p", "ExpressionAttributeNames": {"#p": "p"}});
     let gets = |keys: &[Json]| json!({"things": with(how.clone(), json!({"Keys": keys}))});
-    let answer = node.ok("BatchGetItem", json!({"RequestItems": gets(&both)}));
-    assert_eq!(answer, json!({"Responses": {"things": [{"p": {"S": "a"}}]}, "UnprocessedKeys": gets(&failing)}));
+    let response = node.ok("BatchGetItem", json!({"RequestItems": gets(&both)}));
+    assert_eq!(response, json!({"Responses": {"things": [{"p": {"S": "a"}}]}, "UnprocessedKeys": gets(&failing)}));
     node.refuses("BatchGetItem", json!({"RequestItems": gets(&failing)}), "ThrottlingException");
 }
 
@@ -48,5 +48,5 @@ fn a_batch_reads_sixteen_megabytes_and_returns_the_other_keys() {
     keys.iter().for_each(|key| node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}}))));
     let first = node.ok("BatchGetItem", json!({"RequestItems": {"things": {"Keys": keys}}}));
     let second = node.ok("BatchGetItem", json!({"RequestItems": first["UnprocessedKeys"]}));
-    assert_eq!([first, second].map(|answer| answer["Responses"]["things"].as_array().unwrap().len()), [40, 5]);
+    assert_eq!([first, second].map(|response| response["Responses"]["things"].as_array().unwrap().len()), [40, 5]);
 }

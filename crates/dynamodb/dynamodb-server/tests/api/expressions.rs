@@ -102,8 +102,8 @@ fn an_update_that_only_removes_creates_no_item() {
 
 #[test]
 fn a_projection_keeps_the_shape_and_leaves_out_what_is_missing() {
-    let answer = node_with_sample().ok("GetItem", request("ProjectionExpression", "l[2], m.z, t.x, l[0], ss[0], n"));
-    assert_eq!(answer["Item"], json!({"l": {"L": [{"N": "0"}, {"N": "2"}]}, "n": {"N": "2"}}));
+    let response = node_with_sample().ok("GetItem", request("ProjectionExpression", "l[2], m.z, t.x, l[0], ss[0], n"));
+    assert_eq!(response["Item"], json!({"l": {"L": [{"N": "0"}, {"N": "2"}]}, "n": {"N": "2"}}));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn a_program_and_its_answer_have_these_bytes() {
     // Limits need the units of each write. A condition makes it version 3, which ends with the global indexes.
     let sent = format!("03{} 00000000", expected[2..].replace("05 00 00", "05 00 01"));
     assert_eq!(last_program(&node).1, bytes(&sent));
-    assert_eq!(evaluate(&bytes(expected), None).answer, bytes("01 01 00000008 01 016e 0203038215 00000000"));
+    assert_eq!(evaluate(&bytes(expected), None).response, bytes("01 01 00000008 01 016e 0203038215 00000000"));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
     node.ok("UpdateItem", json!({"Key": key("a", 1)}));
     for program in [last_program(&node).1, [&[2], &plain[1..]].concat().into(), Bytes::new()] {
         let evaluated = evaluate(&program, Some(&newer));
-        assert_eq!((evaluated.decision, evaluated.answer), (Decision::Refuse, bytes("04")));
+        assert_eq!((evaluated.decision, evaluated.response), (Decision::Refuse, bytes("04")));
     }
 }
 

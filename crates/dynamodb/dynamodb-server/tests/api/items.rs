@@ -119,8 +119,8 @@ fn a_failed_condition_changes_nothing_and_can_show_the_item() {
 fn capacity_counts_the_table_and_its_indexes() {
     let node = Node::with_table("N");
     let units = |operation, parameters| {
-        let answer = node.ok(operation, with(parameters, json!({"ReturnConsumedCapacity": "TOTAL"})));
-        answer["ConsumedCapacity"]["CapacityUnits"].as_f64().unwrap()
+        let response = node.ok(operation, with(parameters, json!({"ReturnConsumedCapacity": "TOTAL"})));
+        response["ConsumedCapacity"]["CapacityUnits"].as_f64().unwrap()
     };
     let item = with(key("a", 1), json!({"i": {"N": "7"}, "v": {"S": "x".repeat(5000)}}));
     assert_eq!(units("PutItem", json!({"Item": item})), 5.0 + 1.0);

@@ -107,12 +107,12 @@ fn a_stored_throughput_limits_only_what_the_cluster_has_switched_on() {
 fn a_batch_leaves_unprocessed_what_its_limit_does_not_allow() {
     let mut node = limited(&provisioned(), TableLimits::All, None, 2);
     let puts = Vec::from_iter((0..5).map(|sort| json!({"PutRequest": {"Item": key("a", sort)}})));
-    let answer = node.ok("BatchWriteItem", json!({"RequestItems": {"things": puts}}));
-    assert_eq!(answer["UnprocessedItems"]["things"], json!(puts[2..]));
+    let response = node.ok("BatchWriteItem", json!({"RequestItems": {"things": puts}}));
+    assert_eq!(response["UnprocessedItems"]["things"], json!(puts[2..]));
     node.meter = Some(Counted { setting: TableLimits::All, of_key: None, left: 1.into() });
     let select = |sort| json!({"Statement": format!("SELECT * FROM things WHERE p = 'a' AND s = {sort}")});
-    let answer = node.ok("BatchExecuteStatement", json!({"Statements": [select(0), select(1)]}));
-    assert_eq!(answer["Responses"][1]["Error"]["Code"], "ProvisionedThroughputExceeded");
+    let response = node.ok("BatchExecuteStatement", json!({"Statements": [select(0), select(1)]}));
+    assert_eq!(response["Responses"][1]["Error"]["Code"], "ProvisionedThroughputExceeded");
     node.meter = None;
     assert_eq!(node.ok("Scan", json!({}))["Count"], 2);
 }

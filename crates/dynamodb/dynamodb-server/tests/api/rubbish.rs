@@ -76,7 +76,7 @@ proptest! {
             let request = with(one.clone(), json!({"Statements": [one], "TransactStatements": [one]}));
             for operation in ["ExecuteStatement", "BatchExecuteStatement", "ExecuteTransaction"] {
                 match node.call(operation, request.clone()) {
-                    Ok(answer) => assert!(!answer.to_string().contains("InternalServerError"), "{answer}"),
+                    Ok(response) => assert!(!response.to_string().contains("InternalServerError"), "{response}"),
                     Err(error) => assert_eq!(error.status(), 400, "{error}"),
                 }
             }

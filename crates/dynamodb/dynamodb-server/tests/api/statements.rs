@@ -54,8 +54,8 @@ fn grid() -> Node {
     node
 }
 
-fn codes(answer: &Json) -> Vec<&str> {
-    answer["Responses"].as_array().unwrap().iter().map(|its| its["Error"]["Code"].as_str().unwrap_or("ok")).collect()
+fn codes(response: &Json) -> Vec<&str> {
+    response["Responses"].as_array().unwrap().iter().map(|its| its["Error"]["Code"].as_str().unwrap_or("ok")).collect()
 }
 
 #[test]
@@ -268,10 +268,10 @@ fn each_statement_of_a_batch_has_its_own_outcome() {
     assert_eq!(codes(&node.ok(BATCH, several(&writes))).join(" "), expected);
     node.refuses(BATCH, several(&writes[4..5]), "ServiceUnavailable");
     let reads = ["s = 9", "s = 8", "s > 1"].map(|test| format!("SELECT s FROM things WHERE p = 'a' AND {test}"));
-    let answer = node.ok(BATCH, several(&reads.each_ref().map(String::as_str)));
-    assert_eq!(codes(&answer), ["ok", "ok", "ValidationError"]);
-    assert_eq!(answer["Responses"][0], json!({"TableName": "things", "Item": {"s": {"N": "9"}}}));
-    assert_eq!(answer["Responses"][1], json!({"TableName": "things"}));
+    let response = node.ok(BATCH, several(&reads.each_ref().map(String::as_str)));
+    assert_eq!(codes(&response), ["ok", "ok", "ValidationError"]);
+    assert_eq!(response["Responses"][0], json!({"TableName": "things", "Item": {"s": {"N": "9"}}}));
+    assert_eq!(response["Responses"][1], json!({"TableName": "things"}));
     let unfit = with(statement(writes[0]), json!({"Parameters": [{"SS": []}]}));
     assert_eq!(codes(&node.ok(BATCH, json!({"Statements": [unfit, statement(&reads[0])]}))), ["ValidationError", "ok"]);
     node.refuses(BATCH, several(&[writes[2], &reads[0]]), "Read and write requests together");
@@ -313,8 +313,8 @@ fn a_transaction_of_statements_is_atomic_and_knows_its_token() {
     ] {
         node.refuses(TOGETHER, request, fault);
     }
-    let answer = node.ok(TOGETHER, together(&[read, "SELECT * FROM things WHERE p = 'x' AND s = 1"]));
-    assert_eq!(answer["Responses"], json!([{"Item": {"i": {"N": "10"}}}, {}]));
+    let response = node.ok(TOGETHER, together(&[read, "SELECT * FROM things WHERE p = 'x' AND s = 1"]));
+    assert_eq!(response["Responses"], json!([{"Item": {"i": {"N": "10"}}}, {}]));
 }
 
 #[test]

@@ -65,8 +65,9 @@ pub fn follow(node: &Node, follower: &mut Follower) -> Result<(Vec<Json>, bool),
     loop {
         match follower.next_step() {
             NextStep::Call(operation, parameters) => {
-                let answer = node.call(operation.name(), parameters);
-                records.extend(follower.on_answer(answer.as_ref().cloned().map_err(|it| (it.name(), it.message())))?);
+                let response = node.call(operation.name(), parameters);
+                records
+                    .extend(follower.on_response(response.as_ref().cloned().map_err(|it| (it.name(), it.message())))?);
             }
             step => return Ok((records, step == NextStep::End)),
         }

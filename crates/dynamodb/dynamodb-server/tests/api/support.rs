@@ -128,7 +128,7 @@ impl Node {
         let call = Call { operation, body: body.into(), rights: &self.rights, meter, setting };
         finish(&self.memory, self.api.call(&*self.memory, call))
             .result
-            .map(|answer| serde_json::from_slice(&answer).unwrap())
+            .map(|response| serde_json::from_slice(&response).unwrap())
     }
 
     /// Runs work that is no call of the API.

@@ -134,8 +134,8 @@ fn a_description_shows_only_the_limits_that_apply() {
     let limits = |given| json!({"OnDemandThroughput": given});
     let shown = || node.ok("DescribeTable", json!({}))["Table"]["OnDemandThroughput"].take();
     node.ok("UpdateTable", limits(json!({"MaxReadRequestUnits": 5, "MaxWriteRequestUnits": 7})));
-    let answer = node.ok("UpdateTable", limits(json!({"MaxReadRequestUnits": -1})))["TableDescription"].take();
-    assert_eq!(answer["OnDemandThroughput"], json!({"MaxReadRequestUnits": -1, "MaxWriteRequestUnits": 7}));
+    let response = node.ok("UpdateTable", limits(json!({"MaxReadRequestUnits": -1})))["TableDescription"].take();
+    assert_eq!(response["OnDemandThroughput"], json!({"MaxReadRequestUnits": -1, "MaxWriteRequestUnits": 7}));
     assert_eq!(shown(), json!({"MaxWriteRequestUnits": 7}));
 
     let units = json!({"ReadCapacityUnits": 1, "WriteCapacityUnits": 1});

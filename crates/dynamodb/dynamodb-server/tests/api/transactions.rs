@@ -29,9 +29,9 @@ fn transfer(token: &str) -> Json {
 
 fn balances(node: &Node) -> Vec<i32> {
     let get = |name| json!({"Get": {"TableName": "things", "Key": key(name, 0), "ProjectionExpression": "balance"}});
-    let answer = node.ok("TransactGetItems", json!({"TransactItems": [get("a"), get("b")]}));
+    let response = node.ok("TransactGetItems", json!({"TransactItems": [get("a"), get("b")]}));
     let balance = |found: &Json| found["Item"]["balance"]["N"].as_str().map_or(0, |text| text.parse().unwrap());
-    answer["Responses"].as_array().unwrap().iter().map(balance).collect()
+    response["Responses"].as_array().unwrap().iter().map(balance).collect()
 }
 
 fn count(node: &Node, is_meant: fn(TableId) -> bool) -> usize {
@@ -68,9 +68,9 @@ fn a_transaction_changes_all_items_or_none_and_gives_its_reasons_in_order() {
     node.refuses(WRITE, json!({"TransactItems": [add("a", 1), add("text", 1)]}), "[None, ValidationError]");
     assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![0, 0], 0));
 
-    let answer = node.ok(WRITE, with(transfer("first"), json!({"ReturnConsumedCapacity": "TOTAL"})));
+    let response = node.ok(WRITE, with(transfer("first"), json!({"ReturnConsumedCapacity": "TOTAL"})));
     assert_eq!(
-        answer["ConsumedCapacity"],
+        response["ConsumedCapacity"],
         json!([{"CapacityUnits": 6.0, "WriteCapacityUnits": 6.0, "TableName": "things"}])
     );
     assert_eq!((balances(&node), count(&node, TableId::is_locks)), (vec![-1, 1], 0));
@@ -129,9 +129,9 @@ fn each_key_that_does_not_fit_gets_its_reason() {
 
 #[test]
 fn the_collections_that_a_transaction_writes_are_reported() {
-    let answer = Node::with_table("N").ok(WRITE, with(transfer("t"), json!({"ReturnItemCollectionMetrics": "SIZE"})));
+    let response = Node::with_table("N").ok(WRITE, with(transfer("t"), json!({"ReturnItemCollectionMetrics": "SIZE"})));
     let collection = |name| json!({"ItemCollectionKey": {"p": {"S": name}}, "SizeEstimateRangeGB": [0.0, 1.0]});
-    assert_eq!(answer, json!({"ItemCollectionMetrics": {"things": [collection("a"), collection("b")]}}));
+    assert_eq!(response, json!({"ItemCollectionMetrics": {"things": [collection("a"), collection("b")]}}));
 }
 
 #[test]
@@ -187,8 +187,8 @@ fn a_consistent_read_ends_the_locks_of_a_dead_coordinator_as_its_decision_says()
         for (operation, read) in [("GetItem", json!({"Key": key("b", 0)})), ("Query", in_b), ("Scan", json!({}))] {
             let node = abandoned(is_committed);
             assert!(!node.ok(operation, read.clone()).to_string().contains("balance"));
-            let answer = node.ok(operation, with(read, json!({"ConsistentRead": true})));
-            assert_eq!(answer.to_string().contains("balance"), is_committed, "{answer}");
+            let response = node.ok(operation, with(read, json!({"ConsistentRead": true})));
+            assert_eq!(response.to_string().contains("balance"), is_committed, "{response}");
             assert!(node.state().now_ms >= 1000);
             assert_eq!(balances(&node), [-expected, expected]);
         }
@@ -349,9 +349,9 @@ fn the_further_items_of_a_long_answer_become_json_only_when_it_is_sent() {
         node.put(with(key(name, 0), json!({"v": numbers(count), "z": {"S": "\0{"}})));
     }
     let checks = ["a", "b", "c"].map(|name| check(name, "attribute_not_exists(p)"));
-    let answer = node.refuses(WRITE, json!({"TransactItems": checks}), "ConditionalCheckFailed").to_json();
-    let whole = Vec::from_iter(whole_json(answer.clone())).concat();
-    assert!(!is_whole_json(&answer) && is_whole_json(&whole) && answer.len() + 200_000 < whole.len());
+    let response = node.refuses(WRITE, json!({"TransactItems": checks}), "ConditionalCheckFailed").to_json();
+    let whole = Vec::from_iter(whole_json(response.clone())).concat();
+    assert!(!is_whole_json(&response) && is_whole_json(&whole) && response.len() + 200_000 < whole.len());
     let reasons = serde_json::from_slice::<Json>(&whole).unwrap()["CancellationReasons"].take();
     assert!(reasons[1]["Item"] == node.get(key("b", 0)) && reasons[2]["Item"] == node.get(key("c", 0)));
 }

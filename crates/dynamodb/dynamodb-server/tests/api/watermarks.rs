@@ -11,8 +11,8 @@ use crate::{
 const LABEL: &str = "2027-01-15T08:00:00.000";
 
 fn watermark(node: &Node, arn: &Json) -> Option<Watermark> {
-    let answer = node.call("DescribeStream", json!({"StreamArn": arn, "ReturnWatermark": true})).ok()?;
-    Some(answer["StreamDescription"]["Watermark"].as_str().unwrap().parse().unwrap())
+    let response = node.call("DescribeStream", json!({"StreamArn": arn, "ReturnWatermark": true})).ok()?;
+    Some(response["StreamDescription"]["Watermark"].as_str().unwrap().parse().unwrap())
 }
 
 #[test]

@@ -13,7 +13,7 @@ const TABLE: &str = include_str!("../../../../../docs/examples/twitter/kubernete
 const KEY: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/key.yaml");
 const TRIGGER: &str = include_str!("../../../../../docs/examples/twitter/kubernetes/trigger.yaml");
 
-/// An edit of the spec, and a part of the answer. An empty one: it is accepted.
+/// An edit of the spec, and a part of the response. An empty one: it is accepted.
 type Edit = (Value, &'static str);
 
 fn keys(attributes: &[(&str, &str)]) -> Value {
@@ -74,7 +74,7 @@ fn of_trigger() -> Vec<Edit> {
 #[tokio::test]
 async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
     let (plane, _) = server::start().await;
-    let mut answers = String::new();
+    let mut responses = String::new();
     for (text, edits) in [(TABLE, of_table()), (KEY, of_key()), (TRIGGER, of_trigger())] {
         let mut object: Value = serde_yaml::from_str(text).unwrap();
         let kind = GroupVersionKind::gvk(dynamo_crd::GROUP, dynamo_crd::VERSION, object["kind"].as_str().unwrap());
@@ -85,14 +85,14 @@ async fn the_example_is_accepted_and_each_mistake_is_refused_with_its_reason() {
             let edited = api.patch("twitter", &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await;
             let said = edited.err().map(|error| told(&error)).unwrap_or_default();
             assert!(said.contains(says) && said.is_empty() == says.is_empty(), "{spec}: {said}");
-            answers += &said;
+            responses += &said;
         }
         for name in ["ab".to_owned(), "a".repeat(56)] {
             object["metadata"]["name"] = json!(name);
-            answers.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
+            responses.extend(api.patch(&name, &person(), &Patch::Apply(&object)).await.err().as_ref().map(told));
         }
     }
     for rule in rules::ALL {
-        assert!(answers.contains(rule.message), "nothing has broken the rule: {}", rule.name);
+        assert!(responses.contains(rule.message), "nothing has broken the rule: {}", rule.name);
     }
 }

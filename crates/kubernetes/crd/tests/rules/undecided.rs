@@ -22,8 +22,8 @@ fn with_the_former_default() -> CustomResourceDefinition {
 }
 
 #[track_caller]
-fn is_refused(answer: Result<DynamoCluster, String>, check: Check) {
-    let said = answer.expect_err(check.name);
+fn is_refused(response: Result<DynamoCluster, String>, check: Check) {
+    let said = response.expect_err(check.name);
     assert!(said.contains(check.message), "{said}");
 }
 

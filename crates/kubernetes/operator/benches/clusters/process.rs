@@ -81,10 +81,10 @@ impl Operator {
         let mut stream = TcpStream::connect(self.http).await.expect("its port");
         let request = format!("GET /metrics HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.http);
         stream.write_all(request.as_bytes()).await.expect("it listens");
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await.expect("it answers");
-        let answer = String::from_utf8_lossy(&answer);
-        let counts = answer.lines().filter(|line| line.starts_with("dynamo_operator_reconciles_total{"));
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await.expect("it answers");
+        let reply = String::from_utf8_lossy(&response);
+        let counts = reply.lines().filter(|line| line.starts_with("dynamo_operator_reconciles_total{"));
         counts.map(|line| line.rsplit(' ').next().and_then(|count| count.parse::<u64>().ok()).expect("a count")).sum()
     }
 }

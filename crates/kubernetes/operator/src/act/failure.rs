@@ -101,7 +101,7 @@ impl ActError {
         }
     }
 
-    /// Whether there was no answer. Other requests might get none either.
+    /// Whether there was no response. Other requests might get none either.
     pub fn is_unreached(&self) -> bool {
         matches!(self, ActError::Unreached { .. } | ActError::Unanswered(_))
     }
@@ -153,7 +153,7 @@ pub fn is_replaced(error: &kube::Error) -> bool {
     matches!(error, kube::Error::Api(status) if status.code == 422 && status.message.contains("metadata.uid: Invalid"))
 }
 
-/// Turns the API server's answer to a write into a [`Failure`].
+/// Turns the API server's response to a write into a [`Failure`].
 pub fn of_kube(verb: &'static str, resource: &'static str, name: &str, error: &kube::Error) -> Failure {
     let message = said(error);
     let kube::Error::Api(status) = error else {

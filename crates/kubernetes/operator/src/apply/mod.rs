@@ -84,7 +84,7 @@ pub enum ApplyError {
     Api {
         /// The request.
         call: Call,
-        /// The API server's answer.
+        /// The API server's response.
         source: kube::Error,
     },
     /// The operator lacks a right.

@@ -45,7 +45,7 @@ pub enum AuthorityError {
     Api {
         /// The request.
         call: Box<Call>,
-        /// The API server's answer.
+        /// The API server's response.
         source: kube::Error,
     },
     /// An object of this name does not belong to the cluster.

@@ -32,7 +32,7 @@ pub enum Refusal {
     /// The token is valid, but its pod is no node.
     #[error("{0}")]
     NoNode(String),
-    /// The answer may be different in a moment.
+    /// The response may be different in a moment.
     #[error("{0}")]
     NotNow(String),
 }
@@ -68,11 +68,11 @@ pub async fn review(client: &kube::Client, token: &str) -> Result<Holder, Refusa
     let reviews: Api<TokenReview> = Api::all(client.clone());
     let spec = TokenReviewSpec { audiences: Some(vec![AUDIENCE.to_owned()]), token: Some(token.to_owned()) };
     let asked = TokenReview { spec, ..TokenReview::default() };
-    let answer = reviews.create(&PostParams::default(), &asked).await.map_err(|error| asks_again(&error))?;
-    holder(answer.status.unwrap_or_default())
+    let response = reviews.create(&PostParams::default(), &asked).await.map_err(|error| asks_again(&error))?;
+    holder(response.status.unwrap_or_default())
 }
 
-/// Reads the token's holder from the API server's answer.
+/// Reads the token's holder from the API server's response.
 pub fn holder(status: TokenReviewStatus) -> Result<Holder, Refusal> {
     let unknown = |why: &str| Err(Refusal::Unknown(why.to_owned()));
     if status.authenticated != Some(true) {

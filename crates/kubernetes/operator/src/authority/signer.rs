@@ -53,7 +53,7 @@ const TOKEN_BYTES_MAX: usize = 16 << 10;
 const CONNECTIONS_MAX: usize = 128;
 /// The longest time for a connection, from its beginning to its end.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Limits for one pod. A node asks once in weeks, and again if the answer was lost.
+/// Limits for one pod. A node asks once in weeks, and again if the response was lost.
 const POD_BURST: u32 = 5;
 const POD_EVERY: Duration = Duration::from_secs(30);
 /// Limits for all pods together, because each request leads to requests to the API server. A thousand nodes that
@@ -69,7 +69,7 @@ pub struct Signer {
     all: Mutex<Limits>,
 }
 
-/// An answer without a certificate.
+/// A response without a certificate.
 struct Refused {
     status: StatusCode,
     why: String,

@@ -135,13 +135,13 @@ async fn loaded(context: &Context, cluster: Option<&DynamoCluster>) -> Loaded {
     let cluster = cluster.ok_or_else(|| reported_error("ClusterNotReady", "waiting for the cluster"))?;
     serving(cluster)?;
     let (namespace, name) = id_of(cluster);
-    let mut answers = context.rings.last_seen(id_of(cluster)).access_keys().await;
+    let mut responses = context.rings.last_seen(id_of(cluster)).access_keys().await;
     let mut loaded = BTreeMap::new();
     // These are the pods that the Services lead to. Another one loads the present keys before it is ready.
     for (pod, _) in context.caches.pods.of(&namespace, &name).into_iter().filter(|(_, pod)| is_ready(pod)) {
         let Ok(pod) = pod.parse::<PodId>() else { continue };
-        let answer = answers.remove(&pod).unwrap_or_else(|| Err(CallError::Unanswered(format!("{pod} is new"))));
-        loaded.insert(pod, answer?);
+        let response = responses.remove(&pod).unwrap_or_else(|| Err(CallError::Unanswered(format!("{pod} is new"))));
+        loaded.insert(pod, response?);
     }
     if loaded.is_empty() {
         Err(reported_error("ClusterNotReady", "no pod of the cluster is ready"))

@@ -123,7 +123,7 @@ async fn call(
 ) -> Result<Option<Value>, ReportedError> {
     match context.rings.last_seen(id_of(cluster)).call(operation, &call).await {
         Err(CallError::Api(error)) if error.name == "ResourceNotFoundException" => Ok(None),
-        answer => Ok(Some(answer?)),
+        response => Ok(Some(response?)),
     }
 }
 
@@ -142,8 +142,8 @@ async fn read(context: &Context, trigger: &DynamoTrigger, cluster: &DynamoCluste
         "TableName": format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table), "ConsistentRead": true,
         "Key": State::key(&trigger.name_any()),
     });
-    let answer = call(context, cluster, "GetItem", get).await?.unwrap_or_default();
-    let state = State::of(&answer["Item"]).map_err(|error| reported_error("TriggerFailed", error.to_string()))?;
+    let response = call(context, cluster, "GetItem", get).await?.unwrap_or_default();
+    let state = State::of(&response["Item"]).map_err(|error| reported_error("TriggerFailed", error.to_string()))?;
     Ok(if state.position.is_some() { state } else { State::default() })
 }
 

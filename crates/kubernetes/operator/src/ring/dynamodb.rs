@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tonic::{Response, Status};
 
-use super::{ANSWER_BYTES, Nodes, link::Target};
+use super::{Nodes, RESPONSE_BYTES, link::Target};
 
 /// The timeout of a call. The first table of a cluster takes some seconds.
 const CALL: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ const OWN_STATE: Duration = Duration::from_secs(3);
 /// How long a suspension of the API lasts unless the operator renews it.
 const SUSPENDED_S: u32 = 30;
 
-/// Why a call has no answer.
+/// Why a call has no response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CallError {
     /// The API's own error.
@@ -55,9 +55,9 @@ impl Nodes<'_> {
     /// No node answers.
     pub async fn regions(&self) -> Result<RegionStatus, CallError> {
         let target = self.next_target()?;
-        let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
-        let answer = self.answer(target, OWN_STATE, client.describe(RegionMessage::default())).await?;
-        serde_json::from_slice(&answer.body)
+        let mut client = RegionsClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
+        let response = self.answer(target, OWN_STATE, client.describe(RegionMessage::default())).await?;
+        serde_json::from_slice(&response.body)
             .map_err(|why| CallError::Unanswered(format!("the answer about regions can't be read: {why}")))
     }
 
@@ -81,9 +81,9 @@ impl Nodes<'_> {
     /// The access keys that each node has loaded.
     pub async fn access_keys(&self) -> BTreeMap<PodId, Result<Vec<AccessKeyRights>, CallError>> {
         let ask = async |target: &Target| {
-            let mut client = DynamoDbAdminClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
-            let answer = self.answer(target, OWN_STATE, client.list_access_keys(ListAccessKeysRequest {})).await;
-            (target.pod.clone(), answer.map(|answer| answer.keys))
+            let mut client = DynamoDbAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
+            let response = self.answer(target, OWN_STATE, client.list_access_keys(ListAccessKeysRequest {})).await;
+            (target.pod.clone(), response.map(|response| response.keys))
         };
         join_all(self.targets.iter().map(ask)).await.into_iter().collect()
     }
@@ -92,8 +92,9 @@ impl Nodes<'_> {
     pub async fn suspend_api(&self) {
         let ask = async |target: &Target| {
             let mut client = DynamoDbAdminClient::new(self.line(target));
-            let answer = self.answer(target, OWN_STATE, client.suspend(SuspendRequest { seconds: SUSPENDED_S })).await;
-            if let Err(CallError::Unanswered(why)) = answer {
+            let response =
+                self.answer(target, OWN_STATE, client.suspend(SuspendRequest { seconds: SUSPENDED_S })).await;
+            if let Err(CallError::Unanswered(why)) = response {
                 tracing::warn!("a node may still take writes that the archiver misses: {why}");
             }
         };
@@ -103,10 +104,11 @@ impl Nodes<'_> {
     /// How many items the nodes that answer have still to copy into a table's new indexes.
     pub async fn left_to_fill(&self, table: &str) -> u64 {
         let ask = async |target: &Target| {
-            let mut client = TasksClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
+            let mut client = TasksClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
             self.answer(target, OWN_STATE, client.list(ListTasksRequest {})).await
         };
-        let tasks = join_all(self.targets.iter().map(ask)).await.into_iter().flatten().flat_map(|answer| answer.tasks);
+        let tasks =
+            join_all(self.targets.iter().map(ask)).await.into_iter().flatten().flat_map(|response| response.tasks);
         tasks.filter(|task| task.kind == "index-fill" && task.table == table).map(|task| task.left).sum()
     }
 
@@ -117,7 +119,7 @@ impl Nodes<'_> {
         asked: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
         match timeout(time_limit, asked).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))) {
-            Ok(answer) => Ok(answer.into_inner()),
+            Ok(response) => Ok(response.into_inner()),
             Err(status) => {
                 self.failed(target, &status);
                 Err(CallError::Unanswered(format!("{}: {}", target.pod, status.message())))

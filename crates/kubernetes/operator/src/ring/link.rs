@@ -25,7 +25,7 @@ use crate::context::ClusterId;
 
 /// The timeout for a new connection.
 const CONNECT: Duration = Duration::from_secs(1);
-/// How often a connection in use is checked, and how long the answer may take.
+/// How often a connection in use is checked, and how long the response may take.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 /// A pod that can be asked.

@@ -52,8 +52,8 @@ const PROOF: Duration = Duration::from_millis(1500);
 const OWN_WORD: Duration = Duration::from_millis(1500);
 /// The timeout for registering a ring change.
 const CHANGE: Duration = Duration::from_secs(5);
-/// The longest answer. One about a thousand nodes is much shorter.
-const ANSWER_BYTES: usize = 64 << 20;
+/// The longest response. One about a thousand nodes is much shorter.
+const RESPONSE_BYTES: usize = 64 << 20;
 
 /// Asks the nodes of all clusters.
 pub struct NodeConnector {
@@ -76,10 +76,10 @@ pub struct Nodes<'a> {
     security: Security,
 }
 
-/// A node's answer about the ring.
+/// A node's response about the ring.
 #[derive(Debug, Clone)]
 pub struct RingResponse {
-    /// The answer.
+    /// The response.
     pub view: ViewResponse,
     /// The node that gave it.
     pub asked: PodId,
@@ -92,7 +92,7 @@ impl RingResponse {
         !is_starting && !self.view.nodes.iter().any(|node| node.member && node.state == "unknown")
     }
 
-    /// The operator takes the answer with the highest rank.
+    /// The operator takes the response with the highest rank.
     fn rank(&self) -> (bool, u64, bool) {
         (self.view.confirmed, self.view.version, self.knows_others())
     }
@@ -180,7 +180,7 @@ impl Nodes<'_> {
         let mut best: Option<RingResponse> = None;
         while !asked.is_empty() {
             tokio::select! {
-                answer = asked.next() => match answer {
+                response = asked.next() => match response {
                     Some(Some(heard)) if heard.view.confirmed && heard.knows_others() => return Some(heard),
                     Some(heard) => {
                         asked.extend(waiting.next().map(|target| self.ask_view(target)));
@@ -302,7 +302,7 @@ impl Nodes<'_> {
     }
 
     fn admin(&self, target: &Target) -> RingAdminClient<Line> {
-        RingAdminClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES)
+        RingAdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES)
     }
 
     fn lost(&self, target: &Target, status: &Status) -> ChangeError {
@@ -321,7 +321,7 @@ impl Nodes<'_> {
     }
 
     /// Drops the connection after an error that may be its own fault. A broken connection is opened again by itself,
-    /// but one on which no answers arrive is not.
+    /// but one on which no responses arrive is not.
     fn failed(&self, target: &Target, status: &Status) {
         if matches!(status.code(), Code::Unavailable | Code::Unknown | Code::DeadlineExceeded) {
             self.connector.links.drop_one(&self.cluster, &target.pod);

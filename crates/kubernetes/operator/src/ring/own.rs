@@ -11,7 +11,7 @@ use dynamo_wire::v1::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::time::timeout;
 
-use super::{ANSWER_BYTES, Nodes, OWN_WORD, link::Target};
+use super::{Nodes, OWN_WORD, RESPONSE_BYTES, link::Target};
 
 /// The certificates that a node has loaded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,23 +26,23 @@ impl Nodes<'_> {
     /// What each node has loaded. Nodes that do not answer are missing in the result.
     pub async fn loaded(&self) -> BTreeMap<PodId, Loaded> {
         let asked: FuturesUnordered<_> = self.targets.iter().map(|target| self.ask_loaded(target)).collect();
-        asked.filter_map(async |answer| answer).collect().await
+        asked.filter_map(async |response| response).collect().await
     }
 
     async fn ask_loaded(&self, target: &Target) -> Option<(PodId, Loaded)> {
-        let mut admin = AdminClient::new(self.line(target)).max_decoding_message_size(ANSWER_BYTES);
-        let answer = timeout(OWN_WORD, admin.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
-        if self.name.as_ref().is_some_and(|name| *name != answer.cluster) {
+        let mut admin = AdminClient::new(self.line(target)).max_decoding_message_size(RESPONSE_BYTES);
+        let response = timeout(OWN_WORD, admin.status(StatusRequest {})).await.ok()?.ok()?.into_inner();
+        if self.name.as_ref().is_some_and(|name| *name != response.cluster) {
             return None;
         }
-        Some((target.pod.clone(), of_itself(answer, &target.pod)?))
+        Some((target.pod.clone(), of_itself(response, &target.pod)?))
     }
 }
 
-/// Takes from an answer only what the node says of itself.
-fn of_itself(answer: StatusResponse, pod: &PodId) -> Option<Loaded> {
+/// Takes from a response only what the node says of itself.
+fn of_itself(response: StatusResponse, pod: &PodId) -> Option<Loaded> {
     let itself = pod.to_string();
-    let node = answer.nodes.into_iter().find(|node| node.name == itself)?;
+    let node = response.nodes.into_iter().find(|node| node.name == itself)?;
     let signed_by = Some(node.certificate_signed_by).filter(|signer| !signer.is_empty());
     Some(Loaded { trusts: node.trusted.into_iter().collect(), signed_by })
 }
@@ -74,12 +74,12 @@ mod tests {
 
     #[test]
     fn a_node_speaks_for_itself_alone() {
-        let answer = |nodes| StatusResponse { nodes, ..StatusResponse::default() };
+        let response = |nodes| StatusResponse { nodes, ..StatusResponse::default() };
         let all = vec![says("c-a-0", &["new", "old"], "new"), says("c-b-0", &["new"], "new")];
-        let loaded = of_itself(answer(all), &pod("c-a-0")).unwrap();
+        let loaded = of_itself(response(all), &pod("c-a-0")).unwrap();
         assert_eq!(loaded.signed_by.as_deref(), Some("new"));
         assert_eq!(loaded.trusts, ["new", "old"].map(str::to_owned).into());
-        assert_eq!(of_itself(answer(vec![says("c-b-0", &["new"], "new")]), &pod("c-a-0")), None);
+        assert_eq!(of_itself(response(vec![says("c-b-0", &["new"], "new")]), &pod("c-a-0")), None);
     }
 
     /// The node that was asked for the ring says that all nodes show a certificate by the new authority. One of them

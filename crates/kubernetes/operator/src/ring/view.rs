@@ -1,4 +1,4 @@
-//! Turns a node's answer about the ring into the planner's view, in which nodes have the names of their pods.
+//! Turns a node's response about the ring into the planner's view, in which nodes have the names of their pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use dynamo_wire::v1::{ViewChange, ViewNode, ViewResponse};
 )]
 pub struct ForeignMemberError(String);
 
-/// The planner's view of an answer. `pods` are the pods that Kubernetes knows in any way. The register may have only
+/// The planner's view of a response. `pods` are the pods that Kubernetes knows in any way. The register may have only
 /// the id of a node that is gone, and the name is then found among these pods.
 ///
 /// # Errors
@@ -142,9 +142,9 @@ mod tests {
 
     #[test]
     fn nodes_are_told_by_their_pods_and_replicas_by_their_order() {
-        let mut answer = response(vec![node("c-a-0", "up"), node("c-b-0", "suspect")]);
-        answer.homes = vec![PreferenceList { nodes: vec![1, 0] }];
-        let ring = ring_view(&answer, &BTreeSet::new()).unwrap();
+        let mut reply = response(vec![node("c-a-0", "up"), node("c-b-0", "suspect")]);
+        reply.homes = vec![PreferenceList { nodes: vec![1, 0] }];
+        let ring = ring_view(&reply, &BTreeSet::new()).unwrap();
         assert_eq!((ring.version, ring.confirmed, ring.members.len()), (7, true, 2));
         assert_eq!(ring.replicas, BTreeSet::from([vec![pod("c-b-0"), pod("c-a-0")]]));
         assert!(ring.nodes[&pod("c-a-0")].up && !ring.nodes[&pod("c-b-0")].up, "some do not reach it");
@@ -155,11 +155,11 @@ mod tests {
         let mut leaver = node("c-a-1", "unknown");
         (leaver.name, leaver.member, leaver.leaver) = (String::new(), false, true);
         let gone = GoneLife { id: leaver.id.clone(), name: String::new(), incarnation: 9 };
-        let answer = ViewResponse { gone: vec![gone], ..response(vec![leaver]) };
-        let ring = ring_view(&answer, &BTreeSet::from([pod("c-a-1")])).unwrap();
+        let reply = ViewResponse { gone: vec![gone], ..response(vec![leaver]) };
+        let ring = ring_view(&reply, &BTreeSet::from([pod("c-a-1")])).unwrap();
         assert_eq!(ring.leavers, BTreeSet::from([pod("c-a-1")]));
         assert_eq!(ring.gone, BTreeMap::from([(pod("c-a-1"), 9)]));
-        let unknown = ring_view(&answer, &BTreeSet::new()).unwrap_err().to_string();
+        let unknown = ring_view(&reply, &BTreeSet::new()).unwrap_err().to_string();
         assert!(unknown.contains("left as it is"), "{unknown}");
     }
 
@@ -177,8 +177,8 @@ mod tests {
         let told = RingChange { change: 5, blocked_by: vec!["c-a-1 is down".to_owned()], ..RingChange::default() };
         let joins = vec!["c-a-1".to_owned()];
         let change = ViewChange { change: Some(told), joins, ..ViewChange::default() };
-        let answer = ViewResponse { change: Some(change), ..response(vec![node("c-a-0", "up")]) };
-        let change = ring_view(&answer, &BTreeSet::new()).unwrap().change.unwrap();
+        let reply = ViewResponse { change: Some(change), ..response(vec![node("c-a-0", "up")]) };
+        let change = ring_view(&reply, &BTreeSet::new()).unwrap().change.unwrap();
         assert_eq!((change.id, change.joins), (5, BTreeSet::from([pod("c-a-1")])));
         assert_eq!(change.blocked_by, ["c-a-1 is down"]);
     }

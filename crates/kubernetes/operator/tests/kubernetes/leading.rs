@@ -15,7 +15,7 @@ use crate::support::{OPERATOR, World, eventually};
 
 const A_WHILE: Duration = Duration::from_secs(60);
 
-/// A renewal takes one request: the answer to the last write has the version for the next one.
+/// A renewal takes one request: the response to the last write has the version for the next one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_to_it() {
     let plane = World::start().await.plane;

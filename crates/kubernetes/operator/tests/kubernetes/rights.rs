@@ -167,7 +167,7 @@ async fn the_account_that_nodes_run_as_reads_no_secret() {
         assert!(matches!(&refused, Err(kube::Error::Api(status)) if status.code == 403), "{refused:?}");
     }
 
-    // If the account gets the right, the answer is a different one. So the check above works.
+    // If the account gets the right, the response is a different one. So the check above works.
     let role: Role = from(json!({"metadata": {"name": "too-much"},
         "rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}]}));
     world.api().create(&PostParams::default(), &role).await.unwrap();

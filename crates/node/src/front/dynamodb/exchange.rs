@@ -47,7 +47,7 @@ struct Received {
 }
 
 impl Port {
-    /// An answer after `expires` is the last of its connection.
+    /// A response after `expires` is the last of its connection.
     pub(super) async fn exchange(
         &self,
         request: Request<Incoming>,
@@ -57,7 +57,7 @@ impl Port {
         let (head, incoming) = request.into_parts();
         let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
         let (origin, id) = (self.origins.check(&head), request_id());
-        let mut answer = match (&origin, &head.method, head.uri.path()) {
+        let mut response = match (&origin, &head.method, head.uri.path()) {
             (Err(error), ..) => {
                 self.note_denial(&head, from, None, error);
                 self.refuse(error)
@@ -67,22 +67,22 @@ impl Port {
             (Ok(Some(_)), &Method::OPTIONS, _) => answer(200, TEXT, Bytes::new()),
             _ => answer(404, TEXT, "<UnknownOperationException/>\n".into()),
         };
-        answer.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID) }, id);
+        response.headers_mut().insert(const { HeaderName::from_static(REQUEST_ID) }, id);
         if let Ok(Some(origin)) = origin {
-            origins::allow(origin, &head, answer.headers_mut());
+            origins::allow(origin, &head, response.headers_mut());
         }
-        let is_too_large = answer.status() == StatusCode::PAYLOAD_TOO_LARGE;
-        // An answer is the only way to end a connection at which no request can be on its way. The client's next
+        let is_too_large = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
+        // A response is the only way to end a connection at which no request can be on its way. The client's next
         // connection may go to another node.
         if is_too_large || !self.api.is_serving() || Instant::now() >= body.deadline.min(expires) {
-            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if is_too_large {
             tokio::spawn(body.discard());
         } else {
             body.discard().await;
         }
-        answer
+        response
     }
 
     fn refuse(&self, error: &ApiError) -> HttpResponse {
@@ -91,7 +91,7 @@ impl Port {
     }
 
     fn health(&self, from: Option<SocketAddr>) -> HttpResponse {
-        let mut answer = match self.api.is_serving() {
+        let mut response = match self.api.is_serving() {
             true => answer(200, TEXT, "healthy: dynamodb\n".into()),
             false => answer(503, TEXT, "the node is starting or stopping\n".into()),
         };
@@ -99,9 +99,9 @@ impl Port {
         let is_near = from.is_some_and(|from| from.ip().to_canonical().is_loopback());
         if let Some(address) = self.client_port_on_loopback.filter(|_| is_near) {
             let address = address.to_string().try_into().expect("an address is ASCII");
-            answer.headers_mut().insert(dynamo_wire::ENDPOINT_HEADER, address);
+            response.headers_mut().insert(dynamo_wire::ENDPOINT_HEADER, address);
         }
-        answer
+        response
     }
 
     async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> HttpResponse {
@@ -132,16 +132,16 @@ impl Port {
         }
     }
 
-    /// An answer that keeps its memory reserved until it is sent.
+    /// A response that keeps its memory reserved until it is sent.
     fn counted(&self, status: u16, json: Bytes, mut reservation: Reservation) -> HttpResponse {
         let calls = &self.budget.calls;
         if json.len() <= SMALL_BYTES || (is_whole_json(&json) && calls.grow(&mut reservation, json.len()).is_ok()) {
             return answer(status, JSON, reservation.attach(json));
         }
-        let (packed, mut answer) = (Packed::new(json), answer(status, JSON, Bytes::new()));
-        answer.headers_mut().insert(CONTENT_LENGTH, packed.length.into());
-        answer.headers_mut().insert(CHECKSUM, packed.checksum.clone().finalize().into());
-        answer.map(|_| Either::Right(packed.into_body(reservation, calls, self.transfer)))
+        let (packed, mut response) = (Packed::new(json), answer(status, JSON, Bytes::new()));
+        response.headers_mut().insert(CONTENT_LENGTH, packed.length.into());
+        response.headers_mut().insert(CHECKSUM, packed.checksum.clone().finalize().into());
+        response.map(|_| Either::Right(packed.into_body(reservation, calls, self.transfer)))
     }
 
     async fn receive(

@@ -4,7 +4,7 @@
 //! | module | what it is for |
 //! | --- | --- |
 //! | `port` | connections, and their end when the node stops |
-//! | `exchange`, `limits`, `compression`, `packed` | one HTTP request and its answer |
+//! | `exchange`, `limits`, `compression`, `packed` | one HTTP request and its response |
 //! | `origins` | which web pages may call |
 //! | `credentials`, `access_keys`, `key_file` | the access keys and the certificate, from files |
 //! | `admin` | the definitions of tables over gRPC, for the operator |

@@ -28,7 +28,7 @@ impl Origins {
         }
     }
 
-    /// The request's origin, if its page may read the answer.
+    /// The request's origin, if its page may read the response.
     pub fn check<'a>(&self, head: &'a Parts) -> Result<Option<&'a HeaderValue>, ApiError> {
         let Some(origin) = head.headers.get(header::ORIGIN) else { return Ok(None) };
         if self.allowed.iter().any(|allowed| allowed == "*" || origin == allowed) {
@@ -45,19 +45,19 @@ impl Origins {
     }
 }
 
-/// Lets the page read the answer. For a preflight, also lets it send the request that it has announced.
-pub(super) fn allow(origin: &HeaderValue, head: &Parts, answer: &mut HeaderMap) {
+/// Lets the page read the response. For a preflight, also lets it send the request that it has announced.
+pub(super) fn allow(origin: &HeaderValue, head: &Parts, response: &mut HeaderMap) {
     let text = HeaderValue::from_static;
-    answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-    answer.insert(header::VARY, text("origin"));
+    response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+    response.insert(header::VARY, text("origin"));
     // SDKs correct their clock by the date.
-    answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, text("date, x-amz-crc32, x-amzn-requestid"));
+    response.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, text("date, x-amz-crc32, x-amzn-requestid"));
     if head.method == Method::OPTIONS {
-        answer.insert(header::ACCESS_CONTROL_ALLOW_METHODS, text("GET, HEAD, POST"));
-        answer.insert(header::ACCESS_CONTROL_MAX_AGE, text("3600"));
-        answer.insert("access-control-allow-private-network", text("true"));
+        response.insert(header::ACCESS_CONTROL_ALLOW_METHODS, text("GET, HEAD, POST"));
+        response.insert(header::ACCESS_CONTROL_MAX_AGE, text("3600"));
+        response.insert("access-control-allow-private-network", text("true"));
         for names in head.headers.get_all(header::ACCESS_CONTROL_REQUEST_HEADERS) {
-            answer.append(header::ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
+            response.append(header::ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
         }
     }
 }

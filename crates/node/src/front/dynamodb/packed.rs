@@ -1,5 +1,5 @@
 //! Keeps a long answer compressed while its client reads it. Escapes and exponents make JSON many times as long as its
-//! items, and longer than its call has reserved. A write has happened by then, so the answer can't be refused. Text
+//! items, and longer than its call has reserved. A write has happened by then, so the response can't be refused. Text
 //! that has grown that way shrinks again.
 
 use std::time::Duration;
@@ -24,9 +24,9 @@ pub(super) struct Packed {
 }
 
 impl Packed {
-    pub fn new(answer: Bytes) -> Self {
+    pub fn new(response: Bytes) -> Self {
         let mut packed = Self::default();
-        for piece in whole_json(answer) {
+        for piece in whole_json(response) {
             packed.length += piece.len();
             packed.checksum.update(&piece);
             // The compressor's vector has room for the worst case.

@@ -1,7 +1,7 @@
 //! The port of the DynamoDB API: HTTP/1.1 connections, with or without TLS, and their end.
 //!
 //! HTTP/1.1 can't tell an idle client that its connection will close, and a request that crosses the close fails. So
-//! the port ends a connection with an answer wherever it can: when the connection is old, and when the node stops.
+//! the port ends a connection with a response wherever it can: when the connection is old, and when the node stops.
 
 use std::{
     net::SocketAddr,

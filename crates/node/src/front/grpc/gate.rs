@@ -55,7 +55,7 @@ async fn pass(State(node): State<Arc<LocalNode>>, mut request: Request, next: Ne
         Ok(Some(permit)) => {
             request.extensions_mut().insert(permit.clone());
             let response = next.run(request).await;
-            // A call that fails has its status in the headers, and any other behind its answer.
+            // A call that fails has its status in the headers, and any other behind its response.
             let failure = Status::from_header_map(response.headers()).filter(|status| status.code() != Code::Ok);
             permit.note_result(failure.map_or("ok".to_owned(), |status| format!("{:?}", status.code())));
             response

@@ -44,15 +44,15 @@ impl NodeService {
     }
 }
 
-fn written(answer: ClientResult) -> Result<PutResponse, Refused> {
-    match answer? {
+fn written(response: ClientResult) -> Result<PutResponse, Refused> {
+    match response? {
         ClientResponse::Written { context, siblings } => Ok(PutResponse { context, siblings }),
         _ => unreachable!("a write is answered as a write"),
     }
 }
 
-fn found(answer: ClientResult) -> Result<GetResponse, Refused> {
-    match answer? {
+fn found(response: ClientResult) -> Result<GetResponse, Refused> {
+    match response? {
         ClientResponse::Get(get) => Ok(get),
         _ => unreachable!("a get is answered as a get"),
     }
@@ -77,9 +77,9 @@ impl Kv for NodeService {
         use batch_get_response::{Result as Item, result::Result as Outcome};
         let (principal, BatchGetRequest { gets }) = visit(request);
         self.batch_fits(gets.len())?;
-        let answers = gets.into_iter().map(|get| self.get_in_batch(&principal, get));
-        let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
-            result: Some(match found(answer) {
+        let responses = gets.into_iter().map(|get| self.get_in_batch(&principal, get));
+        let results = futures_util::future::join_all(responses).await.into_iter().map(|response| Item {
+            result: Some(match found(response) {
                 Ok(response) => Outcome::Found(response),
                 Err(refused) => Outcome::Failure(failure(refused)),
             }),
@@ -91,9 +91,9 @@ impl Kv for NodeService {
         use batch_put_response::{Result as Item, result::Result as Outcome};
         let (principal, BatchPutRequest { puts }) = visit(request);
         self.batch_fits(puts.len())?;
-        let answers = puts.into_iter().map(|put| front::call(&self.node, &principal, ClientRequest::Put(put)));
-        let results = futures_util::future::join_all(answers).await.into_iter().map(|answer| Item {
-            result: Some(match written(answer) {
+        let responses = puts.into_iter().map(|put| front::call(&self.node, &principal, ClientRequest::Put(put)));
+        let results = futures_util::future::join_all(responses).await.into_iter().map(|response| Item {
+            result: Some(match written(response) {
                 Ok(response) => Outcome::Written(response),
                 Err(refused) => Outcome::Failure(failure(refused)),
             }),

@@ -142,8 +142,8 @@ impl Regions for RegionsService {
                 permit.note_dataset(name);
                 permit.note_change(event.0.summary());
             }
-            let answer = regions::serve_local(self.0.database(), &self.0.background(), call).await;
-            answer.inspect(|body| scans.charge(if is_copy { body.len() } else { 0 }))
+            let response = regions::serve_local(self.0.database(), &self.0.background(), call).await;
+            response.inspect(|body| scans.charge(if is_copy { body.len() } else { 0 }))
         };
         answer(run.await)
     }

@@ -1,4 +1,4 @@
-//! Builds the ring and its nodes as one answer for the operator (`RingAdmin.View`). It combines one version of the
+//! Builds the ring and its nodes as one response for the operator (`RingAdmin.View`). It combines one version of the
 //! ring configuration with what each node publishes about itself.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::{
     maintenance::MaintenanceStatus,
 };
 
-/// The data for an answer.
+/// The data for a response.
 pub struct View<'a> {
     /// The maintenance's status.
     pub status: &'a MaintenanceStatus,

@@ -47,7 +47,7 @@ struct HttpCaller<'a> {
     ids: &'a RequestIds,
 }
 
-/// What an answer says.
+/// What a response says.
 pub(super) enum Content {
     Document(Value),
     /// Large values, which become JSON while they are sent.

@@ -2,7 +2,7 @@
 //!
 //! | module | what it is for |
 //! | --- | --- |
-//! | `transport` | connections, and the memory and time of answers |
+//! | `transport` | connections, and the memory and time of responses |
 //! | `route` | what a method and a URL ask for |
 //! | `guard` | who may ask |
 //! | `calls` | turns that into requests, and their results into JSON |
@@ -42,7 +42,7 @@ pub struct HttpApi {
 }
 
 impl HttpApi {
-    /// `transfer` is the time for a body, and for an answer.
+    /// `transfer` is the time for a body, and for a response.
     pub fn new(
         node: Arc<LocalNode>,
         records: Arc<NodeRecords>,

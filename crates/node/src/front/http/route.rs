@@ -135,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// The tests of the process compare each answer with the file, too.
+    /// The tests of the process compare each response with the file, too.
     #[test]
     fn the_openapi_file_has_each_operation_with_its_parameters_and_no_other() {
         let (api, mut described): (Value, _) = (serde_yaml::from_str(super::super::OPENAPI).unwrap(), 0);

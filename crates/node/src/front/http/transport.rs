@@ -63,7 +63,7 @@ impl HttpApi {
         let closing = async {
             match &mut open {
                 Ok(open) => open.until_ending().await,
-                // The node is stopping, which its first answer says.
+                // The node is stopping, which its first response says.
                 Err(_) => std::future::pending().await,
             }
         };
@@ -91,8 +91,8 @@ impl HttpApi {
         if is_unread {
             tokio::spawn(upload.discard());
         }
-        let mut answer = Response::new(text);
-        *answer.status_mut() = status;
+        let mut response = Response::new(text);
+        *response.status_mut() = status;
         let closes = head.version != Version::HTTP_2 && (is_unread || !self.node.tables.is_serving());
         let headers = [
             (header::CONTENT_TYPE, Some("application/json")),
@@ -104,8 +104,8 @@ impl HttpApi {
         ];
         let given = headers.into_iter().filter_map(|(name, value)| Some((name, HeaderValue::from_static(value?))));
         let id = (const { HeaderName::from_static("dynamo-request-id") }, ids.request);
-        answer.headers_mut().extend(given.chain([(header::CONTENT_LENGTH, length.into()), id]));
-        answer
+        response.headers_mut().extend(given.chain([(header::CONTENT_LENGTH, length.into()), id]));
+        response
     }
 
     pub(super) async fn receive(&self, body: &mut Upload, bytes_max: usize) -> Result<(Bytes, Reservation), Problem> {
@@ -114,7 +114,7 @@ impl HttpApi {
         body.read(&self.budget.bodies).await.map_err(|overrun| self.refusal(overrun, bytes_max))
     }
 
-    /// The text of an answer, and its length.
+    /// The text of a response, and its length.
     async fn text_of(&self, content: Content, head: &Parts) -> Result<(usize, Body), Problem> {
         let (calls, timeout) = (&self.budget.calls, ClientTimeout::InAll(self.transfer));
         match content {
@@ -128,7 +128,7 @@ impl HttpApi {
             Content::Document(document) => {
                 let text = line(&document);
                 let length = text.len();
-                // The answer to a write is small. It must not fail, because the write has happened.
+                // The response to a write is small. It must not fail, because the write has happened.
                 if length <= SMALL_BYTES || !head.method.is_safe() {
                     return Ok((length, text.into()));
                 }

@@ -42,8 +42,8 @@ pub(super) fn begin_plain(node: &Arc<LocalNode>, bucket: &BucketSettings, reques
 /// the memory, and runs again with it `reserved`.
 fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: Option<(Reservation, usize)>) {
     let get = checked.as_ref().ok().filter(|(request, _)| !request.is_write()).cloned();
-    run(node, checked, reply.permit().cloned(), plain_answer, move |mut answer, trip, node| {
-        if let (Ok(ClientResponse::Get(GetResponse { values, context })), Some(get)) = (&mut answer, get)
+    run(node, checked, reply.permit().cloned(), plain_response, move |mut response, trip, node| {
+        if let (Ok(ClientResponse::Get(GetResponse { values, context })), Some(get)) = (&mut response, get)
             && let Some(value) = values.first_mut().filter(|value| value.len() > UNCOUNTED_BYTES)
         {
             let bytes = when_sent(value.len(), 1);
@@ -54,8 +54,8 @@ fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: 
             // A copy, because the value may hold the memory for replies, and a slow client must not keep that.
             (*value, *context) = (Bytes::copy_from_slice(value), holding(std::mem::take(context), reservation));
         }
-        let has_succeeded = answer.is_ok();
-        reply.give(answer, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
+        let has_succeeded = response.is_ok();
+        reply.give(response, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
     });
 }
 
@@ -67,16 +67,16 @@ async fn get_with_memory(node: Arc<LocalNode>, get: (Request, Contexts), reply: 
     }
 }
 
-/// Begins a conditional write or an add. `reply` gets the answer on any thread, and must not block.
+/// Begins a conditional write or an add. `reply` gets the response on any thread, and must not block.
 pub fn begin_write(
     node: &Arc<LocalNode>,
     permit: Permit,
     request: WriteRequest,
     reply: impl FnOnce(Result<WriteResponse, Refused>) + Send + 'static,
 ) {
-    let answer = if matches!(request.change, Some(Change::Add(_))) { add_answer } else { write_answer };
+    let response = if matches!(request.change, Some(Change::Add(_))) { add_response } else { write_response };
     let checked = check_write(request, &NodeHost::new(node));
-    run(node, checked, Some(permit), answer, |answer, _, _| reply(answer));
+    run(node, checked, Some(permit), response, |response, _, _| reply(response));
 }
 
 fn run<T: 'static>(
@@ -190,7 +190,7 @@ fn check_write(WriteRequest { bucket, key, change, condition }: WriteRequest, ho
     target.write(mutation, host)
 }
 
-fn plain_answer(response: Response, contexts: Contexts) -> ClientResult {
+fn plain_response(response: Response, contexts: Contexts) -> ClientResult {
     match response {
         Response::Item(item) => {
             let context = contexts.encode(item.as_ref().map(|item| item.version));
@@ -209,16 +209,16 @@ fn plain_answer(response: Response, contexts: Contexts) -> ClientResult {
     }
 }
 
-fn write_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
-    let Response::Written { applied, version, answer } = response else { return Err(unexpected()) };
-    let counter = std::str::from_utf8(&answer).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0);
+fn write_response(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
+    let Response::Written { applied, version, response: reply } = response else { return Err(unexpected()) };
+    let counter = std::str::from_utf8(&reply).ok().and_then(|digits| digits.parse().ok()).unwrap_or(0);
     Ok(WriteResponse { applied, version: version.map_or_else(Bytes::new, |_| contexts.encode(version)), counter })
 }
 
-fn add_answer(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
+fn add_response(response: Response, contexts: Contexts) -> Result<WriteResponse, Refused> {
     let why = "the value is no whole number, or the sum does not fit into 64 bits: nothing was written; get the key to \
                see its value";
-    Some(write_answer(response, contexts)?).filter(|written| written.applied).ok_or_else(|| invalid(why))
+    Some(write_response(response, contexts)?).filter(|written| written.applied).ok_or_else(|| invalid(why))
 }
 
 /// The error of a table, as a client of a bucket gets it.

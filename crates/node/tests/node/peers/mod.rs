@@ -32,12 +32,12 @@ use self::{
 /// A node that was never in any ring.
 const STRANGER: NodeId = NodeId(77);
 
-/// Asks until there is an answer. If none comes, the test fails instead of waiting for ever.
+/// Asks until there is a response. If none comes, the test fails instead of waiting for ever.
 async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let asks = async {
         loop {
-            if let Some(answer) = ask().await {
-                return answer;
+            if let Some(response) = ask().await {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -153,8 +153,8 @@ async fn what_a_member_coordinates_while_it_leaves_is_answered() {
     tokio::time::sleep(Duration::from_millis(200)).await;
     other.coordinated.send_replace(true);
     for put in puts {
-        let answer = put.await.unwrap();
-        assert!(answer.is_ok(), "{answer:?}");
+        let response = put.await.unwrap();
+        assert!(response.is_ok(), "{response:?}");
     }
 }
 
@@ -247,9 +247,9 @@ async fn where_the_only_replica_says_that_its_disk_is_full_nothing_was_written()
     let refusal = until(async || {
         for key in ["1", "2", "3", "4", "5", "6", "7", "8"] {
             let asked = other.coordinates.load(Ordering::Relaxed);
-            let answer = kv.put(PutRequest { bucket: "strict".into(), ..put(key) }).await;
+            let response = kv.put(PutRequest { bucket: "strict".into(), ..put(key) }).await;
             if other.coordinates.load(Ordering::Relaxed) > asked {
-                return answer.err();
+                return response.err();
             }
         }
         None
@@ -329,7 +329,7 @@ async fn nothing_is_sent_to_who_answers_in_an_unknown_version() {
     let b = free();
     let node = One::start_with(&b);
     let other = Other::start(node.id("b"), b).await;
-    other.answers.store(PEER_PROTOCOL + 1, Ordering::Relaxed);
+    other.responses.store(PEER_PROTOCOL + 1, Ordering::Relaxed);
     other.takes.store(true, Ordering::Relaxed);
     let mut kv = KvClient::new(channel(&node.client).await);
     kv.put(put("first")).await.unwrap();
@@ -337,6 +337,6 @@ async fn nothing_is_sent_to_who_answers_in_an_unknown_version() {
     until(async || (other.opened.lock().len() >= 6).then_some(())).await;
     assert!(other.opened.lock().iter().all(|said| *said == [PEER_PROTOCOL_LOWEST, PEER_PROTOCOL]));
     assert!(other.taken.lock().is_empty() && !other.refused.load(Ordering::Relaxed));
-    other.answers.store(PEER_PROTOCOL, Ordering::Relaxed);
+    other.responses.store(PEER_PROTOCOL, Ordering::Relaxed);
     until(async || other.taken.lock().iter().any(|(_, write)| write.key == "first").then_some(())).await;
 }

@@ -121,7 +121,7 @@ impl One {
         RingConfig::first(self.config.first_ring().unwrap())
     }
 
-    /// Opens a connection as the peer `from`, which knows these protocol versions. Returns the node's answer.
+    /// Opens a connection as the peer `from`, which knows these protocol versions. Returns the node's response.
     pub async fn link(
         &self,
         from: NodeId,

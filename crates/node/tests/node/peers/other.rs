@@ -57,7 +57,7 @@ pub struct Other {
     /// For this many writes that it should coordinate, it ends the stream in order instead.
     pub leaves: Arc<AtomicU32>,
     /// The protocol version with which it answers connections.
-    pub answers: Arc<AtomicU32>,
+    pub responses: Arc<AtomicU32>,
     /// The protocol versions that callers named: the oldest and the newest.
     pub opened: Arc<Mutex<Vec<[u32; 2]>>>,
 }
@@ -78,7 +78,7 @@ impl Other {
             coordinated: Arc::default(),
             full: Arc::default(),
             leaves: Arc::default(),
-            answers: Arc::new(dynamo_wire::PEER_PROTOCOL.into()),
+            responses: Arc::new(dynamo_wire::PEER_PROTOCOL.into()),
             opened: Arc::default(),
         };
         let (to_grpc, calls) = mpsc::channel(16);
@@ -111,7 +111,7 @@ impl Other {
         let said = |key| call.headers.get(key).unwrap().to_str().unwrap().parse().unwrap();
         self.opened.lock().push([said(PROTOCOL_LOWEST_METADATA), said(PROTOCOL_METADATA)]);
         let mut headers = HeaderMap::new();
-        headers.insert(HeaderName::from_static(PROTOCOL_METADATA), self.answers.load(Ordering::Relaxed).into());
+        headers.insert(HeaderName::from_static(PROTOCOL_METADATA), self.responses.load(Ordering::Relaxed).into());
         let opened = pending.consent(&headers).await?;
         let (replies, queue) = mpsc::channel(1000);
         let broke = Arc::new(Notify::new());

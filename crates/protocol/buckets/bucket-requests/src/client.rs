@@ -1,4 +1,4 @@
-//! Requests of clients, and their answers.
+//! Requests of clients, and their responses.
 
 use dynamo_store::StoreError;
 use dynamo_wire::{
@@ -71,7 +71,7 @@ impl ClientRequest {
     }
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug)]
 pub enum ClientResponse {
     /// To a get.
@@ -122,12 +122,12 @@ impl Refused {
 pub type ClientResult = Result<ClientResponse, Refused>;
 
 /// The reply to the write that a peer forwarded as its request `id`.
-pub fn forwarded_reply(id: u64, answer: ClientResult) -> ReplicaReply {
-    ReplicaReply { id, reply: Some(Reply::Put(forwarded_result(answer))) }
+pub fn forwarded_reply(id: u64, response: ClientResult) -> ReplicaReply {
+    ReplicaReply { id, reply: Some(Reply::Put(forwarded_result(response))) }
 }
 
-fn forwarded_result(answer: ClientResult) -> ForwardedResult {
-    match answer {
+fn forwarded_result(response: ClientResult) -> ForwardedResult {
+    match response {
         Ok(ClientResponse::Written { context, siblings }) => {
             ForwardedResult { context, siblings, error: 0, message: String::new() }
         }
@@ -138,8 +138,8 @@ fn forwarded_result(answer: ClientResult) -> ForwardedResult {
     }
 }
 
-/// Reads a peer's answer to a forwarded write.
-pub(crate) fn forwarded_answer(result: ForwardedResult) -> ClientResult {
+/// Reads a peer's response to a forwarded write.
+pub(crate) fn forwarded_response(result: ForwardedResult) -> ClientResult {
     if result.error == 0 {
         return Ok(ClientResponse::Written { context: result.context, siblings: result.siblings });
     }

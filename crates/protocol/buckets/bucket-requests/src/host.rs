@@ -60,7 +60,7 @@ pub trait Surroundings {
 /// No method waits. Only [`Host::start`] and [`Host::step`] may call back into this crate, and a step calls neither.
 /// So a host can hold a request's lock during its step.
 pub trait Host: Surroundings {
-    /// Where the answer to a client's request goes.
+    /// Where the response to a client's request goes.
     type Caller;
     /// Where the reply to a peer's request goes.
     type ReplyPermit;
@@ -70,14 +70,14 @@ pub trait Host: Surroundings {
     /// Calls [`Request::step`], unless the request has ended.
     fn step(&mut self, id: RequestId, news: News<'_>);
     /// Answers a client. Each request is answered once.
-    fn answer(&mut self, caller: Self::Caller, answer: ClientResult);
+    fn answer(&mut self, caller: Self::Caller, response: ClientResult);
     /// Whether the caller wants its request's timeline.
     fn wants_timeline(_: &Self::Caller) -> bool {
         false
     }
     /// Answers such a caller, when its request has ended.
-    fn explain(&mut self, caller: Self::Caller, answer: ClientResult, _timeline: Vec<TimelineEvent>) {
-        self.answer(caller, answer);
+    fn explain(&mut self, caller: Self::Caller, response: ClientResult, _timeline: Vec<TimelineEvent>) {
+        self.answer(caller, response);
     }
 
     /// Queues a request for a peer. Its reply comes later, or else the end of the stream.

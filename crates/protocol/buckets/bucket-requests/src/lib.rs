@@ -1,4 +1,4 @@
-//! The request path: everything that a node decides between a client's request and its answer (§4.5, 4.6, 6.4).
+//! The request path: everything that a node decides between a client's request and its response (§4.5, 4.6, 6.4).
 //!
 //! The node and the simulator both run this code. Each implements [`Host`], which gives it the time, the ring, a
 //! network and a store. The host calls in when something happens:

@@ -71,7 +71,7 @@ impl Claim {
         self.lease = None;
     }
 
-    /// Keeps the memory reserved for as long as this part of an answer exists.
+    /// Keeps the memory reserved for as long as this part of a response exists.
     #[inline]
     pub fn attach(&self, part: Bytes) -> Bytes {
         match &self.lease {

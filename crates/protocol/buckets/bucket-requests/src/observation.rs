@@ -11,7 +11,7 @@ use crate::{buckets::BucketSettings, replica::Rejection};
 #[derive(Debug, Clone, Copy)]
 #[expect(missing_docs, reason = "each variant's text explains its fields")]
 pub enum Observation<'a> {
-    /// A get has its R answers. They have `diverged` if they differ.
+    /// A get has its R responses. They have `diverged` if they differ.
     Got { took_us: u64, diverged: bool },
     /// A get answers with these versions.
     Found { bucket: &'a BucketSettings, key: &'a [u8], set: &'a SiblingSet, values: usize, context_bytes: usize },

@@ -57,7 +57,7 @@ pub enum Class {
 pub enum Lost {
     /// Nothing listens there, the peer closed the connection, or it refuses this node. No request can be sent there.
     Refused,
-    /// There was no answer in time, no route or no address. The peer may be well.
+    /// There was no response in time, no route or no address. The peer may be well.
     Timeout,
     /// The connection was open, and the peer ended it in order. It has begun none of the requests without a reply.
     Ended,

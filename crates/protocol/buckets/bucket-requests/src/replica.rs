@@ -26,8 +26,8 @@ pub enum Rejection {
     Quarantined,
     /// The sender is not in the ring. Its records may be older than what was collected since it left.
     NoMember,
-    /// The reader has not heard of the last collection of tombstones. Merged with this node's answer, its own old copy
-    /// would look new.
+    /// The reader has not heard of the last collection of tombstones. Merged with this node's response, its own old
+    /// copy would look new.
     BeforeCollection,
     /// This node's ring is older than that of the request.
     Behind,

@@ -110,7 +110,7 @@ impl<P> Waiter<P> {
     }
 }
 
-/// The coordinator's own answer to a read.
+/// The coordinator's own response to a read.
 pub(crate) fn own_state(result: Result<Outcome, StoreError>, host: &mut impl Host) -> Result<ReplicaState, Refusal> {
     match result {
         Ok(Outcome::State(state)) => Ok(state),

@@ -5,7 +5,7 @@ use std::fmt;
 /// Why a node did not do what it was asked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// There is no connection, or it broke before the answer. The node may have carried out the request all the same.
+    /// There is no connection, or it broke before the response. The node may have carried out the request all the same.
     Unreachable,
     /// Its disk is full.
     DiskFull,
@@ -17,12 +17,12 @@ pub enum Refusal {
     Sealed,
     /// Its record is damaged. Never the same as "never written".
     Corrupt,
-    /// It did not understand the request, or its answer made no sense.
+    /// It did not understand the request, or its response made no sense.
     Invalid,
     /// It is shutting down.
     Stopping,
     /// It is a replica, but may lack writes that it once acknowledged: its disk was emptied, or is an old copy, and is
-    /// being filled. Until that is done its answers do not count in a strict read.
+    /// being filled. Until that is done its responses do not count in a strict read.
     Refilling,
     /// Its disk reported an error. The node may have carried out the request all the same.
     DiskFailing,

@@ -157,7 +157,7 @@ impl Schedule {
         let replicas: BTreeSet<NodeId> = self.pairs.keys().map(|&(peer, _)| peer).collect();
         self.peers.retain(|peer, _| replicas.contains(peer));
         for peer in replicas {
-            // An answer by another ring would belong to another request.
+            // A response by another ring would belong to another request.
             self.peers.entry(peer).or_default().pending = None;
         }
     }
@@ -224,7 +224,7 @@ impl Schedule {
     ) -> Result<(), PeerError> {
         let (round, epoch, of_each) = match &reply {
             RootsReply::Digest { round, epoch, .. } => (*round, *epoch, false),
-            RootsReply::Each(answer) => (answer.round, answer.epoch, true),
+            RootsReply::Each(response) => (response.round, response.epoch, true),
         };
         let Some(entry) = self.peers.get_mut(&peer) else { return Ok(()) };
         let waited_for = |pending: &mut PendingRequest| pending.round == round && pending.roots.is_some() == of_each;
@@ -244,15 +244,15 @@ impl Schedule {
                 let roots = Roots { round, epoch: self.epoch, roots };
                 self.ask(peer, RootsRequest::Each(roots), now, effects);
             }
-            (RootsReply::Each(answer), Some(roots)) => {
-                if let Err(error) = answer.differing_of(&roots) {
+            (RootsReply::Each(response), Some(roots)) => {
+                if let Err(error) = response.differing_of(&roots) {
                     self.peers.entry(peer).or_default().pause.longer(&self.settings, now);
                     return Err(error);
                 }
                 for &(partition, _) in &roots.roots {
-                    if answer.differing.binary_search(&partition).is_ok() {
+                    if response.differing.binary_search(&partition).is_ok() {
                         self.differs(peer, partition);
-                    } else if answer.refused.binary_search(&partition).is_err() {
+                    } else if response.refused.binary_search(&partition).is_err() {
                         self.equal(peer, partition, pending.at);
                     }
                 }

@@ -87,7 +87,7 @@ pub enum Purpose {
 /// What the driver of the asking side has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ComparisonEffect {
-    /// Send a request to the peer. Pass its answer to [`Comparison::on_reply`].
+    /// Send a request to the peer. Pass its response to [`Comparison::on_reply`].
     Request(SyncRequest),
     /// Read keys of a leaf, then call [`Comparison::on_leaf`].
     ReadLeaf(LeafRead),
@@ -148,10 +148,10 @@ pub enum Ended {
     /// The whole tree was compared. Everything that this node asked for was merged durably here, and the peer has
     /// acknowledged everything that was to be sent.
     Complete {
-        /// Whether the peer had sealed the partition for this epoch throughout, from the first answer on. Then a
+        /// Whether the peer had sealed the partition for this epoch throughout, from the first response on. Then a
         /// complete pull has brought everything that the peer will ever apply in this epoch.
         sealed: bool,
-        /// Whether every answer said that the peer is complete: it has everything that it ever acknowledged.
+        /// Whether every response said that the peer is complete: it has everything that it ever acknowledged.
         whole: bool,
         /// Whether there was no difference at all.
         equal: bool,
@@ -320,9 +320,9 @@ impl Comparison {
         matches!(self.phase, Phase::Finished)
     }
 
-    /// The peer's answer. An answer to another comparison, or one that is no longer awaited, is ignored.
-    pub fn on_reply(&mut self, answer: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
-        let SyncResponse { call, epoch, sealed, whole, body: reply } = answer;
+    /// The peer's response. A response to another comparison, or one that is no longer awaited, is ignored.
+    pub fn on_reply(&mut self, response: SyncResponse, tree: &Tree, now: u64, effects: &mut ComparisonEffects) {
+        let SyncResponse { call, epoch, sealed, whole, body: reply } = response;
         let own = self.requester.call();
         if self.is_finished() || (call.partition, call.exchange) != (own.partition, own.exchange) {
             return;
@@ -334,7 +334,7 @@ impl Comparison {
             _ if epoch != self.requester.epoch => {
                 return self.finish(Ended::Refused { epoch, reason: Refused::Epoch }, effects);
             }
-            SyncResponseBody::Tree(answer) => self.on_tree(call, answer, tree, now, effects),
+            SyncResponseBody::Tree(response) => self.on_tree(call, response, tree, now, effects),
             SyncResponseBody::Fetched(states) => self.moves.on_fetched(call.step, states, &mut self.requester, effects),
             SyncResponseBody::Pushed { refused } => self.moves.on_pushed(call.step, refused, &mut self.requester),
             SyncResponseBody::Page(page) => match &mut self.phase {
@@ -350,7 +350,7 @@ impl Comparison {
         }
     }
 
-    /// The answer to [`ComparisonEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
+    /// The response to [`ComparisonEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
     pub fn on_leaf(
         &mut self,
         io_id: u32,
@@ -369,7 +369,7 @@ impl Comparison {
         self.drive(told, effects);
     }
 
-    /// The answer to [`ComparisonEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
+    /// The response to [`ComparisonEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
     /// one.
     pub fn on_records(
         &mut self,
@@ -391,7 +391,7 @@ impl Comparison {
         }
     }
 
-    /// The answer to [`ComparisonEffect::Merge`]: everything is durable at this node, or it is not.
+    /// The response to [`ComparisonEffect::Merge`]: everything is durable at this node, or it is not.
     pub fn on_merged(
         &mut self,
         io_id: u32,
@@ -445,17 +445,17 @@ impl Comparison {
     fn on_tree(
         &mut self,
         call: Call,
-        answer: merkle::TreeResponseBody,
+        response: merkle::TreeResponseBody,
         tree: &Tree,
         now: u64,
         effects: &mut ComparisonEffects,
     ) -> Result<(), PeerError> {
-        // An answer that comes late or twice is no error.
+        // A response that comes late or twice is no error.
         if self.step.take_if(|step| *step == call.step).is_none() {
             return Ok(());
         }
         let mut told = merkle::Effects::new();
-        self.initiator.on_reply(merkle::TreeResponse { call, body: answer }, tree, now, &mut told)?;
+        self.initiator.on_reply(merkle::TreeResponse { call, body: response }, tree, now, &mut told)?;
         self.drive(told, effects);
         Ok(())
     }

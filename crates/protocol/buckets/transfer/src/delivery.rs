@@ -266,8 +266,8 @@ impl Delivery {
         self.advance(now, effects);
     }
 
-    /// The answer to [`Effect::ReadPage`], sorted by key. `end` says that there are no more. A page that was not asked
-    /// for is ignored.
+    /// The response to [`Effect::ReadPage`], sorted by key. `end` says that there are no more. A page that was not
+    /// asked for is ignored.
     pub fn on_page(&mut self, page: Vec<HintMeta>, end: bool, now: u64, effects: &mut Effects) {
         if self.listing != Listing::Reading {
             return;
@@ -316,7 +316,7 @@ impl Delivery {
         self.advance(now, effects);
     }
 
-    /// The answer to [`Effect::Drop`], or to [`Effect::Send`] if the hint is gone. `dropped` is false if the stored
+    /// The response to [`Effect::Drop`], or to [`Effect::Send`] if the hint is gone. `dropped` is false if the stored
     /// hint has another digest by now, or could not be deleted. Another pass then sends it again.
     pub fn on_dropped(&mut self, key: &[u8], dropped: bool, now: u64, effects: &mut Effects) {
         if let Some(position) = self.dropping.iter().position(|dropping| dropping == key) {

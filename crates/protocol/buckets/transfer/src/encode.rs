@@ -4,8 +4,8 @@
 //! - Numbers are varints (LEB128 in the shortest form). Digests are 8 bytes, big-endian. Lists begin with their count.
 //! - Keys and states have their length before them. No key is empty, so length 0 means that there is no key.
 //! - A request is `partition | comparison | number | epoch`, then what is asked.
-//! - An answer is `epoch | sealed and whole u8`, then the request's name and what is answered.
-//! - A step down the tree and its answer are messages of `merkle`, which come last.
+//! - A response is `epoch | sealed and whole u8`, then the request's name and what is answered.
+//! - A step down the tree and its response are messages of `merkle`, which come last.
 //!
 //! Decoding accepts only what encoding produces, and never panics. It allocates at most a few times the reader. States
 //! are slices of the reader.
@@ -165,8 +165,8 @@ impl SyncResponse {
         });
         out.number(*epoch);
         out.u8(u8::from(*sealed) | u8::from(*whole) << 1);
-        if let SyncResponseBody::Tree(answer) = reply {
-            out.0.extend(Message::Reply(merkle::TreeResponse { call: *call, body: answer.clone() }).encode());
+        if let SyncResponseBody::Tree(response) = reply {
+            out.0.extend(Message::Reply(merkle::TreeResponse { call: *call, body: response.clone() }).encode());
             return out.0;
         }
         out.call(call);
@@ -203,8 +203,8 @@ impl SyncResponse {
                 Message::Reply(merkle::TreeResponse { body: merkle::TreeResponseBody::Refused { .. }, .. }) => {
                     Err(DecodeError::NotCanonical("a refusal within an answer"))
                 }
-                Message::Reply(merkle::TreeResponse { call, body: answer }) => {
-                    Ok(SyncResponse { call, epoch, sealed, whole, body: SyncResponseBody::Tree(answer) })
+                Message::Reply(merkle::TreeResponse { call, body: response }) => {
+                    Ok(SyncResponse { call, epoch, sealed, whole, body: SyncResponseBody::Tree(response) })
                 }
                 _ => Err(DecodeError::NotCanonical("no answer to a step down the tree")),
             };

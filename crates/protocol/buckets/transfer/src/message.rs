@@ -1,9 +1,9 @@
 //! What two replicas say to each other while one compares a partition with the other and moves what is missing (§4.7,
 //! 4.9).
 //!
-//! One side asks ([`crate::Comparison`]). The other answers ([`crate::Answering`]) and keeps nothing between requests.
-//! Every answer names the epoch in which it was given, and says whether the partition was sealed. `encode.rs` describes
-//! the encoding.
+//! One side asks ([`crate::Comparison`]). The other responses ([`crate::Answering`]) and keeps nothing between
+//! requests. Every response names the epoch in which it was given, and says whether the partition was sealed.
+//! `encode.rs` describes the encoding.
 
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Call, Key, Shape};
@@ -100,7 +100,7 @@ pub struct Page {
     pub go_on: Option<Key>,
 }
 
-/// The answer to a [`SyncRequest`].
+/// The response to a [`SyncRequest`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SyncResponse {
     /// The request's name.
@@ -113,26 +113,26 @@ pub struct SyncResponse {
     /// Whether the answering node was complete when the request came: it had everything that it ever acknowledged of
     /// the partition, in any incarnation of its disk.
     pub whole: bool,
-    /// The answer itself.
+    /// The response itself.
     pub body: SyncResponseBody,
 }
 
-/// The kinds of answers.
+/// The kinds of responses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SyncResponseBody {
-    /// The answer to [`TreeRequestBody::Tree`]. Never [`merkle::TreeResponseBody::Refused`], because
+    /// The response to [`TreeRequestBody::Tree`]. Never [`merkle::TreeResponseBody::Refused`], because
     /// [`SyncResponseBody::Refused`] is used for that.
     Tree(merkle::TreeResponseBody),
-    /// The answer to [`TreeRequestBody::Fetch`]: the states of the first, or first few, of the keys, in their order.
+    /// The response to [`TreeRequestBody::Fetch`]: the states of the first, or first few, of the keys, in their order.
     /// The others have to be asked for again.
     Fetched(Vec<Stored>),
-    /// The answer to [`TreeRequestBody::Push`]: the records were merged durably, except for `refused` of them.
+    /// The response to [`TreeRequestBody::Push`]: the records were merged durably, except for `refused` of them.
     Pushed {
         /// Records that the answering node cannot merge, because its own record is damaged or the pushed one makes no
         /// sense.
         refused: u32,
     },
-    /// The answer to [`TreeRequestBody::Page`].
+    /// The response to [`TreeRequestBody::Page`].
     Page(Page),
     /// A refusal of any request.
     Refused(Refused),

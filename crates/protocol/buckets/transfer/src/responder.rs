@@ -30,7 +30,7 @@ pub struct ResponderSettings {
     pub jobs_max: usize,
     /// The same for one peer.
     pub jobs_per_peer_max: usize,
-    /// Bytes of states in one answer, whatever the request allows; at least 1. One more record may exceed this.
+    /// Bytes of states in one response, whatever the request allows; at least 1. One more record may exceed this.
     pub bytes_max: u32,
 }
 
@@ -53,14 +53,14 @@ pub struct PartitionView<'a> {
 /// What the driver of the answering side has to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ResponderEffect {
-    /// Send the answer.
+    /// Send the response.
     Reply {
         /// The peer.
         peer: NodeId,
         /// The number that came with the request.
         call_id: u64,
-        /// The answer.
-        answer: SyncResponse,
+        /// The response.
+        response: SyncResponse,
     },
     /// Read keys of a leaf, then call [`SyncResponder::on_leaf`].
     ReadLeaf {
@@ -124,7 +124,7 @@ enum Work {
     },
 }
 
-/// The receiver of an answer, and the state of the partition when the request came.
+/// The receiver of a response, and the state of the partition when the request came.
 #[derive(Clone, Copy, Debug)]
 struct Addressee {
     peer: NodeId,
@@ -138,8 +138,8 @@ struct Addressee {
 impl Addressee {
     fn reply(self, reply: SyncResponseBody, effects: &mut ResponderEffects) {
         let Addressee { peer, call_id, call, epoch, sealed, whole } = self;
-        let answer = SyncResponse { call, epoch, sealed, whole, body: reply };
-        effects.push(ResponderEffect::Reply { peer, call_id, answer });
+        let response = SyncResponse { call, epoch, sealed, whole, body: reply };
+        effects.push(ResponderEffect::Reply { peer, call_id, response });
     }
 }
 
@@ -164,9 +164,9 @@ impl SyncResponder {
         self.jobs.len()
     }
 
-    /// A request of a peer. The driver uses `call_id` to send the answer.
+    /// A request of a peer. The driver uses `call_id` to send the response.
     ///
-    /// After an error the peer gets no answer. The connection should be closed.
+    /// After an error the peer gets no response. The connection should be closed.
     pub fn on_request(
         &mut self,
         peer: NodeId,
@@ -218,7 +218,7 @@ impl SyncResponder {
         Ok(())
     }
 
-    /// The answer to [`ResponderEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
+    /// The response to [`ResponderEffect::ReadLeaf`]: keys in order, and whether the leaf has no more.
     pub fn on_leaf(
         &mut self,
         io_id: u32,
@@ -237,7 +237,7 @@ impl SyncResponder {
         self.drive(to, responder, told, effects);
     }
 
-    /// The answer to [`ResponderEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
+    /// The response to [`ResponderEffect::ReadRecords`]: the states of the first, or first few, of the keys, at least
     /// one.
     pub fn on_records(&mut self, io_id: u32, states: Result<Vec<Stored>, StoreFailed>, effects: &mut ResponderEffects) {
         let Some((to, Work::Fetch { keys, bytes_max })) = self.take(io_id, |work| matches!(work, Work::Fetch { .. }))
@@ -251,7 +251,7 @@ impl SyncResponder {
         to.reply(SyncResponseBody::Fetched(states), effects);
     }
 
-    /// The answer to [`ResponderEffect::ReadPage`].
+    /// The response to [`ResponderEffect::ReadPage`].
     pub fn on_page(&mut self, io_id: u32, page: Result<Page, StoreFailed>, effects: &mut ResponderEffects) {
         let Some((to, Work::Page { bytes_max })) = self.take(io_id, |work| matches!(work, Work::Page { .. })) else {
             return;
@@ -267,7 +267,7 @@ impl SyncResponder {
         to.reply(SyncResponseBody::Page(page), effects);
     }
 
-    /// The answer to [`ResponderEffect::Merge`]: everything is durable at this node, or it is not.
+    /// The response to [`ResponderEffect::Merge`]: everything is durable at this node, or it is not.
     pub fn on_merged(&mut self, io_id: u32, merged: Result<(), MergeRefusal>, effects: &mut ResponderEffects) {
         let Some((mut to, Work::Push { records })) = self.take(io_id, |work| matches!(work, Work::Push { .. })) else {
             return;
@@ -316,10 +316,10 @@ impl SyncResponder {
         effects: &mut ResponderEffects,
     ) {
         match told.pop() {
-            Some(merkle::ResponderEffect::Send(merkle::TreeResponse { body: answer, .. })) => {
-                let reply = match answer {
+            Some(merkle::ResponderEffect::Send(merkle::TreeResponse { body: response, .. })) => {
+                let reply = match response {
                     merkle::TreeResponseBody::Refused { reason, .. } => SyncResponseBody::Refused(reason.into()),
-                    answer => SyncResponseBody::Tree(answer),
+                    response => SyncResponseBody::Tree(response),
                 };
                 to.reply(reply, effects);
             }

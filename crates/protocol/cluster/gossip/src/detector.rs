@@ -22,7 +22,7 @@ pub enum PeerState {
 pub enum Failure {
     /// The connection was refused or reset: nothing listens there.
     Refused,
-    /// There was no answer in time, or no way to ask. The cause may be this node's own network.
+    /// There was no response in time, or no way to ask. The cause may be this node's own network.
     Timeout,
 }
 

@@ -189,7 +189,7 @@ impl Gossip {
         }
     }
 
-    /// A message came from a node. `now` is in microseconds. Only an answer shows that the peer answers this node. A
+    /// A message came from a node. `now` is in microseconds. Only a response shows that the peer answers this node. A
     /// request, or news that was not asked for, does not: the way back may be cut (§4.8.3).
     pub fn on_message(&mut self, from: NodeId, message: Message, now: u64, effects: &mut Effects) {
         if from == self.nodes.my_id() {

@@ -36,7 +36,7 @@ pub enum Message {
     },
     /// Are you there?
     Ping {
-        /// Tells the answer from others.
+        /// Tells the response from others.
         seq: u64,
     },
     /// Yes.
@@ -44,11 +44,11 @@ pub enum Message {
         /// The number of the ping.
         seq: u64,
     },
-    /// I get no answer from `target`. Do you? (One bad link is not a dead node, §4.8.3.)
+    /// I get no response from `target`. Do you? (One bad link is not a dead node, §4.8.3.)
     PingRequest {
         /// The node to ping.
         target: NodeId,
-        /// Tells the answer from others.
+        /// Tells the response from others.
         seq: u64,
     },
     /// `target` answers me. This is sent only if it does.

@@ -13,7 +13,7 @@ use crate::{
     message::Digest,
 };
 
-/// So many digests or their answers may simply have been lost.
+/// So many digests or their responses may simply have been lost.
 const UNANSWERED_MAX: u8 = 3;
 
 /// How many nodes a digest names. In a cluster with no more nodes it names all.
@@ -190,7 +190,7 @@ impl Nodes {
         }
     }
 
-    /// Whether a peer has shown that it knows this node's address. Until then its answers may go astray, so this node
+    /// Whether a peer has shown that it knows this node's address. Until then its responses may go astray, so this node
     /// has to introduce itself before it asks. A peer that is up and answers no digest may have restarted, and
     /// forgotten the address.
     pub fn can_answer(&self, peer: NodeId) -> bool {

@@ -16,7 +16,7 @@ pub(crate) struct Errand {
 }
 
 /// The requests that this node asked, and those that it is answering. Each is remembered until the second tick after
-/// it began. So an answer has a whole round to arrive, however late in a round the request was sent.
+/// it began. So a response has a whole round to arrive, however late in a round the request was sent.
 #[derive(Default)]
 pub(crate) struct Probes {
     errands: BTreeMap<u64, Errand>,
@@ -59,7 +59,7 @@ impl Probes {
         Some(self.seq)
     }
 
-    /// The errand that an answer completes.
+    /// The errand that a response completes.
     pub fn end_errand(&mut self, seq: u64, from: NodeId) -> Option<Errand> {
         self.errands.get(&seq).filter(|errand| errand.target == from)?;
         self.errands.remove(&seq)

@@ -59,7 +59,7 @@ impl CompactionTurn {
     /// Draws a ticket, takes the turn or gives it back, as the store needs. Returns the rivals to ask now.
     ///
     /// `rivals` lists those that are not down. It is called only while the node waits. Report the result of each
-    /// request with [`Self::on_answer`] or [`Self::on_silence`] before the next tick.
+    /// request with [`Self::on_response`] or [`Self::on_silence`] before the next tick.
     pub fn on_tick(&mut self, store: &CompactionStatus, rivals: impl FnOnce() -> Vec<NodeId>, now: u64) -> Vec<NodeId> {
         let ended = store.completed + store.failed;
         let is_wanted = matches!(store.phase, CompactionPhase::Waiting | CompactionPhase::Running);
@@ -82,7 +82,7 @@ impl CompactionTurn {
         attempt.ahead.map_or(open, |(_, rival)| vec![rival])
     }
 
-    /// A rival shows its ticket. Returns the answer.
+    /// A rival shows its ticket. Returns the response.
     pub fn on_request(&mut self, from: NodeId, ticket: u64) -> Option<Claim> {
         self.highest = self.highest.max(ticket);
         // A rival that has restarted has forgotten this node's ticket, and may have drawn an earlier one.
@@ -93,7 +93,7 @@ impl CompactionTurn {
     }
 
     /// A rival has answered. `None` means that it wants no turn, or that its release takes no turns.
-    pub fn on_answer(&mut self, from: NodeId, claim: Option<Claim>) {
+    pub fn on_response(&mut self, from: NodeId, claim: Option<Claim>) {
         self.highest = self.highest.max(claim.map_or(0, |claim| claim.ticket));
         let Some(attempt) = &mut self.attempt else { return };
         attempt.silent_since_us.remove(&from);

@@ -18,7 +18,7 @@ use crate::{
 /// What the driver has to do.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask a node. Report the result with [`Maintenance::on_answer`](crate::Maintenance::on_answer), once.
+    /// Ask a node. Report the result with [`Maintenance::on_response`](crate::Maintenance::on_response), once.
     Request {
         /// The node.
         to: NodeId,
@@ -31,8 +31,8 @@ pub enum Effect {
     Response {
         /// The driver's name for the request.
         call: u64,
-        /// The answer.
-        answer: MaintenanceResponse,
+        /// The response.
+        response: MaintenanceResponse,
     },
     /// Do this with the store. Report the result with [`Maintenance::on_stored`](crate::Maintenance::on_stored), once.
     /// Apply changes in the order in which they are given.

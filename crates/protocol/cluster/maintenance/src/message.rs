@@ -61,7 +61,7 @@ pub enum MaintenanceRequest {
     Disk(DiskReport),
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MaintenanceResponse {
     /// To [`SyncRequest::Vote`].
@@ -102,7 +102,7 @@ pub enum MaintenanceResponse {
     },
     /// To [`MaintenanceRequest::Disk`].
     Disk(DiskReport),
-    /// There is no answer: the node is starting or stopping, or its disk failed.
+    /// There is no response: the node is starting or stopping, or its disk failed.
     Unable,
 }
 
@@ -215,7 +215,7 @@ impl MaintenanceResponse {
             MaintenanceResponse::Attested { incarnation } => kind(ATTEST, incarnation.to_be_bytes().to_vec()),
             MaintenanceResponse::Newer(value) => kind(PULL, value.as_ref().map(Value::encode).unwrap_or_default()),
             MaintenanceResponse::Report(report) => kind(REPORT, report.encode()),
-            MaintenanceResponse::Compare(answer) => kind(COMPARE, answer.encode()),
+            MaintenanceResponse::Compare(response) => kind(COMPARE, response.encode()),
             MaintenanceResponse::Roots(reply) => kind(ROOTS, reply.encode()),
             MaintenanceResponse::BootNoted { mark: None, newest_incarnation } => {
                 kind(UNHEARD, words(&[*newest_incarnation]))
@@ -231,7 +231,7 @@ impl MaintenanceResponse {
         }
     }
 
-    /// Reads an answer.
+    /// Reads a response.
     ///
     /// # Errors
     /// The bytes are none, or belong to a newer version.
@@ -298,7 +298,7 @@ fn malformed(error: impl fmt::Display) -> Malformed {
     Malformed(error.to_string())
 }
 
-/// Names a request that is under way, to tell its answer from others.
+/// Names a request that is under way, to tell its response from others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Call {
     /// The node that was asked.

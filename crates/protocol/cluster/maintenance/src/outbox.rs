@@ -1,4 +1,4 @@
-//! Collects the effects of all parts in order, and remembers which part waits for each answer and disk operation.
+//! Collects the effects of all parts in order, and remembers which part waits for each response and disk operation.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +58,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// Numbers begin at random, so that an answer to a request of an earlier boot matches no request of this one.
+    /// Numbers begin at random, so that a response to a request of an earlier boot matches no request of this one.
     pub(crate) fn new(random: u64) -> Self {
         Self {
             effects: Effects::new(),

@@ -45,7 +45,7 @@ pub(crate) fn compare(
     Ok(compared)
 }
 
-/// Checks that at least one page is answered, that only the last answer is partial, and that the reply is not too
+/// Checks that at least one page is answered, that only the last response is partial, and that the reply is not too
 /// large.
 fn check_extent(pages: &[LeafPage], diffs: &[LeafDiff]) -> Result<(), PeerError> {
     let Some((_, whole)) = diffs.split_last() else { return Err(PeerError::Contradiction) };

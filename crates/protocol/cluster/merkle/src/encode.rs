@@ -18,7 +18,7 @@ mod output;
 use std::fmt;
 
 use crate::message::{Message, TreeRequest, TreeResponse};
-use crate::roots::{Roots, RootsAnswer};
+use crate::roots::{Roots, RootsResponse};
 use dynamo_byte_reader::Unreadable;
 use input::MessageReader;
 use output::Output;
@@ -27,11 +27,11 @@ use output::Output;
 pub const FORMAT: u8 = 1;
 
 const ROOTS: u8 = 1;
-const ROOTS_ANSWER: u8 = 2;
+const ROOTS_RESPONSE: u8 = 2;
 const ASK_NODES: u8 = 3;
 const ASK_PAGES: u8 = 4;
-const ANSWER_NODES: u8 = 5;
-const ANSWER_PAGES: u8 = 6;
+const RESPONSE_NODES: u8 = 5;
+const RESPONSE_PAGES: u8 = 6;
 const REFUSED: u8 = 7;
 
 /// Why bytes are no message.
@@ -90,8 +90,8 @@ impl Message {
                 out.number(*epoch);
                 out.roots(roots);
             }
-            Message::RootsAnswer(RootsAnswer { round, epoch, differing, refused }) => {
-                out.u8(ROOTS_ANSWER);
+            Message::RootsAnswer(RootsResponse { round, epoch, differing, refused }) => {
+                out.u8(ROOTS_RESPONSE);
                 out.number((*round).into());
                 out.number(*epoch);
                 out.ascending(differing.iter().map(|&partition| partition.into()));
@@ -116,16 +116,16 @@ impl Message {
                 let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
                 Message::Roots(Roots { round, epoch, roots: reader.roots()? })
             }
-            ROOTS_ANSWER => {
+            ROOTS_RESPONSE => {
                 let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
                 let (differing, refused) = (reader.partitions()?, reader.partitions()?);
-                Message::RootsAnswer(RootsAnswer { round, epoch, differing, refused })
+                Message::RootsAnswer(RootsResponse { round, epoch, differing, refused })
             }
             kind @ (ASK_NODES | ASK_PAGES) => {
                 let (call, epoch, shape) = (reader.call()?, reader.input.varint()?, reader.shape()?);
                 Message::Request(TreeRequest { call, epoch, shape, body: reader.ask(kind)? })
             }
-            kind @ (ANSWER_NODES | ANSWER_PAGES | REFUSED) => {
+            kind @ (RESPONSE_NODES | RESPONSE_PAGES | REFUSED) => {
                 Message::Reply(TreeResponse { call: reader.call()?, body: reader.answer(kind)? })
             }
             _ => return Err(DecodeError::NotCanonical("a message of unknown kind")),

@@ -120,9 +120,9 @@ pub enum PeerError {
     /// A key that does not belong to the leaf in which it was named, or is too long. The sides may hash keys
     /// differently.
     ForeignKey,
-    /// An answer to something that was not asked.
+    /// A response to something that was not asked.
     NotAsked,
-    /// An answer that contradicts itself or the request.
+    /// A response that contradicts itself or the request.
     Contradiction,
     /// A request that came before the last one was answered.
     Impatient,

@@ -6,8 +6,8 @@
 //! differences as [`Effect::Want`] and [`Effect::Offer`], and goes on only when the driver has settled them. This paces
 //! the exchange.
 //!
-//! *An exchange ends, whatever is written meanwhile.* Each answer replaces nodes by deeper ones or moves the cursor on,
-//! and nothing moves the cursor back. If a difference disappears during the descent, nothing is found further down,
+//! *An exchange ends, whatever is written meanwhile.* Each response replaces nodes by deeper ones or moves the cursor
+//! on, and nothing moves the cursor back. If a difference disappears during the descent, nothing is found further down,
 //! which costs a few messages. A difference that appears behind the cursor is left to the next exchange. The number of
 //! requests is bounded as well, so a peer that invents keys without end gains nothing.
 
@@ -207,7 +207,7 @@ impl Initiator {
         }
     }
 
-    /// The answer to [`Effect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty page is an
+    /// The response to [`Effect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty page is an
     /// end, too. A page with another I/O id is ignored.
     pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, now: u64, effects: &mut Effects) {
         match std::mem::replace(&mut self.state, State::Finished) {
@@ -323,7 +323,7 @@ impl Initiator {
         Ok(())
     }
 
-    /// Hands out the differences. Leaves that the answer does not cover are compared again.
+    /// Hands out the differences. Leaves that the response does not cover are compared again.
     fn hand_out(&mut self, pages: &[LeafPage], compared: Compared, tree: &Tree, now: u64, effects: &mut Effects) {
         let Compared { want, offer, pages: covered, go_on } = compared;
         let again = covered - usize::from(go_on.is_some());

@@ -33,6 +33,6 @@ pub use message::{
     NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 pub use responder::{Responder, ResponderEffect, ResponderEffects};
-pub use roots::{Roots, RootsAnswer};
+pub use roots::{Roots, RootsResponse};
 pub use shape::{DEPTH_MAX, FANOUT, Shape, entry_sum};
 pub use tree::{LeafChange, Tree};

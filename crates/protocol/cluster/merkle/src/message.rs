@@ -1,7 +1,7 @@
 //! The messages that two replicas send each other while they compare (§4.7). The module of [`crate::FORMAT`] describes
 //! their encoding.
 
-use crate::roots::{Roots, RootsAnswer};
+use crate::roots::{Roots, RootsResponse};
 use crate::shape::{FANOUT, Shape};
 
 /// A record's key, as the store spells and orders it.
@@ -24,10 +24,10 @@ pub enum Message {
     /// Does the receiver have the same roots?
     Roots(Roots),
     /// The roots that differ.
-    RootsAnswer(RootsAnswer),
+    RootsAnswer(RootsResponse),
     /// A step of an exchange; for a [`Responder`](crate::Responder).
     Request(TreeRequest),
-    /// Its answer; for the [`Initiator`](crate::Initiator) of [`Call::partition`].
+    /// Its response; for the [`Initiator`](crate::Initiator) of [`Call::partition`].
     Reply(TreeResponse),
 }
 
@@ -104,18 +104,18 @@ pub struct LeafPage {
 pub struct TreeResponse {
     /// The request's name.
     pub call: Call,
-    /// The answer to its request.
+    /// The response to its request.
     pub body: TreeResponseBody,
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TreeResponseBody {
-    /// The answer to [`TreeRequestBody::Nodes`]. For each node it has one bit for each child that differs, the lowest
+    /// The response to [`TreeRequestBody::Nodes`]. For each node it has one bit for each child that differs, the lowest
     /// bit for the first child.
     Nodes(Vec<u16>),
-    /// The answer to [`TreeRequestBody::Pages`], for the first page or first few pages. The others have to be asked for
-    /// again.
+    /// The response to [`TreeRequestBody::Pages`], for the first page or first few pages. The others have to be asked
+    /// for again.
     Pages(Vec<LeafDiff>),
     /// The responder refuses. The exchange is over.
     Refused {
@@ -135,16 +135,16 @@ pub struct LeafDiff {
     pub differing: Vec<(u32, u64)>,
     /// Keys that only the responder has, in order.
     pub extra: Vec<Entry>,
-    /// How far this answer goes.
+    /// How far this response goes.
     pub covered: Covered,
 }
 
-/// How much of a page's range an answer covers.
+/// How much of a page's range a response covers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Covered {
     /// All of it.
     Whole,
-    /// The range up to this key, because the reply was full. This is the last answer of the reply.
+    /// The range up to this key, because the reply was full. This is the last response of the reply.
     UpTo(Key),
 }
 

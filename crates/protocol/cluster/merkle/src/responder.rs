@@ -90,8 +90,8 @@ impl Responder {
         }
         match (body, tree) {
             (TreeRequestBody::Nodes(nodes), Some(tree)) => {
-                let answer = TreeResponseBody::Nodes(differing(&nodes, tree)?);
-                effects.push(ResponderEffect::Send(TreeResponse { call, body: answer }));
+                let response = TreeResponseBody::Nodes(differing(&nodes, tree)?);
+                effects.push(ResponderEffect::Send(TreeResponse { call, body: response }));
             }
             (TreeRequestBody::Pages(pages), _) => {
                 check_pages(&self.settings, shape, &pages)?;
@@ -102,8 +102,8 @@ impl Responder {
         Ok(())
     }
 
-    /// The answer to [`ResponderEffect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty page
-    /// is an end, too. A page with another I/O id is ignored.
+    /// The response to [`ResponderEffect::ReadLeaf`]: keys in order. `end` says that the leaf has no more. An empty
+    /// page is an end, too. A page with another I/O id is ignored.
     pub fn on_leaf_page(&mut self, io_id: u32, mut entries: Vec<Entry>, end: bool, effects: &mut ResponderEffects) {
         let Some((read, mut job)) = self.job.take_if(|(read, _)| read.io_id == io_id) else { return };
         let end = read.fit(&mut entries, end);

@@ -11,7 +11,7 @@ use crate::PeerError;
 /// The roots of many partitions at one replica.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Roots {
-    /// Tells the answer to these roots from other answers.
+    /// Tells the response to these roots from other responses.
     pub round: u32,
     /// The ring's epoch at the sender.
     pub epoch: u64,
@@ -19,12 +19,12 @@ pub struct Roots {
     pub roots: Vec<(u16, u64)>,
 }
 
-/// The answer to [`Roots`]. Partitions that it does not name agree, if the epochs do.
+/// The response to [`Roots`]. Partitions that it does not name agree, if the epochs do.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct RootsAnswer {
+pub struct RootsResponse {
     /// The round that is answered.
     pub round: u32,
-    /// The ring's epoch at the sender. If it is not that of the request, the answer says nothing about any partition.
+    /// The ring's epoch at the sender. If it is not that of the request, the response says nothing about any partition.
     pub epoch: u64,
     /// Partitions that have another root, in order.
     pub differing: Vec<u16>,
@@ -33,26 +33,26 @@ pub struct RootsAnswer {
 }
 
 impl Roots {
-    /// Makes the answer of a replica at epoch `epoch`. `root_of` gives the root of each partition that the replica
+    /// Makes the response of a replica at epoch `epoch`. `root_of` gives the root of each partition that the replica
     /// serves.
-    pub fn answer(&self, epoch: u64, mut root_of: impl FnMut(u16) -> Option<u64>) -> RootsAnswer {
-        let mut answer = RootsAnswer { round: self.round, epoch, differing: Vec::new(), refused: Vec::new() };
+    pub fn answer(&self, epoch: u64, mut root_of: impl FnMut(u16) -> Option<u64>) -> RootsResponse {
+        let mut response = RootsResponse { round: self.round, epoch, differing: Vec::new(), refused: Vec::new() };
         if epoch != self.epoch {
-            return answer;
+            return response;
         }
         for &(partition, root) in &self.roots {
             match root_of(partition) {
                 Some(mine) if mine == root => {}
-                Some(_) => answer.differing.push(partition),
-                None => answer.refused.push(partition),
+                Some(_) => response.differing.push(partition),
+                None => response.refused.push(partition),
             }
         }
-        answer
+        response
     }
 }
 
-impl RootsAnswer {
-    /// The partitions to exchange next; none if the epochs differ. Fails if this cannot be an answer to `asked`,
+impl RootsResponse {
+    /// The partitions to exchange next; none if the epochs differ. Fails if this cannot be a response to `asked`,
     /// because it names partitions that were not asked for, twice, or out of order.
     pub fn differing_of(&self, asked: &Roots) -> Result<&[u16], PeerError> {
         if self.round != asked.round {

@@ -61,8 +61,9 @@ fn a_state_travels_once_and_equal_replicas_read_nothing() {
     for (replicas, expected) in [(1..3, (0, 1)), (0..1, (2, 0))] {
         replicas.for_each(|replica| scene.store(replica, None, record_key(STRICT, "a"), state(1, &["v"])));
         let mut same = 0;
-        let page = scene
-            .page_with(request(&[STRICT]), |_, answer| same += usize::from(NodeScanResponse::Same.encode() == *answer));
+        let page = scene.page_with(request(&[STRICT]), |_, response| {
+            same += usize::from(NodeScanResponse::Same.encode() == *response)
+        });
         assert_eq!(shown(&page.unwrap()), ["a=v"]);
         let fetches = scene.asked.iter().filter(|(_, wanted)| matches!(wanted, Wanted::Fetch(_))).count();
         assert_eq!((same, fetches), expected);
@@ -117,8 +118,8 @@ fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
     let mut scene = Scene::new();
     let (request, epoch) = (fetch(&scene), scene.cluster.ring().epoch() + 1);
     let seal = Op::Fence { partitions: vec![PARTITION], epoch, watermark: 0 };
-    let (answer, _) = scene.ask(1, request.clone(), |scene| scene.apply(1, seal));
-    assert!(matches!(answer, NodeScanResponse::Found(found) if !found.complete));
+    let (response, _) = scene.ask(1, request.clone(), |scene| scene.apply(1, seal));
+    assert!(matches!(response, NodeScanResponse::Found(found) if !found.complete));
     assert_eq!(scene.ask(2, request, pass_barrier).0, NodeScanResponse::OtherEpoch(epoch));
     let page = scene.page_with(with(Coverage::BestEffort), |scene, _| pass_barrier(scene));
     assert_eq!(page.unwrap_err().code, ErrorCode::NotReady);

@@ -99,7 +99,7 @@ impl Scene {
         self.apply(node, Op::Merge { key, set, digest, mode: Mode::Siblings, hint_for, epoch: u64::MAX, sync: false });
     }
 
-    /// A node's answer. `meanwhile` runs after its store has read.
+    /// A node's response. `meanwhile` runs after its store has read.
     fn ask(
         &mut self,
         node: usize,
@@ -109,7 +109,7 @@ impl Scene {
         let at = self.index(node);
         self.cluster.at = at;
         match serve(request, &self.cluster, &self.cluster.nodes[at].store) {
-            Served::Response(answer) => (answer, Vec::new()),
+            Served::Response(response) => (response, Vec::new()),
             Served::Read(read, reading) => {
                 let result = self.node(node).store.read(&read);
                 meanwhile(self);
@@ -122,17 +122,17 @@ impl Scene {
         self.page_with(request, |_, _| {})
     }
 
-    /// `between` runs after each answer, and may change its bytes.
+    /// `between` runs after each response, and may change its bytes.
     fn page_with(
         &mut self,
         request: ScanRequest,
         mut between: impl FnMut(&mut Self, &mut Vec<u8>),
     ) -> Result<ScanResponse, Refused> {
-        let (mut scan, mut answers) = (BucketScan::new(request, self.limits, &self.cluster)?, Vec::new());
+        let (mut scan, mut responses) = (BucketScan::new(request, self.limits, &self.cluster)?, Vec::new());
         self.asked.clear();
         loop {
             self.cluster.at = self.index(0);
-            let requests = match scan.step(std::mem::take(&mut answers), &mut self.surveys, &self.cluster) {
+            let requests = match scan.step(std::mem::take(&mut responses), &mut self.surveys, &self.cluster) {
                 Step::Request(questions) => questions,
                 Step::Done(result) => return result,
             };
@@ -143,10 +143,10 @@ impl Scene {
                     self.cluster.now_us += TIMEOUT_US;
                     continue;
                 }
-                let mut answer =
+                let mut response =
                     self.ask(node, NodeScanRequest::decode(request.encode()).unwrap(), |_| {}).0.encode().to_vec();
-                between(self, &mut answer);
-                answers.push((to, NodeScanResponse::decode(answer.into())));
+                between(self, &mut response);
+                responses.push((to, NodeScanResponse::decode(response.into())));
             }
         }
     }

@@ -133,9 +133,9 @@ fn damaged_messages_and_cursors_cause_no_panic() {
             if let Some(peer_request) = NodeScanRequest::decode(bytes.into()) {
                 scene.ask(node, peer_request, |_| {});
             }
-            let page = scene.page_with(ScanRequest { scan: 0, ..request(&[SLOPPY]) }, |scene, answer| {
+            let page = scene.page_with(ScanRequest { scan: 0, ..request(&[SLOPPY]) }, |scene, response| {
                 if scene.asked.len() == number {
-                    *answer = damage(answer);
+                    *response = damage(response);
                 }
             });
             assert!(page.iter().flat_map(|page| &page.records).all(|record| record.values == ["v"]));

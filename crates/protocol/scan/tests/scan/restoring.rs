@@ -26,10 +26,10 @@ impl Scene {
     /// Returns the result, and the key's values afterwards.
     fn restore(&mut self, record: Record, keep_existing: bool) -> (Stored, String) {
         let get = ClientRequest::Get(GetRequest { bucket: STRICT.into(), key: record.key.clone(), r: 0 });
-        let (mut restore, mut answer) = (Restore::new(STRICT, record, keep_existing, &self.cluster).unwrap(), None);
+        let (mut restore, mut response) = (Restore::new(STRICT, record, keep_existing, &self.cluster).unwrap(), None);
         let stored = loop {
-            match restore.step(answer) {
-                RestoreStep::Request(request) => answer = self.call(request),
+            match restore.step(response) {
+                RestoreStep::Request(request) => response = self.call(request),
                 RestoreStep::Done(result) => break result.unwrap(),
             }
         };

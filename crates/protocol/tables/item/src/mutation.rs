@@ -16,8 +16,8 @@ pub enum Mutation {
     },
     /// Deletes the item, if the condition holds.
     Delete(Condition),
-    /// Adds to a counter, which is an `i64` in decimal digits. A missing item counts as 0. The answer is the new value.
-    /// The item stays as it is if it is no counter, or if the sum would overflow.
+    /// Adds to a counter, which is an `i64` in decimal digits. A missing item counts as 0. The response is the new
+    /// value. The item stays as it is if it is no counter, or if the sum would overflow.
     Add(i64),
     /// A change that the node's [`Evaluate`] function understands.
     Program(Bytes),
@@ -58,7 +58,7 @@ pub struct Evaluated {
     /// What happens to the item.
     pub decision: Decision,
     /// What the client gets in [`Response::Written`](crate::Response::Written).
-    pub answer: Bytes,
+    pub response: Bytes,
 }
 
 /// What happens to an item.
@@ -89,12 +89,12 @@ impl Mutation {
             Mutation::Expire(version) if Condition::Version(*version).holds(item) => Decision::Delete,
             Mutation::Put { .. } | Mutation::Delete(_) | Mutation::Expire(_) => Decision::Refuse,
             Mutation::Add(amount) => match add(item, *amount) {
-                Some(answer) => return Evaluated { decision: put(&answer), answer },
+                Some(response) => return Evaluated { decision: put(&response), response },
                 None => Decision::Refuse,
             },
             Mutation::Program(program) => return evaluate(program, item),
         };
-        Evaluated { decision, answer: Bytes::new() }
+        Evaluated { decision, response: Bytes::new() }
     }
 
     /// The bytes of its value or program.

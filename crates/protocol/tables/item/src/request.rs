@@ -226,8 +226,8 @@ pub enum Response {
         applied: bool,
         /// The item's version afterwards, if it exists.
         version: Option<LogPosition>,
-        /// See [`Evaluated::answer`](crate::Evaluated::answer).
-        answer: Bytes,
+        /// See [`Evaluated::response`](crate::Evaluated::response).
+        response: Bytes,
     },
     /// Items in order.
     Page {
@@ -315,7 +315,7 @@ enum_codec!(Action {
 });
 enum_codec!(Response {
     1 => Item(item),
-    2 => Written { applied, version, answer },
+    2 => Written { applied, version, response },
     3 => Page { items, end },
     4 => Counts(counts),
     5 => Purged { left },

@@ -103,11 +103,11 @@ fn mutate<D: Draft>(
         _ => IfDamaged::Fail,
     };
     let old = draft.get(table, key, if_damaged)?;
-    let Evaluated { decision, answer } = mutation.evaluate(old.as_ref(), evaluate);
+    let Evaluated { decision, response } = mutation.evaluate(old.as_ref(), evaluate);
     let bytes = decision.checked_bytes()?;
     let new = match decision {
         Decision::Keep | Decision::Refuse => {
-            return Ok((Response::Written { applied: false, version: old.map(|item| item.version), answer }, 0));
+            return Ok((Response::Written { applied: false, version: old.map(|item| item.version), response }, 0));
         }
         Decision::Delete => None,
         Decision::Put { value, index_keys } => {
@@ -117,7 +117,7 @@ fn mutate<D: Draft>(
     let version = new.as_ref().map(|item| item.version);
     let cause = if matches!(mutation, Mutation::Expire(_)) { Cause::Expiry } else { Cause::Write };
     let logged = apply_change(draft, table, log, key, [old, new], cause)?;
-    Ok((Response::Written { applied: true, version, answer }, bytes + logged))
+    Ok((Response::Written { applied: true, version, response }, bytes + logged))
 }
 
 /// Why an item changes.

@@ -42,7 +42,7 @@ pub(crate) struct Clocks {
 struct Heard {
     /// Its last offset is within these bounds, which are as far apart as the ping has taken.
     bounds_us: Option<(i64, i64)>,
-    /// Whether its last answer had a time.
+    /// Whether its last response had a time.
     is_steady: bool,
 }
 

@@ -203,7 +203,7 @@ impl Coordinator {
         *seen == chosen
     }
 
-    /// A forwarded request will get no answer.
+    /// A forwarded request will get no response.
     pub fn on_lost(&mut self, id: u64, maybe_begun: bool, node: &mut Node) {
         match self.pending.get(&id).and_then(|pending| pending.unknown_after).filter(|_| maybe_begun) {
             Some(at) => drop(self.waiting.insert((at, id))),

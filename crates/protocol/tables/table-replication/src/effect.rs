@@ -10,7 +10,7 @@ use crate::message::{ReplicationRequest, ReplicationResponse};
 #[derive(Debug)]
 pub enum Effect {
     /// Send a request on the stream of its [class](Question::class), at most once. Report the result with
-    /// [`on_answer`](crate::Tables::on_answer), [`on_unsent`](crate::Tables::on_unsent) or
+    /// [`on_response`](crate::Tables::on_response), [`on_unsent`](crate::Tables::on_unsent) or
     /// [`on_stream_end`](crate::Tables::on_stream_end).
     Request {
         /// The peer.
@@ -20,12 +20,12 @@ pub enum Effect {
         /// The request.
         request: ReplicationRequest,
     },
-    /// Answer a peer. Each request gets one answer.
+    /// Answer a peer. Each request gets one response.
     Response {
         /// The driver's number for the request.
         reply_id: u64,
-        /// The answer.
-        answer: ReplicationResponse,
+        /// The response.
+        response: ReplicationResponse,
     },
     /// Queue an operation. Call [`on_applied`](crate::Tables::on_applied) if the operating system has it, and then
     /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
@@ -93,7 +93,7 @@ pub enum Event {
     Read(u64),
     /// As a follower, it has traced the histories, which have left so many leaves unexplained.
     Traced(usize),
-    /// As a follower, it has held back an answer that had overtaken the leader's writes.
+    /// As a follower, it has held back a response that had overtaken the leader's writes.
     AnswerHeld,
     /// Before it leads, it has restored so many records that a catch-up had changed.
     Reverted(usize),

@@ -17,7 +17,7 @@ use crate::{
     node::{Node, PendingRequest, ReplyTo, Waiter},
 };
 
-/// A search then ends with the answers that it has.
+/// A search then ends with the responses that it has.
 const TIMEOUT_US: u64 = 250_000;
 
 /// The searches that this node coordinates, the oldest first.
@@ -28,7 +28,7 @@ struct Search {
     caller: u64,
     began: u64,
     run: PartitionRun,
-    /// Only the answers of this ring count. The replicas of another one may be no majority of these.
+    /// Only the responses of this ring count. The replicas of another one may be no majority of these.
     epoch: u64,
     /// The replicas that have to confirm a leader. `None` for an eventually consistent read.
     majority: Option<usize>,
@@ -65,15 +65,15 @@ impl Searches {
     }
 
     /// A node has answered with its epoch and its views, or will not answer.
-    pub fn on_answer(
+    pub fn on_response(
         &mut self,
         id: u64,
-        answer: Option<(u64, Vec<ReplicaView>)>,
+        response: Option<(u64, Vec<ReplicaView>)>,
         coordinator: &mut Coordinator,
         node: &mut Node,
     ) {
         let Some(search) = self.0.get_mut(&id) else { return };
-        if let Some((_, mut views)) = answer.filter(|(epoch, _)| *epoch == search.epoch) {
+        if let Some((_, mut views)) = response.filter(|(epoch, _)| *epoch == search.epoch) {
             search.views.append(&mut views);
         }
         search.awaited -= 1;

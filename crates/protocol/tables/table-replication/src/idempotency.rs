@@ -11,8 +11,8 @@ use dynamo_item::{Error, Invocation, LogPosition, Response, struct_codec};
 /// How long an idempotency record stays, if there is room.
 pub(crate) const KEEP_US: u64 = 60_000_000;
 /// An idempotency record has no longer answer than this.
-const ANSWER_BYTES_MAX: usize = 16 << 10;
-/// The memory of an idempotency record without its answer, in a queue that is half full.
+const RESPONSE_BYTES_MAX: usize = 16 << 10;
+/// The memory of an idempotency record without its response, in a queue that is half full.
 const ENTRY_BYTES: usize = 256;
 /// A search ends after so many idempotency records. Only ids that were chosen to collide make such a chain.
 const CHAIN_MAX: usize = 64;
@@ -31,15 +31,15 @@ pub struct IdempotencyRecord {
     /// Whether the item existed afterwards.
     pub has_item: bool,
     /// `None` if it was too long.
-    pub answer: Option<Bytes>,
+    pub response: Option<Bytes>,
 }
 
-struct_codec!(IdempotencyRecord { id, position, is_of_retry, signed_s, has_item, answer });
+struct_codec!(IdempotencyRecord { id, position, is_of_retry, signed_s, has_item, response });
 
 impl IdempotencyRecord {
     /// `None` unless the write was applied.
     pub(crate) fn new(invocation: Invocation, position: LogPosition, response: &Response) -> Option<IdempotencyRecord> {
-        let Response::Written { applied: true, version, answer } = response else { return None };
+        let Response::Written { applied: true, version, response: reply } = response else { return None };
         assert!(version.is_none_or(|version| version == position), "an item's version is the stamp of its write");
         Some(IdempotencyRecord {
             id: invocation.id,
@@ -47,18 +47,18 @@ impl IdempotencyRecord {
             is_of_retry: invocation.is_retry,
             signed_s: invocation.signed_s,
             has_item: version.is_some(),
-            answer: (answer.len() <= ANSWER_BYTES_MAX).then(|| answer.clone()),
+            response: (reply.len() <= RESPONSE_BYTES_MAX).then(|| reply.clone()),
         })
     }
 
     /// What a retry gets.
     pub(crate) fn result(&self) -> Result<Response, Error> {
-        let answer = self.answer.clone().ok_or(Error::MayBeWritten)?;
-        Ok(Response::Written { applied: true, version: self.has_item.then_some(self.position), answer })
+        let response = self.response.clone().ok_or(Error::MayBeWritten)?;
+        Ok(Response::Written { applied: true, version: self.has_item.then_some(self.position), response })
     }
 
     fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.answer.as_ref().map_or(0, Bytes::len)
+        ENTRY_BYTES + self.response.as_ref().map_or(0, Bytes::len)
     }
 }
 
@@ -145,9 +145,9 @@ impl IdempotencyRecords {
             _ => self.chains[chain],
         };
         // A slice of a message would keep the whole message in memory.
-        let answer = record.answer.as_deref().map(Bytes::copy_from_slice);
+        let response = record.response.as_deref().map(Bytes::copy_from_slice);
         self.kept.push_back(KeptRecord {
-            idempotency_record: IdempotencyRecord { answer, ..*record },
+            idempotency_record: IdempotencyRecord { response, ..*record },
             since: now,
             older,
         });

@@ -25,7 +25,7 @@ pub enum ReplicationRequest {
         /// A write may begin only before this time on the receiver's clock. With a read, any time means that only
         /// a replica that is up to date should answer.
         before: Option<Moment>,
-        /// The sender's promise, if it is a voter. For a consistent read, it counts like the answer to a probe.
+        /// The sender's promise, if it is a voter. For a consistent read, it counts like the response to a probe.
         promised: Option<Ballot>,
     },
     /// A request to the peer's replica of a partition.
@@ -44,7 +44,7 @@ pub enum ReplicationRequest {
     },
 }
 
-/// A request between two replicas. The answer is [`ReplicationResponse::Status`], unless another is named.
+/// A request between two replicas. The response is [`ReplicationResponse::Status`], unless another is named.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PartitionRequest {
     /// Whether an election could succeed. It changes nothing, so a node that is cut off disturbs no leader.
@@ -143,7 +143,7 @@ pub enum PartitionRequest {
     },
 }
 
-/// A peer's answer.
+/// A peer's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicationResponse {
     /// The peer runs.
@@ -326,7 +326,7 @@ impl ReplicationRequest {
         ReplicaRequest { id: MESSAGE_ID, epoch, request: Some(request) }
     }
 
-    /// The stream that carries the request and its answer.
+    /// The stream that carries the request and its response.
     pub fn class(&self) -> Class {
         match self {
             ReplicationRequest::Replica {

@@ -67,7 +67,8 @@ pub(crate) enum ReplyTo {
     Peer(u64),
 }
 
-/// What waits for a peer's answer. The numbers come from [`Node::fresh`], so that a late answer counts nowhere else.
+/// What waits for a peer's response. The numbers come from [`Node::fresh`], so that a late response counts nowhere
+/// else.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PendingRequest {
     Ping,
@@ -332,8 +333,8 @@ impl Node {
         Some(call)
     }
 
-    pub fn answer(&mut self, reply_id: u64, answer: ReplicationResponse) {
-        self.effects.push_back(Effect::Response { reply_id, answer });
+    pub fn answer(&mut self, reply_id: u64, response: ReplicationResponse) {
+        self.effects.push_back(Effect::Response { reply_id, response });
     }
 
     pub fn finish(&mut self, reply_to: ReplyTo, served: Served) {

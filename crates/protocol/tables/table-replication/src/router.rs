@@ -214,7 +214,7 @@ impl Tables {
         self.set_time(now);
         let node = &mut self.node;
         node.peers.on_request(from, node.now);
-        let answer = match request {
+        let response = match request {
             ReplicationRequest::WallPing => {
                 let wall_ms = node.clocks.own_ms(node.now);
                 ReplicationResponse::WallPong { clock: node.clock(), health: node.health(node.me()), wall_ms }
@@ -251,17 +251,17 @@ impl Tables {
                 _ => ReplicationResponse::Refused,
             },
         };
-        node.answer(reply_id, answer);
+        node.answer(reply_id, response);
     }
 
-    /// The answer to an [`Effect::Request`]. `None` if it can't be read.
-    pub fn on_answer(&mut self, call: u64, answer: Option<ReplicationResponse>, now: u64) {
+    /// The response to an [`Effect::Request`]. `None` if it can't be read.
+    pub fn on_response(&mut self, call: u64, response: Option<ReplicationResponse>, now: u64) {
         self.set_time(now);
         let Some(call) = self.node.close_call(call) else { return };
         if call.class == Class::Foreground {
             self.node.peers.on_heard(call.to, self.node.now);
         }
-        self.answered(&call, answer, true);
+        self.answered(&call, response, true);
     }
 
     /// The request of an [`Effect::Request`] was not sent, because the stream is closed or its queue is full.
@@ -274,7 +274,7 @@ impl Tables {
         self.answered(&call, None, false);
     }
 
-    /// A stream to a peer has ended. No answer will come to what was sent on it.
+    /// A stream to a peer has ended. No response will come to what was sent on it.
     pub fn on_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost, now: u64) {
         self.set_time(now);
         self.node.disconnected.insert(peer);
@@ -298,9 +298,9 @@ impl Tables {
         }
     }
 
-    fn answered(&mut self, call: &Call, answer: Option<ReplicationResponse>, maybe_begun: bool) {
+    fn answered(&mut self, call: &Call, response: Option<ReplicationResponse>, maybe_begun: bool) {
         let (node, replica) = (&mut self.node, self.replicas.get_mut(&call.partition));
-        match (call.pending, answer) {
+        match (call.pending, response) {
             (PendingRequest::Ping, Some(ReplicationResponse::WallPong { clock, health, wall_ms })) => {
                 node.peers.on_clock(call.to, clock, node.now);
                 node.peers.on_ping_ended(call.to, health);
@@ -318,14 +318,14 @@ impl Tables {
             }
             (PendingRequest::Forward { request }, _) => self.coordinator.on_lost(request, maybe_begun, node),
             (PendingRequest::Emptiness { search }, Some(ReplicationResponse::Emptiness { epoch, views })) => {
-                self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node);
+                self.searches.on_response(search, Some((epoch, views)), &mut self.coordinator, node);
             }
             (PendingRequest::Emptiness { search }, _) => {
-                self.searches.on_answer(search, None, &mut self.coordinator, node)
+                self.searches.on_response(search, None, &mut self.coordinator, node)
             }
-            (pending, answer) => {
+            (pending, response) => {
                 if let Some(replica) = replica {
-                    replica.on_answer(call.to, pending, answer, node);
+                    replica.on_response(call.to, pending, response, node);
                     replica.assert_invariants(node);
                 }
             }
@@ -375,7 +375,9 @@ impl Tables {
         }));
         let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
         match reply_to {
-            ReplyTo::Here(search) => self.searches.on_answer(search, Some((epoch, views)), &mut self.coordinator, node),
+            ReplyTo::Here(search) => {
+                self.searches.on_response(search, Some((epoch, views)), &mut self.coordinator, node)
+            }
             ReplyTo::Peer(reply_id) => node.answer(reply_id, ReplicationResponse::Emptiness { epoch, views }),
         }
     }

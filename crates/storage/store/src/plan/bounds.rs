@@ -37,17 +37,17 @@ impl Bounds<'_> {
 
 /// The memory that a result holds until its batch is done.
 pub(crate) fn bytes_of(outcome: &Outcome) -> usize {
-    let shown = |finding: &Finding| if let Finding::Refused(answer) = finding { answer.len() } else { 0 };
+    let shown = |finding: &Finding| if let Finding::Refused(response) = finding { response.len() } else { 0 };
     match outcome {
         Outcome::Applied(applied) => applied.set.len(),
         Outcome::Table(outcome) => {
             let Detail::Served { result, changes } = &outcome.detail else { return 0 };
-            let answer = match result {
-                Ok(Response::Written { answer, .. }) => answer.len(),
+            let response = match result {
+                Ok(Response::Written { response: reply, .. }) => reply.len(),
                 Ok(Response::Locked { findings, .. }) => findings.iter().map(shown).sum(),
                 _ => 0,
             };
-            answer + changes.iter().map(Change::bytes).sum::<usize>()
+            response + changes.iter().map(Change::bytes).sum::<usize>()
         }
         _ => 0,
     }

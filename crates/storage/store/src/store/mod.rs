@@ -47,7 +47,6 @@ pub use open::Settings;
 use parking_lot::Mutex;
 
 use crate::{
-    answer::{answer, at_hand},
     counters::Counters,
     directory::DataDir,
     engine::{EngineStats, FjallEngine, Reading, RecentStats, Space},
@@ -55,6 +54,7 @@ use crate::{
     highwater::HighWaterFile,
     key::ENCODED_BYTES_MAX,
     live::Live,
+    reads::{answer, at_hand},
     space::SpaceProbe,
     tables::ReplicaState,
 };
@@ -217,7 +217,7 @@ impl<C: Completion> Store<C> {
     /// threads of your own.
     ///
     /// # Errors
-    /// Damaged records and disk errors; never "not found", which is an answer.
+    /// Damaged records and disk errors; never "not found", which is a response.
     pub fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
         answer(&*self.shared.live.engine, &self.shared.live, read)
     }

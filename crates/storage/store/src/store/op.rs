@@ -1,4 +1,4 @@
-//! The operations and requests that a store takes, and its answers.
+//! The operations and requests that a store takes, and its responses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,9 +12,9 @@ use smallvec::SmallVec;
 
 use super::Durability;
 use crate::{
-    answer::RangeRead,
     error::StoreError,
     key::RecordKey,
+    reads::RangeRead,
     space::Room,
     tables::{QuarantinedItem, TableOp, TableOutcome, TableRead, layout},
 };
@@ -246,7 +246,7 @@ pub enum Read {
     State {
         /// Which record.
         key: RecordKey,
-        /// The nodes whose hints are merged into the answer, if this node is no replica of the key. The node's own
+        /// The nodes whose hints are merged into the response, if this node is no replica of the key. The node's own
         /// record is always read, too.
         hints: SmallVec<[NodeId; 2]>,
         /// The mode in which the states are merged.
@@ -384,7 +384,7 @@ pub struct ScanEntry {
 /// A record's state and digest. None if there is no record.
 pub type RecordFound = Result<Option<(Bytes, u64)>, StoreError>;
 
-/// The answer to an [`Op`] or a [`Read`].
+/// The response to an [`Op`] or a [`Read`].
 #[derive(Clone, Debug)]
 pub enum Outcome {
     /// `Write` and `Merge`: the operation was applied, and is as durable as requested. [`Completion::applied`] got the

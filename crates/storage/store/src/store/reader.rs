@@ -18,7 +18,7 @@ use std::{
 use flume::{Receiver, Sender};
 
 use super::{Completion, Outcome, Read, ReadRequest, Shared};
-use crate::{answer::answer, engine::Effort, error::StoreError};
+use crate::{engine::Effort, error::StoreError, reads::answer};
 
 /// The helpers of one reading thread.
 const HELPERS_MAX: usize = 7;
@@ -101,8 +101,8 @@ pub(super) fn run_long<C: Completion>(shared: Arc<Shared>, requests: Receiver<(R
         let Some(((read, completion), attempt)) = begun.pop_front().or_else(|| Some((requests.recv().ok()?, 1))) else {
             return;
         };
-        let answer = || read_now(&shared, &read);
-        match if attempt < ATTEMPTS_MAX { Effort::Long.attempt(answer) } else { Some(answer()) } {
+        let response = || read_now(&shared, &read);
+        match if attempt < ATTEMPTS_MAX { Effort::Long.attempt(response) } else { Some(response()) } {
             Some(result) => completion.done(result),
             None => begun.push_back(((read, completion), attempt + 1)),
         }

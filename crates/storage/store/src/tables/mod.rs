@@ -437,7 +437,7 @@ pub(crate) fn answer(
     outcome(live, partition, result)
 }
 
-/// Answers without waiting, if the answer is in memory.
+/// Answers without waiting, if the response is in memory.
 pub(crate) fn at_hand(live: &Live, partition: u16, read: &TableRead) -> Option<Result<TableOutcome, StoreError>> {
     let TableRead::Serve(request) = read else {
         return matches!(read, TableRead::Emptiness { .. }).then(|| answer(&*live.engine, live, partition, read));

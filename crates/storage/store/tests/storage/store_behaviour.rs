@@ -34,7 +34,7 @@ fn what_was_written_is_at_hand_and_is_told_as_any_answer_is() {
     assert!(store.at_hand(&request(key("milk"), &[])).is_none(), "it is nowhere, which only the engine knows");
     let done = applied(&store, put(key("milk"), "1 l"));
     let whole = Some((done.set.clone(), done.digest));
-    let at_hand = |asked: &Read| store.at_hand(asked).map(|answer| answer.map(state_in));
+    let at_hand = |asked: &Read| store.at_hand(asked).map(|response| response.map(state_in));
     assert_eq!(at_hand(&request(key("milk"), &[])).unwrap().unwrap(), whole);
     let Read::State { key: milk, hints, mode, epoch, .. } = request(key("milk"), &[]) else { unreachable!() };
     let digest = Read::State { key: milk, hints, mode, epoch, digest_only: true };

@@ -26,7 +26,7 @@ const SECOND: Ballot = Ballot { epoch: 1, number: 2 };
 /// The program is the new value, and the item's key in index 0.
 fn evaluate(program: &Bytes, _: Option<&Item>) -> Evaluated {
     let index_keys = vec![IndexKey { index: 0, order: program.clone() }];
-    Evaluated { decision: Decision::Put { value: program.clone(), index_keys }, answer: Bytes::new() }
+    Evaluated { decision: Decision::Put { value: program.clone(), index_keys }, response: Bytes::new() }
 }
 
 fn key(partition_key: &[u8], sort_key: &[u8]) -> Key {

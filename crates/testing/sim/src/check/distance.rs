@@ -28,7 +28,7 @@ impl Distance {
         }
     }
 
-    pub fn on_answer(&mut self, plan: &Plan, request: (u8, u32), now_us: u64) -> Option<String> {
+    pub fn on_response(&mut self, plan: &Plan, request: (u8, u32), now_us: u64) -> Option<String> {
         let took_us = now_us - self.0.remove(&request)?;
         (took_us >= round_trip_us(plan)?)
             .then(|| format!("a request of client-{} takes {} ms", request.0, took_us / 1000))

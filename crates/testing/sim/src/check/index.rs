@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 
 use crate::index_client::ATTRIBUTES;
 
-/// Takes the answers at the end of the run: the description, and the scans of the table, `by_g` and `by_h`.
+/// Takes the responses at the end of the run: the description, and the scans of the table, `by_g` and `by_h`.
 pub fn check_indexes([description, table, by_g, by_h]: [&Json; 4]) -> Option<String> {
     let items = |page: &Json| page["Items"].as_array().cloned();
     let (Some(indexes), Some(table)) = (description["Table"]["GlobalSecondaryIndexes"].as_array(), items(table)) else {

@@ -57,7 +57,7 @@ struct AwsState {
     refused: BTreeSet<u64>,
     /// By connection, stream and shard.
     last_page_ms: BTreeMap<String, u64>,
-    /// The answers since the last change of a table, and those from before it, by call.
+    /// The responses since the last change of a table, and those from before it, by call.
     descriptions: BTreeMap<String, Result<Value>>,
     stale: BTreeMap<String, Result<Value>>,
     stale_until_ms: u64,
@@ -115,7 +115,7 @@ impl Aws {
         if stage.permille(self.throttled) {
             return refusal(stage.pick(&["ThrottlingException", "LimitExceededException"]));
         }
-        let answer = match operation {
+        let response = match operation {
             DescribeTable | DescribeTimeToLive | ListTagsOfResource => self.describe(stage, operation, &call).await,
             CreateTable | UpdateTable | UpdateTimeToLive | TagResource | UntagResource => {
                 self.change(stage, operation, &call).await
@@ -127,7 +127,7 @@ impl Aws {
             _ => stage.call(operation, &call).await,
         }?;
         let is_empty = matches!(operation, TagResource | UntagResource) || stage.permille(self.empty_bodies);
-        Ok(if is_empty { Value::Null } else { answer })
+        Ok(if is_empty { Value::Null } else { response })
     }
 
     async fn describe(&self, stage: &Stage, operation: Operation, call: &Value) -> Result<Value> {
@@ -140,20 +140,20 @@ impl Aws {
             cover!("aws.stale");
             return stale.clone();
         }
-        let answer = stage.call(operation, call).await;
+        let response = stage.call(operation, call).await;
         let mut state = self.state.borrow_mut();
         if state.stale_until_ms == stale_until_ms {
-            state.descriptions.insert(request, answer.clone());
+            state.descriptions.insert(request, response.clone());
         }
-        answer
+        response
     }
 
     async fn change(&self, stage: &Stage, operation: Operation, call: &Value) -> Result<Value> {
-        let answer = stage.call(operation, call).await?;
+        let response = stage.call(operation, call).await?;
         let mut state = self.state.borrow_mut();
         state.stale = std::mem::take(&mut state.descriptions);
         state.stale_until_ms = stage.now_ms() + STALE_MS;
-        Ok(answer)
+        Ok(response)
     }
 
     /// A table was changed behind the model's back.
@@ -170,11 +170,11 @@ impl Aws {
         let asked = list_in(&mut call["RequestItems"][&table], operation).as_array_mut().expect("it has a list");
         let left =
             asked.split_off(if stage.permille(2 * self.throttled) { asked.len().div_ceil(2) } else { asked.len() });
-        let mut answer = stage.call(operation, &call).await?;
+        let mut response = stage.call(operation, &call).await?;
         let member = if operation == BatchGetItem { "UnprocessedKeys" } else { "UnprocessedItems" };
-        let unprocessed = list_in(&mut answer[member][&table], operation);
+        let unprocessed = list_in(&mut response[member][&table], operation);
         *unprocessed = list(unprocessed).cloned().chain(left).collect();
-        Ok(answer)
+        Ok(response)
     }
 
     /// It calls a stream `DISABLED` only when it lists all shards. A cut by the closed stream relies on that.

@@ -62,19 +62,19 @@ impl SimHandler {
         let count = records.len();
         let done = if stage.permille(self.failing.get()) { stage.below(count as u64) as usize } else { count };
         self.applied.borrow_mut().extend(records[..done].iter().map(|record| text(&record["eventID"]).to_owned()));
-        let answer = |status, is_error, body: &str| Invocation::Answered {
+        let response = |status, is_error, body: &str| Invocation::Answered {
             response: HttpResponse { status, body: body.to_owned().into() },
             is_error,
         };
-        let Some(failed) = records.get(done) else { return answer(200, false, stage.pick(&["", "null", "{}"])) };
+        let Some(failed) = records.get(done) else { return response(200, false, stage.pick(&["", "null", "{}"])) };
         let failures = json!({ "batchItemFailures": [{ "itemIdentifier": failed["dynamodb"]["SequenceNumber"] }] });
         match stage.below(8) {
-            0 => answer(200, false, r#"{"errorMessage":"\ud83d"}"#),
-            1 => answer(200, false, r#"{"errorMessage":"no"}"#),
-            2 => answer(200, true, "{}"),
-            3 => answer(stage.pick(&[400, 429, 500]), false, ""),
+            0 => response(200, false, r#"{"errorMessage":"\ud83d"}"#),
+            1 => response(200, false, r#"{"errorMessage":"no"}"#),
+            2 => response(200, true, "{}"),
+            3 => response(stage.pick(&[400, 429, 500]), false, ""),
             4 => Invocation::BrokenOff("it has crashed".to_owned()),
-            _ => answer(200, false, &failures.to_string()),
+            _ => response(200, false, &failures.to_string()),
         }
     }
 }
@@ -87,8 +87,8 @@ impl Function for SimFunction {
         let handler = self.0.clone();
         let stage = &self.0.stage;
         let takes_ms = stage.below(if stage.permille(handler.slow.get()) { CALL_MAX_MS - 100 } else { 40 });
-        let answer = Rc::new(RefCell::new(None));
-        let slot = answer.clone();
+        let response = Rc::new(RefCell::new(None));
+        let slot = response.clone();
         stage.spawn(async move {
             let event = serde_json::from_str(&body).expect("an event is JSON");
             slot.replace(Some(handler.work(&event, takes_ms).await));
@@ -97,8 +97,8 @@ impl Function for SimFunction {
             stage.sleep(takes_ms).await;
             loop {
                 stage.sleep(5).await;
-                if let Some(answer) = answer.take() {
-                    return answer;
+                if let Some(reply) = response.take() {
+                    return reply;
                 }
             }
         })

@@ -1,5 +1,5 @@
-//! A run with a copy or a trigger. A *story* plays the application and the person, and runs `dynamo_copy_and_trigger` as it
-//! ships. It goes on after the faults have ended.
+//! A run with a copy or a trigger. A *story* plays the application and the person, and runs `dynamo_copy_and_trigger`
+//! as it ships. It goes on after the faults have ended.
 //!
 //! | module | subject |
 //! | --- | --- |
@@ -93,8 +93,8 @@ fn step(world: &mut World, wire: &mut Wire) {
     if wire.now_us > world.kernel.shape.plan.run_us() && wire.now_us.is_multiple_of(ACCEPTING_US) {
         world.accept_agreed_loss();
     }
-    for (number, answer) in world.kernel.region_answers.drain(..) {
-        wire.on_served(number, answer);
+    for (number, response) in world.kernel.region_responses.drain(..) {
+        wire.on_served(number, response);
     }
     while let Some(Happening { number, via, work, .. }) = wire.next() {
         if !world.give_work(number, via, work) {

@@ -102,7 +102,7 @@ impl Stage {
         loop {
             match self.call(operation, parameters).await {
                 Err(error) if error.is_transient() => self.sleep(200).await,
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -180,13 +180,13 @@ impl Connection {
             });
             return broken();
         }
-        let answer = match self.is_aws {
+        let response = match self.is_aws {
             true => stage.aws.serve(stage, self.id, operation, parameters).await,
             false => stage.call(operation, &parameters).await,
         };
-        Ok(match answer {
+        Ok(match response {
             Ok(Value::Null) => HttpResponse { status: 200, body: Bytes::new() },
-            Ok(answer) => HttpResponse { status: 200, body: answer.to_string().into() },
+            Ok(response) => HttpResponse { status: 200, body: response.to_string().into() },
             Err(Error::Api { name, message }) => {
                 HttpResponse { status: 400, body: json!({ "__type": name, "message": message }).to_string().into() }
             }

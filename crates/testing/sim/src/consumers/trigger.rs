@@ -97,7 +97,7 @@ async fn whole_stream(stage: &Stage) -> Result<Vec<Value>, Finding> {
     let mut follower = Follower::new(Bookmark::new(TABLE), Start::Oldest);
     let mut records = Vec::new();
     while let NextStep::Call(operation, call) = follower.next_step() {
-        let page = follower.on_answer(Ok(stage.ask(operation, &call).await?));
+        let page = follower.on_response(Ok(stage.ask(operation, &call).await?));
         records.extend(page.map_err(|problem| Finding::new("stream", format!("{problem:?}")))?);
     }
     Ok(records)

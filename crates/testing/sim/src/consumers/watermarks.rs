@@ -1,4 +1,4 @@
-//! The checker `watermark`: a put's record lies in front of each watermark that was asked for after its answer.
+//! The checker `watermark`: a put's record lies in front of each watermark that was asked for after its response.
 
 use std::{
     cell::RefCell,
@@ -29,9 +29,9 @@ impl Sample {
             let acknowledged = application.acknowledged.borrow().clone();
             match stage.call(Operation::DescribeStream, &call).await {
                 Err(error) if error.is_transient() => stage.sleep(200).await,
-                answer => {
-                    let given = answer.as_ref().map_or("", |stream| text(&stream["StreamDescription"]["Watermark"]));
-                    let missing = |_| Finding::new("watermark", format!("there is none in {answer:?}"));
+                response => {
+                    let given = response.as_ref().map_or("", |stream| text(&stream["StreamDescription"]["Watermark"]));
+                    let missing = |_| Finding::new("watermark", format!("there is none in {response:?}"));
                     return Ok(Self { watermark: given.parse().map_err(missing)?, acknowledged });
                 }
             }

@@ -1,4 +1,4 @@
-//! Answers an operator's calls, as `node/src/front/grpc/{ring,view}.rs` do in a real node. The answers come from
+//! Answers an operator's calls, as `node/src/front/grpc/{ring,view}.rs` do in a real node. The responses come from
 //! `dynamo_maintenance::admin`.
 
 use std::collections::BTreeMap;

@@ -99,8 +99,8 @@ impl Node {
         let link = self.link(peer, class);
         link.heard_us = now;
         link.waiting_since_us = 0;
-        if let Some(Reply::Table(answer)) = reply.reply {
-            return self.tables_answered(peer, answer, kernel);
+        if let Some(Reply::Table(response)) = reply.reply {
+            return self.tables_answered(peer, response, kernel);
         }
         match class {
             Class::Foreground => coordinator::on_reply(id_of(peer), reply, &mut SimHost::new(self, kernel)),

@@ -165,8 +165,8 @@ impl Node {
         match visit {
             Visit::Request(ClientRequest { client, attempt, .. }) => {
                 cover!("door.request_refused");
-                let answer = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
-                self.answer_client(client, attempt, ClientReply { answer, covered: Default::default() }, kernel);
+                let response = Err(Refused::new(ErrorCode::Overloaded, "overloaded"));
+                self.answer_client(client, attempt, ClientReply { response, covered: Default::default() }, kernel);
             }
             Visit::Api { number, .. } => {
                 cover!("door.call_refused");

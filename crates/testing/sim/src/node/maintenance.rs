@@ -36,7 +36,7 @@ pub struct MaintenanceTask {
     places: BTreeMap<u64, (ReplyStream, u64)>,
     next_place: u64,
     calls: OpenCalls,
-    /// Only for a known-bad variant: what counts as the answer to a request if none comes.
+    /// Only for a known-bad variant: what counts as the response to a request if none comes.
     silence: BTreeMap<u64, MaintenanceResponse>,
     pub(super) tasks: BTreeMap<u64, Task>,
     /// The newest epoch for which a fence was requested.
@@ -107,12 +107,12 @@ impl MaintenanceTask {
 /// Only for a known-bad variant: a missing vote counts as agreement.
 fn consent(request: &MaintenanceRequest) -> Option<MaintenanceResponse> {
     let MaintenanceRequest::Vote(RegisterRequest { to, ballot, body }) = request else { return None };
-    let answer = match body {
+    let response = match body {
         PaxosRequest::Prepare => register::PaxosResponse::Promised { accepted: None },
         PaxosRequest::Accept(_) => register::PaxosResponse::Accepted,
         PaxosRequest::QuorumRead { .. } => return None,
     };
-    Some(MaintenanceResponse::Vote(register::RegisterResponse { from: *to, ballot: *ballot, body: answer }))
+    Some(MaintenanceResponse::Vote(register::RegisterResponse { from: *to, ballot: *ballot, body: response }))
 }
 
 impl Node {
@@ -161,16 +161,16 @@ impl Node {
         });
     }
 
-    /// Takes a peer's answer.
+    /// Takes a peer's response.
     pub(super) fn maintenance_replied(&mut self, reply: ReplicaReply, kernel: &mut Kernel) {
-        let answer = match reply.reply {
+        let response = match reply.reply {
             Some(Reply::Keep(keep)) => Some(MaintenanceResponse::decode(&keep.answer).expect("a node has encoded it")),
             _ => None,
         };
-        if let Some(MaintenanceResponse::Disk(report)) = &answer {
+        if let Some(MaintenanceResponse::Disk(report)) = &response {
             self.count_missed_join(report, kernel);
         }
-        self.maintenance_answered(reply.id & !MARK, answer, kernel);
+        self.maintenance_answered(reply.id & !MARK, response, kernel);
     }
 
     /// This peer will not answer anything that was asked so far.
@@ -180,10 +180,12 @@ impl Node {
         }
     }
 
-    fn maintenance_answered(&mut self, call: u64, answer: Option<MaintenanceResponse>, kernel: &mut Kernel) {
+    fn maintenance_answered(&mut self, call: u64, response: Option<MaintenanceResponse>, kernel: &mut Kernel) {
         if self.maintenance.calls.close(call) {
-            let answer = answer.or(self.maintenance.silence.remove(&call));
-            self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_answer(call, answer, at, effects));
+            let reply = response.or(self.maintenance.silence.remove(&call));
+            self.drive_maintenance(kernel, |maintenance, at, effects| {
+                maintenance.on_response(call, reply, at, effects)
+            });
         }
     }
 
@@ -207,12 +209,12 @@ impl Node {
         let mut effects = Effects::new();
         self.step_maintenance(kernel, &mut effects, step);
         self.carry_out_maintenance(effects, kernel);
-        // Answers the requests for which there was no link. Each answer may lead to another request.
+        // Answers the requests for which there was no link. Each response may lead to another request.
         while let Some(call) = self.maintenance.calls.close_unsent() {
             let silence = self.maintenance.silence.remove(&call);
             let mut effects = Effects::new();
             self.step_maintenance(kernel, &mut effects, |maintenance, at, effects| {
-                maintenance.on_answer(call, silence, at, effects);
+                maintenance.on_response(call, silence, at, effects);
             });
             self.carry_out_maintenance(effects, kernel);
         }
@@ -261,14 +263,14 @@ impl Node {
         for effect in effects {
             match effect {
                 Effect::Request { to, call, request } => self.ask_maintenance(to, call, request, kernel),
-                Effect::Response { call, answer } => {
-                    if matches!(&answer, MaintenanceResponse::Report(report) if !report.lacking.is_empty()) {
+                Effect::Response { call, response } => {
+                    if matches!(&response, MaintenanceResponse::Report(report) if !report.lacking.is_empty()) {
                         cover!("ring.waits_for_whole");
                     }
                     if let Some((place, id)) = self.maintenance.places.remove(&call) {
                         let reply = ReplicaReply {
                             id,
-                            reply: Some(Reply::Keep(KeepAnswer { answer: answer.encode().into() })),
+                            reply: Some(Reply::Keep(KeepAnswer { answer: response.encode().into() })),
                         };
                         kernel.send_reply(place, reply);
                     }
@@ -308,7 +310,7 @@ impl Node {
         let peer = index_of(to);
         self.note_request(peer, &peer_request, kernel);
         if kernel.known_bad == Some(KnownBad::TwoRegisters) {
-            self.maintenance.silence.extend(consent(&peer_request).map(|answer| (call, answer)));
+            self.maintenance.silence.extend(consent(&peer_request).map(|response| (call, response)));
         }
         self.maintenance.calls.open(call, to, kernel.clock_us());
         let request = ReplicaRequest {

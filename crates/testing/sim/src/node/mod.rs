@@ -300,7 +300,7 @@ impl Node {
         }
     }
 
-    /// Asks the store. The answer comes a little later.
+    /// Asks the store. The response comes a little later.
     fn read(&mut self, read: &Read, done: Done, kernel: &mut Kernel) {
         let result = Box::new(self.read_now(read));
         if matches!((read, &*result), (Read::State { hints, .. }, Ok(Outcome::State(Some(_)))) if !hints.is_empty()) {
@@ -389,15 +389,15 @@ impl Node {
         self.store.high_water()
     }
 
-    /// Sends an answer to a client.
-    fn answer_client(&mut self, client: u8, attempt: u32, answer: crate::message::ClientReply, kernel: &mut Kernel) {
+    /// Sends a response to a client.
+    fn answer_client(&mut self, client: u8, attempt: u32, response: crate::message::ClientReply, kernel: &mut Kernel) {
         if client == RESTORE_CLIENT {
-            return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(answer));
+            return kernel.backup_after(0, attempt, Some(self.me), BackupEvent::Stored(response));
         }
         self.leave(Guest::Client { client, attempt }, kernel);
         let endpoint = self.shape.nodes() + client;
         if let crate::network::Fate::Arrives { after_us, .. } = kernel.network.datagram(self.me, endpoint) {
-            kernel.after(after_us, Event::Response { client, attempt, answer: Box::new(answer) });
+            kernel.after(after_us, Event::Response { client, attempt, response: Box::new(response) });
         }
     }
 

@@ -12,11 +12,11 @@ impl Node {
     pub fn step_scan(
         &mut self,
         scan: &mut BucketScan,
-        answers: Vec<(NodeId, Option<NodeScanResponse>)>,
+        responses: Vec<(NodeId, Option<NodeScanResponse>)>,
         kernel: &mut Kernel,
     ) -> Step {
         let mut surveys = std::mem::take(&mut self.surveys);
-        let step = scan.step(answers, &mut surveys, &SimHost::new(self, kernel));
+        let step = scan.step(responses, &mut surveys, &SimHost::new(self, kernel));
         self.surveys = surveys;
         step
     }
@@ -33,8 +33,8 @@ impl Node {
         kernel: &mut Kernel,
     ) -> NodeScanResponse {
         let host = SimHost::new(self, kernel);
-        let (answer, damaged) = reading.finish(result, &host, host.core());
+        let (response, damaged) = reading.finish(result, &host, host.core());
         damaged.into_iter().for_each(|record| self.on_notice(Notice::Damaged(record), kernel));
-        answer
+        response
     }
 }

@@ -11,7 +11,7 @@ pub use nodes::{AdminRequest, Change, Nodes};
 /// This bit marks the numbers of operators' requests. Administrators' requests use the same answers.
 pub const MARK: u64 = 1 << 62;
 
-/// A node's answer to an operator.
+/// A node's response to an operator.
 #[derive(Debug)]
 pub enum News {
     /// The ring, as the node describes it.

@@ -90,8 +90,8 @@ impl Place {
         if operation.has_field("TableName") {
             parameters["TableName"] = TABLE.into();
         }
-        let answer = self.call(self.region, None, Work::Api(operation, parameters.to_string().into())).await?;
-        Ok(serde_json::from_slice(&answer).expect("an answer is JSON"))
+        let response = self.call(self.region, None, Work::Api(operation, parameters.to_string().into())).await?;
+        Ok(serde_json::from_slice(&response).expect("an answer is JSON"))
     }
 }
 
@@ -197,7 +197,7 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
         }
         _ => (Operation::PutItem, json!({ "Item": values[0], "ReturnValues": "ALL_OLD" })),
     };
-    let answer = if what == ActKind::StalePut {
+    let response = if what == ActKind::StalePut {
         let line = json!({ "Item": values[0] }).to_string();
         place.call(place.region, None, Work::StalePut(line)).await.map(|_| Json::Null)
     } else {
@@ -205,8 +205,8 @@ async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>
     };
     let ended_us = place.now_us();
     for write in &mut history.lock().writes[first..first + values.len()] {
-        match &answer {
-            Ok(answer) => (write.ended_us, write.replaced) = (Some(ended_us), number(&answer["Attributes"]["v"])),
+        match &response {
+            Ok(response) => (write.ended_us, write.replaced) = (Some(ended_us), number(&response["Attributes"]["v"])),
             Err(why) => write.is_refused = why.starts_with("ResourceNotFoundException") || why == "no node serves",
         }
     }

@@ -170,8 +170,8 @@ impl Regions {
         self.wire.lock().now_us = now;
         for world in self.others.iter_mut().chain([&mut *first]) {
             world.run_until(now);
-            for (number, answer) in world.kernel.region_answers.drain(..) {
-                self.wire.lock().on_served(number, answer);
+            for (number, response) in world.kernel.region_responses.drain(..) {
+                self.wire.lock().on_served(number, response);
             }
         }
         while let Some(act) = self.acts.pop_if(|act| u64::from(act.at_ms) * 1000 <= now) {

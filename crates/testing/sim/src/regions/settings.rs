@@ -35,12 +35,12 @@ impl Setting {
 
     pub async fn read(self, place: &Place) -> Result<u64, String> {
         let operation = if self == Self::Ttl { Operation::DescribeTimeToLive } else { Operation::DescribeTable };
-        let answer = place.api(operation, json!({})).await?;
-        let mut indexes = answer["Table"]["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
+        let response = place.api(operation, json!({})).await?;
+        let mut indexes = response["Table"]["GlobalSecondaryIndexes"].as_array().into_iter().flatten();
         Ok(match self {
             Self::Index => indexes.any(|index| index["IndexName"] == "by_h").into(),
-            Self::Ttl => (answer["TimeToLiveDescription"]["TimeToLiveStatus"] == "ENABLED").into(),
-            Self::Limit => answer["Table"]["OnDemandThroughput"]["MaxReadRequestUnits"].as_u64().unwrap_or(0),
+            Self::Ttl => (response["TimeToLiveDescription"]["TimeToLiveStatus"] == "ENABLED").into(),
+            Self::Limit => response["Table"]["OnDemandThroughput"]["MaxReadRequestUnits"].as_u64().unwrap_or(0),
         })
     }
 

@@ -88,9 +88,9 @@ pub async fn forget_low_watermarks(api: &Api, backend: &dyn Backend, batches: &[
     Ok(())
 }
 
-/// Changes the answer to a survey, so that disks of any age count as recent.
-pub fn without_age_rule(answer: Bytes) -> Bytes {
-    let Json(mut survey) = Json::<Survey>::decode(answer).expect("a node has just written it");
+/// Changes the response to a survey, so that disks of any age count as recent.
+pub fn without_age_rule(response: Bytes) -> Bytes {
+    let Json(mut survey) = Json::<Survey>::decode(response).expect("a node has just written it");
     for table in &mut survey.tables {
         table.age_rule.margin_us = u64::MAX;
         table.age_rule.created_us = u64::MAX;

@@ -49,7 +49,7 @@ pub enum Work {
     Rejoin(regions::RejoinCall),
     /// The last call of a restore.
     NameRegions(Vec<String>),
-    /// Of a known-bad variant: the caller gets the answer to the first, and does not know of the second.
+    /// Of a known-bad variant: the caller gets the response to the first, and does not know of the second.
     Both(Box<[Work; 2]>),
     /// Of a known-bad variant: the partitions forget their low watermarks, and then take the batches.
     ReceiveWithoutLowWatermark(Vec<Batch>),
@@ -75,20 +75,20 @@ impl Work {
             }
             Work::Both(both) => {
                 let [first, second] = *both;
-                let answer = Box::pin(first.run(api, backend)).await;
-                Box::pin(second.run(api, backend)).await.and(answer)
+                let response = Box::pin(first.run(api, backend)).await;
+                Box::pin(second.run(api, backend)).await.and(response)
             }
             Work::Local(call) => {
                 let wanted_us =
                     if let LocalCall::Round { round, .. } = &call { Some(round.closed_timestamp_us) } else { None };
-                let answer = regions::serve_local(&api.database, backend, call).await?;
+                let response = regions::serve_local(&api.database, backend, call).await?;
                 if let Some(wanted_us) = wanted_us
-                    && <(Rounded, u64)>::decode(answer.clone())
+                    && <(Rounded, u64)>::decode(response.clone())
                         .is_some_and(|(_, closed_timestamp_us)| closed_timestamp_us < wanted_us)
                 {
                     cover!("region.promise_held_by_lock");
                 }
-                Ok(answer)
+                Ok(response)
             }
             Work::Link(call) => regions::serve_link(api, backend, call, &AdmitAll, &drop).await,
             Work::Api(operation, body) => {
@@ -144,10 +144,10 @@ enum Due {
 }
 
 struct Open {
-    /// For a call between regions: the way of its answer.
+    /// For a call between regions: the way of its response.
     back: Option<(usize, usize)>,
     waker: Option<Waker>,
-    answer: Option<Result<Bytes, String>>,
+    response: Option<Result<Bytes, String>>,
 }
 
 pub struct Wire {
@@ -184,14 +184,14 @@ impl Wire {
     fn begin(&mut self, back: Option<(usize, usize)>, timeout_us: u64) -> u64 {
         self.numbers += 1;
         let number = self.numbers;
-        self.open.insert(number, Open { back, waker: None, answer: None });
+        self.open.insert(number, Open { back, waker: None, response: None });
         self.after(timeout_us, Due::Ends(number, Err("no answer in time".to_owned())));
         number
     }
 
-    pub fn on_served(&mut self, number: u64, answer: Result<Bytes, String>) {
+    pub fn on_served(&mut self, number: u64, response: Result<Bytes, String>) {
         if let Some(us) = self.open.get(&number).map(|open| open.back).and_then(|back| self.travel_us(back)) {
-            self.after(us, Due::Ends(number, answer));
+            self.after(us, Due::Ends(number, response));
         }
     }
 
@@ -200,9 +200,9 @@ impl Wire {
         loop {
             match self.due.first_entry().filter(|first| first.key().0 <= self.now_us)?.remove() {
                 Due::Arrives(happening) => return Some(happening),
-                Due::Ends(number, answer) => {
+                Due::Ends(number, response) => {
                     let Some(open) = self.open.get_mut(&number) else { continue };
-                    open.answer.get_or_insert(answer);
+                    open.response.get_or_insert(response);
                     open.waker.take().into_iter().for_each(Waker::wake);
                 }
             }
@@ -242,7 +242,7 @@ impl Place {
             let mut wire = self.wire.lock();
             let open = wire.open.get_mut(&number).expect("it is open until it is answered");
             open.waker = Some(context.waker().clone());
-            open.answer.take().inspect(|_| drop(wire.open.remove(&number))).map_or(Poll::Pending, Poll::Ready)
+            open.response.take().inspect(|_| drop(wire.open.remove(&number))).map_or(Poll::Pending, Poll::Ready)
         })
         .await
     }

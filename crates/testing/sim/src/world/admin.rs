@@ -99,7 +99,7 @@ impl Kernel {
         }
     }
 
-    /// A node's answer about its ring. If it calls a version the newest, no node may have used a newer one before it
+    /// A node's response about its ring. If it calls a version the newest, no node may have used a newer one before it
     /// was asked.
     pub fn looked(&mut self, number: u64, node: u8, result: Result<u64, String>) {
         let least = self.looks.remove(&number).unwrap_or(0);

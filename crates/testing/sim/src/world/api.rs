@@ -26,7 +26,7 @@ const TASKS_US: u64 = 12_000_000;
 const CALL_US: u64 = 1_000_000;
 /// Fewer than a node takes.
 const CALLS_AT_ONCE: usize = 800;
-/// How often a client reads its own write in the indexes, and how soon after the answer at the latest.
+/// How often a client reads its own write in the indexes, and how soon after the response at the latest.
 const OWN_WRITES: u16 = 4;
 const AT_ONCE_US: u64 = 100;
 /// The reader of a stream gets so many steps to catch up, each of this time.
@@ -184,7 +184,7 @@ impl World {
         self.kernel.shape.plan.calls.iter().find(|call| call.what == Follow)?;
         self.last_calls([(CreateTagged, 0)]);
         self.last_calls([(ScanTagged, 0)]);
-        let scan = self.kernel.api_clients.calls.last()?.answer.clone();
+        let scan = self.kernel.api_clients.calls.last()?.response.clone();
         let mut pauses = 0;
         for _ in 0..FOLLOW_STEPS {
             self.begin_calls([(Follow, 0)]);
@@ -225,7 +225,7 @@ impl World {
         use CallKind::*;
         let first = self.kernel.api_clients.calls.len();
         self.last_calls([(DescribeTagged, 0), (ScanTagged, 0), (ScanTagged, 1), (ScanTagged, 2)]);
-        check_indexes(std::array::from_fn(|at| &self.kernel.api_clients.calls[first + at].answer))
+        check_indexes(std::array::from_fn(|at| &self.kernel.api_clients.calls[first + at].response))
     }
 
     /// Writes an item, and reads the indexes at the same node as soon as the write is answered.

@@ -23,7 +23,7 @@ pub enum Event {
     SwitchTablesOn,
     /// A client of the table begins a request.
     TableRequest(TableRequest),
-    /// A client of the table repeats a write, unless this attempt has had its answer.
+    /// A client of the table repeats a write, unless this attempt has had its response.
     TableRetry(u64),
     /// A client of the DynamoDB API begins a call.
     ApiCall(ApiCall),
@@ -33,8 +33,8 @@ pub enum Event {
     Backup { call: u32, at: Option<Process>, what: Box<BackupEvent> },
     /// A client begins its next operation.
     ClientBegins { client: u8 },
-    /// An answer reaches a client.
-    Response { client: u8, attempt: u32, answer: Box<ClientReply> },
+    /// A response reaches a client.
+    Response { client: u8, attempt: u32, response: Box<ClientReply> },
     /// No process listens for a client at a node.
     NobodyThere { client: u8, attempt: u32 },
     /// A client's timeout is over.

@@ -201,10 +201,10 @@ pub struct Kernel {
     pub handed_over: BTreeMap<u16, u64>,
     pub distance: Distance,
     /// What the nodes have answered to the calls of [regions](crate::regions), by number.
-    pub region_answers: Vec<(u64, Result<bytes::Bytes, String>)>,
+    pub region_responses: Vec<(u64, Result<bytes::Bytes, String>)>,
     /// Open requests whether a node's ring is the newest. Each has the newest version at the time when it was asked.
     pub looks: BTreeMap<u64, u64>,
-    /// Nodes' answers to operators.
+    /// Nodes' responses to operators.
     pub news: Vec<News>,
     /// The first violation that was found during the run.
     pub violation: Option<Violation>,
@@ -242,7 +242,7 @@ impl Kernel {
             losses: Losses::default(),
             handed_over: BTreeMap::new(),
             distance: Distance::default(),
-            region_answers: Vec::new(),
+            region_responses: Vec::new(),
             looks: BTreeMap::new(),
             news: Vec::new(),
             violation: None,

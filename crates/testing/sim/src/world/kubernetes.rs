@@ -1,5 +1,5 @@
 //! Connects the model of Kubernetes and its operators with the nodes, one second at a time. It carries out what the
-//! model wants from the nodes, and returns the nodes' answers.
+//! model wants from the nodes, and returns the nodes' responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -173,7 +173,7 @@ impl World {
         }
     }
 
-    /// Passes the nodes' answers to operators, and ends requests that have taken too long.
+    /// Passes the nodes' responses to operators, and ends requests that have taken too long.
     fn deliver(&mut self, kubernetes: &mut Kubernetes) {
         let now = self.kernel.now;
         let mut told: Vec<(usize, Option<Heard>)> = Vec::new();
@@ -300,11 +300,11 @@ impl World {
     /// The nodes that operators can ask: those that are ready.
     fn targets(&self, kube: &model::Kube) -> Vec<u8> {
         let shape = &self.kernel.shape;
-        let answers = |node: &u8| {
+        let responses = |node: &u8| {
             let host = &self.hosts[usize::from(*node)];
             host.node.is_some() && host.paused_until <= self.kernel.now
         };
-        kube.pods.keys().map(|pod| shape.node_of(pod)).filter(answers).collect()
+        kube.pods.keys().map(|pod| shape.node_of(pod)).filter(responses).collect()
     }
 
     /// Runs a pod's process on the disk of its volume claim.

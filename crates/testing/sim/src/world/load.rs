@@ -60,7 +60,7 @@ impl Kernel {
 }
 
 impl World {
-    /// The next call of a flood. The flood does not wait for answers.
+    /// The next call of a flood. The flood does not wait for responses.
     pub(super) fn flood(&mut self, fault: u16) {
         let shape = self.kernel.shape.clone();
         let Fault::Overload { percent, doors: listeners } = &shape.plan.faults[usize::from(fault)].what else { return };

@@ -207,12 +207,12 @@ impl World {
         let client = &mut self.clients[usize::from(number)];
         match event {
             Event::ClientBegins { .. } => client.begin(&mut self.kernel),
-            Event::Response { attempt, answer, .. } => {
+            Event::Response { attempt, response, .. } => {
                 let kernel = &mut self.kernel;
-                if let Some(what) = kernel.distance.on_answer(&kernel.shape.plan, (number, attempt), kernel.now) {
+                if let Some(what) = kernel.distance.on_response(&kernel.shape.plan, (number, attempt), kernel.now) {
                     kernel.broken("distance", what);
                 }
-                client.on_answer(attempt, *answer, kernel);
+                client.on_response(attempt, *response, kernel);
             }
             Event::NobodyThere { attempt, .. } => client.on_nobody(attempt, &mut self.kernel),
             Event::ClientTimeout { attempt, .. } => client.on_timeout(attempt, &mut self.kernel),

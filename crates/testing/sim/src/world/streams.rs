@@ -168,8 +168,8 @@ impl Kernel {
             return false;
         }
         let server_boot = state.server_boot;
-        let answers = self.is_on(server) && self.boots[usize::from(server)] == server_boot;
-        if answers && self.network.connected(client, server) {
+        let responses = self.is_on(server) && self.boots[usize::from(server)] == server_boot;
+        if responses && self.network.connected(client, server) {
             return false;
         }
         cover!("link.timed_out");

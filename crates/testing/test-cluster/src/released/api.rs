@@ -69,8 +69,8 @@ impl Api {
         post = post.header("amz-sdk-invocation-id", id).header("amz-sdk-request", "attempt=1");
         post = post.header("user-agent", "aws-sdk-go-v2/1");
         self.runtime.block_on(async {
-            let answer = post.send().await?;
-            Ok((answer.status().as_u16(), answer.text().await?))
+            let response = post.send().await?;
+            Ok((response.status().as_u16(), response.text().await?))
         })
     }
 }

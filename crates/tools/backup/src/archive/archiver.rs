@@ -15,7 +15,7 @@ use tokio::{sync::watch, time::sleep};
 use super::{Archive, session::Session};
 use crate::{
     Error, Refusal,
-    cluster::{ClusterIdentity, bad_answer, describe},
+    cluster::{ClusterIdentity, bad_response, describe},
     error::{Result, refuse},
     location,
     lock::Purpose,
@@ -102,7 +102,7 @@ impl Archiver {
     pub(super) async fn send(&self, report: &Report) -> Result<Orders> {
         let report = serde_json::to_vec(report).expect("a report is JSON").into();
         let orders: Orders = serde_json::from_slice(&call(&self.cluster, Call::Report(report)).await?)
-            .map_err(|_| bad_answer("unreadable orders"))?;
+            .map_err(|_| bad_response("unreadable orders"))?;
         match &orders.standing {
             Standing::Other(other) if other.is_empty() => {
                 Err(Error::Busy("the cluster's archive was ended".to_owned()))

@@ -35,7 +35,7 @@ pub enum Newest {
 }
 
 impl Archive {
-    /// Compares the archive's end with the newest backup. Damage to either does not change the answer, so that a
+    /// Compares the archive's end with the newest backup. Damage to either does not change the response, so that a
     /// restore fails at that damage, and does not take the older state.
     pub async fn newest(&self, selection: &Selection) -> Result<Newest> {
         if selection.tables.is_empty() && !selection.buckets.is_empty() {

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     Error, Refusal,
-    cluster::{ClusterIdentity, bad_answer},
+    cluster::{ClusterIdentity, bad_response},
     error::Result,
     tasks::compute,
 };
@@ -40,7 +40,7 @@ const TICK_PER_TABLE: Duration = Duration::from_millis(4);
 /// The time between two reports while a job runs, so that a short one is soon followed by the next step.
 const TICK_WORKING: Duration = Duration::from_millis(200);
 const PRUNE_EVERY: Duration = Duration::from_secs(3600);
-/// The partitions that it asks at once. Each answer has a few MiB at most.
+/// The partitions that it asks at once. Each response has a few MiB at most.
 const CALLS: usize = 16;
 /// A round stores a segment as soon as it holds this much.
 const SEGMENT_BYTES: usize = 16 << 20;
@@ -50,10 +50,10 @@ const QUICK_ROUNDS: u32 = 5;
 async fn collect(cluster: Records, request: Collect, archived_us: u64) -> Result<(u16, (Collected, ClockReport))> {
     let call = ArchiveRequest { call: Some(Call::Collect(request.encode())), archived_us };
     let response = cluster.archive(call, Some(request.partition)).await?;
-    let answer = Collected::decode(response.answer).filter(|answer| answer.logs.len() == request.logs.len());
+    let reply = Collected::decode(response.answer).filter(|response| response.logs.len() == request.logs.len());
     let report =
         if response.clock.is_empty() { Some(ClockReport::default()) } else { ClockReport::decode(response.clock) };
-    Ok((request.partition, answer.zip(report).ok_or_else(|| bad_answer("unreadable changes"))?))
+    Ok((request.partition, reply.zip(report).ok_or_else(|| bad_response("unreadable changes"))?))
 }
 
 fn is_wanted(backup: &OrderedBackup) -> bool {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::base::Base;
 use crate::{
     Error, Repository, Summary,
-    cluster::bad_answer,
+    cluster::bad_response,
     error::{Result, mebibytes, refuse},
     format::{
         manifest::{Group, Manifest},
@@ -120,7 +120,7 @@ impl<'a> Writer<'a> {
             let index = values.index(hashing);
             (has_values && index.digests.digests == digests).then(|| Part::pack(name, &values, &index))
         });
-        let (part, [values, index]) = packed.await.ok_or_else(|| bad_answer("a damaged record"))?;
+        let (part, [values, index]) = packed.await.ok_or_else(|| bad_response("a damaged record"))?;
         self.check_space(group, &segment, &part)?;
         let [(values_name, _), (index_name, _)] = part.objects();
         try_join(self.repository.put(&values_name, values), self.repository.put(&index_name, index)).await?;

@@ -100,7 +100,7 @@ fn credentials(options: &Options) -> Result<(AzureCredentialProvider, String), E
     Ok((Renewing::new(identity), origin))
 }
 
-/// Exchanges the pod's token for one of Microsoft Entra. `object_store` can do that too, but trusts the answer.
+/// Exchanges the pod's token for one of Microsoft Entra. `object_store` can do that too, but trusts the response.
 struct WorkloadIdentity {
     url: String,
     client: String,

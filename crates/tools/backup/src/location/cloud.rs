@@ -14,13 +14,13 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    pub fn of_answer(&self, server: &str, answer: &ErrorResponse) -> Error {
-        let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({answer})"), advice);
+    pub fn of_response(&self, server: &str, response: &ErrorResponse) -> Error {
+        let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({response})"), advice);
         let refuses_keys = || {
             let advice = "They may be wrong or have expired. Check them, and this machine's clock";
             error(Kind::BadKeys, &format!("refuses the credentials from {}", self.keys), advice)
         };
-        match (answer.status.as_u16(), answer.code.as_str()) {
+        match (response.status.as_u16(), response.code.as_str()) {
             // A bare 404 may be a gateway's, and does not prove that the object is gone.
             (_, "BlobNotFound" | "NoSuchKey") => error(Kind::Missing, "has no such object", ""),
             (_, "ContainerNotFound" | "ContainerBeingDeleted" | "NoSuchBucket" | "InvalidBucketName") => {
@@ -38,7 +38,7 @@ impl Cloud {
             ),
             (401, _) | (_, "AuthenticationFailed" | "ExpiredToken" | "InvalidSecurity") => refuses_keys(),
             // Token servers answer in JSON.
-            (400 | 403, "") if answer.message.contains("\"error\"") => refuses_keys(),
+            (400 | 403, "") if response.message.contains("\"error\"") => refuses_keys(),
             (501, _) => error(Kind::Refused, "does not support the request", CHECK_NETWORK),
             // Google allows one write a second to an object's name.
             (408 | 429 | 500.., _) | (_, "RequestTimeout" | "IncompleteBody") => {
@@ -74,14 +74,18 @@ mod tests {
             (500, "OperationTimedOut", Kind::Passing),
             (503, "ServerBusy", Kind::Passing),
         ] {
-            let answer = ErrorResponse {
+            let response = ErrorResponse {
                 status: status.try_into().unwrap(),
                 code: code.to_owned(),
                 region: String::new(),
                 message: String::new(),
                 lists_buckets: false,
             };
-            assert_eq!(Cloud { keys: String::new(), rights: "" }.of_answer("server", &answer).kind, kind, "{answer}");
+            assert_eq!(
+                Cloud { keys: String::new(), rights: "" }.of_response("server", &response).kind,
+                kind,
+                "{response}"
+            );
         }
     }
 }

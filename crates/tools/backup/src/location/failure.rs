@@ -51,11 +51,11 @@ pub struct Error {
 pub enum Kind {
     /// The object does not exist.
     Missing,
-    /// No answer came.
+    /// No response came.
     Unreachable,
     /// The server is overloaded, or starts.
     Passing,
-    /// The answer is not a store's. A gateway may send it while the server behind it is down.
+    /// The response is not a store's. A gateway may send it while the server behind it is down.
     NoStore,
     /// The keys are unknown, wrong or expired.
     BadKeys,
@@ -120,8 +120,8 @@ impl Error {
     pub(super) fn of_store(error: &object_store::Error, keys: Option<&str>) -> Self {
         if let Some(Failed { server, how, cloud }) = causes(error).find_map(|cause| cause.downcast_ref::<Failed>()) {
             let lost = match (how, cloud) {
-                (How::Answered(answer), Some(cloud)) => return cloud.of_answer(server, answer),
-                (How::Answered(answer), None) => return of_answer(server, answer, keys.unwrap_or("the command")),
+                (How::Answered(response), Some(cloud)) => return cloud.of_response(server, response),
+                (How::Answered(response), None) => return of_response(server, response, keys.unwrap_or("the command")),
                 (How::Connection(error), _) => of_connection(server, &root_cause(error)),
                 (How::Silent(limit), _) => of_connection(server, &format!("it was silent for {} s", limit.as_secs())),
             };
@@ -181,13 +181,13 @@ fn of_connection(server: &str, cause: &str) -> Error {
     }
 }
 
-fn of_answer(server: &str, answer: &ErrorResponse, keys: &str) -> Error {
-    let ErrorResponse { status, code, region, message, lists_buckets } = answer;
+fn of_response(server: &str, response: &ErrorResponse, keys: &str) -> Error {
+    let ErrorResponse { status, code, region, message, lists_buckets } = response;
     // The name of a bucket or a role says nothing about the cause.
     let is_name = |word: &&str| ["arn:aws:s3:", "arn:aws:iam:", "arn:aws:sts:"].iter().any(|its| word.contains(its));
     let prose = Vec::from_iter(message.split(' ').filter(|word| !is_name(word))).join(" ");
     let words = format!("{code} {prose}").to_lowercase();
-    let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({answer})"), advice);
+    let error = |kind, what: &str, advice| Error::new(kind, format!("{server} {what} ({response})"), advice);
     let bad_keys = |what, advice| error(Kind::BadKeys, &format!("{what} from {keys}"), advice);
     let passing =
         || error(Kind::Passing, "is overloaded or failing", "If that lasts, look at the server, or raise --patience");
@@ -247,7 +247,7 @@ mod tests {
 
     fn kind(status: u16, code: &str, message: &str) -> Kind {
         let (status, code, message) = (status.try_into().unwrap(), code.to_owned(), message.to_owned());
-        of_answer(
+        of_response(
             "server",
             &ErrorResponse { status, code, region: String::new(), message, lists_buckets: false },
             "keys",

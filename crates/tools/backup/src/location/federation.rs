@@ -106,8 +106,8 @@ impl ExternalAccount {
             .header(AUTHORIZATION, format!("Bearer {}", federated.access_token))
             .header(CONTENT_TYPE, "application/json")
             .body(json!({ "scope": [SCOPE] }).to_string().into());
-        let answer = tokens::call(&self.connector, request).await?;
-        let generated: Generated = serde_json::from_slice(&answer).map_err(|_| tokens::unreadable(url))?;
+        let response = tokens::call(&self.connector, request).await?;
+        let generated: Generated = serde_json::from_slice(&response).map_err(|_| tokens::unreadable(url))?;
         let seconds = generated.expire_time.duration_since(Timestamp::now()).as_secs();
         let expires_in = seconds.clamp(0, u32::MAX.into()) as u32;
         Token { access_token: generated.access_token, expires_in }.checked(url)

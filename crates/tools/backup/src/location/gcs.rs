@@ -158,13 +158,13 @@ impl Issuer for Metadata {
         let failed = |kind, why: &str| Error::new(kind, format!("the metadata server gives no token: {why}"), advice);
         // In GKE it may not answer in the first seconds of a pod.
         let lost = |error: reqwest::Error| failed(Kind::Passing, &root_cause(&error));
-        let answer = self.client.get(&self.url).header("metadata-flavor", "Google").send().await.map_err(lost)?;
-        let status = answer.status();
+        let response = self.client.get(&self.url).header("metadata-flavor", "Google").send().await.map_err(lost)?;
+        let status = response.status();
         if !status.is_success() {
             let may_pass = status.is_server_error() || status.as_u16() == 429;
             return Err(failed(if may_pass { Kind::Passing } else { Kind::Refused }, &format!("it answers {status}")));
         }
-        Token::parse(&answer.bytes().await.map_err(lost)?, "the metadata server")
+        Token::parse(&response.bytes().await.map_err(lost)?, "the metadata server")
     }
 
     fn credential(bearer: String) -> GcpCredential {

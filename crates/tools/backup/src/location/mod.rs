@@ -104,7 +104,7 @@ pub struct Location {
     on_wait: Option<OnWait>,
     /// Whether the endpoint and the keys have worked once.
     proven: bool,
-    /// Whether an answer has shown that the store keeps versions.
+    /// Whether a response has shown that the store keeps versions.
     versioned: Arc<AtomicBool>,
 }
 

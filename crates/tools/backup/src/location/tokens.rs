@@ -1,4 +1,4 @@
-//! Bearer tokens from an OAuth server, for Azure and Google: the call, the check of its answer, and the renewal.
+//! Bearer tokens from an OAuth server, for Azure and Google: the call, the check of its response, and the renewal.
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
@@ -27,9 +27,9 @@ pub struct Token {
 }
 
 impl Token {
-    /// Reads the answer of OAuth 2.0.
-    pub fn parse(answer: &[u8], server: &str) -> Result<Self, Error> {
-        serde_json::from_slice::<Self>(answer).map_err(|_| unreadable(server))?.checked(server)
+    /// Reads the response of OAuth 2.0.
+    pub fn parse(response: &[u8], server: &str) -> Result<Self, Error> {
+        serde_json::from_slice::<Self>(response).map_err(|_| unreadable(server))?.checked(server)
     }
 
     /// `object_store` panics for a token that does not fit into a header.
@@ -50,8 +50,8 @@ pub async fn call(connector: &Connector, request: http::Result<Request<Bytes>>) 
     let failed = |error| Error::of_store(&error, None);
     let lost = |error| failed(object_store::Error::Generic { store: "the token server", source: Box::new(error) });
     let client = connector.connect(&client_options(request.uri().scheme_str() == Some("http"))).map_err(failed)?;
-    let answer = client.execute(request.map(Into::into)).await.map_err(lost)?;
-    answer.into_body().bytes().await.map_err(lost)
+    let response = client.execute(request.map(Into::into)).await.map_err(lost)?;
+    response.into_body().bytes().await.map_err(lost)
 }
 
 /// Posts a form to an OAuth server.

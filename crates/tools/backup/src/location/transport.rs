@@ -71,7 +71,7 @@ pub struct Connector {
     pub own_client: Option<reqwest::Client>,
     /// The client for STS has none.
     pub signer: Option<Signer>,
-    /// Is set when an answer shows that the bucket keeps versions.
+    /// Is set when a response shows that the bucket keeps versions.
     pub versioned: Arc<AtomicBool>,
     /// `None` for S3.
     pub cloud: Option<Arc<Cloud>>,
@@ -208,12 +208,12 @@ fn token_of(request: &HttpRequest) -> Option<String> {
     in_header.or_else(in_query).map(str::to_owned).or_else(in_form).filter(|token| !token.is_empty())
 }
 
-/// The server's own words as one line: its `Message`, or all of a plain text. Servers repeat tokens in their answers.
-fn message(answer: &str, token: Option<&str>) -> String {
-    let text = match answer.split_once("<Message>") {
+/// The server's own words as one line: its `Message`, or all of a plain text. Servers repeat tokens in their responses.
+fn message(response: &str, token: Option<&str>) -> String {
+    let text = match response.split_once("<Message>") {
         Some((_, rest)) => rest.split('<').next().unwrap_or_default(),
-        None if answer.contains(['<', char::REPLACEMENT_CHARACTER]) => "",
-        None => answer,
+        None if response.contains(['<', char::REPLACEMENT_CHARACTER]) => "",
+        None => response,
     };
     // Azure adds lines that differ for each request.
     let text = text.split("\nRequestId:").next().unwrap_or_default();

@@ -30,7 +30,7 @@ use self::{
 use crate::{
     Cluster, Error, Label, Repository, Selection, Settings, Summary,
     catalog::Entry,
-    cluster::{bad_answer, describe},
+    cluster::{bad_response, describe},
     error::Result,
     format::manifest::Manifest,
     lock::{Lock, Purpose},
@@ -213,9 +213,9 @@ impl Restore {
         let mut targets = self.targets.lock().clone();
         for (index, target) in targets.iter_mut().enumerate() {
             if !target.exists {
-                let answer = cluster.create(target.dataset.clone()).await?;
-                target.dataset = answer.dataset.ok_or_else(|| bad_answer("no dataset"))?;
-                target.exists = !answer.created;
+                let response = cluster.create(target.dataset.clone()).await?;
+                target.dataset = response.dataset.ok_or_else(|| bad_response("no dataset"))?;
+                target.exists = !response.created;
                 self.targets.lock()[index] = Target { exists: true, ..target.clone() };
             }
         }

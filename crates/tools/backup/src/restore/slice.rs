@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
     Cluster,
-    cluster::{bad_answer, check_page},
+    cluster::{bad_response, check_page},
     error::Result,
     format::segment::{position_of, width},
     progress::Meter,
@@ -185,7 +185,7 @@ impl Reader<'_> {
             let keys = gathered.into_inner().keys;
             // Such a key would count as new, and might be deleted.
             if slice.is_cut() && !keys.keys().all(|key| slice.contains(key)) {
-                return Err(bad_answer("items in an unknown order"));
+                return Err(bad_response("items in an unknown order"));
             }
             return Ok(Some((slice, keys)));
         }

@@ -28,7 +28,7 @@ pub struct State {
     pub writes: u64,
     /// The records that scans have returned.
     pub scanned: u64,
-    /// No scan gets an answer.
+    /// No scan gets a response.
     pub is_frozen: bool,
     /// The partition of each scan so far.
     pub asked: Vec<u32>,

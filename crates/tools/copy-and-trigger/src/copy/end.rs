@@ -130,7 +130,7 @@ impl End {
         }
         match self.call(Operation::DescribeTable, &call).await {
             Err(error) if error.is_not_found() => Ok(None),
-            answer => Ok(Some(Description(answer?["Table"].take()))),
+            response => Ok(Some(Description(response?["Table"].take()))),
         }
     }
 
@@ -172,7 +172,7 @@ impl End {
     pub(super) async fn is_enabled(&self, stream: &str) -> Result<bool> {
         match self.call(Operation::DescribeStream, &json!({ "StreamArn": stream, "Limit": 1 })).await {
             Err(error) if error.is_not_found() => Ok(false),
-            answer => Ok(answer?["StreamDescription"]["StreamStatus"] == "ENABLED"),
+            response => Ok(response?["StreamDescription"]["StreamStatus"] == "ENABLED"),
         }
     }
 
@@ -182,12 +182,12 @@ impl End {
         loop {
             match self.call(Operation::UpdateTable, call).await {
                 Err(error) if error.is("ResourceInUseException") => backoff.pause(error, 0).await?,
-                answer => return Ok(Description(answer?["TableDescription"].take())),
+                response => return Ok(Description(response?["TableDescription"].take())),
             }
         }
     }
 
-    /// Judges a change. It may be refused because an attempt without an answer has made it, or an earlier run.
+    /// Judges a change. It may be refused because an attempt without a response has made it, or an earlier run.
     pub(super) async fn unless_made<T>(
         &self,
         changed: Result<T>,
@@ -207,8 +207,8 @@ impl End {
 
     /// The attribute by which its items expire.
     pub(super) async fn ttl(&self, table: &str) -> Result<Option<String>> {
-        let answer = self.call(Operation::DescribeTimeToLive, &json!({ "TableName": table })).await?;
-        let ttl = &answer["TimeToLiveDescription"];
+        let response = self.call(Operation::DescribeTimeToLive, &json!({ "TableName": table })).await?;
+        let ttl = &response["TimeToLiveDescription"];
         Ok(text(&ttl["TimeToLiveStatus"]).starts_with("ENABL").then(|| text(&ttl["AttributeName"]).to_owned()))
     }
 
@@ -263,12 +263,12 @@ impl End {
                 self.pay(paid).await;
                 let wanted = json!({ table: { "Keys": left, "ConsistentRead": true } });
                 let call = json!({ "RequestItems": wanted, "ReturnConsumedCapacity": "TOTAL" });
-                let mut answer = self.client.call(Operation::BatchGetItem, &call).await?;
-                let found = take_list(&mut answer["Responses"][table]);
+                let mut response = self.client.call(Operation::BatchGetItem, &call).await?;
+                let found = take_list(&mut response["Responses"][table]);
                 let estimate = found.iter().map(|item| item_bytes(item).div_ceil(UNIT_BYTES)).sum();
-                self.charge(units(&answer["ConsumedCapacity"][0], estimate) - paid);
+                self.charge(units(&response["ConsumedCapacity"][0], estimate) - paid);
                 items.extend(found);
-                *left = take_list(&mut answer["UnprocessedKeys"][table]["Keys"]);
+                *left = take_list(&mut response["UnprocessedKeys"][table]["Keys"]);
                 Ok(())
             };
             let read = self.client.until_processed(&mut keys.to_vec(), attempt).await;

@@ -79,7 +79,7 @@ pub struct TableState {
     pub(super) closed_ms: Option<u64>,
     /// The source's indexes that the target has lacked from the start. The copy does not add them.
     pub(super) left_out_indexes: Vec<String>,
-    /// When a write to the target has last got no answer.
+    /// When a write to the target has last got no response.
     pub(super) lost_write_ms: u64,
     /// The possible losses that each end has reported so far.
     pub(super) source_losses: u64,

@@ -1,7 +1,7 @@
 //! The one way by which a copy writes items to its target.
 //!
 //! It writes only while it has lately seen its tag there, so a copy that was replaced or suspended does no harm. A
-//! write without an answer may arrive after a newer one. So its keys are *rechecked*: refreshed once more, later.
+//! write without a response may arrive after a newer one. So its keys are *rechecked*: refreshed once more, later.
 
 use std::cell::{Cell, RefCell};
 
@@ -17,7 +17,7 @@ use crate::{Result, Rule, calls::Backoff};
 
 /// A write begins at most this long after the copy has asked for its tag.
 pub(super) const TAG_MS: u64 = 5000;
-/// How long after a write without an answer its keys are rechecked.
+/// How long after a write without a response its keys are rechecked.
 const RECHECK_MS: u64 = 30_000;
 /// The keys that a killed run was writing are among so many that the next one refreshes first.
 const INHERITED_KEYS: usize = 4000;

@@ -57,7 +57,7 @@ pub(crate) async fn watermark(client: &Client, stream: &str) -> Result<Option<Wa
     let call = json!({ "StreamArn": stream, "Limit": 1, "ReturnWatermark": true });
     match client.call(Operation::DescribeStream, &call).await {
         Err(error) if error.is_not_found() => Ok(None),
-        answer => Ok(text(&answer?["StreamDescription"]["Watermark"]).parse().ok()),
+        response => Ok(text(&response?["StreamDescription"]["Watermark"]).parse().ok()),
     }
 }
 
@@ -285,7 +285,7 @@ impl<'a> StreamReader<'a> {
                 Err(error) if error.is_not_found() => {
                     return Ok(Listing { shards: Vec::new(), end: Some(StreamEnd::Gone), ..listing });
                 }
-                answer => answer?["StreamDescription"].take(),
+                response => response?["StreamDescription"].take(),
             };
             let shards = take_list(&mut page["Shards"]);
             // The status of the first page counts, because shards may be added between two pages.

@@ -80,15 +80,15 @@ impl<'a> Shard<'a> {
         let client = self.owner.client;
         let is_inherited = std::mem::take(&mut self.cursor.borrow_mut().is_inherited);
         // Some emulators answer an iterator that they have forgotten with the status 500.
-        let answer = match is_inherited {
+        let response = match is_inherited {
             true => match client.attempt(operation, &call).await {
                 Err(error) if error.is_throttled() => client.call(operation, &call).await,
-                answer => answer,
+                reply => reply,
             },
             false => client.call(operation, &call).await,
         };
-        match answer {
-            Ok(answer) => return Ok(Some(self.on_page(operation, answer, asked_ms))),
+        match response {
+            Ok(response) => return Ok(Some(self.on_page(operation, response, asked_ms))),
             Err(error) if is_inherited || error.is("ExpiredIteratorException") => {
                 self.cursor.borrow_mut().reader.iterator = None;
             }
@@ -110,10 +110,10 @@ impl<'a> Shard<'a> {
         Ok(Some(Vec::new()))
     }
 
-    fn on_page(&self, operation: Operation, answer: Value, asked_ms: u64) -> Vec<Value> {
+    fn on_page(&self, operation: Operation, response: Value, asked_ms: u64) -> Vec<Value> {
         let mut cursor = self.cursor.borrow_mut();
         let mut state = self.owner.state.borrow_mut();
-        let records = cursor.reader.on_answer(Ok(answer)).expect("only an error is a problem");
+        let records = cursor.reader.on_response(Ok(response)).expect("only an error is a problem");
         let is_open = cursor.reader.iterator.is_some();
         let is_ours = cursor.reader.is_ours();
         if is_open {

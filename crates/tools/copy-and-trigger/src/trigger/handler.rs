@@ -1,4 +1,4 @@
-//! Posts a batch to the handler, and judges its answer. Status 200 proves nothing: Lambda's emulator also sends it
+//! Posts a batch to the handler, and judges its response. Status 200 proves nothing: Lambda's emulator also sends it
 //! after an exception or a timeout.
 
 use std::{rc::Rc, time::Duration};
@@ -13,7 +13,7 @@ use crate::{
     stream::time_ms,
 };
 
-/// Lambda's limit for a request and for an answer.
+/// Lambda's limit for a request and for a response.
 pub const BODY_BYTES_MAX: usize = 6_000_000;
 /// A longer message of the handler is cut.
 const MESSAGE_CHARS: usize = 300;
@@ -164,9 +164,9 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
     // Byte order marks and UTF-16 must not hide that it is JSON.
     let body = body.trim_start_matches(|sign: char| sign.is_whitespace() || "\0\u{feff}\u{fffd}".contains(sign));
     let parsed = if body.is_empty() { Some(Value::Null) } else { serde_json::from_str(body).ok() };
-    let answer = parsed.as_ref().unwrap_or(&Value::Null);
+    let reply = parsed.as_ref().unwrap_or(&Value::Null);
     // An exception without a message has only its type.
-    let error = [&answer["errorMessage"], &answer["errorType"]].into_iter().find(|member| !member.is_null());
+    let error = [&reply["errorMessage"], &reply["errorType"]].into_iter().find(|member| !member.is_null());
     // Lambda's emulator reports a crashed function with 502 and an error.
     let has_run = (is_error || error.is_some()) && status != 429;
     if !has_run && let Some(cause) = cause_of_absence(status) {
@@ -180,14 +180,14 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
         return failed(&format!("answers with the status {status}"));
     }
     let is_gzip = response.body.starts_with(&[0x1f, 0x8b]);
-    let failures = &answer["batchItemFailures"];
+    let failures = &reply["batchItemFailures"];
     match parsed {
         _ if is_error => failed("answers with X-Amz-Function-Error"),
-        _ if !answer.is_object() && body.contains("Task timed out") => failed("has timed out"),
+        _ if !reply.is_object() && body.contains("Task timed out") => failed("has timed out"),
         None if body.starts_with(['{', '[', '"']) || is_gzip => Verdict::failed(UNREADABLE),
         None if reports_items => failed("answers with no JSON, which ReportBatchItemFailures needs"),
         // Go and C# write this name by default.
-        _ if list(&answer["BatchItemFailures"]).next().is_some() => {
+        _ if list(&reply["BatchItemFailures"]).next().is_some() => {
             failed("must spell batchItemFailures with a small b")
         }
         _ if failures.is_null() || failures.as_array().is_some_and(Vec::is_empty) => Verdict::Handled,

@@ -4,7 +4,7 @@
 //! | module | subject |
 //! | --- | --- |
 //! | [`filter`] | which records the handler gets |
-//! | `handler` | one call, and what its answer means |
+//! | `handler` | one call, and what its response means |
 //! | `backlog` | the records of a shard that are read and not yet passed, in lanes |
 //! | `delivery` | batches and retries |
 //! | `session` | one process while it holds the lease |
@@ -211,7 +211,7 @@ impl Trigger {
                 silent_since_ms = began_ms;
             }
             if !is_held || began_ms > silent_since_ms + LEASE_MS {
-                // Before the write, because that may succeed without an answer.
+                // Before the write, because that may succeed without a response.
                 if is_held {
                     self.await_abandoned_calls(before.longest_call_ms);
                 }

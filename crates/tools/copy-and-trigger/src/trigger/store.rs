@@ -144,7 +144,7 @@ impl Store {
         match self.client.call(operation, &parameters).await {
             Err(error) if error.is("AccessDeniedException") => Err(error
                 .and(&format!("A trigger keeps its state in {table}, so its key has to read, write and manage that"))),
-            answer => answer,
+            response => response,
         }
     }
 
@@ -176,7 +176,7 @@ impl Store {
         }
         match self.call(Operation::Query, call).await {
             Err(error) if error.is_not_found() => Ok(Value::Null),
-            answer => answer,
+            response => response,
         }
     }
 
@@ -217,7 +217,7 @@ impl Store {
         });
         match self.call(Operation::UpdateItem, call).await {
             Err(error) if error.is("ConditionalCheckFailedException") => Ok(false),
-            answer => answer.map(|_| true),
+            response => response.map(|_| true),
         }
     }
 

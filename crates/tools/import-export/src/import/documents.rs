@@ -1,4 +1,4 @@
-//! Finds the items in the JSON that AWS's tools read and write: a bare item, the answer to a Scan or Query, and a
+//! Finds the items in the JSON that AWS's tools read and write: a bare item, the response to a Scan or Query, and a
 //! request to BatchWriteItem. It also takes an item in plain JSON. Each item becomes a line `{"Item": ...}`. Only its
 //! table can tell whether it is valid.
 
@@ -15,13 +15,13 @@ use crate::{input::Text, line::without_line, plain};
 pub enum Document {
     /// One line of an export, or something that is no record.
     Line(Text),
-    /// An answer to a Scan or Query. `missing` of the items that it counts are not in it.
+    /// A response to a Scan or Query. `missing` of the items that it counts are not in it.
     Page { items: Vec<Text>, is_last: bool, missing: u64 },
     /// A request to BatchWriteItem: the items of each table.
     Writes(Vec<(String, Vec<Text>)>),
 }
 
-/// An item as a line. It takes much less memory than a `Value`, and an answer may hold a whole table.
+/// An item as a line. It takes much less memory than a `Value`, and a response may hold a whole table.
 #[derive(Deserialize)]
 #[serde(from = "Box<RawValue>")]
 struct ItemLine(Bytes);

@@ -124,7 +124,7 @@ enum Message {
     End { gap: Option<String> },
 }
 
-/// What the answers to a Scan or Query say about their own completeness. They may come in any order.
+/// What the responses to a Scan or Query say about their own completeness. They may come in any order.
 #[derive(Default, Clone, Copy)]
 struct Pages {
     has_any: bool,

@@ -1,7 +1,7 @@
 //! `dynamo-bench changes`: what a stream of both images and the archive cost.
 //!
-//! The lag is the time from a write's answer until GetRecords returns it, at half of the highest rate. The archiver has
-//! its defaults, and writes to a folder while clients write as fast as they can. Then a restore replays that.
+//! The lag is the time from a write's response until GetRecords returns it, at half of the highest rate. The archiver
+//! has its defaults, and writes to a folder while clients write as fast as they can. Then a restore replays that.
 
 use std::{cell::RefCell, collections::HashMap, process::Stdio, time::Instant, time::UNIX_EPOCH};
 

@@ -53,7 +53,7 @@ async fn with_writers(count: usize, step: impl AsyncFn(usize), work: impl Future
     beside(work, async || try_join_all((0..count).map(&writer)).await).await
 }
 
-/// Each of 24 writers puts its own key through the first node, and rests 20 ms after each answer.
+/// Each of 24 writers puts its own key through the first node, and rests 20 ms after each response.
 pub(super) async fn signals(lab: &Lab, flags: &Signals) -> Result<()> {
     for fault in ["nothing", "kill -9", "SIGSTOP", "SIGTERM"].repeat(flags.rounds as usize) {
         let mut cluster = lab.start(3).await?.cluster;

@@ -1,7 +1,7 @@
 //! `dynamo-bench features`: what global indexes and transactions cost.
 //!
 //! The index projects all of an item under a random key. The CPU for an item counts until the nodes have settled. The
-//! lag is the time from a write's answer until another node shows it in the index, at half of the highest rate.
+//! lag is the time from a write's response until another node shows it in the index, at half of the highest rate.
 
 use std::{sync::Arc, time::Instant};
 

@@ -190,8 +190,8 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
     let calls: Arc<[String]> = (0..3 * PREPARED).map(sign).collect::<Result<_>>()?;
     Ok(repeated(clients as usize, (api.clone(), calls), |(api, calls), client| async move {
         let call = &calls[client % 3 * PREPARED as usize + (fresh() % PREPARED) as usize];
-        let answer = api.node(client).send(call).await?;
-        let is_partial = String::from_utf8_lossy(&answer).contains("PutRequest");
+        let response = api.node(client).send(call).await?;
+        let is_partial = String::from_utf8_lossy(&response).contains("PutRequest");
         if is_partial { Err(anyhow!("a batch has unprocessed items")) } else { Ok(Completion::Written) }
     }))
 }

@@ -42,8 +42,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
                 if operation == "GetItem" {
                     call["Key"] = numbered_key(client as u64 % ITEMS);
                 }
-                let answer = api.call(client, operation, &call).await?;
-                ensure!(answer["Item"].is_object() || answer["Count"] == ITEMS, "{operation} has missed an item");
+                let response = api.call(client, operation, &call).await?;
+                ensure!(response["Item"].is_object() || response["Count"] == ITEMS, "{operation} has missed an item");
                 Ok(Completion::Read)
             });
             let watch = bed.stopwatch();

@@ -132,7 +132,7 @@ pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed:
     closed::run(load.clone(), &closed::Run { warmup, measured, servers: Vec::new(), seed: draw::fresh() }).await
 }
 
-/// Sends this many requests a second. Those without an answer count as failed.
+/// Sends this many requests a second. Those without a response count as failed.
 pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
     let (warmup, measured, seed) = (Duration::ZERO, Duration::from_secs(seconds), draw::fresh());
     let offer = open::Offer { rate, warmup, measured, slices: 1, timeout: TIMEOUT, servers: Vec::new(), seed };

@@ -83,7 +83,7 @@ impl Witness {
         self.seen.lock().avoided = node;
     }
 
-    /// The longest write since the last call, also if it has no answer yet.
+    /// The longest write since the last call, also if it has no response yet.
     pub fn take_longest_ms(&self) -> u128 {
         let mut seen = self.seen.lock();
         let answered = std::mem::take(&mut seen.longest);

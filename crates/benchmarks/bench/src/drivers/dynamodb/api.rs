@@ -28,7 +28,7 @@ impl Api {
         &self.0[client % self.0.len()]
     }
 
-    /// Makes a call, and returns its answer.
+    /// Makes a call, and returns its response.
     pub async fn call(&self, client: usize, operation: &str, body: &Value) -> Result<Value> {
         Ok(serde_json::from_slice(&self.node(client).call(operation, &body.to_string()).await?)?)
     }
@@ -58,8 +58,8 @@ impl Api {
 
     /// One BatchWriteItem. It fails unless all of it is done.
     pub async fn batch(&self, client: usize, table: &str, writes: &[Value]) -> Result<()> {
-        let answer = self.call(client, "BatchWriteItem", &json!({ "RequestItems": { table: writes } })).await?;
-        ensure!(answer["UnprocessedItems"][table].is_null(), "BatchWriteItem has not written all items");
+        let response = self.call(client, "BatchWriteItem", &json!({ "RequestItems": { table: writes } })).await?;
+        ensure!(response["UnprocessedItems"][table].is_null(), "BatchWriteItem has not written all items");
         Ok(())
     }
 
@@ -118,14 +118,14 @@ mod tests {
 
     use super::*;
 
-    /// Creates a table at a node that gives these answers, one for each connection.
-    async fn create(answers: &'static [Option<(u16, &str)>]) -> Result<()> {
+    /// Creates a table at a node that gives these responses, one for each connection.
+    async fn create(responses: &'static [Option<(u16, &str)>]) -> Result<()> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let api = Api::new([listener.local_addr()?.to_string()]);
         tokio::spawn(async move {
-            for answer in answers {
+            for response in responses {
                 let mut stream = listener.accept().await.unwrap().0;
-                if let Some((status, body)) = answer {
+                if let Some((status, body)) = response {
                     let head = format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}", body.len());
                     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
                     copy(&mut stream, &mut sink()).await.unwrap();

@@ -23,7 +23,7 @@ use tokio::{
 pub const KEY_ID: &str = "bench";
 /// Its secret.
 pub const SECRET: &str = "only-for-nodes-on-loopback";
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(30);
 /// A node closes a connection after two idle minutes.
 const REUSE_WITHIN: Duration = Duration::from_secs(60);
 
@@ -54,7 +54,7 @@ impl Endpoint {
         Self { address, idle: Mutex::default(), secret: Secret::new(SECRET.to_owned()) }
     }
 
-    /// Makes a call, and returns the body of its answer.
+    /// Makes a call, and returns the body of its response.
     ///
     /// # Errors
     /// The node refuses, or does not answer in time.
@@ -70,7 +70,7 @@ impl Endpoint {
 
     /// The same for a prepared request.
     pub async fn send(&self, request: &str) -> Result<Vec<u8>> {
-        timeout(ANSWER_WITHIN, self.exchange(request)).await?
+        timeout(RESPONSE_WITHIN, self.exchange(request)).await?
     }
 
     async fn exchange(&self, request: &str) -> Result<Vec<u8>> {
@@ -100,7 +100,7 @@ impl Endpoint {
         let target = format!("DynamoDB{}_20120810.{operation}", if of_streams { "Streams" } else { "" });
         let headers = self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?);
         let headers = String::from_iter(headers.iter().flat_map(|(name, value)| [name, ":", value, "\r\n"]));
-        // With these, as with an SDK's first attempt, the nodes keep a write's answer for a retry.
+        // With these, as with an SDK's first attempt, the nodes keep a write's response for a retry.
         let id = NEXT_CALL.fetch_add(1, Ordering::Relaxed);
         // Another process of the benchmark may call the same cluster.
         let process = std::process::id();

@@ -103,16 +103,16 @@ impl DynamoDb {
     pub async fn put_batch(&self, client: usize, items: &[(u64, Bytes)]) -> Result<()> {
         let puts = items.iter().map(|(number, value)| format!(r#"{{"PutRequest":{{{}}}}}"#, self.item(*number, value)));
         let body = format!(r#"{{"RequestItems":{{"bench":[{}]}}}}"#, puts.collect::<Vec<_>>().join(","));
-        let answer: Value = serde_json::from_slice(&self.api.node(client).call("BatchWriteItem", &body).await?)?;
-        ensure!(answer["UnprocessedItems"]["bench"].is_null(), "BatchWriteItem has not written all items");
+        let response: Value = serde_json::from_slice(&self.api.node(client).call("BatchWriteItem", &body).await?)?;
+        ensure!(response["UnprocessedItems"]["bench"].is_null(), "BatchWriteItem has not written all items");
         Ok(())
     }
 
     async fn read(&self, client: usize, operation: &str, fields: &str, after: Option<&Value>) -> Result<Page> {
         let after = after.map(|key| format!(r#","ExclusiveStartKey":{key}"#)).unwrap_or_default();
         let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}{after}}}"#);
-        let answer = self.api.node(client).call(operation, &body).await?;
-        let ApiResponse { item, items, last_evaluated_key: last } = serde_json::from_slice(&answer)?;
+        let response = self.api.node(client).call(operation, &body).await?;
+        let ApiResponse { item, items, last_evaluated_key: last } = serde_json::from_slice(&response)?;
         let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
         Ok(Page { values: item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?, last })
     }

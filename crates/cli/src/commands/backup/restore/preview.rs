@@ -92,8 +92,8 @@ pub async fn ask(datasets: &[DatasetPlan], delete_new: bool) -> Result<Winner, F
          Which state wins? Type backup or cluster, or press Enter to cancel: "
     );
     // On a thread of its own, so that Ctrl-C still releases the lock.
-    let answer = tokio::task::spawn_blocking(move || confirm::answer(&prompt, "Choose with --winner"));
-    match answer.await.expect("asking does not panic")?.trim().to_lowercase().as_str() {
+    let response = tokio::task::spawn_blocking(move || confirm::answer(&prompt, "Choose with --winner"));
+    match response.await.expect("asking does not panic")?.trim().to_lowercase().as_str() {
         "backup" => Ok(Winner::Backup),
         "cluster" => Ok(Winner::Cluster),
         _ => Err(confirm::declined()),

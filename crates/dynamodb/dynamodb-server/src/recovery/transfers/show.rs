@@ -84,12 +84,12 @@ pub(super) async fn list(context: &Context<'_>) -> Result<Json> {
     });
     let (name, members) =
         if is_export { ("ExportSummaries", EXPORT_SUMMARY) } else { ("ImportSummaryList", IMPORT_SUMMARY) };
-    let mut answer =
+    let mut response =
         json!({ name: Vec::from_iter(all.iter().take(limit).map(|its| pick(&description(its), members))) });
     if let Some((next, _)) = all.get(limit) {
-        answer["NextToken"] = token(next).into();
+        response["NextToken"] = token(next).into();
     }
-    Ok(answer)
+    Ok(response)
 }
 
 fn pick(from: &Json, names: &[&str]) -> Json {

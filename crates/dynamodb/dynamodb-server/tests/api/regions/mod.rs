@@ -55,8 +55,8 @@ struct Side<'a> {
 
 impl Surroundings for Side<'_> {
     fn local(&self, _: Route, call: LocalCall) -> BoxFuture<'_, Result<Bytes, String>> {
-        let answer = regions::serve_local(&self.own.api.database, self.own.memory(), call);
-        answer.map(|answer| answer.map_err(|error| error.to_string())).boxed()
+        let response = regions::serve_local(&self.own.api.database, self.own.memory(), call);
+        response.map(|response| response.map_err(|error| error.to_string())).boxed()
     }
 
     fn remote(&self, region: &str, mut call: LinkCall) -> BoxFuture<'_, Result<Bytes, String>> {
@@ -69,8 +69,8 @@ impl Surroundings for Side<'_> {
             heartbeat.0.tables.iter_mut().flatten().for_each(|table| table.setting_times = None);
         }
         let other = &self.all[NAMES.iter().position(|name| *name == region).unwrap()];
-        let answer = regions::serve_link(&other.api, other.memory(), call, &AdmitAll, &drop);
-        answer.map(|answer| answer.map_err(|error| error.to_string())).boxed()
+        let response = regions::serve_link(&other.api, other.memory(), call, &AdmitAll, &drop);
+        response.map(|response| response.map_err(|error| error.to_string())).boxed()
     }
 
     fn nodes(&self) -> usize {

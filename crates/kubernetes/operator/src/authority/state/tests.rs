@@ -121,8 +121,8 @@ impl World {
         // Nodes answer an operator whose authority they trust. One node is enough, because it reports on all.
         let speaker = state.speaker(self.wall_s).map(|ca| ca.anchor.fingerprint.clone());
         let mut started = self.nodes.iter().filter(|node| node.signed_by.is_some());
-        let answers = speaker.is_some_and(|speaker| started.any(|node| node.trusts.contains(&speaker)));
-        observed.ring = answers.then_some(ring);
+        let responses = speaker.is_some_and(|speaker| started.any(|node| node.trusts.contains(&speaker)));
+        observed.ring = responses.then_some(ring);
         let mut plan = Plan::default();
         certificates::plan(&observed, &mut plan);
         plan.actions.into_iter().find_map(|action| match action {

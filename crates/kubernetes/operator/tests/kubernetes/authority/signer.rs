@@ -78,11 +78,11 @@ impl Port {
         let mut stream = self.connector.connect(name, stream).await.unwrap();
         // The signer does not read a body to its end that is too large.
         let _ = stream.write_all(request.as_bytes()).await;
-        let mut answer = Vec::new();
-        let _ = stream.read_to_end(&mut answer).await;
-        let answer = String::from_utf8(answer).unwrap();
-        let status = answer.split(' ').nth(1).unwrap_or_else(|| panic!("{answer:?}")).parse().unwrap();
-        let (_, body) = answer.split_once("\r\n\r\n").unwrap();
+        let mut response = Vec::new();
+        let _ = stream.read_to_end(&mut response).await;
+        let reply = String::from_utf8(response).unwrap();
+        let status = reply.split(' ').nth(1).unwrap_or_else(|| panic!("{reply:?}")).parse().unwrap();
+        let (_, body) = reply.split_once("\r\n\r\n").unwrap();
         (status, body.to_owned())
     }
 }
@@ -101,8 +101,8 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 
 /// Sends a request without a token.
 pub async fn refuses_a_foreign_node(stage: &Stage) {
-    let (status, answer) = Port::open(stage).await.post(None, "").await;
-    assert_eq!(status, 401, "{answer}");
+    let (status, response) = Port::open(stage).await.post(None, "").await;
+    assert_eq!(status, 401, "{response}");
 }
 
 #[tokio::test]
@@ -115,9 +115,9 @@ async fn a_node_gets_a_certificate_of_its_own_name_whatever_it_asks_for() {
     let key = KeyPair::generate().unwrap();
     let foreign = "dynamo:/prod%2Fshop%2F1a2b3c4d/admin/boss";
     let asked = request(&key, &[&stage.host("bank"), &stage.host("shop-b-0.shop-nodes")], foreign);
-    let (status, answer) = port.post(Some(&token), &asked).await;
-    assert_eq!(status, 200, "{answer}");
-    let certificate = CertificateDer::from_pem_slice(answer.as_bytes()).unwrap();
+    let (status, response) = port.post(Some(&token), &asked).await;
+    assert_eq!(status, 200, "{response}");
+    let certificate = CertificateDer::from_pem_slice(response.as_bytes()).unwrap();
     let found = names(&certificate).join(" ");
     assert!(found.contains("dynamo:/prod%2Fshop%2F1a2b3c4d/node/shop-a-0"), "{CALLED}: {found}");
     assert!(found.contains(&stage.host("shop-a-0.shop-nodes")), "{found}");
@@ -159,9 +159,9 @@ async fn everybody_else_is_refused_with_a_sentence() {
     let port = Port::open(&stage).await;
     let asked = request(&KeyPair::generate().unwrap(), &[], "dynamo:/c/node/a");
     let refused = async |token: Option<&str>, body: &str, status: u16, says: &str| {
-        let (is, answer) = port.post(token, body).await;
-        assert_eq!(is, status, "{answer}");
-        assert!(answer.contains(says) && !answer.contains("BEGIN"), "{answer}");
+        let (is, response) = port.post(token, body).await;
+        assert_eq!(is, status, "{response}");
+        assert!(response.contains(says) && !response.contains("BEGIN"), "{response}");
     };
     let pod = stage.pod("shop-a-0", |_| {}).await;
     let good = stage.token(&pod, AUDIENCE).await;
@@ -180,9 +180,9 @@ async fn everybody_else_is_refused_with_a_sentence() {
     let refuse_pod = async |name: &str, change: &dyn Fn(&mut Value), status: u16, says: &str| {
         let pod = stage.pod(name, |pod| change(pod)).await;
         let token = stage.token(&pod, AUDIENCE).await;
-        let (is, answer) = port.post(Some(&token), &asked).await;
-        assert_eq!(is, status, "{name}: {answer}");
-        assert!(answer.contains(says), "{name}: {answer}");
+        let (is, response) = port.post(Some(&token), &asked).await;
+        assert_eq!(is, status, "{name}: {response}");
+        assert!(response.contains(says), "{name}: {response}");
     };
     let account = |pod: &mut Value| pod["spec"]["serviceAccountName"] = json!("stranger");
     refuse_pod("shop-a-1", &account, 403, "does not run as ServiceAccount shop-node").await;
@@ -194,13 +194,13 @@ async fn everybody_else_is_refused_with_a_sentence() {
     refuse_pod("shop-a-3", &bank, 403, "does not run as ServiceAccount bank-node").await;
 
     assert_eq!(port.send("GET /sign HTTP/1.1\r\nHost: localhost\r\n\r\n").await.0, 405);
-    let (status, answer) = port.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
-    assert_eq!((status, answer.trim()), (404, "there is only POST /sign here"));
+    let (status, response) = port.send("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
+    assert_eq!((status, response.trim()), (404, "there is only POST /sign here"));
 
     // The pod is gone, and another one has its name.
     stage.delete_pod("shop-a-0").await;
     let successor = stage.pod("shop-a-0", |_| {}).await;
     assert_ne!(successor.uid(), pod.uid());
-    let (status, answer) = port.post(Some(&good), &asked).await;
-    assert!(matches!(status, 401 | 403), "{status}: {answer}");
+    let (status, response) = port.post(Some(&good), &asked).await;
+    assert!(matches!(status, 401 | 403), "{status}: {response}");
 }

@@ -160,8 +160,8 @@ impl Stage {
         };
         let request = TokenRequest { spec, ..TokenRequest::default() };
         let accounts: Api<ServiceAccount> = self.api();
-        let answer = accounts.create_token_request(account, &PostParams::default(), &request).await.unwrap();
-        answer.status.unwrap().token
+        let response = accounts.create_token_request(account, &PostParams::default(), &request).await.unwrap();
+        response.status.unwrap().token
     }
 
     /// Deletes a pod at once, without a grace period.

@@ -88,20 +88,21 @@ impl Engine {
         spawn_blocking(move || curl.output().unwrap().status.success()).await.unwrap()
     }
 
-    /// The answer of a call, or the name of its error.
+    /// The response of a call, or the name of its error.
     pub async fn call(&self, operation: &str, parameters: Value) -> Result<Value, String> {
         let request = DynamoDbCallRequest { operation: operation.to_owned(), json: parameters.to_string() };
-        let mut answer = None;
+        let mut response = None;
         eventually(operation, async || {
-            answer = match self.client.clone().call(request.clone()).await.ok().and_then(|it| it.into_inner().result) {
+            response = match self.client.clone().call(request.clone()).await.ok().and_then(|it| it.into_inner().result)
+            {
                 Some(dynamo_db_call_response::Result::Json(json)) => Some(Ok(serde_json::from_str(&json).unwrap())),
                 Some(dynamo_db_call_response::Result::Error(error)) if !error.may_pass => Some(Err(error.name)),
                 _ => None,
             };
-            answer.is_some()
+            response.is_some()
         })
         .await;
-        answer.unwrap()
+        response.unwrap()
     }
 
     /// Plays the kubelet that updates the mounted keys, until the node has loaded exactly so many of resources.

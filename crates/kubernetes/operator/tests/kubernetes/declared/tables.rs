@@ -29,7 +29,7 @@ impl Engine {
     }
 
     async fn described(&self) -> Value {
-        self.users("DescribeTable", json!({})).await.map(|mut answer| answer["Table"].take()).unwrap_or_default()
+        self.users("DescribeTable", json!({})).await.map(|mut response| response["Table"].take()).unwrap_or_default()
     }
 }
 

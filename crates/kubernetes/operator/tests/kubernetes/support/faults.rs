@@ -1,4 +1,4 @@
-//! Simulates that the connection to the API server breaks at a write: before it is carried out, or before its answer
+//! Simulates that the connection to the API server breaks at a write: before it is carried out, or before its response
 //! arrives.
 
 use std::{
@@ -91,15 +91,15 @@ where
         let faults = Arc::clone(&self.faults);
         let sent = (fault != Fault::Before).then(|| self.inner.call(request));
         Box::pin(async move {
-            let answer = match sent {
+            let response = match sent {
                 Some(sent) => Some(sent.await),
                 None => None,
             };
-            match (answer, fault) {
-                (Some(answer), Fault::None) => answer,
+            match (response, fault) {
+                (Some(response), Fault::None) => response,
                 _ => {
                     faults.lost.notify_one();
-                    // The operator that waits for this answer is about to die.
+                    // The operator that waits for this response is about to die.
                     std::future::pending().await
                 }
             }

@@ -392,7 +392,7 @@ fn edit(edit: &v1::RingEdit) -> Edit {
     }
 }
 
-/// Turns the planner's view into a node's answer, from which the operator should get the same view again.
+/// Turns the planner's view into a node's response, from which the operator should get the same view again.
 fn answer(view: &RingView, cluster: &str) -> ViewResponse {
     let names: BTreeSet<&PodId> = view.nodes.keys().chain(view.members.keys()).chain(&view.leavers).collect();
     let index: BTreeMap<&PodId, u32> = names.iter().copied().zip(0..).collect();

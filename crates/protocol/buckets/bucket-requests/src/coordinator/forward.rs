@@ -1,7 +1,7 @@
 //! Forwards a write to a replica (§4.5, 6.4): a replica coordinates each write if one is up.
 //!
 //! Only a replica can continue from the dots that it has created for the key. A fallback would have to begin a new key
-//! epoch for each write. Reads are not forwarded: any node can collect the answers with as many hops.
+//! epoch for each write. Reads are not forwarded: any node can collect the responses with as many hops.
 
 use dynamo_quorum::{Candidate, NodeState, Refusal};
 use dynamo_ring::NodeId;
@@ -14,7 +14,7 @@ use super::{
     timeline::Deed,
     write::{Next, WriteRequest},
 };
-use crate::{Host, Observation, Refused, client::forwarded_answer, preference_list::LAST_RESORT_US};
+use crate::{Host, Observation, Refused, client::forwarded_response, preference_list::LAST_RESORT_US};
 
 /// A write that a replica coordinates for this node.
 pub(super) struct Forward {
@@ -70,14 +70,14 @@ impl Forward {
     ) -> Next {
         let replica = self.replicas[0];
         let is_silent = matches!(event, Event::Time);
-        let answer = match event {
-            Event::Coordinated { from, result } if from == replica => match forwarded_answer(result) {
+        let response = match event {
+            Event::Coordinated { from, result } if from == replica => match forwarded_response(result) {
                 Err(Refused { code: ErrorCode::NotReady, .. }) => return self.try_next(write, call, host),
                 Err(Refused { code: ErrorCode::DiskFull, .. }) => {
                     self.full.push(replica);
                     return self.try_next(write, call, host);
                 }
-                answer => answer,
+                reply => reply,
             },
             Event::Refused { from, refusal: Refusal::Unreachable } if from == replica => Err(replica_lost()),
             Event::Refused { from, .. } if from == replica => return self.try_next(write, call, host),
@@ -85,7 +85,7 @@ impl Forward {
             _ => return Next::Stay(Progress::Pending),
         };
         self.replicas.truncate(is_silent.into());
-        call.answer(answer, host);
+        call.answer(response, host);
         Next::Stay(Progress::Ended)
     }
 

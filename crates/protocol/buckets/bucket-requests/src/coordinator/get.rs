@@ -107,7 +107,7 @@ impl Get {
         }
     }
 
-    /// Drops the attempt with its states, for lack of memory. After the answer that costs only the read repair.
+    /// Drops the attempt with its states, for lack of memory. After the response that costs only the read repair.
     #[cold]
     fn wait<H: Host>(&mut self, due_us: Option<u64>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         let Some(due_us) = due_us else { return call.fail(Refused::no_memory(), host) };
@@ -187,24 +187,24 @@ impl Get {
                     return self.wait(retry::for_busy_replicas(call, host), call, host);
                 }
                 GetEffect::Request { to, digest } => {
-                    if let Some(answer) = asking.ask(to, digest, call, host) {
+                    if let Some(response) = asking.ask(to, digest, call, host) {
                         if call.has_timeline() && to == host.me() {
-                            call.heard(&Event::of_read(to, answer.clone()), host);
+                            call.heard(&Event::of_read(to, response.clone()), host);
                         }
-                        if asking.take(to, answer, effects, call, host).is_err() {
+                        if asking.take(to, response, effects, call, host).is_err() {
                             return self.wait(retry::for_memory(call, host), call, host);
                         }
                     }
                 }
-                GetEffect::Response(answer) => {
+                GetEffect::Response(response) => {
                     let took_us = host.now_us() - asking.began_us;
-                    host.observe(Observation::Got { took_us, diverged: answer.diverged });
+                    host.observe(Observation::Got { took_us, diverged: response.diverged });
                     asking.ends_us = call.memory.is_held().then(|| host.now_us() + host.settings().replica_us);
-                    match (asking.answer(answer.found, host), &mut self.purpose) {
+                    match (asking.answer(response.found, host), &mut self.purpose) {
                         (Ok(ClientResponse::Fetched(fetched)), Purpose::Update(update)) => {
                             (update.context, progress) = (fetched.context, Progress::Ended);
                         }
-                        (answer, _) => call.answer(answer.map(|found| with_memory(found, &call.memory)), host),
+                        (response, _) => call.answer(response.map(|found| with_memory(found, &call.memory)), host),
                     }
                 }
                 GetEffect::Fail(error) => {
@@ -227,7 +227,7 @@ impl Get {
     }
 }
 
-/// The memory stays reserved until the listener has sent the answer, and drops its context.
+/// The memory stays reserved until the listener has sent the response, and drops its context.
 #[inline]
 fn with_memory(mut found: ClientResponse, memory: &Claim) -> ClientResponse {
     let context = match &mut found {
@@ -240,7 +240,7 @@ fn with_memory(mut found: ClientResponse, memory: &Claim) -> ClientResponse {
 }
 
 impl GetAttempt {
-    /// Asks a replica. Returns its answer if that is known at once.
+    /// Asks a replica. Returns its response if that is known at once.
     fn ask<H: Host>(
         &self,
         to: NodeId,
@@ -274,17 +274,17 @@ impl GetAttempt {
         None
     }
 
-    /// Takes a replica's answer.
+    /// Takes a replica's response.
     fn take<H: Host>(
         &mut self,
         from: NodeId,
-        answer: Result<ReplicaState, Refusal>,
+        response: Result<ReplicaState, Refusal>,
         effects: &mut GetEffects,
         call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Result<(), NoMemory> {
         let now = host.now_us();
-        match answer {
+        match response {
             Ok(Some((set, digest))) if set.is_empty() => self.quorum.on_digest(from, digest, now, effects),
             Ok(state) => {
                 self.hold(&state, &mut call.memory, host)?;

@@ -32,7 +32,7 @@ pub(crate) use self::request::{Event, ReplicaState};
 pub use self::target::quorum;
 use crate::{ClientRequest, Host, Notice, Phase, Refused, Surroundings, errors::refusal_of_wire};
 
-/// Begins a request. The answer goes to `caller`, at once or later.
+/// Begins a request. The response goes to `caller`, at once or later.
 pub fn begin<H: Host>(request: ClientRequest, caller: H::Caller, host: &mut H) {
     match admit(host) {
         Ok(()) => host.start(Request::new(request, H::wants_timeline(&caller), caller)),

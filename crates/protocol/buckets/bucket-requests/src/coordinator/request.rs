@@ -119,7 +119,7 @@ impl Event<'_> {
     }
 }
 
-/// Whether the host still has to keep a request. A request may go on after its answer, to repair and to keep hints.
+/// Whether the host still has to keep a request. A request may go on after its response, to repair and to keep hints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub enum Progress {
@@ -255,7 +255,7 @@ impl<C> Request<C> {
     fn explain(&mut self, host: &mut impl Host<Caller = C>) {
         let Some((mut timeline, caller)) = self.call.timeline.take().zip(self.call.caller.take()) else { return };
         timeline.gave_up(&self.awaited(), host);
-        host.explain(caller, timeline.answer.expect("a request has an answer when it ends"), timeline.events);
+        host.explain(caller, timeline.response.expect("a request has an answer when it ends"), timeline.events);
     }
 
     /// When the request next needs [`News::time`].
@@ -298,7 +298,7 @@ impl<C> Call<C> {
     /// How long the request has lasted. `None` if it may not wait for memory any more.
     pub fn patient_for_us<H: Host<Caller = C>>(&self, host: &H) -> Option<u64> {
         let (caller, passed_us) = (self.caller.as_ref()?, host.now_us() - self.began_us);
-        let is_answered = self.timeline.as_ref().is_some_and(|timeline| timeline.answer.is_some());
+        let is_answered = self.timeline.as_ref().is_some_and(|timeline| timeline.response.is_some());
         (!is_answered && passed_us < H::timeout_us(caller)).then_some(passed_us)
     }
 
@@ -337,11 +337,11 @@ impl<C> Call<C> {
         })
     }
 
-    pub fn answer(&mut self, answer: ClientResult, host: &mut impl Host<Caller = C>) {
+    pub fn answer(&mut self, response: ClientResult, host: &mut impl Host<Caller = C>) {
         if let Some(timeline) = &mut self.timeline {
-            timeline.answered(answer, host);
+            timeline.answered(response, host);
         } else if let Some(caller) = self.caller.take() {
-            host.answer(caller, answer);
+            host.answer(caller, response);
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) struct Timeline {
     began_us: Option<u64>,
     pub events: Vec<TimelineEvent>,
     /// It waits for the request's end, so that the timeline has the late replies, too.
-    pub answer: Option<ClientResult>,
+    pub response: Option<ClientResult>,
     left_out: usize,
 }
 
@@ -75,11 +75,11 @@ impl Timeline {
     }
 
     #[cold]
-    pub fn answered(&mut self, answer: ClientResult, node: &dyn Surroundings) {
-        if self.answer.is_none() {
-            let note = if answer.is_ok() { "the answer is ready" } else { "the request fails" };
+    pub fn answered(&mut self, response: ClientResult, node: &dyn Surroundings) {
+        if self.response.is_none() {
+            let note = if response.is_ok() { "the answer is ready" } else { "the request fails" };
             self.push("answer", None, note.to_owned(), node);
-            self.answer = Some(answer);
+            self.response = Some(response);
         }
     }
 

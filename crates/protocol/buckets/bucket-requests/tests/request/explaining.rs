@@ -15,7 +15,7 @@ impl Cluster {
         loop {
             match self.run() {
                 None => drop(self.wait()),
-                answer => return outcome(answer),
+                response => return outcome(response),
             }
         }
     }

@@ -60,9 +60,9 @@ fn get(bucket: &str, r: u32) -> ClientRequest {
     ClientRequest::Get(GetRequest { bucket: bucket.into(), key: KEY, r })
 }
 
-/// The number of values that an answer tells of, or its error.
-fn outcome(answer: Option<ClientResult>) -> Result<usize, ErrorCode> {
-    match answer.expect("the client has an answer") {
+/// The number of values that a response tells of, or its error.
+fn outcome(response: Option<ClientResult>) -> Result<usize, ErrorCode> {
+    match response.expect("the client has an answer") {
         Ok(ClientResponse::Get(got)) => Ok(got.values.len()),
         Ok(ClientResponse::Fetched(fetched)) => Ok(fetched.exists.into()),
         Ok(ClientResponse::Written { siblings, .. }) => Ok(siblings as usize),

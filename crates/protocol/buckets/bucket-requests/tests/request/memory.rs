@@ -54,13 +54,13 @@ fn a_request_that_gets_no_memory_is_overloaded_before_its_deadline_and_has_writt
         let (mut cluster, [replica, ..]) = with_large_record();
         cluster.memory_bytes = 0;
         cluster.begin(replica, request);
-        let answer = loop {
+        let response = loop {
             match cluster.run() {
                 None => _ = cluster.wait(),
-                answer => break answer,
+                reply => break reply,
             }
         };
-        assert_eq!((outcome(answer), cluster.versions(replica, SLOPPY)), (Err(ErrorCode::Overloaded), 1));
+        assert_eq!((outcome(response), cluster.versions(replica, SLOPPY)), (Err(ErrorCode::Overloaded), 1));
         assert!((cluster.settings.deadline_us * 9 / 10..cluster.settings.deadline_us).contains(&cluster.now_us));
     }
 }
@@ -85,7 +85,7 @@ fn a_silent_replica_keeps_no_memory_for_long() {
     let run_without_it = |cluster: &mut Cluster| loop {
         cluster.queue.retain(|(to, _)| *to != silent);
         if !cluster.work() {
-            break cluster.answers.pop();
+            break cluster.responses.pop();
         }
     };
     cluster.begin(replica, get(SLOPPY, 0));
@@ -115,7 +115,7 @@ fn fallbacks_do_not_answer_for_replicas_that_have_no_memory() {
             }
         }
     }
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     cluster.wait();
     assert_eq!(outcome(cluster.run()), Ok(1));
 }

@@ -12,7 +12,7 @@ fn a_record_in_memory_is_read_within_the_same_step() {
         assert_eq!(cluster.call(replica, put(SLOPPY)), Ok(1));
         cluster.cached = cached;
         cluster.begin(replica, get(SLOPPY, 1));
-        assert_eq!(cluster.answers.len(), usize::from(cached));
+        assert_eq!(cluster.responses.len(), usize::from(cached));
         assert_eq!(outcome(cluster.run()), Ok(1));
     }
 }

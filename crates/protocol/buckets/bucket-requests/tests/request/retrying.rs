@@ -23,13 +23,13 @@ fn pauses_grow_and_the_client_hears_before_the_deadline_that_it_may_be_written()
     (cluster.nodes[second].connected, cluster.nodes[third].connected) = (false, false);
     cluster.begin(first, put(STRICT));
     let mut pauses = Vec::new();
-    let answer = loop {
+    let response = loop {
         match cluster.run() {
             None => pauses.push(cluster.wait()),
-            answer => break answer,
+            reply => break reply,
         }
     };
-    assert_eq!(outcome(answer), Err(ErrorCode::MayBeWritten));
+    assert_eq!(outcome(response), Err(ErrorCode::MayBeWritten));
     assert!(cluster.now_us < cluster.settings.deadline_us && cluster.requests.is_empty());
     // The deadline cuts the last pause short.
     pauses.pop();

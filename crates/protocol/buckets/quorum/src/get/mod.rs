@@ -1,4 +1,4 @@
-//! A read (§4.5, 4.6, 6.4): it joins the answers of R distinct nodes, then repairs stale replicas (§5).
+//! A read (§4.5, 4.6, 6.4): it joins the responses of R distinct nodes, then repairs stale replicas (§5).
 //!
 //! The machine asks one node for the whole state and the others for its digest. While the digests agree, nothing is
 //! decoded or merged, and the client gets the state as it came. A node whose digest differs is asked again for the
@@ -8,7 +8,7 @@
 //! The machine does not decode the state for the client and does not resolve siblings. The caller does that.
 //!
 //! This file handles what comes in, and picks the next node to ask. `peers` says which nodes may be asked and which
-//! answers can be expected, `join` keeps the answers, and `verdict` makes the client's answer and the repairs.
+//! answers can be expected, `join` keeps the responses, and `verdict` makes the client's response and the repairs.
 
 mod join;
 mod peers;
@@ -34,15 +34,15 @@ pub struct Found {
     pub digest: u64,
 }
 
-/// The answer for the client.
+/// The response for the client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GetResult {
-    /// The join of the answers. None if no answer knows the key. If all answers are alike, it is passed on as it came,
-    /// and was not decoded.
+    /// The join of the responses. None if no response knows the key. If all responses are alike, it is passed on as it
+    /// came, and was not decoded.
     pub found: Option<Found>,
     /// Distinct nodes whose answers are in it, at least R.
-    pub answers: u8,
-    /// Whether these answers differed, so that some replica needs a repair (§5).
+    pub responses: u8,
+    /// Whether these responses differed, so that some replica needs a repair (§5).
     pub diverged: bool,
 }
 
@@ -61,11 +61,11 @@ pub enum GetEffect {
     Response(GetResult),
     /// Tell the client that R could not be met, and why.
     Fail(NotEnough),
-    /// Send this state to a replica that answered with another one, to be merged there (§5). No answer is expected.
+    /// Send this state to a replica that answered with another one, to be merged there (§5). No response is expected.
     Repair {
         /// The replica.
         to: NodeId,
-        /// The join of all states that came in, including those that came after the client's answer.
+        /// The join of all states that came in, including those that came after the client's response.
         state: Found,
     },
     /// Always the last effect. The machine may be dropped.
@@ -110,7 +110,7 @@ const NEVER_WRITTEN: u64 = 0;
 /// let ask = |to, digest| GetEffect::Ask { to: NodeId(to), digest };
 /// assert_eq!(effects[..], [ask(1, false), ask(2, true)]);
 ///
-/// // Node 1 has the key. Node 2 has never heard of it: it hears of it after the client has its answer.
+/// // Node 1 has the key. Node 2 has never heard of it: it hears of it after the client has its response.
 /// effects.clear();
 /// get.on_state(NodeId(1), Some((encoded, digest)), 300, &mut effects);
 /// get.on_digest(NodeId(2), 0, 400, &mut effects);
@@ -138,7 +138,7 @@ pub struct Get {
     refusals: Refusals,
     join: Join,
     /// Whether a whole state, or "never written" instead of one, has come in.
-    full_answer: bool,
+    full_response: bool,
     started: bool,
     answered: bool,
     finished: bool,
@@ -167,7 +167,7 @@ impl Get {
             hedge_at: NEVER,
             refusals: Refusals::default(),
             join: Join::default(),
-            full_answer: false,
+            full_response: false,
             started: false,
             answered: false,
             finished: false,
@@ -201,14 +201,14 @@ impl Get {
                 }
                 match self.join.take(Found { encoded, digest }, self.settings.mode) {
                     Taken::Joined => {}
-                    Taken::InPlaceOf(damaged) => self.forget_answers(damaged),
+                    Taken::InPlaceOf(damaged) => self.forget_responses(damaged),
                     Taken::Damaged => return self.on_refusal(from, Refusal::Corrupt, now, effects),
                 }
                 digest
             }
         };
-        self.full_answer = true;
-        self.answer_of(index, digest);
+        self.full_response = true;
+        self.response_of(index, digest);
         self.advance(now, effects);
     }
 
@@ -219,11 +219,11 @@ impl Get {
             // This is not what the node was asked for. Asking once more could go on for ever.
             return self.on_refusal(from, Refusal::Invalid, now, effects);
         }
-        self.answer_of(index, digest);
+        self.response_of(index, digest);
         self.advance(now, effects);
     }
 
-    /// A node refused, or its answer will never come. A damaged record is a refusal, too, never "not found".
+    /// A node refused, or its response will never come. A damaged record is a refusal, too, never "not found".
     pub fn on_refusal(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut GetEffects) {
         let Some(index) = self.waiting(from) else { return };
         self.refusals.add(refusal);
@@ -253,7 +253,7 @@ impl Get {
             self.hedge_at = NEVER;
             let next = self.next_idle();
             if let Some(index) = next.filter(|&index| index < usize::from(self.hedgeable)) {
-                self.ask(index, !self.full_answer, now, effects);
+                self.ask(index, !self.full_response, now, effects);
             }
         }
         self.advance(now, effects);
@@ -275,7 +275,7 @@ impl Get {
         self.finished
     }
 
-    fn answer_of(&mut self, index: usize, digest: u64) {
+    fn response_of(&mut self, index: usize, digest: u64) {
         let peer = &mut self.peers[index];
         peer.phase = Phase::Answered;
         peer.digest = Some(digest);
@@ -283,7 +283,7 @@ impl Get {
     }
 
     /// All nodes that answered with this digest have a damaged record.
-    fn forget_answers(&mut self, damaged: u64) {
+    fn forget_responses(&mut self, damaged: u64) {
         for peer in &mut self.peers {
             if peer.digest == Some(damaged) && peer.phase == Phase::Answered {
                 peer.phase = Phase::Refused;
@@ -305,7 +305,7 @@ impl Get {
         if !self.answered {
             while self.promising() < usize::from(self.r) {
                 let Some(index) = self.next_idle() else { break };
-                let full = !self.full_answer && !self.full_awaited();
+                let full = !self.full_response && !self.full_awaited();
                 self.ask(index, full, now, effects);
             }
             if self.enough() {
@@ -322,7 +322,7 @@ impl Get {
     /// Asks for the whole state behind each digest whose state no node has sent yet.
     fn chase_differences(&mut self, now: u64, effects: &mut GetEffects) {
         // The full answer that is awaited may be the state behind these digests.
-        if !self.full_answer && self.full_awaited() {
+        if !self.full_response && self.full_awaited() {
             return;
         }
         for index in 0..self.peers.len() {

@@ -10,7 +10,7 @@ use crate::{Candidate, NodeState};
 pub(super) enum Phase {
     /// Not asked yet.
     Idle,
-    /// Asked. Once its time is up (`due` is NEVER) the machine no longer waits for the answer, but still takes it.
+    /// Asked. Once its time is up (`due` is NEVER) the machine no longer waits for the response, but still takes it.
     Waiting,
     Answered,
     Refused,
@@ -20,7 +20,7 @@ pub(super) enum Phase {
 pub(super) struct Peer {
     pub node: NodeId,
     pub due: u64,
-    /// Its last answer.
+    /// Its last response.
     pub digest: Option<u64>,
     pub phase: Phase,
     pub replica: bool,
@@ -60,13 +60,13 @@ impl Get {
         }
     }
 
-    /// Whether its answer is in the join.
+    /// Whether its response is in the join.
     pub(super) fn resolved(&self, peer: &Peer) -> bool {
         peer.digest.is_some_and(|digest| self.join.contains(digest))
     }
 
-    /// Whether the client can be answered: R answers are in the join, and a fallback's answer only replaces that of a
-    /// replica that is absent, refused or fell silent. Otherwise two fallbacks that know nothing of the key could
+    /// Whether the client can be answered: R responses are in the join, and a fallback's response only replaces that of
+    /// a replica that is absent, refused or fell silent. Otherwise two fallbacks that know nothing of the key could
     /// outrun the one replica that has it, and the key would seem to be gone.
     pub(super) fn enough(&self) -> bool {
         let resolved = self.peers.iter().filter(|peer| self.resolved(peer)).count();
@@ -77,7 +77,7 @@ impl Get {
         resolved >= r && answered() >= expected().min(r)
     }
 
-    /// How many nodes have an answer in the join, or are expected to in time.
+    /// How many nodes have a response in the join, or are expected to in time.
     pub(super) fn promising(&self) -> usize {
         self.peers.iter().filter(|peer| self.is_promising(peer)).count()
     }
@@ -91,7 +91,7 @@ impl Get {
         }
     }
 
-    /// How many nodes may still have an answer in the join by the deadline.
+    /// How many nodes may still have a response in the join by the deadline.
     pub(super) fn hopeful(&self) -> usize {
         let possible = |peer: &&Peer| {
             let open = matches!(peer.phase, Phase::Idle | Phase::Waiting | Phase::Answered);

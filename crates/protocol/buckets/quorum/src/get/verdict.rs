@@ -1,4 +1,4 @@
-//! The client's answer to a read, and the repairs that follow it (§5).
+//! The client's response to a read, and the repairs that follow it (§5).
 
 use super::{
     Get, GetEffect, GetEffects, GetResult,
@@ -9,11 +9,11 @@ use crate::{NotEnough, Operation};
 impl Get {
     pub(super) fn answer(&mut self, effects: &mut GetEffects) {
         self.answered = true;
-        let answers = self.peers.iter().filter(|peer| self.resolved(peer)).map(|peer| peer.digest);
-        let first = answers.clone().next();
-        let diverged = answers.clone().any(|digest| Some(digest) != first);
-        let answer = GetResult { found: self.join.held().cloned(), answers: answers.count() as u8, diverged };
-        effects.push(GetEffect::Response(answer));
+        let responses = self.peers.iter().filter(|peer| self.resolved(peer)).map(|peer| peer.digest);
+        let first = responses.clone().next();
+        let diverged = responses.clone().any(|digest| Some(digest) != first);
+        let response = GetResult { found: self.join.held().cloned(), responses: responses.count() as u8, diverged };
+        effects.push(GetEffect::Response(response));
     }
 
     pub(super) fn fail(&mut self, timed_out: bool, effects: &mut GetEffects) {
@@ -26,7 +26,7 @@ impl Get {
         if self.answered { self.conclude(effects) } else { self.fail(true, effects) }
     }
 
-    /// No answer is waited for any more.
+    /// No response is waited for any more.
     pub(super) fn conclude(&mut self, effects: &mut GetEffects) {
         if let Some(held) = self.join.held() {
             let stale = |peer: &&Peer| peer.replica && peer.digest.is_some_and(|digest| digest != held.digest);

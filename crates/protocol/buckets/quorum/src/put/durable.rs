@@ -20,8 +20,8 @@ impl Put {
     }
 
     /// `OneDurable`: asks another node if the chosen one failed to make the write durable. A node that already has the
-    /// write is asked first, because it is alive. While requests to others are in flight their answers are awaited, so
-    /// that a node never has two requests of one write under way.
+    /// write is asked first, because it is alive. While requests to others are in flight their responses are awaited,
+    /// so that a node never has two requests of one write under way.
     pub(super) fn seek_durable(&mut self, now: u64, effects: &mut PutEffects) {
         if !self.started || !self.wants_durable() {
             return;

@@ -285,7 +285,7 @@ impl Put {
         self.decide(now, effects);
     }
 
-    /// A node did not take the write, or its answer will never come. A node that acknowledged before still counts.
+    /// A node did not take the write, or its response will never come. A node that acknowledged before still counts.
     pub fn on_refusal(&mut self, from: NodeId, refusal: Refusal, now: u64, effects: &mut PutEffects) {
         let Some(index) = self.asked(from) else { return };
         self.refusals.add(refusal);

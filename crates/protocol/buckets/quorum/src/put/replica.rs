@@ -11,7 +11,7 @@ pub(super) enum Phase {
     Absent,
     /// Not asked yet.
     Idle,
-    /// Asked. Once its time is up (`due` is NEVER) the machine no longer waits for the answer, but still takes it.
+    /// Asked. Once its time is up (`due` is NEVER) the machine no longer waits for the response, but still takes it.
     InFlight,
     Acked,
     Refused,

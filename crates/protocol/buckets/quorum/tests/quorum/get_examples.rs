@@ -96,8 +96,8 @@ fn a_first_answer_that_turns_out_to_be_no_state_is_not_joined() {
     get.on_state(NodeId(1), Some((state.clone(), digest)), 3, &mut effects);
     assert_eq!(taken(&mut effects), [ask(2, true)], "another answer in the place of the first");
     get.on_digest(NodeId(2), digest, 4, &mut effects);
-    let [GetEffect::Response(answer), GetEffect::Finished] = &effects[..] else { panic!("{effects:?}") };
-    assert_eq!((answer.found.clone().map(|found| found.encoded), answer.answers), (Some(state), 2));
+    let [GetEffect::Response(response), GetEffect::Finished] = &effects[..] else { panic!("{effects:?}") };
+    assert_eq!((response.found.clone().map(|found| found.encoded), response.responses), (Some(state), 2));
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn fallbacks_that_know_nothing_do_not_outrun_the_one_replica_that_is_alive() {
     get.on_state(NodeId(4), None, 20, &mut effects);
     get.on_state(NodeId(5), None, 20, &mut effects);
     assert!(!effects.iter().any(|effect| matches!(effect, GetEffect::Response(_))), "{effects:?}");
-    // The client gets no answer either if time is up while the replica may still answer.
+    // The client gets no response either if time is up while the replica may still answer.
     let patient = GetSettings { replica_timeout_us: settings.deadline_us, ..settings };
     let mut late = Get::new(NodeId(4), &candidates, patient, 0).unwrap();
     let mut failed = GetEffects::new();

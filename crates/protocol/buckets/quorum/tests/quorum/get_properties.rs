@@ -36,12 +36,12 @@ fn encoded(set: &SiblingSet) -> (Bytes, u64) {
 
 #[derive(Clone, Debug)]
 enum Event {
-    /// The n-th open request gets an answer.
+    /// The n-th open request gets a response.
     Reply(usize),
     Refuse(usize, Refusal),
     /// A state that does not match its digest.
     Damaged(usize),
-    /// An answer that was not asked for.
+    /// A response that was not asked for.
     Stray(u8),
     Change(u8, usize),
     Pass(u64),
@@ -89,10 +89,10 @@ struct Observer {
     holds: BTreeMap<NodeId, Option<SiblingSet>>,
     open: Vec<(NodeId, bool)>,
     asked: BTreeSet<(NodeId, bool)>,
-    /// The last answer of each node, and the join of all whole states.
-    answers: BTreeMap<NodeId, Option<SiblingSet>>,
+    /// The last response of each node, and the join of all whole states.
+    responses: BTreeMap<NodeId, Option<SiblingSet>>,
     join: SiblingSet,
-    answer: Option<GetResult>,
+    response: Option<GetResult>,
     failed: Option<NotEnough>,
     repaired: BTreeSet<NodeId>,
     finished: bool,
@@ -109,9 +109,9 @@ impl Observer {
                     assert!(self.asked.insert((to, digest)), "{to:?} was asked that before");
                     self.open.push((to, digest));
                 }
-                GetEffect::Response(answer) => self.see_answer(answer),
+                GetEffect::Response(response) => self.see_response(response),
                 GetEffect::Fail(reason) => {
-                    assert!(self.answer.is_none() && self.failed.is_none());
+                    assert!(self.response.is_none() && self.failed.is_none());
                     assert!(reason.acked < reason.needed);
                     self.failed = Some(reason);
                 }
@@ -124,14 +124,14 @@ impl Observer {
         }
     }
 
-    fn see_answer(&mut self, answer: GetResult) {
-        assert!(self.answer.is_none() && self.failed.is_none());
-        assert!(answer.answers >= self.settings.r);
-        match &answer.found {
+    fn see_response(&mut self, response: GetResult) {
+        assert!(self.response.is_none() && self.failed.is_none());
+        assert!(response.responses >= self.settings.r);
+        match &response.found {
             None => assert!(self.join == SiblingSet::new()),
             Some(found) => assert_eq!((found.encoded.clone(), found.digest), encoded(&self.join)),
         }
-        let contained = self.answers.values().filter(|state| {
+        let contained = self.responses.values().filter(|state| {
             let mut more = self.join.clone();
             state.as_ref().is_none_or(|state| {
                 more.merge(state, Mode::Siblings);
@@ -139,18 +139,19 @@ impl Observer {
             })
         });
         let contained = contained.count();
-        assert!(usize::from(answer.answers) <= contained, "{} of {contained}", answer.answers);
-        self.answer = Some(answer);
+        assert!(usize::from(response.responses) <= contained, "{} of {contained}", response.responses);
+        self.response = Some(response);
     }
 
     fn see_finished(&mut self) {
         self.finished = true;
-        assert!(self.answer.is_some() != self.failed.is_some(), "exactly one verdict");
+        assert!(self.response.is_some() != self.failed.is_some(), "exactly one verdict");
         let replica =
             |node: &NodeId| self.candidates.iter().any(|candidate| candidate.node == *node && candidate.replica);
         let differs = |state: &Option<SiblingSet>| state.as_ref().unwrap_or(&SiblingSet::new()) != &self.join;
-        let stale = self.answers.iter().filter(|(node, state)| replica(node) && differs(state)).map(|(node, _)| *node);
-        if self.answer.is_some() && self.join != SiblingSet::new() {
+        let stale =
+            self.responses.iter().filter(|(node, state)| replica(node) && differs(state)).map(|(node, _)| *node);
+        if self.response.is_some() && self.join != SiblingSet::new() {
             assert_eq!(self.repaired, stale.collect(), "exactly the stale homes");
         } else {
             assert!(self.repaired.is_empty());
@@ -164,7 +165,7 @@ impl Observer {
         let (node, digest) = self.open.swap_remove(which % self.open.len());
         let state = self.holds.get(&node).cloned().flatten();
         if !self.finished {
-            self.answers.insert(node, state.clone());
+            self.responses.insert(node, state.clone());
         }
         if digest {
             return get.on_digest(node, state.map_or(0, |state| encoded(&state).1), now, effects);
@@ -185,9 +186,9 @@ fn observer(candidates: Vec<Candidate>, settings: GetSettings, held: &[usize]) -
         holds: held.iter().enumerate().map(hold).collect(),
         open: Vec::new(),
         asked: BTreeSet::new(),
-        answers: BTreeMap::new(),
+        responses: BTreeMap::new(),
         join: SiblingSet::new(),
-        answer: None,
+        response: None,
         failed: None,
         repaired: BTreeSet::new(),
         finished: false,
@@ -279,7 +280,7 @@ proptest! {
             }
             observer.see(&mut effects);
         }
-        prop_assert_eq!(observer.answer.is_some(), enough);
+        prop_assert_eq!(observer.response.is_some(), enough);
     }
 }
 
@@ -309,7 +310,7 @@ fn agreeing_digests_pass_the_state_through_undecoded() {
     assert!(matches!(
         &effects[..],
         [
-            GetEffect::Response(GetResult { found: Some(found), answers: 2, diverged: false }),
+            GetEffect::Response(GetResult { found: Some(found), responses: 2, diverged: false }),
             GetEffect::Finished
         ] if found.encoded == opaque
     ));

@@ -4,7 +4,7 @@
 //! differs, it sends the roots.
 
 use bytes::Bytes;
-use dynamo_merkle::{self as merkle, Message, Roots, RootsAnswer};
+use dynamo_merkle::{self as merkle, Message, Roots, RootsResponse};
 
 use crate::encode::{DecodeError, MessageReader, Output};
 
@@ -13,7 +13,7 @@ use crate::encode::{DecodeError, MessageReader, Output};
 pub enum RootsRequest {
     /// Is this the digest of everything that we share?
     Digest {
-        /// Tells the answer to this request from others.
+        /// Tells the response to this request from others.
         round: u32,
         /// The epoch of the ring that says what the two nodes share.
         epoch: u64,
@@ -24,10 +24,10 @@ pub enum RootsRequest {
     Each(Roots),
 }
 
-/// The answer to a request about roots.
+/// The response to a request about roots.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RootsReply {
-    /// The answer to [`RootsRequest::Digest`].
+    /// The response to [`RootsRequest::Digest`].
     Digest {
         /// The round that is answered.
         round: u32,
@@ -36,8 +36,8 @@ pub enum RootsReply {
         /// Whether the digests are the same.
         same: bool,
     },
-    /// The answer to [`RootsRequest::Each`].
-    Each(RootsAnswer),
+    /// The response to [`RootsRequest::Each`].
+    Each(RootsResponse),
 }
 
 /// A digest of the roots of partitions, in any order.
@@ -98,9 +98,9 @@ impl RootsReply {
                 out.u8((*same).into());
                 out.0
             }
-            RootsReply::Each(answer) => {
+            RootsReply::Each(response) => {
                 let mut out = Output::begin(EACH);
-                out.0.extend(Message::RootsAnswer(answer.clone()).encode());
+                out.0.extend(Message::RootsAnswer(response.clone()).encode());
                 out.0
             }
         }
@@ -115,7 +115,7 @@ impl RootsReply {
                 reader.input.end().map(|()| RootsReply::Digest { round, epoch, same })
             }
             EACH => match Message::decode(reader.input.rest())? {
-                Message::RootsAnswer(answer) => Ok(RootsReply::Each(answer)),
+                Message::RootsAnswer(response) => Ok(RootsReply::Each(response)),
                 _ => Err(DecodeError::NotCanonical("no answer to roots")),
             },
             _ => Err(DecodeError::NotCanonical("an answer of unknown kind")),

@@ -2,8 +2,8 @@
 //!
 //! Keys go in *units*, each with a slot. A unit first fetches and merges the keys that it wants. Then it reads and
 //! pushes the keys that it offers. Reading after the merge means that a state which is now the peer's is not sent back.
-//! So an interruption loses only what the units under way had moved. What did not fit into one answer or push goes back
-//! to the front of the queue.
+//! So an interruption loses only what the units under way had moved. What did not fit into one response or push goes
+//! back to the front of the queue.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -43,7 +43,7 @@ impl Requester {
         effects.push(ComparisonEffect::Request(request));
     }
 
-    /// When the answer to a request that is asked now is due.
+    /// When the response to a request that is asked now is due.
     pub(super) fn due(&self, now: u64) -> u64 {
         now.saturating_add(self.settings.reply_timeout_us)
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use dynamo_merkle::{PeerError, Roots, RootsAnswer};
+use dynamo_merkle::{PeerError, Roots, RootsResponse};
 use dynamo_ring::NodeId;
 use dynamo_test_long::long;
 use dynamo_transfer::{
@@ -297,7 +297,7 @@ impl Alone {
         };
         assert_eq!(roots.roots, self.roots.clone().into_iter().collect::<Vec<_>>());
         let (differing, refused) = (differing.to_vec(), refused.to_vec());
-        self.reply(RootsReply::Each(RootsAnswer { round: roots.round, epoch: 5, differing, refused }), now)
+        self.reply(RootsReply::Each(RootsResponse { round: roots.round, epoch: 5, differing, refused }), now)
     }
 
     fn compares(&self, partitions: &[u16]) -> Vec<ScheduleEffect> {
@@ -379,8 +379,8 @@ fn roots_are_equal_as_of_when_they_were_sent() {
     alone.schedule.set_up(NodeId(2), true);
     alone.time(0);
     alone.reply(RootsReply::Digest { round: 1, epoch: 5, same: false }, 10);
-    let answer = RootsAnswer { round: 1, epoch: 5, differing: vec![], refused: vec![] };
-    alone.reply(RootsReply::Each(answer), 20);
+    let response = RootsResponse { round: 1, epoch: 5, differing: vec![], refused: vec![] };
+    alone.reply(RootsReply::Each(response), 20);
     assert_eq!(alone.schedule.last_equal(0, NodeId(2)), Some(10));
 }
 
@@ -402,8 +402,8 @@ fn an_answer_of_another_epoch_says_nothing() {
     assert_eq!(alone.reply(RootsReply::Digest { round: 1, epoch: 6, same: true }, 1), []);
     alone.time(SECOND);
     alone.reply(RootsReply::Digest { round: 2, epoch: 5, same: false }, SECOND);
-    let answer = RootsAnswer { round: 2, epoch: 4, differing: vec![], refused: vec![] };
-    assert_eq!(alone.reply(RootsReply::Each(answer), SECOND), []);
+    let response = RootsResponse { round: 2, epoch: 4, differing: vec![], refused: vec![] };
+    assert_eq!(alone.reply(RootsReply::Each(response), SECOND), []);
     assert_eq!(alone.schedule.last_equal(0, NodeId(2)), None);
 }
 
@@ -412,7 +412,7 @@ fn replies_that_are_not_waited_for_say_nothing() {
     let mut alone = Alone::new(1, 2);
     alone.schedule.set_up(NodeId(2), true);
     let same = |round| RootsReply::Digest { round, epoch: 5, same: true };
-    let none_differs = |round| RootsReply::Each(RootsAnswer { round, epoch: 5, differing: vec![], refused: vec![] });
+    let none_differs = |round| RootsReply::Each(RootsResponse { round, epoch: 5, differing: vec![], refused: vec![] });
     alone.reply(same(0), 0);
     alone.time(0);
     for reply in [same(0), same(2), none_differs(1)] {
@@ -421,7 +421,7 @@ fn replies_that_are_not_waited_for_say_nothing() {
     assert_eq!(alone.schedule.last_equal(0, NodeId(2)), None);
     alone.reply(same(1), 9);
     assert_eq!(alone.schedule.last_equal(0, NodeId(2)), Some(0), "as of when it was asked");
-    // This answer was given when there was another ring, and may be about other partitions.
+    // This response was given when there was another ring, and may be about other partitions.
     alone.time(SECOND);
     alone.schedule.set_ring(6, [(0, vec![NodeId(1), NodeId(2)]), (1, vec![NodeId(3)])], SECOND);
     alone.reply(RootsReply::Digest { round: 2, epoch: 6, same: true }, SECOND);
@@ -435,7 +435,7 @@ fn an_answer_that_cannot_be_is_an_error_and_the_peer_is_left_alone_for_a_while()
     alone.schedule.set_up(NodeId(2), true);
     alone.time(0);
     alone.reply(RootsReply::Digest { round: 1, epoch: 5, same: false }, 0);
-    let bad = RootsReply::Each(RootsAnswer { round: 1, epoch: 5, differing: vec![9], refused: vec![] });
+    let bad = RootsReply::Each(RootsResponse { round: 1, epoch: 5, differing: vec![9], refused: vec![] });
     let mut effects = ScheduleEffects::new();
     let told = alone.schedule.on_reply(NodeId(2), bad, SECOND - 1, |_| Some(7), &mut effects);
     assert_eq!((told, effects.len()), (Err(PeerError::NotAsked), 0));
@@ -458,7 +458,7 @@ fn a_silent_peer_is_left_alone_for_longer_and_longer() {
     asked_at.truncate(8);
     let pauses: Vec<u64> = asked_at.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert_eq!(pauses, [4, 5, 7, 11, 11, 11, 11], "three seconds of silence, and one, two, four, eight, eight ..");
-    // The peer was down and is back. No answer is awaited.
+    // The peer was down and is back. No response is awaited.
     alone.schedule.set_up(NodeId(2), false);
     assert_eq!(alone.schedule.next_time(), None);
 }
@@ -522,9 +522,9 @@ fn a_partition_whose_tree_is_not_there_is_left_out_and_refused() {
     let roots = &alone.roots;
     let root_of = |partition: u16| roots.get(&partition).copied().or((partition == 9).then_some(7));
     let asked = Roots { round: 4, epoch: 5, roots: vec![(0, 7), (1, 7), (2, 8), (9, 7)] };
-    let answer = alone.schedule.answer(NodeId(2), &RootsRequest::Each(asked), root_of);
-    let expected = RootsAnswer { round: 4, epoch: 5, differing: vec![2], refused: vec![1, 9] };
-    assert_eq!(answer, RootsReply::Each(expected), "partition 9 is not shared");
+    let response = alone.schedule.answer(NodeId(2), &RootsRequest::Each(asked), root_of);
+    let expected = RootsResponse { round: 4, epoch: 5, differing: vec![2], refused: vec![1, 9] };
+    assert_eq!(response, RootsReply::Each(expected), "partition 9 is not shared");
 }
 
 #[test]

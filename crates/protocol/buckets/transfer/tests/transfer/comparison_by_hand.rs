@@ -68,8 +68,8 @@ impl Asking {
     /// Answers the oldest request.
     fn reply(&mut self, reply: SyncResponseBody) {
         let SyncRequest { call, .. } = self.requests.remove(0);
-        let answer = SyncResponse { call, epoch: EPOCH, sealed: false, whole: true, body: reply };
-        self.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
+        let response = SyncResponse { call, epoch: EPOCH, sealed: false, whole: true, body: reply };
+        self.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     }
 
     fn merged(&mut self, merged: Result<(), MergeRefusal>) {
@@ -347,8 +347,8 @@ fn a_refusal_ends_it_and_so_does_an_answer_of_another_epoch() {
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
     let call = asking.requests[0].call;
     let reply = SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0]));
-    let answer = SyncResponse { call, epoch: EPOCH + 1, sealed: true, whole: true, body: reply };
-    asking.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
+    let response = SyncResponse { call, epoch: EPOCH + 1, sealed: true, whole: true, body: reply };
+    asking.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     assert_eq!(asking.ended(), Some(Ended::Refused { epoch: EPOCH + 1, reason: Refused::Epoch }));
 }
 
@@ -357,18 +357,18 @@ fn answers_to_another_comparison_and_answers_that_come_twice_are_ignored() {
     let mut asking = Asking::new(1, Purpose::Pull, 10_000);
     let call = asking.requests[0].call;
     for stale in [merkle::Call { exchange: 8, ..call }, merkle::Call { partition: 8, ..call }] {
-        let answer = SyncResponse {
+        let response = SyncResponse {
             call: stale,
             epoch: EPOCH,
             sealed: false,
             whole: true,
             body: SyncResponseBody::Refused(Refused::Busy),
         };
-        asking.told(|comparison, store, effects| comparison.on_reply(answer, &store.tree, 0, effects));
+        asking.told(|comparison, store, effects| comparison.on_reply(response, &store.tree, 0, effects));
     }
     assert_eq!(asking.ended(), None);
     asking.all_differ(Some(1));
-    // The first step's answer comes again while the fetch is awaited, and so does the answer to an earlier fetch.
+    // The first step's response comes again while the fetch is awaited, and so does the response to an earlier fetch.
     asking.requests.insert(0, SyncRequest { call, ..asking.requests[0].clone() });
     asking.reply(SyncResponseBody::Tree(merkle::TreeResponseBody::Nodes(vec![0])));
     let fetch = asking.requests[0].clone();

@@ -229,7 +229,7 @@ proptest! {
         }
         match world.ended() {
             Some(Ended::Complete { sealed, .. }) => {
-                prop_assert_eq!(sealed, world.answers > 0 && world.all_answers_sealed);
+                prop_assert_eq!(sealed, world.responses > 0 && world.all_responses_sealed);
                 prop_assert!(sealed || seals_at > 0);
             }
             ended => {

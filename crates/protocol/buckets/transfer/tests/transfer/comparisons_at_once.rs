@@ -12,19 +12,19 @@ const PAIRS: [(usize, usize); 4] = [(0, 1), (1, 0), (2, 1), (0, 2)];
 
 /// Runs all comparisons in small, interleaved steps. Returns how they ended.
 fn round(worlds: &mut [World], stores: &mut [Store], id: u32, choices: &[usize]) -> Vec<Ended> {
-    for (world, (asks, answers)) in worlds.iter_mut().zip(PAIRS) {
-        lend(world, stores, asks, answers);
+    for (world, (asks, responses)) in worlds.iter_mut().zip(PAIRS) {
+        lend(world, stores, asks, responses);
         world.begin(id, Purpose::Both, None, false);
-        lend(world, stores, asks, answers);
+        lend(world, stores, asks, responses);
     }
     for step in 0..100_000 {
         let choice = choices[step % choices.len()];
         // Any of them, and each in turn, so that none waits for ever.
         let at = if step % 2 == 0 { step / 2 } else { choice / 100 } % worlds.len();
-        let (asks, answers) = PAIRS[at];
-        lend(&mut worlds[at], stores, asks, answers);
+        let (asks, responses) = PAIRS[at];
+        lend(&mut worlds[at], stores, asks, responses);
         worlds[at].step(choice);
-        lend(&mut worlds[at], stores, asks, answers);
+        lend(&mut worlds[at], stores, asks, responses);
         if worlds.iter().all(|world| world.outcome.is_some()) {
             break;
         }
@@ -33,9 +33,9 @@ fn round(worlds: &mut [World], stores: &mut [Store], id: u32, choices: &[usize])
 }
 
 /// Gives a comparison the stores that it compares, or takes them back.
-fn lend(world: &mut World, stores: &mut [Store], asks: usize, answers: usize) {
+fn lend(world: &mut World, stores: &mut [Store], asks: usize, responses: usize) {
     swap(&mut world.mine, &mut stores[asks]);
-    swap(&mut world.theirs, &mut stores[answers]);
+    swap(&mut world.theirs, &mut stores[responses]);
 }
 
 proptest! {

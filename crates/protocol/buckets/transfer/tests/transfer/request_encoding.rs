@@ -87,9 +87,9 @@ proptest! {
     }
 
     #[test]
-    fn answers_come_back_as_they_were(answer in answer()) {
-        let bytes = Bytes::from(answer.encode());
-        prop_assert_eq!(SyncResponse::decode(&bytes), Ok(answer));
+    fn answers_come_back_as_they_were(response in answer()) {
+        let bytes = Bytes::from(response.encode());
+        prop_assert_eq!(SyncResponse::decode(&bytes), Ok(response));
         for cut in 0..bytes.len() {
             prop_assert!(SyncResponse::decode(&bytes.slice(..cut)).is_err());
         }
@@ -98,7 +98,7 @@ proptest! {
     #[test]
     fn damage_is_refused_or_another_message_in_its_one_spelling(
         peer_request in request(),
-        answer in answer(),
+        response in answer(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),
     ) {
@@ -108,7 +108,7 @@ proptest! {
             Bytes::from(bytes)
         };
         check(&damaged(peer_request.encode()));
-        check(&damaged(answer.encode()));
+        check(&damaged(response.encode()));
     }
 }
 
@@ -116,8 +116,8 @@ fn check(bytes: &Bytes) {
     if let Ok(request) = SyncRequest::decode(bytes) {
         assert_eq!(request.encode(), *bytes);
     }
-    if let Ok(answer) = SyncResponse::decode(bytes) {
-        assert_eq!(answer.encode(), *bytes);
+    if let Ok(response) = SyncResponse::decode(bytes) {
+        assert_eq!(response.encode(), *bytes);
     }
 }
 
@@ -180,10 +180,10 @@ fn format_1_is_as_it_was() {
     let page = SyncRequest { call, epoch: 9, body: SyncRequestBody::Page { after: None, bytes_max: 5 } };
     assert_eq!(page.encode(), [&[1, 4][..], &name, &[9, 5, 0]].concat());
     let page = SyncResponseBody::Page(Page { records: vec![record], damaged: 3, go_on: Some(Key::from(*b"l")) });
-    let answer = |reply| SyncResponse { call, epoch: 9, sealed: true, whole: false, body: reply }.encode();
-    assert_eq!(answer(page), [&[1, 8, 9, 1][..], &name, &[3, 1, b'l', 1], &record_bytes].concat());
+    let response = |reply| SyncResponse { call, epoch: 9, sealed: true, whole: false, body: reply }.encode();
+    assert_eq!(response(page), [&[1, 8, 9, 1][..], &name, &[3, 1, b'l', 1], &record_bytes].concat());
     let fetched = SyncResponseBody::Fetched(vec![Stored::Absent, Stored::Damaged]);
-    assert_eq!(answer(fetched), [&[1, 6, 9, 1][..], &name, &[2, 0, 1]].concat());
-    assert_eq!(answer(SyncResponseBody::Refused(Refused::Sealed)), [&[1, 9, 9, 1][..], &name, &[2]].concat());
-    assert_eq!(answer(SyncResponseBody::Pushed { refused: 2 }), [&[1, 7, 9, 1][..], &name, &[2]].concat());
+    assert_eq!(response(fetched), [&[1, 6, 9, 1][..], &name, &[2, 0, 1]].concat());
+    assert_eq!(response(SyncResponseBody::Refused(Refused::Sealed)), [&[1, 9, 9, 1][..], &name, &[2]].concat());
+    assert_eq!(response(SyncResponseBody::Pushed { refused: 2 }), [&[1, 7, 9, 1][..], &name, &[2]].concat());
 }

@@ -73,8 +73,8 @@ fn ask(responder: &mut SyncResponder, peer: u128, request: SyncRequest, view: Pa
 
 /// The one reply.
 fn reply(effects: &ResponderEffects) -> &SyncResponse {
-    let [ResponderEffect::Reply { call_id: 8, answer, .. }] = effects.as_slice() else { panic!("{effects:?}") };
-    answer
+    let [ResponderEffect::Reply { call_id: 8, response, .. }] = effects.as_slice() else { panic!("{effects:?}") };
+    response
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `Causality` is a compact set of dots. Every request that it answers must have the answer of a plain set.
+//! `Causality` is a compact set of dots. Every request that it answers must have the response of a plain set.
 
 use std::{cmp::Ordering, collections::BTreeSet};
 

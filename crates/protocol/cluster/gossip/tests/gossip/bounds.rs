@@ -265,10 +265,10 @@ proptest! {
         let mut gossip = Gossip::new(info(0), 1, vec!["a".into()], vec![info(1), info(2)], SETTINGS);
         for (now, input) in inputs.into_iter().enumerate() {
             let mut effects = Effects::new();
-            let answers = matches!(input, Input::Message(..));
+            let responses = matches!(input, Input::Message(..));
             step(&mut gossip, input, now as u64, &mut effects);
             let sent = effects.iter().filter(|effect| matches!(effect, Effect::Send { .. })).count();
-            prop_assert!(!answers || sent <= 2, "one message in, {sent} out: {effects:?}");
+            prop_assert!(!responses || sent <= 2, "one message in, {sent} out: {effects:?}");
             prop_assert!(gossip.members().count() <= 8 && gossip.buckets().iter().count() <= BUCKETS_MAX);
             prop_assert_eq!(&gossip.info(id(0)).unwrap().peer_addr, &info(0).peer_addr);
         }

@@ -74,15 +74,15 @@ proptest! {
 fn quiet_round(world: &mut World) -> (usize, usize) {
     world.sent.clear();
     world.run(1);
-    let (mut requests, mut answers) = (0, 0);
+    let (mut requests, mut responses) = (0, 0);
     for (from, to, message) in &world.sent {
         match (to, message) {
             (Target::Node(_), Message::Digest(_)) => requests += 1,
-            (Target::Node(_), Message::Delta { nodes, digest: Some(_) }) if nodes.is_empty() => answers += 1,
+            (Target::Node(_), Message::Delta { nodes, digest: Some(_) }) if nodes.is_empty() => responses += 1,
             _ => panic!("{from:?} has nothing new, and yet tells {to:?} {message:?}"),
         }
     }
-    (requests, answers)
+    (requests, responses)
 }
 
 #[long]
@@ -98,10 +98,10 @@ fn with_nothing_new_a_round_is_one_request_and_one_empty_answer_for_each_node() 
         // A peer that has not shown yet that it knows a node's address is told once more before it is asked.
         world.run(20 * nodes as u64);
         for _ in 0..10 {
-            let (requests, answers) = quiet_round(&mut world);
+            let (requests, responses) = quiet_round(&mut world);
             assert_eq!(requests, nodes);
-            // An answer may be under way at either end of the round.
-            assert!(answers.abs_diff(nodes) <= nodes.div_ceil(4), "{answers} answers of {nodes} nodes");
+            // A response may be under way at either end of the round.
+            assert!(responses.abs_diff(nodes) <= nodes.div_ceil(4), "{responses} answers of {nodes} nodes");
         }
     }
 }

@@ -268,9 +268,9 @@ fn only_an_answer_is_a_proof_of_life() {
         gossip.on_message(id(1), message, 1, &mut Effects::new());
         assert_eq!(gossip.state(id(1)), PeerState::Unknown, "{shown}");
     }
-    for answer in [Message::Ack { seq: 9 }, Message::PingReply { target: id(2), seq: 9 }, answer_to_digest()] {
+    for response in [Message::Ack { seq: 9 }, Message::PingReply { target: id(2), seq: 9 }, answer_to_digest()] {
         let mut gossip = alone(3);
-        gossip.on_message(id(1), answer, 1, &mut Effects::new());
+        gossip.on_message(id(1), response, 1, &mut Effects::new());
         assert_eq!(gossip.state(id(1)), PeerState::Up);
     }
 }

@@ -179,8 +179,8 @@ fn told(news: (NodeInfo, Version)) -> Message {
 fn version_of(gossip: &mut Gossip) -> Version {
     let mut effects = Effects::new();
     gossip.on_message(id(0), Message::Digest(dynamo_gossip::Digest::default()), 1, &mut effects);
-    let answers = effects.into_iter().filter_map(message_of);
-    let mut news = answers.filter_map(|message| match message {
+    let responses = effects.into_iter().filter_map(message_of);
+    let mut news = responses.filter_map(|message| match message {
         Message::Delta { nodes, .. } => nodes.into_iter().find(|(info, _)| info.id == id(1)),
         _ => None,
     });

@@ -13,7 +13,7 @@ const TIMEOUT_US: u64 = 2_000_000;
 const AGAIN_US: u64 = 200_000;
 /// After this time a reader finishes a half-made change, in microseconds. Its proposer has died, in all likelihood.
 const HALF_DONE_US: u64 = 800_000;
-/// The most reads at once. Further callers are told that the answer is not known.
+/// The most reads at once. Further callers are told that the response is not known.
 const READS_MAX: usize = 64;
 
 /// What the reads want to be done.
@@ -73,7 +73,7 @@ impl QuorumReads {
         });
     }
 
-    /// A voter's answer.
+    /// A voter's response.
     pub fn on_reply(&mut self, reply: &RegisterResponse) {
         // A reply belongs to one read only, because each read has its own name.
         let _ = self.all.iter_mut().any(|read| read.reading.on_reply(reply.clone()));

@@ -30,7 +30,7 @@ use crate::{
     effect::ChangeError,
 };
 
-/// After this long without an answer an attempt's messages are sent again, in microseconds.
+/// After this long without a response an attempt's messages are sent again, in microseconds.
 const RESEND_US: u64 = 250_000;
 /// After this time an attempt is given up, in microseconds.
 const GIVE_UP_US: u64 = 2_000_000;
@@ -58,7 +58,7 @@ pub enum RegistryEffect {
     Voted {
         /// The driver's number of the request.
         call: u64,
-        /// The answer.
+        /// The response.
         reply: RegisterResponse,
     },
     /// Ask a first member of which incarnation of this node it heard first.
@@ -321,7 +321,7 @@ impl Registry {
         self.carry_out(out, 0, effects);
     }
 
-    /// A voter's answer.
+    /// A voter's response.
     pub fn on_voted(&mut self, reply: RegisterResponse, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
         if let PaxosResponse::Seen { .. } = reply.body {
             self.quorum_reads.on_reply(&reply);

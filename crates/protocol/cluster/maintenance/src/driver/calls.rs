@@ -1,10 +1,10 @@
-//! The requests that a driver has sent. Maintenance gets exactly one result for each: the answer, or none.
+//! The requests that a driver has sent. Maintenance gets exactly one result for each: the response, or none.
 
 use std::collections::BTreeMap;
 
 use dynamo_ring::NodeId;
 
-/// A request without an answer for this long counts as lost, in microseconds.
+/// A request without a response for this long counts as lost, in microseconds.
 pub const LOST_US: u64 = 5_000_000;
 /// This bit marks the numbers of maintenance's requests. The background links also carry those of hinted handoff.
 pub const MARK: u64 = 1 << 63;

@@ -23,7 +23,7 @@ pub enum Provenance {
 
 enum_codec!(Provenance { 0 => Unknown, 1 => Original, 2 => Refilling, 3 => Refilled });
 
-/// A node's answer about its disk.
+/// A node's response about its disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskReport {
     /// The register's version that the node has adopted.

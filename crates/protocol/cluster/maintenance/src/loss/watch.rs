@@ -32,7 +32,7 @@ const FORMAT: u8 = 1;
 
 /// The time from one round to the next, in microseconds.
 const ROUND_US: u64 = 200_000;
-/// A round ends without the answers that take longer than this, in microseconds.
+/// A round ends without the responses that take longer than this, in microseconds.
 const TIMEOUT_US: u64 = 1_000_000;
 
 /// All of this is one value on disk. So a node never counts as refilled without the losses that it has found.
@@ -266,7 +266,7 @@ impl LossWatch {
     }
 
     /// A peer has answered, or will not.
-    pub(crate) fn on_answer(&mut self, from: NodeId, report: Option<DiskReport>) {
+    pub(crate) fn on_response(&mut self, from: NodeId, report: Option<DiskReport>) {
         if let Some(report) = &report {
             self.merge(&report.ledger);
             self.had_other |= report.other_disk.is_some();

@@ -84,7 +84,7 @@ pub enum Owner {
 /// What maintenance has to do for the comparisons.
 #[derive(Debug, Clone, PartialEq)]
 pub enum JobEffect {
-    /// Ask the peer. The answer belongs to comparison `job`.
+    /// Ask the peer. The response belongs to comparison `job`.
     Request {
         /// The peer.
         to: NodeId,
@@ -97,8 +97,8 @@ pub enum JobEffect {
     Response {
         /// The driver's number of the request.
         call: u64,
-        /// The answer.
-        answer: dynamo_transfer::SyncResponse,
+        /// The response.
+        response: dynamo_transfer::SyncResponse,
     },
     /// Do this with the store.
     Store {
@@ -221,19 +221,19 @@ impl Jobs {
         });
     }
 
-    /// A peer's answer to a comparison's request. None means that there will be none.
-    pub fn on_answer(
+    /// A peer's response to a comparison's request. None means that there will be none.
+    pub fn on_response(
         &mut self,
         id: u32,
-        answer: Option<dynamo_transfer::SyncResponse>,
+        response: Option<dynamo_transfer::SyncResponse>,
         trees: &dyn Trees,
         now: u64,
         effects: &mut Vec<JobEffect>,
     ) {
-        self.step(id, effects, |running, out| match answer {
-            Some(answer) => {
+        self.step(id, effects, |running, out| match response {
+            Some(response) => {
                 with_tree(trees, running.job.partition, |tree| {
-                    running.comparison.on_reply(answer.clone(), tree, now, out)
+                    running.comparison.on_reply(response.clone(), tree, now, out)
                 });
             }
             None => running.comparison.on_lost(out),
@@ -283,8 +283,8 @@ impl Jobs {
         if self.responder.on_request(from, call, request, view, &mut out).is_err() {
             // The request makes no sense, so nothing is done. The asking side gives up the comparison.
             let reply = dynamo_transfer::SyncResponseBody::Refused(dynamo_transfer::Refused::Failed);
-            let answer = dynamo_transfer::SyncResponse { call: asked, epoch, sealed, whole: complete, body: reply };
-            effects.push(JobEffect::Response { call, answer });
+            let response = dynamo_transfer::SyncResponse { call: asked, epoch, sealed, whole: complete, body: reply };
+            effects.push(JobEffect::Response { call, response });
         }
         answered(out, effects);
     }
@@ -409,7 +409,7 @@ pub fn is_error(ended: Ended) -> bool {
 fn answered(out: ResponderEffects, effects: &mut Vec<JobEffect>) {
     for effect in out {
         effects.push(match effect {
-            ResponderEffect::Reply { call_id, answer, .. } => JobEffect::Response { call: call_id, answer },
+            ResponderEffect::Reply { call_id, response, .. } => JobEffect::Response { call: call_id, response },
             ResponderEffect::ReadLeaf { partition, read } => {
                 JobEffect::Store { owner: Owner::Responder(Kind::Leaf, read.io_id), what: leaf(partition, read) }
             }

@@ -119,14 +119,14 @@ pub(crate) fn charge_push(slices: &mut Slices, handover: &Handover, incoming: &I
 }
 
 /// What was read for a peer counts like this node's own work. What the peer pushed was counted when it came.
-pub(crate) fn charge_answer(slices: &mut Slices, handover: &Handover, answer: &Compared, now: u64) {
-    let bytes: u64 = match &answer.body {
+pub(crate) fn charge_response(slices: &mut Slices, handover: &Handover, response: &Compared, now: u64) {
+    let bytes: u64 = match &response.body {
         SyncResponseBody::Fetched(found) => found.iter().map(|stored| stored.set_bytes()).sum(),
         SyncResponseBody::Page(page) => page.records.iter().map(|record| record.bytes()).sum(),
         SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => 0,
     };
     if bytes > 0 {
-        slices.owe(handover.class_of(answer.call.partition), bytes, now);
+        slices.owe(handover.class_of(response.call.partition), bytes, now);
     }
 }
 
@@ -156,12 +156,12 @@ pub(crate) fn grant(slices: &mut Slices, jobs: &mut Jobs, sealing: bool, now: u6
 fn refuse(node: &NodeView, incoming: &Incoming, out: &mut Outbox) {
     let epoch = node.ring_config.ring().epoch();
     let reply = SyncResponseBody::Refused(Refused::Busy);
-    let answer = MaintenanceResponse::Compare(Compared {
+    let response = MaintenanceResponse::Compare(Compared {
         call: incoming.request.call,
         epoch,
         sealed: false,
         whole: false,
         body: reply,
     });
-    out.push(Effect::Response { call: incoming.call, answer });
+    out.push(Effect::Response { call: incoming.call, response });
 }

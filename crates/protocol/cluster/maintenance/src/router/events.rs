@@ -70,33 +70,33 @@ impl Maintenance {
             MaintenanceRequest::Vote(_) | MaintenanceRequest::Attest { .. } | MaintenanceRequest::Seal { .. }
                 if !self.rollback.is_verified() =>
             {
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Unable });
             }
             // The records of this disk may be older than what was collected since, and no node must get such records
             // from it.
             MaintenanceRequest::Compare(_) | MaintenanceRequest::Round(_) if self.is_quarantined() => {
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Unable });
             }
             MaintenanceRequest::Boot(started) => self.rollback.on_peer_boot(from, call, started, &mut self.outbox),
             MaintenanceRequest::Vote(request) => self.registry.on_vote(call, request, &mut out),
             MaintenanceRequest::Attest { incarnation } => self.registry.on_attest(from, call, incarnation, &mut out),
             MaintenanceRequest::Pull { version } => {
                 let newer = (self.version() > version).then(|| self.known().clone());
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Newer(newer) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Newer(newer) });
             }
             MaintenanceRequest::Tell(value) => {
                 let newer = self.known().is_newer(&value).then(|| self.known().clone());
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Newer(newer) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Newer(newer) });
                 self.registry.on_chosen(value, &mut out);
             }
             MaintenanceRequest::Report { version } => {
                 self.peers.set_version(from, version);
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Report(self.report()) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Report(self.report()) });
             }
             MaintenanceRequest::Seal { version } => {
                 self.peers.set_version(from, version);
                 self.seal(version, at.now);
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Report(self.report()) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Report(self.report()) });
             }
             MaintenanceRequest::Compare(request) => {
                 self.anti_entropy.on_asked(request.call.partition, from);
@@ -115,7 +115,7 @@ impl Maintenance {
             }
             MaintenanceRequest::Roots(request) => {
                 let reply = self.anti_entropy.answer(from, &request, at.trees);
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Roots(reply) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Roots(reply) });
             }
             MaintenanceRequest::Round(request) => {
                 let reply = self.rounds.take_part(
@@ -126,7 +126,7 @@ impl Maintenance {
                     at.now,
                     &mut self.outbox,
                 );
-                self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Round(reply) });
+                self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Round(reply) });
             }
             MaintenanceRequest::Held(items) => listing::asked_what_is_held(&self.view(), call, items, &mut self.outbox),
             MaintenanceRequest::Collect(items) => {
@@ -139,21 +139,21 @@ impl Maintenance {
         self.outbox.flush(effects);
     }
 
-    /// The answer to an [`Effect::Request`]. `None` means that there will be none.
-    pub fn on_answer(
+    /// The response to an [`Effect::Request`]. `None` means that there will be none.
+    pub fn on_response(
         &mut self,
         call: u64,
-        answer: Option<MaintenanceResponse>,
+        response: Option<MaintenanceResponse>,
         at: &DriverContext<'_>,
         effects: &mut Effects,
     ) {
         let Some((from, pending)) = self.outbox.answered(call) else { return };
         let mut out = Vec::new();
-        match (pending, answer) {
-            (PendingRequest::Compare(job), answer) => {
-                let answer = if let Some(MaintenanceResponse::Compare(answer)) = answer { Some(answer) } else { None };
+        match (pending, response) {
+            (PendingRequest::Compare(job), response) => {
+                let reply = if let Some(MaintenanceResponse::Compare(answer)) = response { Some(answer) } else { None };
                 let mut out = Vec::new();
-                self.jobs.on_answer(job, answer, at.trees, at.now, &mut out);
+                self.jobs.on_response(job, reply, at.trees, at.now, &mut out);
                 self.job_effects(out, at);
             }
             (PendingRequest::Roots, Some(MaintenanceResponse::Roots(reply))) => {
@@ -184,8 +184,8 @@ impl Maintenance {
             (PendingRequest::Round, Some(MaintenanceResponse::Round(reply))) => {
                 self.rounds.round_replied(from, reply, at)
             }
-            (PendingRequest::Held(round), answer) => {
-                let held = if let Some(MaintenanceResponse::Held { version, same }) = answer {
+            (PendingRequest::Held(round), response) => {
+                let held = if let Some(MaintenanceResponse::Held { version, same }) = response {
                     Some((version, same))
                 } else {
                     None
@@ -198,13 +198,13 @@ impl Maintenance {
                 self.removal.swept(from, Some(changed))
             }
             (PendingRequest::Collect, _) => self.removal.swept(from, None),
-            (PendingRequest::Disk, answer) => {
-                let report = if let Some(MaintenanceResponse::Disk(report)) = answer { Some(report) } else { None };
+            (PendingRequest::Disk, response) => {
+                let report = if let Some(MaintenanceResponse::Disk(report)) = response { Some(report) } else { None };
                 if let Some(earlier) = report.as_ref().and_then(|report| report.other_disk) {
                     self.registry.on_earlier_disk(earlier, &mut out);
                 }
                 let is_behind = report.as_ref().is_some_and(|report| report.version < self.version());
-                self.losses.on_answer(from, report);
+                self.losses.on_response(from, report);
                 // Only lost disks may have known that this node has joined. Then no member asks it for its ring.
                 if is_behind && self.losses.open().is_some() {
                     spread::tell_to(from, self.registry.known(), &mut self.outbox);

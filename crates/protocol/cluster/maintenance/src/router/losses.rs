@@ -79,7 +79,7 @@ impl Maintenance {
         let report = self.losses.on_request(&node, &witnesses, (from, theirs), &mut self.outbox);
         self.outbox.push(Effect::Response {
             call,
-            answer: report.map_or(MaintenanceResponse::Unable, MaintenanceResponse::Disk),
+            response: report.map_or(MaintenanceResponse::Unable, MaintenanceResponse::Disk),
         });
     }
 

@@ -113,14 +113,15 @@ impl Maintenance {
                     self.outbox.ask(request.to.id, PendingRequest::Vote, MaintenanceRequest::Vote(request))
                 }
                 RegistryEffect::Voted { call, reply } => {
-                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Vote(reply) });
+                    self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Vote(reply) });
                 }
                 RegistryEffect::Attest(to) => {
                     let request = MaintenanceRequest::Attest { incarnation: self.incarnation };
                     self.outbox.ask(to, PendingRequest::Attest, request);
                 }
                 RegistryEffect::Attested { call, incarnation } => {
-                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Attested { incarnation } });
+                    self.outbox
+                        .push(Effect::Response { call, response: MaintenanceResponse::Attested { incarnation } });
                 }
                 RegistryEffect::Put { write, key, value } => {
                     self.outbox.store(PendingIo::Registry(write), StoreRequest::Put { key, value });
@@ -267,9 +268,9 @@ impl Maintenance {
                 JobEffect::Request { to, job, request } => {
                     self.outbox.ask(to, PendingRequest::Compare(job), MaintenanceRequest::Compare(request));
                 }
-                JobEffect::Response { call, answer } => {
-                    throttle::charge_answer(&mut self.slices, &self.handover, &answer, at.now);
-                    self.outbox.push(Effect::Response { call, answer: MaintenanceResponse::Compare(answer) });
+                JobEffect::Response { call, response } => {
+                    throttle::charge_response(&mut self.slices, &self.handover, &response, at.now);
+                    self.outbox.push(Effect::Response { call, response: MaintenanceResponse::Compare(response) });
                 }
                 JobEffect::Store { owner, what } => self.outbox.store(PendingIo::Job(owner), what),
                 JobEffect::Ended { job, outcome, left } => {

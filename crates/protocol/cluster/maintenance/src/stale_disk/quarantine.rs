@@ -35,7 +35,7 @@ pub const CLEAR_KEY: &str = "clear";
 
 /// How often members are asked which version they go by, in microseconds.
 const ASK_US: u64 = 200_000;
-/// How long the node relies on the members' answers before it asks the register, and how often it asks then, in
+/// How long the node relies on the members' responses before it asks the register, and how often it asks then, in
 /// microseconds.
 const REGISTER_US: u64 = 2_000_000;
 

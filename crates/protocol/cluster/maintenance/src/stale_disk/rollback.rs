@@ -276,12 +276,12 @@ impl RollbackDetector {
     /// A node reports its start, and asks what this one remembers.
     pub(crate) fn on_peer_boot(&mut self, from: NodeId, call: u64, started: Started, out: &mut Outbox) {
         let (mark, newest_incarnation) = self.of(from, started.incarnation);
-        let answer = MaintenanceResponse::BootNoted { mark, newest_incarnation };
+        let response = MaintenanceResponse::BootNoted { mark, newest_incarnation };
         match self.note(from, &started) {
-            None => out.push(Effect::Response { call, answer: MaintenanceResponse::Unable }),
-            Some(false) if self.waiting.is_empty() => out.push(Effect::Response { call, answer }),
+            None => out.push(Effect::Response { call, response: MaintenanceResponse::Unable }),
+            Some(false) if self.waiting.is_empty() => out.push(Effect::Response { call, response }),
             Some(news) => {
-                self.waiting.push((call, answer));
+                self.waiting.push((call, response));
                 if news {
                     self.store_marks(out);
                 }
@@ -291,9 +291,9 @@ impl RollbackDetector {
 
     /// The marks are durable, or could not be written.
     pub(crate) fn marks_kept(&mut self, kept: bool, out: &mut Outbox) {
-        for (call, answer) in std::mem::take(&mut self.waiting) {
-            let answer = if kept { answer } else { MaintenanceResponse::Unable };
-            out.push(Effect::Response { call, answer });
+        for (call, response) in std::mem::take(&mut self.waiting) {
+            let reply = if kept { response } else { MaintenanceResponse::Unable };
+            out.push(Effect::Response { call, response: reply });
         }
         self.unwritten |= !kept;
         self.flushes += 1;
@@ -304,7 +304,7 @@ impl RollbackDetector {
         self.nonce_kept = kept.then_some(true);
     }
 
-    /// A member's answer: what it remembers. Returns whether the verdict on the disk has changed.
+    /// A member's response: what it remembers. Returns whether the verdict on the disk has changed.
     pub(crate) fn on_boot_noted(
         &mut self,
         from: NodeId,

@@ -6,7 +6,7 @@
 //!
 //! This module does not submit operations, does not wait, and does not know buckets.
 
-mod answers;
+mod responses;
 
 use std::sync::Arc;
 
@@ -126,7 +126,7 @@ impl Task {
     /// The store has finished one of the operations. After the last one this returns what to tell maintenance.
     pub fn done(&mut self, result: Result<Outcome, StoreError>) -> Option<StoreDone> {
         match &self.what {
-            What::Merge => match result.map_err(|error| answers::refusal(&error)) {
+            What::Merge => match result.map_err(|error| responses::refusal(&error)) {
                 Ok(_) => {}
                 Err(MergeRefusal::Some { keys }) => self.refused += keys,
                 Err(refusal) => self.stopped = Some(refusal),
@@ -137,7 +137,7 @@ impl Task {
                 Ok(_) => {}
                 Err(_) => self.refused += 1,
             },
-            what => return Some(result.map_or(StoreDone::Failed, |outcome| answers::one(what, outcome))),
+            what => return Some(result.map_or(StoreDone::Failed, |outcome| responses::one(what, outcome))),
         }
         self.left -= 1;
         (self.left == 0).then(|| if matches!(self.what, What::Merge) { self.merged() } else { self.collected() })

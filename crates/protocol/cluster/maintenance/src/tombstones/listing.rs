@@ -85,7 +85,7 @@ impl Listing {
         std::mem::take(&mut self.agreed)
     }
 
-    /// Reads the next page, unless the node waits for an answer or its share is used up.
+    /// Reads the next page, unless the node waits for a response or its share is used up.
     pub(crate) fn read_next_page(
         &mut self,
         node: &NodeView,
@@ -138,13 +138,13 @@ impl Listing {
     }
 
     /// Another replica says which items it has exactly alike. None means that it does not answer.
-    pub(crate) fn held(&mut self, from: NodeId, answer: Option<(u64, Vec<bool>)>) {
+    pub(crate) fn held(&mut self, from: NodeId, response: Option<(u64, Vec<bool>)>) {
         let version = self.version;
         let Some(asking) = self.asking.as_mut() else { return };
         if !asking.waiting.remove(&from) {
             return;
         }
-        let said = answer.filter(|(known, same)| *known == version && same.len() == asking.same.len());
+        let said = response.filter(|(known, same)| *known == version && same.len() == asking.same.len());
         let same = said.map_or_else(|| vec![false; asking.same.len()], |(_, same)| same);
         asking.same.iter_mut().zip(same).for_each(|(all, one)| *all &= one);
         if asking.waiting.is_empty() {
@@ -171,8 +171,8 @@ pub(crate) fn page(done: StoreDone, slices: &mut Slices) -> Page {
 pub(crate) fn asked_what_is_held(node: &NodeView, call: u64, asked: Items, out: &mut Outbox) {
     let Items { version, partition, items } = asked;
     if !may_vouch_for(node, version, partition) {
-        let answer = MaintenanceResponse::Held { version: node.version, same: vec![] };
-        return out.push(Effect::Response { call, answer });
+        let response = MaintenanceResponse::Held { version: node.version, same: vec![] };
+        return out.push(Effect::Response { call, response });
     }
     let keys = items.iter().map(|item| item.key.clone()).collect();
     let digests = items.iter().map(|item| item.digest).collect();
@@ -194,7 +194,7 @@ pub(crate) fn held_here(
         }
         _ => vec![],
     };
-    out.push(Effect::Response { call, answer: MaintenanceResponse::Held { version: node.version, same } });
+    out.push(Effect::Response { call, response: MaintenanceResponse::Held { version: node.version, same } });
 }
 
 fn may_vouch_for(node: &NodeView, version: u64, partition: u16) -> bool {

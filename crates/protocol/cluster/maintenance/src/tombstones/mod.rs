@@ -13,7 +13,7 @@
 //!
 //! The proof is in docs/internals/BUCKETS.md, "Tombstones".
 //!
-//! No answer in a round is stored on disk. If a member restarts, it is another process, and the round is void.
+//! No response in a round is stored on disk. If a member restarts, it is another process, and the round is void.
 
 pub(crate) mod caller;
 pub(crate) mod listing;

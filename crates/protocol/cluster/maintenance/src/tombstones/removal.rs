@@ -111,9 +111,9 @@ impl Removal {
         match call {
             None => self.swept(node.me, removed),
             Some(call) => {
-                let answer =
+                let response =
                     removed.map_or(MaintenanceResponse::Unable, |changed| MaintenanceResponse::Collected { changed });
-                out.push(Effect::Response { call, answer });
+                out.push(Effect::Response { call, response });
             }
         }
     }
@@ -126,7 +126,7 @@ pub(crate) fn asked_to_collect(node: &NodeView, from: NodeId, call: u64, asked: 
     let ring = node.ring_config.ring();
     let known = u32::from(partition) < ring.partitions().get();
     if !known || !ring.is_replica(Partition(partition), from) || items.is_empty() {
-        return out.push(Effect::Response { call, answer: MaintenanceResponse::Unable });
+        return out.push(Effect::Response { call, response: MaintenanceResponse::Unable });
     }
     let request = StoreRequest::Collect { partition, items, retired: retired(&node.ring_config) };
     out.store(PendingIo::Round(RoundIo::Removed(Some(call))), request);

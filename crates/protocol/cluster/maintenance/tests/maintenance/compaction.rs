@@ -54,7 +54,7 @@ impl Replicas {
         replicas
     }
 
-    /// Delivers one request of a node and its answer, or else gives the node a tick.
+    /// Delivers one request of a node and its response, or else gives the node a tick.
     fn step(&mut self, node: usize) {
         let Some(rival) = self.all[node].asking.pop() else {
             let up = self.all[node].rivals.iter().copied().filter(|rival| !self.all[rival.0 as usize].is_down);
@@ -68,8 +68,8 @@ impl Replicas {
         if asked.is_silent {
             return self.all[node].turn.on_silence(rival, self.now);
         }
-        let answer = asked.turn.on_request(id(node), ticket);
-        self.all[node].turn.on_answer(rival, answer);
+        let response = asked.turn.on_request(id(node), ticket);
+        self.all[node].turn.on_response(rival, response);
     }
 
     /// Gives each node a tick, and delivers its requests.

@@ -81,7 +81,8 @@ fn requests() -> Vec<MaintenanceRequest> {
 
 fn answers() -> Vec<MaintenanceResponse> {
     let ballot = Ballot { counter: 3, proposer: voter(1) };
-    let vote = |answer| MaintenanceResponse::Vote(register::RegisterResponse { from: voter(2), ballot, body: answer });
+    let vote =
+        |response| MaintenanceResponse::Vote(register::RegisterResponse { from: voter(2), ballot, body: response });
     let accepted = register::Accepted { ballot, value: value() };
     vec![
         vote(register::PaxosResponse::Promised { accepted: None }),
@@ -112,8 +113,8 @@ fn messages_round_trip() {
     for request in requests() {
         assert_eq!(MaintenanceRequest::decode(&request.encode().into()), Ok(request));
     }
-    for answer in answers() {
-        assert_eq!(MaintenanceResponse::decode(&answer.encode().into()), Ok(answer));
+    for response in answers() {
+        assert_eq!(MaintenanceResponse::decode(&response.encode().into()), Ok(response));
     }
 }
 
@@ -129,14 +130,14 @@ fn truncated_and_overlong_messages_are_refused() {
         }
         assert!(MaintenanceRequest::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{bytes:?} and more");
     }
-    for answer in answers() {
-        let bytes = answer.encode();
+    for response in answers() {
+        let bytes = response.encode();
         for length in 0..bytes.len() {
-            // An answer without a newer value is the kind byte alone.
+            // A response without a newer value is the kind byte alone.
             let cut = MaintenanceResponse::decode(&Bytes::copy_from_slice(&bytes[..length]));
-            assert!(cut.is_err() || cut == Ok(MaintenanceResponse::Newer(None)), "{answer:?} cut at {length}");
+            assert!(cut.is_err() || cut == Ok(MaintenanceResponse::Newer(None)), "{response:?} cut at {length}");
         }
-        assert!(MaintenanceResponse::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{answer:?} and more");
+        assert!(MaintenanceResponse::decode(&[&bytes[..], &[0]].concat().into()).is_err(), "{response:?} and more");
     }
 }
 

@@ -7,7 +7,7 @@ use crate::world::{Weather, World, id, member};
 const S: u64 = 1_000_000;
 const MS: u64 = 1000;
 
-/// The answer to a quorum read, and how long it took.
+/// The response to a quorum read, and how long it took.
 fn quorum_read(world: &mut World, number: u128, request: u64) -> (Result<u64, String>, u64) {
     let began = world.now;
     world.quorum_read(number, request);
@@ -124,7 +124,7 @@ fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
                 2 => world.cut.clear(),
                 _ => {}
             }
-            // The world checks each answer.
+            // The world checks each response.
             world.change(u128::from(by), round, |ring_config, _| Some(ring_config.renew()));
             world.quorum_read(u128::from(at), 1000 + round);
             let pause = world.chance.below(S);

@@ -52,7 +52,7 @@ fn a_first_member_votes_once_a_majority_of_the_others_noted_its_disk_first() {
         let told = effects(|effects| registry.on_attested(NodeId(id), 70, effects));
         assert!(told.is_empty() && !registry.votes());
     }
-    // Two answers of one node count as one.
+    // Two responses of one node count as one.
     effects(|effects| registry.on_attested(NodeId(3), 70, effects));
     effects(|effects| registry.on_attested(NodeId(99), 70, effects));
     assert!(!registry.votes());

@@ -2,7 +2,7 @@
 
 use dynamo_byte_reader::Reader;
 
-use super::{ANSWER_NODES, ASK_NODES, DecodeError, REFUSED};
+use super::{ASK_NODES, DecodeError, REFUSED, RESPONSE_NODES};
 use crate::message::{
     Call, Covered, ENTRIES_MAX, Entry, KEY_BYTES_MAX, KEYS_BYTES_MAX, Key, LeafDiff, LeafPage, NODES_MAX, NodeSums,
     Reason, TreeRequestBody, TreeResponseBody,
@@ -121,7 +121,7 @@ impl<'a> MessageReader<'a> {
 
     pub(super) fn answer(&mut self, kind: u8) -> Result<TreeResponseBody, DecodeError> {
         Ok(match kind {
-            ANSWER_NODES => TreeResponseBody::Nodes(
+            RESPONSE_NODES => TreeResponseBody::Nodes(
                 (0..self.count_of_nodes(2)?).map(|_| self.input.u16()).collect::<Result<_, _>>()?,
             ),
             REFUSED => TreeResponseBody::Refused { epoch: self.input.varint()?, reason: self.reason()? },

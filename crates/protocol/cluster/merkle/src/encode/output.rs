@@ -1,6 +1,6 @@
 //! Writes the parts of messages.
 
-use super::{ANSWER_NODES, ANSWER_PAGES, ASK_NODES, ASK_PAGES, REFUSED};
+use super::{ASK_NODES, ASK_PAGES, REFUSED, RESPONSE_NODES, RESPONSE_PAGES};
 use crate::message::{
     Call, Covered, Entry, LeafDiff, LeafPage, NodeSums, Reason, TreeRequest, TreeRequestBody, TreeResponse,
     TreeResponseBody,
@@ -105,15 +105,15 @@ impl Output {
         }
     }
 
-    pub(super) fn reply(&mut self, TreeResponse { call, body: answer }: &TreeResponse) {
-        match answer {
+    pub(super) fn reply(&mut self, TreeResponse { call, body: response }: &TreeResponse) {
+        match response {
             TreeResponseBody::Nodes(masks) => {
-                self.call(ANSWER_NODES, call);
+                self.call(RESPONSE_NODES, call);
                 self.count(masks);
                 masks.iter().for_each(|mask| self.0.extend_from_slice(&mask.to_be_bytes()));
             }
             TreeResponseBody::Pages(diffs) => {
-                self.call(ANSWER_PAGES, call);
+                self.call(RESPONSE_PAGES, call);
                 self.count(diffs);
                 diffs.iter().for_each(|diff| self.diff(diff));
             }

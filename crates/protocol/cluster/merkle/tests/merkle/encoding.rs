@@ -4,8 +4,8 @@ use dynamo_test_long::long;
 
 use crate::rubbish;
 use dynamo_merkle::{
-    Call, Covered, DecodeError, Entry, FORMAT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots, RootsAnswer,
-    Shape, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
+    Call, Covered, DecodeError, Entry, FORMAT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots,
+    RootsResponse, Shape, TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection, prelude::*, sample::Index};
 
@@ -35,8 +35,8 @@ fn request(body: TreeRequestBody) -> Message {
     Message::Request(TreeRequest { call: CALL, epoch: 400, shape: Shape::default(), body })
 }
 
-fn reply(answer: TreeResponseBody) -> Message {
-    Message::Reply(TreeResponse { call: CALL, body: answer })
+fn reply(response: TreeResponseBody) -> Message {
+    Message::Reply(TreeResponse { call: CALL, body: response })
 }
 
 /// One of each kind.
@@ -46,7 +46,7 @@ fn samples() -> Vec<Message> {
     let last = LeafPage { end: false, after: None, ..page() };
     vec![
         Message::Roots(Roots { round: 1, epoch: 400, roots: vec![(0, 5), (1, 6), (300, 7)] }),
-        Message::RootsAnswer(RootsAnswer { round: 1, epoch: 400, differing: vec![0, 9], refused: vec![65_535] }),
+        Message::RootsAnswer(RootsResponse { round: 1, epoch: 400, differing: vec![0, 9], refused: vec![65_535] }),
         request(TreeRequestBody::Nodes(vec![NodeSums { level: 1, index: 15, sums }])),
         request(TreeRequestBody::Pages(vec![page(), last])),
         reply(TreeResponseBody::Nodes(vec![0, 0x8001])),
@@ -63,7 +63,7 @@ fn is_sorted(message: &Message) -> bool {
     let ascend = |list: &[u16]| list.is_sorted_by(|one, next| one < next);
     match message {
         Message::Roots(roots) => roots.roots.is_sorted_by(|one, next| one.0 < next.0),
-        Message::RootsAnswer(answer) => ascend(&answer.differing) && ascend(&answer.refused),
+        Message::RootsAnswer(response) => ascend(&response.differing) && ascend(&response.refused),
         Message::Request(TreeRequest { body: TreeRequestBody::Pages(pages), .. }) => {
             pages.iter().all(|page| entries(&page.entries) && page.after.as_ref().is_none_or(|after| !after.is_empty()))
         }

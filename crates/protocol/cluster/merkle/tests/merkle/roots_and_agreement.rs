@@ -1,7 +1,7 @@
 //! Roots of many partitions in one message, and whether all replicas announce the same.
 
 use crate::support::{Store, compare_roots, key};
-use dynamo_merkle::{Agreement, Barrier, Message, PeerError, Roots, RootsAnswer, Shape, Verdict};
+use dynamo_merkle::{Agreement, Barrier, Message, PeerError, Roots, RootsResponse, Shape, Verdict};
 use proptest::{collection, prelude::*};
 
 fn roots(epoch: u64, list: &[(u16, u64)]) -> Roots {
@@ -11,36 +11,36 @@ fn roots(epoch: u64, list: &[(u16, u64)]) -> Roots {
 #[test]
 fn partitions_that_differ_or_are_not_served_are_named() {
     let asked = roots(5, &[(0, 10), (3, 13), (9, 19), (400, 1)]);
-    let answer = asked.answer(5, |partition| match partition {
+    let response = asked.answer(5, |partition| match partition {
         0 => Some(10),
         3 => Some(14),
         400 => Some(0),
         _ => None,
     });
-    assert_eq!(answer, RootsAnswer { round: 3, epoch: 5, differing: vec![3, 400], refused: vec![9] });
-    assert_eq!(answer.differing_of(&asked), Ok(&[3, 400][..]));
+    assert_eq!(response, RootsResponse { round: 3, epoch: 5, differing: vec![3, 400], refused: vec![9] });
+    assert_eq!(response.differing_of(&asked), Ok(&[3, 400][..]));
 }
 
 #[test]
 fn under_another_epoch_nothing_is_compared() {
     let asked = roots(5, &[(0, 10)]);
-    let answer = asked.answer(6, |_| panic!("looked at a root"));
-    assert_eq!((answer.epoch, answer.differing_of(&asked)), (6, Ok(&[][..])));
+    let response = asked.answer(6, |_| panic!("looked at a root"));
+    assert_eq!((response.epoch, response.differing_of(&asked)), (6, Ok(&[][..])));
 }
 
 #[test]
 fn answers_that_cannot_be_are_refused() {
     let asked = roots(5, &[(1, 10), (2, 20), (3, 30)]);
-    let answer = |differing: &[u16], refused: &[u16]| {
+    let response = |differing: &[u16], refused: &[u16]| {
         let (differing, refused) = (differing.to_vec(), refused.to_vec());
-        RootsAnswer { round: 3, epoch: 5, differing, refused }
+        RootsResponse { round: 3, epoch: 5, differing, refused }
     };
-    assert_eq!(answer(&[2, 1], &[]).differing_of(&asked), Err(PeerError::Unsorted));
-    assert_eq!(answer(&[], &[1, 1]).differing_of(&asked), Err(PeerError::Unsorted));
-    assert_eq!(answer(&[4], &[]).differing_of(&asked), Err(PeerError::NotAsked));
-    assert_eq!(answer(&[], &[0]).differing_of(&asked), Err(PeerError::NotAsked));
-    assert_eq!(answer(&[2], &[2]).differing_of(&asked), Err(PeerError::Contradiction));
-    let other_round = RootsAnswer { round: 4, ..answer(&[1], &[]) };
+    assert_eq!(response(&[2, 1], &[]).differing_of(&asked), Err(PeerError::Unsorted));
+    assert_eq!(response(&[], &[1, 1]).differing_of(&asked), Err(PeerError::Unsorted));
+    assert_eq!(response(&[4], &[]).differing_of(&asked), Err(PeerError::NotAsked));
+    assert_eq!(response(&[], &[0]).differing_of(&asked), Err(PeerError::NotAsked));
+    assert_eq!(response(&[2], &[2]).differing_of(&asked), Err(PeerError::Contradiction));
+    let other_round = RootsResponse { round: 4, ..response(&[1], &[]) };
     assert_eq!(other_round.differing_of(&asked), Err(PeerError::NotAsked));
 }
 

@@ -1,7 +1,7 @@
 //! Messages of all kinds, most of them nonsense.
 
 use dynamo_merkle::{
-    Call, Covered, Entry, FANOUT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots, RootsAnswer, Shape,
+    Call, Covered, Entry, FANOUT, Key, LeafDiff, LeafPage, Message, NodeSums, Reason, Roots, RootsResponse, Shape,
     TreeRequest, TreeRequestBody, TreeResponse, TreeResponseBody,
 };
 use proptest::{collection::vec, option, prelude::*};
@@ -84,10 +84,10 @@ pub fn message() -> impl Strategy<Value = Message> {
     let roots = (number32(), number(), vec((any::<u16>(), number()), 0..5))
         .prop_map(|(round, epoch, roots)| Message::Roots(Roots { round, epoch, roots }));
     let partitions = || vec(0u16..20, 0..5);
-    let answer_to_roots =
+    let response_to_roots =
         (number32(), number(), partitions(), partitions()).prop_map(|(round, epoch, differing, refused)| {
-            Message::RootsAnswer(RootsAnswer { round, epoch, differing, refused }) //
+            Message::RootsAnswer(RootsResponse { round, epoch, differing, refused }) //
         });
-    let reply = (call(), answer()).prop_map(|(call, answer)| Message::Reply(TreeResponse { call, body: answer }));
-    prop_oneof![1 => roots, 1 => answer_to_roots, 3 => request().prop_map(Message::Request), 3 => reply]
+    let reply = (call(), answer()).prop_map(|(call, response)| Message::Reply(TreeResponse { call, body: response }));
+    prop_oneof![1 => roots, 1 => response_to_roots, 3 => request().prop_map(Message::Request), 3 => reply]
 }

@@ -69,9 +69,9 @@ impl Asking {
         }
     }
 
-    fn reply(&mut self, answer: TreeResponseBody) -> Result<(), PeerError> {
+    fn reply(&mut self, response: TreeResponseBody) -> Result<(), PeerError> {
         let call = self.request.take().expect("has asked").call;
-        self.raw(TreeResponse { call, body: answer })
+        self.raw(TreeResponse { call, body: response })
     }
 
     fn raw(&mut self, reply: TreeResponse) -> Result<(), PeerError> {
@@ -104,7 +104,7 @@ fn entry(key: Key) -> Entry {
     Entry { key, digest: 5 }
 }
 
-/// What the initiator says about an answer to the first page, which has some ten keys.
+/// What the initiator says about a response to the first page, which has some ten keys.
 fn told(diff: impl FnOnce(&LeafPage) -> LeafDiff) -> Result<(), PeerError> {
     let (mut asking, pages) = Asking::pages(numbered(0..160));
     assert_eq!((pages.len(), pages[0].leaf, pages[0].end), (16, 0, true));
@@ -342,15 +342,15 @@ proptest! {
         let mut replies = 0;
         while let Some(request) = &asking.request {
             let choices = [&choices[replies % choices.len()..], &choices[..]].concat();
-            let answer = match &request.body {
+            let response = match &request.body {
                 TreeRequestBody::Nodes(_) => TreeResponseBody::Nodes(vec![0xffff]),
                 TreeRequestBody::Pages(pages) => {
                     let count = choices[0].index(pages.len()) + 1;
                     TreeResponseBody::Pages((0..count).map(|at| lie(&pages[at], &choices, at + 1 == count)).collect())
                 }
             };
-            let told = asking.reply(answer.clone());
-            prop_assert_eq!(told, Ok(()), "{:?}", answer);
+            let told = asking.reply(response.clone());
+            prop_assert_eq!(told, Ok(()), "{:?}", response);
             replies += 1;
         }
         prop_assert_eq!(asking.ending, Some(Ending::Complete));
@@ -358,10 +358,10 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_answers_end_it_or_are_plausible(answers in collection::vec(rubbish::answer(), 1..20)) {
+    fn arbitrary_answers_end_it_or_are_plausible(responses in collection::vec(rubbish::answer(), 1..20)) {
         for store in [numbered(0..40), numbered(0..0)] {
             let mut asking = Asking::new(store, Settings { requests_max: 100, ..Settings::new(hash) });
-            let mut answers = answers.iter().cycle();
+            let mut answers = responses.iter().cycle();
             while asking.request.is_some() && asking.reply(answers.next().expect("cycles").clone()).is_ok() {}
             prop_assert!(asking.initiator.is_finished() && asking.initiator.next_time().is_none());
         }

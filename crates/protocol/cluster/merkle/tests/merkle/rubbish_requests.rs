@@ -116,7 +116,7 @@ fn pages_that_begin_within_their_leaves_are_answered_in_their_ranges() {
     for (leaf, diff) in (0..3).zip(&all) {
         assert!(diff.extra.iter().map(|entry| &entry.key).eq(&keys_of(leaf)[3..]), "leaf {leaf}");
     }
-    // The answer is full at the end of a leaf. The next leaf is not begun, so nothing is said about it.
+    // The response is full at the end of a leaf. The next leaf is not begun, so nothing is said about it.
     assert_eq!(diffs(all[0].extra.len()), all[..1]);
     assert_eq!(diffs(all[0].extra.len() + all[1].extra.len()), all[..2]);
 }
@@ -161,8 +161,8 @@ fn a_store_that_cannot_be_read_is_a_refusal() {
     responder.on_leaf_page(read.io_id + 1, vec![], true, &mut effects);
     assert!(effects.is_empty() && !responder.is_idle());
     responder.on_leaf_failed(read.io_id, 1, &mut effects);
-    let answer = TreeResponseBody::Refused { epoch: 1, reason: Reason::Failed };
-    assert_eq!(effects.to_vec(), [ResponderEffect::Send(TreeResponse { call, body: answer })]);
+    let response = TreeResponseBody::Refused { epoch: 1, reason: Reason::Failed };
+    assert_eq!(effects.to_vec(), [ResponderEffect::Send(TreeResponse { call, body: response })]);
 }
 
 #[test]

@@ -33,7 +33,7 @@ pub enum AcceptorEffect {
     Reply {
         /// The driver's number of the request.
         call: u64,
-        /// The answer.
+        /// The response.
         reply: RegisterResponse,
     },
     /// A ballot that was never used before and will never be used again.
@@ -70,7 +70,7 @@ impl Acceptor {
         &self.state
     }
 
-    /// A proposer's message. `call` comes back with the answer, if there is one.
+    /// A proposer's message. `call` comes back with the response, if there is one.
     pub fn on_request(&mut self, call: u64, request: RegisterRequest, effects: &mut Vec<AcceptorEffect>) {
         let RegisterRequest { to, ballot, body } = request;
         if to != self.state.me {
@@ -83,7 +83,7 @@ impl Acceptor {
         if !credible || self.waiting.len() >= Self::WAITING_MAX {
             return;
         }
-        let answer = match body {
+        let response = match body {
             // A read writes nothing. But what it reports may count as accepted, so that has to be on disk, like any
             // answer.
             PaxosRequest::QuorumRead { newer_than } => {
@@ -94,7 +94,7 @@ impl Acceptor {
             PaxosRequest::Prepare => self.promise(ballot, effects),
             PaxosRequest::Accept(value) => self.accept(ballot, value, effects),
         };
-        self.say(AcceptorEffect::Reply { call, reply: RegisterResponse { from: to, ballot, body: answer } }, effects);
+        self.say(AcceptorEffect::Reply { call, reply: RegisterResponse { from: to, ballot, body: response } }, effects);
     }
 
     fn promise(&mut self, ballot: Ballot, effects: &mut Vec<AcceptorEffect>) -> PaxosResponse {

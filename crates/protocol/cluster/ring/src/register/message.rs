@@ -40,14 +40,14 @@ pub enum PaxosRequest {
     },
 }
 
-/// A voter's answer.
+/// A voter's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterResponse {
     /// The voter that was asked.
     pub from: Voter,
     /// The attempt. Its proposer is the receiver.
     pub ballot: Ballot,
-    /// The answer.
+    /// The response.
     pub body: PaxosResponse,
 }
 
@@ -66,7 +66,7 @@ pub enum PaxosResponse {
         /// That later attempt.
         promised: Ballot,
     },
-    /// The answer to [`PaxosRequest::QuorumRead`].
+    /// The response to [`PaxosRequest::QuorumRead`].
     Seen {
         /// What the voter accepted last, if that is newer than the version that the request named.
         accepted: Option<Accepted>,

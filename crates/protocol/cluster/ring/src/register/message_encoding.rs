@@ -2,7 +2,7 @@
 //! fields, check.
 //!
 //! - Request: `'Q' | format | to | ballot | body`. An ask is `0`, `1 | value` or `2 | version u64`.
-//! - Reply: `'A' | format | from | ballot | body`. An answer is `0 | accepted`, `1`, `2 | ballot`, `3 | voter` or `4
+//! - Reply: `'A' | format | from | ballot | body`. A response is `0 | accepted`, `1`, `2 | ballot`, `3 | voter` or `4
 //!   | accepted`, and accepted is `0 or (1 | ballot | value)`.
 
 use super::{
@@ -89,7 +89,7 @@ impl RegisterResponse {
     pub fn decode(bytes: &[u8]) -> Result<RegisterResponse, RegisterError> {
         let mut input = open(bytes, REPLY)?;
         let (from, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
-        let answer = match input.array()? {
+        let response = match input.array()? {
             [0] => PaxosResponse::Promised { accepted: accepted(&mut input)? },
             [1] => PaxosResponse::Accepted,
             [2] => PaxosResponse::Refused { promised: read_ballot(&mut input)? },
@@ -98,7 +98,7 @@ impl RegisterResponse {
             _ => return Err(RegisterError::Malformed("an unknown answer")),
         };
         input.end()?;
-        Ok(RegisterResponse { from, ballot, body: answer })
+        Ok(RegisterResponse { from, ballot, body: response })
     }
 }
 

@@ -125,13 +125,14 @@ impl Proposer {
         self.advance(effects);
     }
 
-    /// A voter's answer. Answers to other attempts, duplicates, and answers of voters that were not asked are ignored.
+    /// A voter's response. Answers to other attempts, duplicates, and answers of voters that were not asked are
+    /// ignored.
     pub fn on_reply(&mut self, reply: RegisterResponse, effects: &mut Vec<ProposerEffect>) {
-        let RegisterResponse { from, ballot, body: answer } = reply;
+        let RegisterResponse { from, ballot, body: response } = reply;
         if ballot != self.ballot || self.is_finished() {
             return;
         }
-        let heard = match (answer, &self.phase) {
+        let heard = match (response, &self.phase) {
             (PaxosResponse::Promised { accepted }, Phase::Prepare) => self.promised(from, accepted),
             (PaxosResponse::Accepted, Phase::Accept(_)) => self.votes.set(from, Vote::Yes),
             (PaxosResponse::Refused { promised }, _) if promised > ballot => {
@@ -167,7 +168,7 @@ impl Proposer {
         true
     }
 
-    /// Repeats the requests that have no answer yet, because messages get lost.
+    /// Repeats the requests that have no response yet, because messages get lost.
     pub fn resend(&mut self, effects: &mut Vec<ProposerEffect>) {
         for voter in self.votes.silent() {
             self.send(voter, effects);

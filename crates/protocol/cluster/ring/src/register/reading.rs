@@ -6,8 +6,9 @@
 //! majority of K's voters had accepted it. One of these answered after that. What it accepted last was proposed at N's
 //! ballot or a later one, so it descends from N (the claim in the [module's documentation](super)) and is newer than K.
 //!
-//! A newer value that the node does not know may be chosen or not. If the answers show the majorities, it is. Otherwise
-//! its proposer is about to finish it, or has died. Then a [`Proposer::read`](super::Proposer::read) finishes it.
+//! A newer value that the node does not know may be chosen or not. If the responses show the majorities, it is.
+//! Otherwise its proposer is about to finish it, or has died. Then a [`Proposer::read`](super::Proposer::read) finishes
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,13 +19,13 @@ use super::{
     votes::majority,
 };
 
-/// What the answers so far say.
+/// What the responses so far say.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadOutcome {
     /// The known value was the register's at some moment since the read began, and no newer value was chosen before
     /// that.
     Newest,
-    /// This newer value is chosen. Once it is learnt, the answers say more.
+    /// This newer value is chosen. Once it is learnt, the responses say more.
     Chosen(Value),
     /// Some voters accepted something newer, which is not known to be chosen.
     HalfDone,
@@ -39,7 +40,7 @@ pub enum ReadOutcome {
     },
 }
 
-/// One read. It has no clock, and keeps its answers until it is told to forget them.
+/// One read. It has no clock, and keeps its responses until it is told to forget them.
 #[derive(Debug, Clone)]
 pub struct Reading {
     /// Tells answers to this read from those to other requests. It is not used as a ballot, because no voter promises
@@ -71,7 +72,7 @@ impl Reading {
         silent.map(|to| self.request(*to, known)).collect()
     }
 
-    /// Forgets the answers, so that all voters are asked again.
+    /// Forgets the responses, so that all voters are asked again.
     pub fn begin_again(&mut self) {
         self.asked.clear();
         self.said.clear();
@@ -81,12 +82,12 @@ impl Reading {
         RegisterRequest { to, ballot: self.name, body: PaxosRequest::QuorumRead { newer_than: known.version() } }
     }
 
-    /// A voter's answer. Returns false if it belongs to another request or does not count.
+    /// A voter's response. Returns false if it belongs to another request or does not count.
     pub fn on_reply(&mut self, reply: RegisterResponse) -> bool {
         let RegisterResponse { from, ballot, body: PaxosResponse::Seen { accepted } } = reply else { return false };
         let counts = ballot == self.name && self.asked.contains(&from);
         if counts {
-            // Two answers may come in any order. The one that was accepted later counts.
+            // Two responses may come in any order. The one that was accepted later counts.
             let said = self.said.entry(from).or_insert(None);
             let ballot = |accepted: &Option<Accepted>| accepted.as_ref().map(|accepted| accepted.ballot);
             *said = if ballot(said) < ballot(&accepted) { accepted } else { said.take() };
@@ -94,8 +95,8 @@ impl Reading {
         counts
     }
 
-    /// What the answers say about the value that is known now. It may have become newer since the voters were asked. A
-    /// voter that had nothing newer than an older value has nothing newer than this one.
+    /// What the responses say about the value that is known now. It may have become newer since the voters were asked.
+    /// A voter that had nothing newer than an older value has nothing newer than this one.
     pub fn outcome(&self, known: &Value) -> ReadOutcome {
         let lacks = |voter: &&Voter| self.said.get(voter).is_some_and(|said| !is_newer(said.as_ref(), known));
         let (lacking, needed) = (known.voters().iter().filter(lacks).count(), majority(known.voters().len()));

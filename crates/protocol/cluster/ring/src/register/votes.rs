@@ -59,7 +59,7 @@ impl Count {
     }
 }
 
-/// The answers to one phase of an attempt.
+/// The responses to one phase of an attempt.
 #[derive(Debug, Default)]
 pub(super) struct Votes(BTreeMap<Voter, Vote>);
 

@@ -30,8 +30,11 @@ fn persisted(voter: &mut Acceptor, io_id: u64) -> Vec<AcceptorEffect> {
     effects
 }
 
-fn reply(counter: u64, answer: PaxosResponse) -> AcceptorEffect {
-    AcceptorEffect::Reply { call: counter, reply: RegisterResponse { from: ME, ballot: ballot(counter), body: answer } }
+fn reply(counter: u64, response: PaxosResponse) -> AcceptorEffect {
+    AcceptorEffect::Reply {
+        call: counter,
+        reply: RegisterResponse { from: ME, ballot: ballot(counter), body: response },
+    }
 }
 
 /// The state that the voter wants on disk. It must not have answered yet.

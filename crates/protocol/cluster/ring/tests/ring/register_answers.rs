@@ -1,4 +1,4 @@
-//! Single attempts at the register, by hand: too few voters answer, other attempts were first, or an answer is none.
+//! Single attempts at the register, by hand: too few voters answer, other attempts were first, or a response is none.
 
 use crate::register_cluster::{Cluster, ballot, change, chosen, first, voter, voters};
 use dynamo_ring::register::{
@@ -116,7 +116,7 @@ fn answers_that_make_no_sense_do_nothing() {
     proposer.start(&mut effects);
     effects.clear();
     for from in voters(1..=9) {
-        for answer in [
+        for response in [
             PaxosResponse::Accepted,
             PaxosResponse::Refused { promised: me },
             PaxosResponse::Refused { promised: ballot(4, 9) },
@@ -124,7 +124,7 @@ fn answers_that_make_no_sense_do_nothing() {
             accepted_under(me),
             accepted_under(ballot(6, 1)),
         ] {
-            proposer.on_reply(RegisterResponse { from, ballot: me, body: answer }, &mut effects);
+            proposer.on_reply(RegisterResponse { from, ballot: me, body: response }, &mut effects);
         }
         proposer.on_reply(RegisterResponse { from, ballot: ballot(4, 1), body: PaxosResponse::Accepted }, &mut effects);
     }
@@ -160,12 +160,12 @@ fn a_voter_does_not_retract_an_acceptance() {
         );
     }
     effects.clear();
-    for (from, answer) in [
+    for (from, response) in [
         (voter(1), PaxosResponse::Accepted),
         (voter(1), PaxosResponse::Refused { promised: ballot(2, 2) }),
         (voter(3), PaxosResponse::Accepted),
     ] {
-        mine.on_reply(RegisterResponse { from, ballot: me, body: answer }, &mut effects);
+        mine.on_reply(RegisterResponse { from, ballot: me, body: response }, &mut effects);
     }
     assert!(matches!(effects[..], [ProposerEffect::Finished(Outcome::Chosen(_))]), "{effects:?}");
 }

@@ -81,9 +81,9 @@ pub struct Intent {
 /// What a leader has found for an [`Intent`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Finding {
-    /// Nothing speaks against it. With the mutation's answer.
+    /// Nothing speaks against it. With the mutation's response.
     Fine(Bytes),
-    /// The mutation refuses, with this answer.
+    /// The mutation refuses, with this response.
     Refused(Bytes),
     /// Another attempt has the item.
     Taken(Locked),
@@ -105,7 +105,7 @@ pub enum Reason {
     None,
     /// Another transaction had it.
     Conflict,
-    /// Its mutation has refused, with this answer.
+    /// Its mutation has refused, with this response.
     Refused(Bytes),
 }
 
@@ -169,9 +169,9 @@ struct_codec!(Locked { table, key, number, attempt });
 struct_codec!(Intent { table, key, mutation });
 struct_codec!(Decided { attempt, verdict; time_us });
 enum_codec!(Pending { 1 => Keep, 2 => Delete, 3 => Put { value, index_keys } });
-enum_codec!(Finding { 1 => Fine(answer), 2 => Refused(answer), 3 => Taken(lock) });
+enum_codec!(Finding { 1 => Fine(response), 2 => Refused(response), 3 => Taken(lock) });
 enum_codec!(Verdict { 1 => Commit(locks), 2 => Abort(reasons) });
-enum_codec!(Reason { 1 => None, 2 => Conflict, 3 => Refused(answer) });
+enum_codec!(Reason { 1 => None, 2 => Conflict, 3 => Refused(response) });
 enum_codec!(Step {
     1 => Lock { attempt, intents },
     2 => Decide(request),

@@ -61,15 +61,15 @@ fn lock<D: Draft>(
             findings.push(Finding::Taken(lock));
             continue;
         }
-        let Evaluated { decision, answer } = match mutation {
+        let Evaluated { decision, response } = match mutation {
             Some(mutation) => mutation.evaluate(draft.get(*table, key, IfDamaged::Fail)?.as_ref(), evaluate),
-            None => Evaluated { decision: Decision::Keep, answer: Bytes::new() },
+            None => Evaluated { decision: Decision::Keep, response: Bytes::new() },
         };
-        bytes += key.bytes() + answer.len() + decision.checked_bytes()?;
+        bytes += key.bytes() + response.len() + decision.checked_bytes()?;
         if bytes > BYTES_MAX {
             return Err(Error::Invalid.into());
         }
-        findings.push(if decision == Decision::Refuse { Finding::Refused(answer) } else { Finding::Fine(answer) });
+        findings.push(if decision == Decision::Refuse { Finding::Refused(response) } else { Finding::Fine(response) });
         pendings.push(match decision {
             Decision::Keep | Decision::Refuse => Pending::Keep,
             Decision::Delete => Pending::Delete,

@@ -20,8 +20,8 @@ use crate::{
     transactions::lock_times_us,
 };
 
-/// An answer begins no further page of entries once it has read this much.
-const ANSWER_BYTES: usize = 4 << 20;
+/// A response begins no further page of entries once it has read this much.
+const RESPONSE_BYTES: usize = 4 << 20;
 
 /// The archiver's request about one partition. It may be repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,12 +34,12 @@ pub struct Collect {
     pub logs: Vec<(WindowRequest, Option<u64>)>,
 }
 
-/// The answer.
+/// The response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collected {
     /// No entry and no lock had a later time when the request arrived.
     pub clock_us: u64,
-    /// The *resolved time*: no entry behind the runs has a time up to here. `None` if the answer is full, and the
+    /// The *resolved time*: no entry behind the runs has a time up to here. `None` if the response is full, and the
     /// logs have more.
     pub resolved_us: Option<u64>,
     /// See [`Backend::losses`].
@@ -155,7 +155,7 @@ pub fn collect(
         }
         let logs = requests.iter().map(|(request, _)| *request).collect();
         let Resolved { mut clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
-        let (mut resolved_us, mut room, mut logs) = (Some(clock_us), ANSWER_BYTES, Vec::new());
+        let (mut resolved_us, mut room, mut logs) = (Some(clock_us), RESPONSE_BYTES, Vec::new());
         for ((request, after), ResolvedLog { mut state, has_locks, is_dropped }) in requests.into_iter().zip(found) {
             let log = LogAccess { way: Way::Asking(backend), partition, table: request.table };
             if has_locks && state.cursor(request.window).is_some() {
@@ -193,7 +193,7 @@ pub fn collect(
 async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: &mut usize) -> Result<Option<Run>> {
     let mut run = Run { partition: log.partition, after, last: after, changes: Vec::new() };
     while run.last < last && *room > 0 {
-        let entries = log.entries(run.last, last, Some(window), ANSWER_BYTES / 2).await?;
+        let entries = log.entries(run.last, last, Some(window), RESPONSE_BYTES / 2).await?;
         if entries.records < entries.end - run.last {
             return Ok(None);
         }

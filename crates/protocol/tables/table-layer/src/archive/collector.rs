@@ -190,7 +190,7 @@ impl Collector {
         Collect { partition, at_least_us: self.at_least_us, logs: followed.chain(leaving).collect() }
     }
 
-    /// Takes a partition's answer. Returns whether the round is done with the partition.
+    /// Takes a partition's response. Returns whether the round is done with the partition.
     pub fn on_collected(&mut self, partition: u16, (collected, report): (Collected, ClockReport)) -> bool {
         let (at, is_done) = (usize::from(partition), collected.resolved_us.is_some());
         assert!(collected.logs.len() >= self.windows.len(), "the answer fits its request");

@@ -3,7 +3,7 @@
 //! | module | who runs it | subject |
 //! | --- | --- | --- |
 //! | `collect` | a node | reads a partition's new entries, and finds the time up to which they are all |
-//! | `collector` | the archiver | turns the answers of all partitions into log segments |
+//! | `collector` | the archiver | turns the responses of all partitions into log segments |
 //! | `replay` | a restore | takes the changes up to a time from the segments |
 //! | [`mailbox`] | a node | the records through which the archiver and the API's calls talk |
 //!

@@ -1,5 +1,5 @@
-//! The replicator's calls, and their answers. Regions of different releases exchange the calls of links, so these never
-//! change: add a variant, or a field with a default to the parts in JSON.
+//! The replicator's calls, and their responses. Regions of different releases exchange the calls of links, so these
+//! never change: add a variant, or a field with a default to the parts in JSON.
 
 use bytes::Bytes;
 use dynamo_item::{
@@ -52,7 +52,7 @@ pub enum LocalCall {
         /// The change.
         event: Json<Event>,
     },
-    /// Stores the answer of a relayed call.
+    /// Stores the response of a relayed call.
     Response(Json<Relay>),
     /// Gets a [`Rounded`](dynamo_item::region::Rounded), and the closed timestamp that was made. An old lock lowers
     /// that.
@@ -68,10 +68,10 @@ pub enum LocalCall {
     Watch {
         /// The tables of the logs.
         tables: Vec<TableId>,
-        /// From this node's last answer.
+        /// From this node's last response.
         since: (u64, u64),
     },
-    /// Gets an optional [`Run`] for each. There is none if the answer is full, or the partition has failed.
+    /// Gets an optional [`Run`] for each. There is none if the response is full, or the partition has failed.
     Read(Vec<Wanted>),
     /// Gets a page of versions, and whether it is the last one.
     Scan {
@@ -104,7 +104,7 @@ pub enum LinkCall {
     Receive(Vec<Batch>),
     /// See there.
     Inspect(Inspection),
-    /// Gets [`Relay::answer`].
+    /// Gets [`Relay::response`].
     Relay(Json<Relay>),
 }
 
@@ -153,7 +153,7 @@ impl Inspection {
     }
 }
 
-/// The answer to [`Inspection::List`].
+/// The response to [`Inspection::List`].
 pub type Listed = (Vec<(Key, u64)>, Option<(u16, Option<Key>)>);
 
 /// A log, its partition, and its last chosen position.
@@ -292,7 +292,7 @@ pub struct Shared {
     pub progress: Progress,
 }
 
-/// The answer to a [`Heartbeat`].
+/// The response to a [`Heartbeat`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reply {
     /// The region that answers, and its [`Site::id`].

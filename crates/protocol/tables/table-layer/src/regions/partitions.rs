@@ -23,8 +23,8 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
-/// An answer begins to read no further log once it has this much.
-const ANSWER_BYTES: usize = 2 << 20;
+/// A response begins to read no further log once it has this much.
+const RESPONSE_BYTES: usize = 2 << 20;
 const READS_IN_FLIGHT: usize = 8;
 
 pub(super) fn step(partition: u16, table: TableId, step: RegionStep) -> Request {
@@ -62,7 +62,7 @@ pub async fn last_after_locks(backend: &dyn Backend, table: TableId, partition: 
 pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<Run>> {
     let taken = &AtomicUsize::new(0);
     let read = |wanted: Wanted| async move {
-        if taken.load(Ordering::Relaxed) >= ANSWER_BYTES {
+        if taken.load(Ordering::Relaxed) >= RESPONSE_BYTES {
             return None;
         }
         let led = match backend.leadership(wanted.partition) {

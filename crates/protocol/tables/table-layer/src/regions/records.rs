@@ -199,8 +199,9 @@ pub struct Relay {
     pub operation: String,
     /// Its parameters.
     pub body: String,
-    /// The answer, or the type and the message of the error.
-    pub answer: Option<Result<String, (String, String)>>,
+    /// The response, or the type and the message of the error.
+    #[serde(rename = "answer")]
+    pub response: Option<Result<String, (String, String)>>,
 }
 
 impl Site {

@@ -1,4 +1,4 @@
-//! Finds the place up to which a stream has all acknowledged writes. It needs an answer of each partition.
+//! Finds the place up to which a stream has all acknowledged writes. It needs a response of each partition.
 
 use dynamo_item::Error;
 

@@ -17,9 +17,9 @@ use crate::{
     streams::late_now_ms,
 };
 
-/// The answers of refusing mutations that a decision keeps for a repeated call, and that a client gets.
-const KEPT_ANSWER_BYTES: usize = 4 << 10;
-const SHOWN_ANSWER_BYTES: usize = 4 << 20;
+/// The responses of refusing mutations that a decision keeps for a repeated call, and that a client gets.
+const KEPT_RESPONSE_BYTES: usize = 4 << 10;
+const SHOWN_RESPONSE_BYTES: usize = 4 << 20;
 const READS_IN_FLIGHT: usize = 20;
 /// How long a node that has just started waits for the clocks of the others.
 const CLOCK_WAIT_MS: u64 = 2000;
@@ -30,7 +30,7 @@ const NAMES_MAX: u16 = 4096;
 /// The outcome of a transaction that writes.
 #[derive(Debug)]
 pub enum Ending {
-    /// All its changes have happened. With the answer of each mutation, unless an earlier call has made them.
+    /// All its changes have happened. With the response of each mutation, unless an earlier call has made them.
     Committed(Option<Vec<Bytes>>),
     /// None has. With a reason for each item.
     Cancelled(Vec<Reason>),
@@ -90,10 +90,10 @@ fn gather(backend: &dyn Backend, attempt: &mut Attempt, has_token: bool, intents
 }
 
 fn answers(locks: &Locks<'_>) -> Vec<Bytes> {
-    let answer = |finding: Option<&Finding>| {
-        if let Some(Finding::Fine(answer)) = finding { answer.clone() } else { Bytes::new() }
+    let response = |finding: Option<&Finding>| {
+        if let Some(Finding::Fine(reply)) = finding { reply.clone() } else { Bytes::new() }
     };
-    locks.findings().into_iter().map(answer).collect()
+    locks.findings().into_iter().map(response).collect()
 }
 
 /// Answers that exceed `room` together are left empty.
@@ -102,9 +102,9 @@ fn reasons(locks: &Locks<'_>, mut room: usize) -> Vec<Reason> {
     // An item that is taken says nothing about a transaction that can't succeed anyway.
     let is_refused = findings.iter().any(|finding| matches!(finding, Some(Finding::Refused(_))));
     let reason = |finding: Option<&Finding>| match finding {
-        Some(Finding::Refused(answer)) if answer.len() <= room => {
-            room -= answer.len();
-            Reason::Refused(answer.clone())
+        Some(Finding::Refused(response)) if response.len() <= room => {
+            room -= response.len();
+            Reason::Refused(response.clone())
         }
         Some(Finding::Refused(_)) => Reason::Refused(Bytes::new()),
         Some(Finding::Fine(_)) => Reason::None,
@@ -149,7 +149,7 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
 async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usize) -> Result<Ending> {
     let verdict = match locks.take().await {
         Ok(Some(numbers)) => Verdict::Commit(numbers),
-        Ok(None) => Verdict::Abort(reasons(&locks, KEPT_ANSWER_BYTES)),
+        Ok(None) => Verdict::Abort(reasons(&locks, KEPT_RESPONSE_BYTES)),
         Err(error) => return look_for_earlier(backend, locks, items, error).await,
     };
     let request = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
@@ -168,7 +168,7 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usi
             as_decided(decided, &request.attempt, items)
         }
         Verdict::Commit(_) => Ending::Committed(Some(answers(&locks))),
-        Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_ANSWER_BYTES)),
+        Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_RESPONSE_BYTES)),
     })
 }
 

@@ -5,7 +5,7 @@
 //! older one or none. So a write that an earlier leader left half done disappears, and a deleted item needs no
 //! tombstone.
 //!
-//! An answer of the leader can overtake the writes that it shows. The follower uses it only when these have arrived.
+//! A response of the leader can overtake the writes that it shows. The follower uses it only when these have arrived.
 //! Otherwise it could become complete with one record of a write, and without the others.
 
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ pub(super) struct CatchUp {
     pub bytes_left: u64,
     /// The items up to this storage key are done.
     after: Option<Bytes>,
-    /// An answer that waits for the leader's writes up to its log position.
+    /// A response that waits for the leader's writes up to its log position.
     early: Option<(LogPosition, ReplicationResponse, HeldChunk)>,
 }
 
@@ -62,7 +62,7 @@ enum Step {
     OwnHistory,
     LeadersHistory,
     OwnItems,
-    /// `written` are the items that the stream has changed since the request. The answer may be older for them.
+    /// `written` are the items that the stream has changed since the request. The response may be older for them.
     Difference {
         own: Vec<(Bytes, u64)>,
         written: BTreeSet<Bytes>,
@@ -72,7 +72,7 @@ enum Step {
 }
 
 impl CatchUp {
-    /// The write for which an answer waits.
+    /// The write for which a response waits.
     pub fn awaited(&self) -> Option<LogPosition> {
         self.early.as_ref().map(|(at, ..)| *at)
     }
@@ -229,16 +229,16 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_source_answer(&mut self, session: u64, answer: Option<ReplicationResponse>, node: &mut Node) {
+    pub(super) fn on_source_response(&mut self, session: u64, response: Option<ReplicationResponse>, node: &mut Node) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|_| session == self.session) else { return };
-        if let Some(ReplicationResponse::Outline { at, .. } | ReplicationResponse::Difference { at, .. }) = answer
+        if let Some(ReplicationResponse::Outline { at, .. } | ReplicationResponse::Difference { at, .. }) = response
             && at > follower.received
         {
-            catch_up.early = answer.map(|answer| (at, answer, node.copies.hold()));
+            catch_up.early = response.map(|response| (at, response, node.copies.hold()));
             return node.observe(self.partition, Event::AnswerHeld);
         }
-        match (std::mem::replace(&mut catch_up.step, Step::Copy), answer) {
+        match (std::mem::replace(&mut catch_up.step, Step::Copy), response) {
             (Step::LeadersTree { own }, Some(ReplicationResponse::Outline { leaves, extent, .. })) => {
                 self.on_leaders_tree(&own, leaves, extent, node);
             }
@@ -296,17 +296,17 @@ impl Replica {
             || (complete != LogPosition::default() && follower.chosen <= Some(complete))
     }
 
-    /// A write has arrived, for which an answer may have waited.
-    pub(super) fn use_early_answer(&mut self, node: &mut Node) {
+    /// A write has arrived, for which a response may have waited.
+    pub(super) fn use_early_response(&mut self, node: &mut Node) {
         let Some(follower) = self.following(self.session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
-        if let Some((_, answer, _)) = catch_up.early.take_if(|(at, ..)| *at <= follower.received) {
-            self.on_source_answer(self.session, Some(answer), node);
+        if let Some((_, response, _)) = catch_up.early.take_if(|(at, ..)| *at <= follower.received) {
+            self.on_source_response(self.session, Some(response), node);
         }
     }
 
-    /// An answer that waits keeps other partitions from catching up. So it goes when its leader has.
-    pub(super) fn drop_orphaned_answer(&mut self, node: &Node) {
+    /// A response that waits keeps other partitions from catching up. So it goes when its leader has.
+    pub(super) fn drop_orphaned_response(&mut self, node: &Node) {
         if let Role::Follower(follower) = &self.role
             && follower.catch_up.as_ref().is_some_and(|catch_up| catch_up.early.is_some())
             && self.leader(node) != Some(follower.leader)

@@ -90,7 +90,7 @@ impl Replica {
                 let quarantine = follower.catch_up.is_some() && self.may_give_up_acknowledged(node);
                 let op = TableOp::Append { position, changes, quarantine, undo: self.needs_undo() };
                 node.submit(self.partition, op, Waiter::Append { session, reply_id });
-                return self.use_early_answer(node);
+                return self.use_early_response(node);
             }
             Some(follower) if position > follower.received => self.stop_following(),
             _ => {}

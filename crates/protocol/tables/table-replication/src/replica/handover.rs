@@ -37,7 +37,7 @@ pub(super) enum Ending {
     Outbid {
         until: u64,
     },
-    /// Waits until the next replicas have the last write, and have answered this round. An earlier answer is not
+    /// Waits until the next replicas have the last write, and have answered this round. An earlier response is not
     /// enough: a learner deletes its items when it hears late that an earlier change was cancelled.
     Moving {
         round: u64,

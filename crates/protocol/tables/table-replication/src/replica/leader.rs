@@ -147,7 +147,7 @@ impl Leader {
         }
     }
 
-    pub fn on_answer(&mut self, from: NodeId, pending: PendingRequest, status: Option<Status>, node: &Node) {
+    pub fn on_response(&mut self, from: NodeId, pending: PendingRequest, status: Option<Status>, node: &Node) {
         let Some(other) = self.others.iter_mut().find(|other| other.node == from) else { return };
         match (pending, status) {
             (PendingRequest::Stream { stream, .. }, _) => {

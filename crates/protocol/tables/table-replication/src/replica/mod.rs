@@ -273,29 +273,29 @@ impl Replica {
         }
     }
 
-    pub fn on_answer(
+    pub fn on_response(
         &mut self,
         from: NodeId,
         pending: PendingRequest,
-        answer: Option<ReplicationResponse>,
+        response: Option<ReplicationResponse>,
         node: &mut Node,
     ) {
-        let status = if let Some(ReplicationResponse::Status(status)) = answer { Some(status) } else { None };
+        let status = if let Some(ReplicationResponse::Status(status)) = response { Some(status) } else { None };
         if let Some(status) = &status {
             self.campaign.saw(status.promised, self.group.epoch);
         }
         match pending {
             PendingRequest::Vote { election } => self.on_vote(election, from, status, node),
-            PendingRequest::CatchUp { session } => self.on_source_answer(session, answer, node),
+            PendingRequest::CatchUp { session } => self.on_source_response(session, response, node),
             PendingRequest::Stream { ballot, .. }
             | PendingRequest::Probe { ballot, .. }
             | PendingRequest::Seal { ballot } => {
                 if let Some(leader) = self.leading(ballot) {
-                    leader.on_answer(from, pending, status, node);
+                    leader.on_response(from, pending, status, node);
                 }
                 self.lead(node);
             }
-            PendingRequest::Recall { ballot, id } => self.on_recalled(ballot, id, answer),
+            PendingRequest::Recall { ballot, id } => self.on_recalled(ballot, id, response),
             PendingRequest::Ping
             | PendingRequest::Forward { .. }
             | PendingRequest::Emptiness { .. }
@@ -337,8 +337,8 @@ impl Replica {
             }
             Waiter::FollowerRead { session, reply_to } => self.on_follower_read(session, reply_to, result, node),
             Waiter::Source { ballot, reply_id, sought } => {
-                let answer = self.answer_for_follower(ballot, sought, result, node);
-                node.answer(reply_id, answer);
+                let response = self.answer_for_follower(ballot, sought, result, node);
+                node.answer(reply_id, response);
             }
             Waiter::Follow { session, reply_id } | Waiter::Append { session, reply_id } => {
                 self.on_stream_stored(session, matches!(waiter, Waiter::Follow { .. }), is_done(&result), node);
@@ -363,7 +363,7 @@ impl Replica {
     pub fn on_time(&mut self, node: &mut Node) {
         // A leader that was down may have restarted, and leads no more then.
         self.trusted = self.trusted.filter(|(leader, _)| !node.peers.is_down(*leader));
-        self.drop_orphaned_answer(node);
+        self.drop_orphaned_response(node);
         self.review_leadership(node);
         self.lead(node);
         self.campaign_if_due(node);

@@ -13,7 +13,7 @@ const RETRY_US: u64 = 30_000;
 pub(super) struct Progress {
     pub node: NodeId,
     pub stream: Stream,
-    /// Its last answer, unless a later call has failed.
+    /// Its last response, unless a later call has failed.
     pub status: Option<Status>,
     /// The leader's writes that it has durably, as a voter.
     pub acked: Option<u64>,
@@ -96,7 +96,7 @@ impl Progress {
         (self.probe_at, self.retry_at, self.failures) = (0, 0, 0);
     }
 
-    /// Takes the answer to a call that was made during the stream with this id. `round` is the leader's last round.
+    /// Takes the response to a call that was made during the stream with this id. `round` is the leader's last round.
     pub fn on_status(&mut self, ballot: Ballot, stream: u64, status: Option<Status>, round: &mut u64, node: &Node) {
         if let Some(Status { complete, blank: None, .. }) = status.filter(|status| status.complete.ballot == ballot) {
             self.acked = self.acked.max(Some(complete.sequence));

@@ -1,8 +1,8 @@
 //! Serves clients' requests at a replica.
 //!
-//! The leader evaluates a write against its newest items, chosen or not. It holds each answer back until everything
-//! that the answer shows is chosen. A consistent read also waits for a round that began after the request came, and so
-//! does a write that changed nothing.
+//! The leader evaluates a write against its newest items, chosen or not. It holds each response back until everything
+//! that the response shows is chosen. A consistent read also waits for a round that began after the request came, and
+//! so does a write that changed nothing.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -48,7 +48,7 @@ struct QueuedRead {
     round: u64,
 }
 
-/// An answer that waits for a majority.
+/// A response that waits for a majority.
 struct Held {
     reply_to: ReplyTo,
     result: Result<Response, Error>,
@@ -85,7 +85,7 @@ impl Requests {
         }
     }
 
-    /// Drops the answers for which no client waits any more. Their writes stay, and are chosen later.
+    /// Drops the responses for which no client waits any more. Their writes stay, and are chosen later.
     pub fn expire(&mut self, node: &mut Node) {
         let (now, deadline_us) = (node.now, node.settings.deadline_us);
         self.held.extract_if(.., |held| now >= held.since + deadline_us).for_each(|held| held.abandon(node));
@@ -344,7 +344,7 @@ impl Replica {
         }
     }
 
-    /// A replica answers an eventually consistent read only if it knows that everything in the answer is chosen.
+    /// A replica answers an eventually consistent read only if it knows that everything in the response is chosen.
     pub(super) fn on_follower_read(
         &mut self,
         session: u64,

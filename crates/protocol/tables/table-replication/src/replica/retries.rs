@@ -18,7 +18,7 @@ use crate::{
 /// A leader's search for the idempotency records with one id.
 pub(super) struct Recall {
     unanswered: usize,
-    /// Whether an answer was lost. The next attempt then searches again.
+    /// Whether a response was lost. The next attempt then searches again.
     has_failed: bool,
     found: Vec<IdempotencyRecord>,
     since: u64,
@@ -103,12 +103,12 @@ impl Replica {
         );
     }
 
-    pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, answer: Option<ReplicationResponse>) {
+    pub(super) fn on_recalled(&mut self, ballot: Ballot, id: u128, response: Option<ReplicationResponse>) {
         let Some(leader) = self.leading(ballot) else { return };
         let recall = leader.recalls.get_mut(&id).expect("a recall stays until each of its calls has ended");
         recall.unanswered -= 1;
-        recall.has_failed |= answer.is_none();
-        if let Some(ReplicationResponse::Recalled { idempotency_record: record, lineage }) = answer {
+        recall.has_failed |= response.is_none();
+        if let Some(ReplicationResponse::Recalled { idempotency_record: record, lineage }) = response {
             recall.found.extend(record);
             self.lineage.merge(&lineage);
         }

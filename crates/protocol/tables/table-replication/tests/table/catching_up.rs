@@ -30,7 +30,7 @@ fn overtake_a_comparison(lacks_history: bool) {
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].lacks_history = lacks_history;
     miss(&mut cluster, [delete("x"), put("y", "missed"), put("z", "missed")]);
-    cluster.hold = |message| matches!(message.answer, Some(ReplicationResponse::Difference { .. }));
+    cluster.hold = |message| matches!(message.response, Some(ReplicationResponse::Difference { .. }));
     cluster.run_until(Cluster::is_holding);
     for write in [put("x", "new"), put("y", "new"), delete("z")] {
         cluster.request(0, write).unwrap();

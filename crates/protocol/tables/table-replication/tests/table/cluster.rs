@@ -29,11 +29,11 @@ use dynamo_table_replication::{
 const SHAPE: Shape = Shape::new(2).unwrap();
 const STEP_MS: u64 = 10;
 
-/// A request on its way, or its answer on the way back.
+/// A request on its way, or its response on the way back.
 pub struct Message {
     /// The node that asks, and the one that answers.
     pub between: (usize, usize),
-    pub answer: Option<ReplicationResponse>,
+    pub response: Option<ReplicationResponse>,
     request: ReplicationRequest,
     call: u64,
 }
@@ -142,7 +142,7 @@ impl Node {
             deadline_us: 5_000_000,
             in_flight: 10_000,
             idempotency_record_bytes: 32 << 10,
-            evaluate: |program, _| Evaluated { decision: Decision::Delete, answer: program.clone() },
+            evaluate: |program, _| Evaluated { decision: Decision::Delete, response: program.clone() },
             is_deletion: |_| false,
             clock_jump_us: 0,
         };
@@ -260,7 +260,7 @@ impl Cluster {
     pub fn inject(&mut self, between: (usize, usize), request: PartitionRequest) {
         self.deliver(Message {
             between,
-            answer: None,
+            response: None,
             request: ReplicationRequest::Replica { partition: 0, request },
             call: 0,
         });
@@ -368,15 +368,15 @@ impl Cluster {
 
     fn deliver(&mut self, message: Message) {
         let (from, to) = message.between;
-        if let Some(mut answer) = message.answer {
-            if let ReplicationResponse::Outline { at, extent, .. } = &mut answer
+        if let Some(mut response) = message.response {
+            if let ReplicationResponse::Outline { at, extent, .. } = &mut response
                 && self.nodes[to].lacks_history
             {
                 extent.history_since = *at;
             }
-            return self.nodes[from].tables.on_answer(
+            return self.nodes[from].tables.on_response(
                 message.call,
-                ReplicationResponse::decode(answer.encode()),
+                ReplicationResponse::decode(response.encode()),
                 self.now,
             );
         }
@@ -392,10 +392,10 @@ impl Cluster {
             Effect::Request { request: ReplicationRequest::Replica { partition: 1.., .. }, .. }
             | Effect::Observe(1.., _) => {}
             Effect::Request { to, call, request } => {
-                self.network.push_back(Message { between: (at, to.0 as usize - 1), answer: None, request, call });
+                self.network.push_back(Message { between: (at, to.0 as usize - 1), response: None, request, call });
             }
-            Effect::Response { reply_id: place, answer } => {
-                self.network.push_back(Message { answer: Some(answer), ..self.places.remove(&place).unwrap() });
+            Effect::Response { reply_id: place, response } => {
+                self.network.push_back(Message { response: Some(response), ..self.places.remove(&place).unwrap() });
             }
             Effect::Submit { io_id, partition, op } => node.operations.push((io_id, Op::Table(partition, op))),
             Effect::Read { io_id, partition, read } => {

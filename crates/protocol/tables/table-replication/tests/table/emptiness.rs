@@ -47,7 +47,8 @@ fn a_follower_that_lacks_a_write_is_believed_only_by_those_that_have_not_seen_it
 #[test]
 fn a_deletion_that_is_not_chosen_does_not_show() {
     let mut cluster = Cluster::new(3);
-    cluster.hold = |message| matches!(message.ask(), Some(PartitionRequest::Append { .. })) && message.answer.is_some();
+    cluster.hold =
+        |message| matches!(message.ask(), Some(PartitionRequest::Append { .. })) && message.response.is_some();
     cluster.begin(0, delete("x"));
     cluster.run_until(Cluster::is_holding);
     assert!((0..3).all(|via| !cluster.finds_empty(via, true) && !cluster.finds_empty(via, false)));

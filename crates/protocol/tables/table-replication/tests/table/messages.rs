@@ -112,7 +112,7 @@ fn the_messages_about_retries_keep_their_bytes() {
         is_of_retry: false,
         signed_s: 8,
         has_item: true,
-        answer: Some("a".into()),
+        response: Some("a".into()),
     };
     check(
         PartitionRequest::AppendOnce { idempotency_record: record, chosen: None, changes: Vec::new() },

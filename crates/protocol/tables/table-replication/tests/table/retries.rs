@@ -26,7 +26,7 @@ fn retry(id: u128) -> Action {
 /// The counter, as the response shows it.
 fn count(cluster: &mut Cluster, via: usize, action: Action) -> u32 {
     let digits = match cluster.request(via, action).unwrap() {
-        Response::Written { answer, .. } => answer,
+        Response::Written { response, .. } => response,
         Response::Item(Some(item)) => item.value,
         other => panic!("{other:?}"),
     };

@@ -156,17 +156,17 @@ pub fn request(key: RecordKey, hints: &[NodeId]) -> Read {
     Read::State { key, hints: SmallVec::from_slice(hints), mode: Mode::Siblings, epoch: 0, digest_only: false }
 }
 
-/// Reads a record from the store, and checks that the answer from memory is the same.
+/// Reads a record from the store, and checks that the response from memory is the same.
 pub fn state(store: &Store<Tell>, key: RecordKey) -> Option<(Bytes, u64)> {
     let peer_request = request(key, &[]);
-    let at_hand = store.at_hand(&peer_request).map(|answer| state_in(answer.unwrap()));
+    let at_hand = store.at_hand(&peer_request).map(|response| state_in(response.unwrap()));
     let found = state_in(store.read_now(&peer_request).unwrap());
     assert!(at_hand.is_none_or(|at_hand| at_hand == found));
     found
 }
 
-pub fn state_in(answer: Outcome) -> Option<(Bytes, u64)> {
-    match answer {
+pub fn state_in(response: Outcome) -> Option<(Bytes, u64)> {
+    match response {
         Outcome::State(state) => state,
         other => panic!("{other:?}"),
     }

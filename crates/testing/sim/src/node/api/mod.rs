@@ -263,9 +263,9 @@ impl Node {
                 self.leave(Guest::Api(number), kernel);
                 kernel.api_answer(number, &outcome.result);
             }
-            Output::Archiver(number, answer) => kernel.api_clients.archive.answer(number, answer, kernel.known_bad),
-            Output::Region(number, answer) => {
-                kernel.region_answers.push((number, answer.map_err(|error| error.to_string())))
+            Output::Archiver(number, response) => kernel.api_clients.archive.answer(number, response, kernel.known_bad),
+            Output::Region(number, response) => {
+                kernel.region_responses.push((number, response.map_err(|error| error.to_string())))
             }
             Output::Tasks(worked) => {
                 self.observe_tasks(&worked, kernel);

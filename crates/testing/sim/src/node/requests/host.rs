@@ -24,7 +24,7 @@ use crate::{
 /// The share of reads that find their record in memory.
 const CACHED_PERMILLE: u32 = 500;
 
-/// Where an answer goes.
+/// Where a response goes.
 pub enum Caller {
     Client { client: u8, attempt: u32 },
     Peer { place: ReplyStream, id: u64 },
@@ -151,23 +151,23 @@ impl Host for SimHost<'_> {
         }
     }
 
-    fn answer(&mut self, caller: Caller, mut answer: ClientResult) {
-        if answer.is_err() && self.notes.is_resent {
+    fn answer(&mut self, caller: Caller, mut response: ClientResult) {
+        if response.is_err() && self.notes.is_resent {
             cover!("put.failed_after_resend");
         }
-        match (&mut answer, self.notes.too_wide_context.take()) {
+        match (&mut response, self.notes.too_wide_context.take()) {
             (Err(Refused { code: ErrorCode::CoordinatorLost, .. }), _) => cover!("put.coordinator_lost"),
             (Ok(ClientResponse::Written { context, .. }), Some(too_wide)) => *context = too_wide,
             _ => {}
         }
-        if let (Ok(ClientResponse::Fetched(fetched)), Some(set)) = (&mut answer, self.notes.found.take()) {
+        if let (Ok(ClientResponse::Fetched(fetched)), Some(set)) = (&mut response, self.notes.found.take()) {
             self.node.tamper_with_fetched(fetched, &set, self.notes.about.key, self.kernel);
         }
         match caller {
-            Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, answer)),
+            Caller::Peer { place, id } => self.reply(place, forwarded_reply(id, response)),
             Caller::Client { client, attempt } => {
-                let answer = message::ClientReply { answer, covered: std::mem::take(&mut self.notes.covered) };
-                self.node.answer_client(client, attempt, answer, self.kernel);
+                let reply = message::ClientReply { response, covered: std::mem::take(&mut self.notes.covered) };
+                self.node.answer_client(client, attempt, reply, self.kernel);
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::{
 #[derive(Default)]
 pub struct Notes {
     pub about: About,
-    /// As in the answer to a client.
+    /// As in the response to a client.
     pub covered: SmallVec<[WriteId; 1]>,
     /// Only in a known-bad variant: the state that a fetch has found.
     pub found: Option<Box<SiblingSet>>,

@@ -136,12 +136,12 @@ impl Node {
     }
 
     pub(super) fn tables_answered(&mut self, peer: u8, message: TableMessage, kernel: &mut Kernel) {
-        let mut answer = ReplicationResponse::decode(message.body).expect("a node has encoded it");
-        self.tables.tamper.answer(message.call, &mut answer);
-        if !matches!(answer, ReplicationResponse::WallPong { .. }) {
-            say!(kernel, "node-{} hears from node-{peer} in call {}: {answer:?}", self.me, message.call);
+        let mut response = ReplicationResponse::decode(message.body).expect("a node has encoded it");
+        self.tables.tamper.answer(message.call, &mut response);
+        if !matches!(response, ReplicationResponse::WallPong { .. }) {
+            say!(kernel, "node-{} hears from node-{peer} in call {}: {response:?}", self.me, message.call);
         }
-        self.drive_tables(kernel, |tables, now| tables.on_answer(message.call, Some(answer), now));
+        self.drive_tables(kernel, |tables, now| tables.on_response(message.call, Some(response), now));
     }
 
     pub(super) fn tables_lost(&mut self, peer: u8, class: Class, lost: Lost, kernel: &mut Kernel) {
@@ -208,9 +208,9 @@ impl Node {
     fn carry_out_for_tables(&mut self, effect: Effect, kernel: &mut Kernel) {
         match effect {
             Effect::Request { to, call, request } => self.ask_for_tables(index_of(to), call, &request, kernel),
-            Effect::Response { reply_id, answer } => {
+            Effect::Response { reply_id, response } => {
                 let (place, call) = self.tables.places.remove(&reply_id).expect("each question gets one answer");
-                kernel.send_reply(place, answer.to_wire(call));
+                kernel.send_reply(place, response.to_wire(call));
             }
             Effect::Submit { io_id, partition, op } => {
                 self.submit(Op::Table(partition, op), Done::Table { io_id }, kernel)

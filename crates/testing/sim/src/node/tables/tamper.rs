@@ -96,8 +96,8 @@ impl Tamper {
         if self.variant == Some(BadTable::JumpBelievedAtOnce) { 0 } else { right_us }
     }
 
-    pub fn answer(&mut self, call: u64, answer: &mut ReplicationResponse) {
-        match (self.variant, self.asked.remove(&call), answer) {
+    pub fn answer(&mut self, call: u64, response: &mut ReplicationResponse) {
+        match (self.variant, self.asked.remove(&call), response) {
             (Some(variant), Some(body), ReplicationResponse::Status(status)) => falsify_status(variant, &body, status),
             (
                 Some(BadTable::AnyReceiptCounts),

@@ -56,7 +56,7 @@ pub enum BackupEvent {
     Reads(Box<Read>, Reading),
     /// The node's store has read.
     HasRead(Result<Outcome, StoreError>, Reading),
-    /// A node's answer reaches the coordinator, or the news that no process listens there.
+    /// A node's response reaches the coordinator, or the news that no process listens there.
     Answered(u8, Option<Bytes>),
     /// The table has answered.
     Items(Result<dynamo_item::Response, dynamo_item::Error>),
@@ -158,14 +158,16 @@ impl World {
                 self.end_probing(job, *probing)
             }
             (BackupEvent::Timeout, _) => self.try_again(job),
-            (BackupEvent::Answered(from, answer), Some(Work::Buckets(asking))) => {
-                self.answered(job, asking, from, answer)
+            (BackupEvent::Answered(from, response), Some(Work::Buckets(asking))) => {
+                self.answered(job, asking, from, response)
             }
-            (BackupEvent::Answered(from, answer), Some(Work::Vacancy(probing))) => {
-                self.probe_answered(job, probing, from, answer)
+            (BackupEvent::Answered(from, response), Some(Work::Vacancy(probing))) => {
+                self.probe_answered(job, probing, from, response)
             }
             (BackupEvent::Items(result), Some(Work::Table(scan))) => self.table_answered(job, scan, result),
-            (BackupEvent::Stored(answer), Some(Work::Record(storing))) => self.restore_answered(job, storing, answer),
+            (BackupEvent::Stored(response), Some(Work::Record(storing))) => {
+                self.restore_answered(job, storing, response)
+            }
             (what, work) => {
                 job.work = work;
                 self.answer_request(job, at.expect("a question is at a node"), what);

@@ -22,11 +22,11 @@ pub(super) const ASK_US: u64 = 1_000_000;
 /// The longest time between a backup and its restore.
 const RESTORE_AFTER_US: u64 = 3_000_000;
 
-/// A scan of buckets that waits for answers.
+/// A scan of buckets that waits for responses.
 pub(super) struct Asking {
     scan: BucketScan,
     asked: usize,
-    answers: Vec<(NodeId, Option<NodeScanResponse>)>,
+    responses: Vec<(NodeId, Option<NodeScanResponse>)>,
     tamper: Tamper,
 }
 
@@ -41,14 +41,14 @@ impl World {
             self.ask_table(job, Box::new(scan));
         } else {
             let scan = BucketScan::new(request, limits, &SimHost::new(node, kernel))?;
-            self.step_buckets(job, Box::new(Asking { scan, asked: 0, answers: Vec::new(), tamper }));
+            self.step_buckets(job, Box::new(Asking { scan, asked: 0, responses: Vec::new(), tamper }));
         }
         Ok(())
     }
 
     pub(super) fn step_buckets(&mut self, job: &mut Job, mut asking: Box<Asking>) {
         let (node, kernel) = self.running(job.coordinator.0);
-        let requests = match node.step_scan(&mut asking.scan, std::mem::take(&mut asking.answers), kernel) {
+        let requests = match node.step_scan(&mut asking.scan, std::mem::take(&mut asking.responses), kernel) {
             Step::Request(questions) => questions,
             Step::Done(result) => return self.page_ended(job, result.map_err(|refused| refused.message)),
         };
@@ -87,11 +87,11 @@ impl World {
     /// Time passes before and after the read, so the node's records and ring can change in between.
     pub(super) fn answer_request(&mut self, job: &Job, at: u8, what: BackupEvent) {
         let (node, kernel) = self.running(at);
-        let answered = |answer: NodeScanResponse| BackupEvent::Answered(at, Some(answer.encode()));
+        let answered = |response: NodeScanResponse| BackupEvent::Answered(at, Some(response.encode()));
         let next = match what {
             BackupEvent::Asked(bytes) => {
                 match node.serve_scan(NodeScanRequest::decode(bytes).expect("a node has encoded it"), kernel) {
-                    Served::Response(answer) => answered(answer),
+                    Served::Response(response) => answered(response),
                     Served::Read(read, reading) => BackupEvent::Reads(Box::new(read), reading),
                 }
             }
@@ -105,17 +105,17 @@ impl World {
         }
     }
 
-    pub(super) fn answered(&mut self, job: &mut Job, mut asking: Box<Asking>, from: u8, answer: Option<Bytes>) {
-        let answer = answer.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"));
-        match &answer {
+    pub(super) fn answered(&mut self, job: &mut Job, mut asking: Box<Asking>, from: u8, response: Option<Bytes>) {
+        let reply = response.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"));
+        match &reply {
             Some(NodeScanResponse::Same) => cover!("backup.same_root"),
             Some(NodeScanResponse::OtherEpoch(_)) => cover!("backup.other_epoch"),
             Some(NodeScanResponse::Found(found)) if !found.complete => cover!("backup.incomplete"),
             _ => {}
         }
-        say!(self.kernel, "backup {}: node-{from} answers {answer:?}", job.backup.id);
-        asking.answers.push((id_of(from), asking.tamper.answer(from, answer)));
-        if asking.answers.len() == asking.asked {
+        say!(self.kernel, "backup {}: node-{from} answers {reply:?}", job.backup.id);
+        asking.responses.push((id_of(from), asking.tamper.answer(from, reply)));
+        if asking.responses.len() == asking.asked {
             return self.step_buckets(job, asking);
         }
         job.work = Some(Work::Buckets(asking));

@@ -78,7 +78,7 @@ impl Backup {
         ScanRequest { scan: self.id, datasets, partition, after, until, known, coverage, ..ScanRequest::default() }
     }
 
-    /// Takes the answer to [`Backup::request`].
+    /// Takes the response to [`Backup::request`].
     pub fn add(&mut self, page: ScanResponse, plan: &PlannedBackup, kernel: &mut Kernel) {
         let asked = self.unread.pop_front().expect("the page was asked for");
         let unchanged = asked.records.iter().enumerate().filter(|(at, _)| page.is_unchanged(*at));

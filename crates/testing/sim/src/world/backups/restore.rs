@@ -37,7 +37,7 @@ pub(super) struct Probing {
     storing: Box<Storing>,
     vacancy: Vacancy,
     asked: usize,
-    answers: Vec<(NodeId, Option<NodeScanResponse>)>,
+    responses: Vec<(NodeId, Option<NodeScanResponse>)>,
 }
 
 impl World {
@@ -57,7 +57,7 @@ impl World {
         match Vacancy::new(place.as_slice(), &host) {
             None => self.step_restore(job, storing, None),
             Some((vacancy, requests)) => {
-                let probing = Probing { storing, vacancy, asked: requests.len(), answers: Vec::new() };
+                let probing = Probing { storing, vacancy, asked: requests.len(), responses: Vec::new() };
                 self.next_call(job, ASK_US, BackupEvent::Timeout);
                 self.ask_all(job, requests, 0);
                 job.work = Some(Work::Vacancy(Box::new(probing)));
@@ -66,18 +66,24 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn probe_answered(&mut self, job: &mut Job, mut probing: Box<Probing>, from: u8, answer: Option<Bytes>) {
+    pub(super) fn probe_answered(
+        &mut self,
+        job: &mut Job,
+        mut probing: Box<Probing>,
+        from: u8,
+        response: Option<Bytes>,
+    ) {
         probing
-            .answers
-            .push((id_of(from), answer.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"))));
-        if probing.answers.len() == probing.asked {
+            .responses
+            .push((id_of(from), response.map(|bytes| NodeScanResponse::decode(bytes).expect("a node has encoded it"))));
+        if probing.responses.len() == probing.asked {
             return self.end_probing(job, *probing);
         }
         job.work = Some(Work::Vacancy(probing));
     }
 
-    pub(super) fn end_probing(&mut self, job: &mut Job, Probing { storing, vacancy, answers, .. }: Probing) {
-        let is_vacant = vacancy.vacant(&answers) == [true];
+    pub(super) fn end_probing(&mut self, job: &mut Job, Probing { storing, vacancy, responses, .. }: Probing) {
+        let is_vacant = vacancy.vacant(&responses) == [true];
         if is_vacant {
             cover!("restore.vacant");
         }
@@ -88,9 +94,14 @@ impl World {
         self.backups.originals.get(value).unwrap_or(value).clone()
     }
 
-    pub(super) fn restore_answered(&mut self, job: &mut Job, mut storing: Box<Storing>, answer: message::ClientReply) {
-        let (message::ClientReply { mut answer, covered }, About { key, write }) = (answer, storing.about);
-        match (&mut answer, write) {
+    pub(super) fn restore_answered(
+        &mut self,
+        job: &mut Job,
+        mut storing: Box<Storing>,
+        response: message::ClientReply,
+    ) {
+        let (message::ClientReply { response: mut reply, covered }, About { key, write }) = (response, storing.about);
+        match (&mut reply, write) {
             (Ok(ClientResponse::Get(found)), _) => {
                 let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
                 storing.seen = writes.chain(covered).collect();
@@ -105,16 +116,16 @@ impl World {
             }
             _ => {}
         }
-        self.step_restore(job, storing, Some(answer));
+        self.step_restore(job, storing, Some(reply));
     }
 
     fn step_restore(
         &mut self,
         job: &mut Job,
         mut storing: Box<Storing>,
-        answer: Option<dynamo_bucket_requests::ClientResult>,
+        response: Option<dynamo_bucket_requests::ClientResult>,
     ) {
-        let mut request = match storing.restore.step(answer) {
+        let mut request = match storing.restore.step(response) {
             RestoreStep::Request(request) => request,
             RestoreStep::Done(result) => return self.record_ended(job, &storing, result),
         };

@@ -43,9 +43,9 @@ impl Tamper {
         HOLDERS_LATER_US
     }
 
-    pub fn answer(&mut self, from: u8, answer: Option<NodeScanResponse>) -> Option<NodeScanResponse> {
-        let Some(variant) = self.variant else { return answer };
-        Some(match (variant, &self.wanted, answer) {
+    pub fn answer(&mut self, from: u8, response: Option<NodeScanResponse>) -> Option<NodeScanResponse> {
+        let Some(variant) = self.variant else { return response };
+        Some(match (variant, &self.wanted, response) {
             (BadBackup::OneReplica, Wanted::Digests { .. }, _) => NodeScanResponse::Same,
             (BadBackup::HintsIgnored, Wanted::Survey, Some(_)) => NodeScanResponse::Holds(Vec::new()),
             (BadBackup::ReplicasFirst, Wanted::States(_) | Wanted::Digests { .. }, Some(late)) => {
@@ -58,7 +58,7 @@ impl Tamper {
                 found.entries.retain(|entry| !SiblingSet::decode(entry.set.clone()).is_ok_and(|set| set.is_deleted()));
                 NodeScanResponse::Found(found)
             }
-            (_, _, answer) => answer?,
+            (_, _, response) => response?,
         })
     }
 }

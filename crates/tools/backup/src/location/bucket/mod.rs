@@ -148,12 +148,12 @@ impl S3Bucket {
         let attempt = || async {
             let region = self.region.lock().clone();
             let mut result = self.send_to(&region, request).await;
-            let named = answer_in(&result).map(|answer| answer.region.clone());
+            let named = answer_in(&result).map(|response| response.region.clone());
             if let Some(named) = named.filter(|named| *named != region && s3::is_region(named)) {
                 result = self.send_to(&named, request).await;
                 *self.region.lock() = named;
             }
-            if answer_in(&result).is_some_and(|answer| answer.status == StatusCode::RANGE_NOT_SATISFIABLE) {
+            if answer_in(&result).is_some_and(|response| response.status == StatusCode::RANGE_NOT_SATISFIABLE) {
                 return Ok(Bytes::new());
             }
             result.map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })
@@ -190,10 +190,10 @@ fn unsent(error: impl StdError + Send + Sync + 'static) -> HttpError {
     HttpError::new(HttpErrorKind::Unknown, error)
 }
 
-/// The server's answer, if that was an error.
+/// The server's response, if that was an error.
 fn answer_in(result: &Result<Bytes, HttpError>) -> Option<&ErrorResponse> {
     match &result.as_ref().err()?.source()?.downcast_ref::<Failed>()?.how {
-        How::Answered(answer) => Some(answer),
+        How::Answered(response) => Some(response),
         How::Connection(_) | How::Silent(_) => None,
     }
 }

@@ -20,8 +20,8 @@ struct Server {
 }
 
 impl Server {
-    /// `answer` gets the first line of a request, and returns a status and a body.
-    fn start(answer: fn(&str) -> (u16, String)) -> Self {
+    /// `response` gets the first line of a request, and returns a status and a body.
+    fn start(response: fn(&str) -> (u16, String)) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let keys = tempfile::NamedTempFile::new().unwrap();
         fs::write(&keys, "[default]\naws_access_key_id = dummy\naws_secret_access_key = dummy\n").unwrap();
@@ -33,12 +33,12 @@ impl Server {
         };
         let heads = Arc::new(Mutex::new(Vec::new()));
         let seen = heads.clone();
-        thread::spawn(move || listener.incoming().for_each(|stream| serve(&stream.unwrap(), answer, &seen)));
+        thread::spawn(move || listener.incoming().for_each(|stream| serve(&stream.unwrap(), response, &seen)));
         Self { options, heads, _keys: keys }
     }
 }
 
-fn serve(mut stream: &TcpStream, answer: fn(&str) -> (u16, String), heads: &Mutex<Vec<String>>) {
+fn serve(mut stream: &TcpStream, response: fn(&str) -> (u16, String), heads: &Mutex<Vec<String>>) {
     let mut reader = BufReader::new(stream);
     let lines = Vec::from_iter(reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty()));
     let length = lines.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
@@ -46,7 +46,7 @@ fn serve(mut stream: &TcpStream, answer: fn(&str) -> (u16, String), heads: &Mute
     let head = lines.join("\n");
     let (status, body) = if head.contains(&format!("/{REGION}/s3/")) {
         heads.lock().push(head);
-        answer(&lines[0])
+        response(&lines[0])
     } else {
         (400, format!("<Error><Code>AuthorizationHeaderMalformed</Code><Region>{REGION}</Region></Error>"))
     };

@@ -22,7 +22,7 @@ const PLAIN_HOSTS: [&str; 4] = ["localhost", ECS_HOST, "169.254.170.23", "fd00:e
 /// As in the AWS CLI, which also makes three attempts.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const RETRIES: ConstantBuilder = ConstantBuilder::new().with_delay(Duration::from_millis(200)).with_max_times(2);
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct Container {
     url: Url,
@@ -61,15 +61,15 @@ impl Container {
         if let Some(token) = token()? {
             request = request.header(AUTHORIZATION, token);
         }
-        let mut answer = request.send().await.map_err(lost)?;
-        let status = answer.status();
+        let mut response = request.send().await.map_err(lost)?;
+        let status = response.status();
         if !status.is_success() {
             let may_pass = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
             return Err(failed(if may_pass { Kind::Passing } else { Kind::Refused }, format!("it answers {status}")));
         }
         let mut body = Vec::new();
-        while body.len() <= ANSWER_BYTES_MAX
-            && let Some(chunk) = answer.chunk().await.map_err(lost)?
+        while body.len() <= RESPONSE_BYTES_MAX
+            && let Some(chunk) = response.chunk().await.map_err(lost)?
         {
             body.extend_from_slice(&chunk);
         }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     Cluster, Counts, Error, Label, Phase, Restored,
-    cluster::{bad_answer, new_scan},
+    cluster::{bad_response, new_scan},
     dataset::{item_format, show_key},
     error::Result,
     format::{
@@ -359,7 +359,7 @@ impl<'a> Pass<'a> {
             let target = &self.targets[batch[0].0];
             let results = self.cluster.store(&target.dataset, records, keep_existing).await?;
             if results.len() != batch.len() {
-                return Err(bad_answer("a wrong number of results"));
+                return Err(bad_response("a wrong number of results"));
             }
             meter.note_life();
             let mut tally = self.tally.lock();

@@ -150,8 +150,8 @@ pub struct World {
     pub granted_bytes: u64,
     /// Bytes of keys and states that were sent to this node and from it.
     pub travelled_bytes: u64,
-    pub all_answers_sealed: bool,
-    pub answers: usize,
+    pub all_responses_sealed: bool,
+    pub responses: usize,
     pub hungry: bool,
     waited_for: BTreeSet<(bool, u32)>,
     events: Vec<Event>,
@@ -186,8 +186,8 @@ impl World {
             grant_bytes: 1 << 20,
             granted_bytes: 0,
             travelled_bytes: 0,
-            all_answers_sealed: true,
-            answers: 0,
+            all_responses_sealed: true,
+            responses: 0,
             hungry: false,
             waited_for: BTreeSet::new(),
             events: Vec::new(),
@@ -215,7 +215,7 @@ impl World {
             self.comparison.resume_bulk(after);
         }
         (self.outcome, self.hungry, self.granted_bytes, self.travelled_bytes) = (None, false, 0, 0);
-        (self.all_answers_sealed, self.answers) = (true, 0);
+        (self.all_responses_sealed, self.responses) = (true, 0);
         self.waited_for.clear();
         self.ask(|comparison, tree, now, effects| comparison.start(tree, now, effects));
     }
@@ -292,22 +292,22 @@ impl World {
                 self.responder.on_request(PEER, 5, request, view, &mut effects).expect("an honest peer");
                 self.answer(effects);
             }
-            Event::Response(bytes) => self.on_answer(SyncResponse::decode(&bytes).expect("was one")),
+            Event::Response(bytes) => self.on_response(SyncResponse::decode(&bytes).expect("was one")),
             Event::Asking(effect) => self.asking(effect, few),
             Event::Responder(effect) => self.responder(effect, few),
         }
     }
 
-    fn on_answer(&mut self, answer: SyncResponse) {
-        let tree = matches!(answer.body, SyncResponseBody::Tree(_));
-        if self.waited_for.remove(&(tree, answer.call.step)) {
-            self.answers += 1;
-            self.all_answers_sealed &= answer.sealed;
-            self.travelled_bytes += bytes_of(&answer.body);
+    fn on_response(&mut self, response: SyncResponse) {
+        let tree = matches!(response.body, SyncResponseBody::Tree(_));
+        if self.waited_for.remove(&(tree, response.call.step)) {
+            self.responses += 1;
+            self.all_responses_sealed &= response.sealed;
+            self.travelled_bytes += bytes_of(&response.body);
             let slots = self.settings.in_flight as u64;
             assert!(self.travelled_bytes <= self.granted_bytes + slots * RECORD_BYTES_MAX, "more than was granted");
         }
-        self.ask(|comparison, tree, now, effects| comparison.on_reply(answer, tree, now, effects));
+        self.ask(|comparison, tree, now, effects| comparison.on_reply(response, tree, now, effects));
     }
 
     fn asking(&mut self, effect: ComparisonEffect, few: bool) {
@@ -376,9 +376,9 @@ impl World {
     fn answer(&mut self, effects: ResponderEffects) {
         for effect in effects {
             match effect {
-                ResponderEffect::Reply { peer, call_id, answer } => {
+                ResponderEffect::Reply { peer, call_id, response } => {
                     assert_eq!((peer, call_id), (PEER, 5));
-                    self.events.push(Event::Response(answer.encode().into()));
+                    self.events.push(Event::Response(response.encode().into()));
                 }
                 effect => self.events.push(Event::Responder(effect)),
             }

@@ -24,7 +24,7 @@ pub struct Sent {
     hint: Option<(u64, NodeId)>,
 }
 
-/// A read that ends some time after its answers came.
+/// A read that ends some time after its responses came.
 pub struct Repair {
     by: NodeId,
     process: u64,

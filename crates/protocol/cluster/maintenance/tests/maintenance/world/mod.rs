@@ -78,7 +78,7 @@ struct Node {
 
 enum Event {
     Request { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
-    Response { to: NodeId, process: u64, call: u64, answer: Option<Bytes> },
+    Response { to: NodeId, process: u64, call: u64, response: Option<Bytes> },
     Stored { node: NodeId, process: u64, io_id: u64, done: StoreDone },
     Tick(NodeId),
     Gossip,
@@ -350,17 +350,17 @@ impl World {
                 let call = self.next_call;
                 match self.link(node, to).filter(|_| self.nodes.contains_key(&to)) {
                     Some(delay) => self.at(delay, Event::Request { to, from: node, call, bytes }),
-                    None => self.at(500 * MS, Event::Response { to: node, process, call, answer: None }),
+                    None => self.at(500 * MS, Event::Response { to: node, process, call, response: None }),
                 }
             }
-            Effect::Response { call, answer } => {
+            Effect::Response { call, response } => {
                 let Some(&(to, _, process, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
-                self.watch.answered(self.now, node, &answer);
-                let bytes = Bytes::from(answer.encode());
-                assert_eq!(dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap(), answer);
+                self.watch.answered(self.now, node, &response);
+                let bytes = Bytes::from(response.encode());
+                assert_eq!(dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap(), response);
                 match self.link(node, to) {
-                    Some(delay) => self.at(delay, Event::Response { to, process, call, answer: Some(bytes) }),
-                    None => self.at(500 * MS, Event::Response { to, process, call, answer: None }),
+                    Some(delay) => self.at(delay, Event::Response { to, process, call, response: Some(bytes) }),
+                    None => self.at(500 * MS, Event::Response { to, process, call, response: None }),
                 }
             }
             Effect::Store { io_id, what } => {
@@ -402,16 +402,16 @@ impl World {
             Event::Request { to, from, call, bytes } => {
                 if self.nodes[&to].maintenance.is_none() {
                     let (_, _, process, _) = self.calls[&call];
-                    return self.at(MS, Event::Response { to: from, process, call, answer: None });
+                    return self.at(MS, Event::Response { to: from, process, call, response: None });
                 }
                 let request = MaintenanceRequest::decode(&bytes).unwrap();
                 self.drive(to, |maintenance, at, effects| maintenance.on_request(from, call, request, at, effects));
             }
-            Event::Response { to, process, call, answer } => {
+            Event::Response { to, process, call, response } => {
                 let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
                 if self.nodes[&to].process == process {
-                    let answer = answer.map(|bytes| dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap());
-                    self.drive(to, |maintenance, at, effects| maintenance.on_answer(own, answer, at, effects));
+                    let reply = response.map(|bytes| dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap());
+                    self.drive(to, |maintenance, at, effects| maintenance.on_response(own, reply, at, effects));
                 }
             }
             Event::Stored { node, process, io_id, done } => {

@@ -18,8 +18,8 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub(super) fn answered(&mut self, now: u64, node: NodeId, answer: &dynamo_maintenance::MaintenanceResponse) {
-        let dynamo_maintenance::MaintenanceResponse::Compare(compared) = answer else { return };
+    pub(super) fn answered(&mut self, now: u64, node: NodeId, response: &dynamo_maintenance::MaintenanceResponse) {
+        let dynamo_maintenance::MaintenanceResponse::Compare(compared) = response else { return };
         let bytes: u64 = match &compared.body {
             SyncResponseBody::Fetched(found) => found.iter().map(Stored::set_bytes).sum(),
             SyncResponseBody::Page(page) => page.records.iter().map(Record::bytes).sum(),

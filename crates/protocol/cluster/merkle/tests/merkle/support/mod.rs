@@ -318,8 +318,8 @@ pub fn exchange(mine: &mut Store, theirs: &mut Store, settings: Settings) -> Rep
 pub fn compare_roots(mine: &[Store], theirs: &[Store]) -> Result<(Vec<u16>, usize, usize), PeerError> {
     let roots = mine.iter().enumerate().map(|(partition, store)| (partition as u16, store.tree.root())).collect();
     let asked = Roots { round: 1, epoch: 1, roots };
-    let answer = asked.answer(1, |partition| theirs.get(usize::from(partition)).map(|store| store.tree.root()));
-    let differing = answer.differing_of(&asked)?.to_vec();
+    let response = asked.answer(1, |partition| theirs.get(usize::from(partition)).map(|store| store.tree.root()));
+    let differing = response.differing_of(&asked)?.to_vec();
     let there = Message::Roots(asked).encode().len();
-    Ok((differing, there, Message::RootsAnswer(answer).encode().len()))
+    Ok((differing, there, Message::RootsAnswer(response).encode().len()))
 }

@@ -12,7 +12,7 @@ use super::World;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Broken {
     Nothing,
-    /// Voters answer before their answers are on disk.
+    /// Voters answer before their responses are on disk.
     ReplyBeforePersist,
     /// A value counts as chosen with a majority of its own voters alone.
     AcceptByNewVotersOnly,
@@ -39,8 +39,8 @@ pub struct Heard {
 }
 
 impl Heard {
-    fn note(&mut self, RegisterResponse { from, body: answer, .. }: &RegisterResponse) {
-        match answer {
+    fn note(&mut self, RegisterResponse { from, body: response, .. }: &RegisterResponse) {
+        match response {
             PaxosResponse::Promised { accepted } => {
                 self.promised.insert(*from);
                 let ballot = |accepted: &Option<Accepted>| accepted.as_ref().map(|accepted| accepted.ballot);
@@ -57,7 +57,7 @@ impl Heard {
 }
 
 impl World {
-    /// After a true answer, adds the answers that a broken rule does without.
+    /// After a true answer, adds the responses that a broken rule does without.
     pub(super) fn hear_what_nobody_said(&mut self, to: usize, reply: RegisterResponse) {
         let Some(job) = &mut self.nodes[to].job else { return };
         if job.machine.as_ref().is_none_or(|machine| machine.ballot() != reply.ballot) {
@@ -70,9 +70,9 @@ impl World {
         let Some((enough, unheard)) = self.broken.ignores(accepting, &value) else { return };
         let heard = if accepting { &job.heard.accepted } else { &job.heard.promised };
         if enough.iter().filter(|voter| heard.contains(voter)).count() * 2 > enough.len() {
-            let answer = if accepting { PaxosResponse::Accepted } else { PaxosResponse::Promised { accepted: None } };
+            let response = if accepting { PaxosResponse::Accepted } else { PaxosResponse::Promised { accepted: None } };
             for &from in unheard {
-                self.hear(to, RegisterResponse { from, ballot: reply.ballot, body: answer.clone() });
+                self.hear(to, RegisterResponse { from, ballot: reply.ballot, body: response.clone() });
             }
         }
     }

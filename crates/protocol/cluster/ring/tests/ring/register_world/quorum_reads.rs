@@ -47,7 +47,7 @@ impl World {
         self.nodes.iter().filter(|node| node.disk.is_some() || !node.writes.is_empty()).count()
     }
 
-    /// A voter's answer, if it belongs to a read.
+    /// A voter's response, if it belongs to a read.
     pub(super) fn seen(&mut self, to: usize, reply: &RegisterResponse) {
         let Some(quorum_read) = &mut self.nodes[to].quorum_read else { return };
         if !quorum_read.reading.on_reply(reply.clone()) {

@@ -177,8 +177,8 @@ async fn work(settings: &Settings, around: &dyn Surroundings) {
 
 const UNREADABLE: &str = "an answer is unreadable: upgrade the regions and their replicators";
 
-fn decoded<T: Codec>(answer: Bytes) -> Result<T, String> {
-    T::decode(answer).ok_or_else(|| UNREADABLE.to_owned())
+fn decoded<T: Codec>(response: Bytes) -> Result<T, String> {
+    T::decode(response).ok_or_else(|| UNREADABLE.to_owned())
 }
 
 impl Replicator<'_> {

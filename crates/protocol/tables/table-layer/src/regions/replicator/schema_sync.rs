@@ -215,9 +215,9 @@ impl Replicator<'_> {
                 self.idle().await;
                 continue;
             };
-            let answer = self.remote(region, LinkCall::Relay(Json(relay.clone()))).await;
+            let response = self.remote(region, LinkCall::Relay(Json(relay.clone()))).await;
             let failed = |why| Err(("ServiceUnavailable".to_owned(), format!("the link to {region} fails: {why}")));
-            let relay = Relay { answer: Some(answer.unwrap_or_else(failed)), ..relay };
+            let relay = Relay { response: Some(response.unwrap_or_else(failed)), ..relay };
             // The caller gives up by itself.
             self.local::<bool>(Route::Any, LocalCall::Response(Json(relay))).await.ok();
         }

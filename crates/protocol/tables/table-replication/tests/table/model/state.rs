@@ -1,7 +1,7 @@
 //! The model's state, and the judge of what clients see.
 //!
 //! Each write adds a bit of its own to one item, or to both. So a value shows all writes that it builds on, and the
-//! items are linearizable if each answer contains the earlier ones. Sets of nodes are bits, too.
+//! items are linearizable if each response contains the earlier ones. Sets of nodes are bits, too.
 
 pub const NODES: usize = 5;
 pub const WRITES: usize = 2;
@@ -116,7 +116,7 @@ pub struct Clients {
     pub writes: u8,
     pub reads: u8,
     pub read: Option<Read>,
-    /// The writes that an answer has shown, and the highest ballot that has answered.
+    /// The writes that a response has shown, and the highest ballot that has answered.
     pub shown: u8,
     pub ballot: u8,
     /// The writes that a later consistent read has missed.

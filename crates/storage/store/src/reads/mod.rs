@@ -27,7 +27,7 @@ use crate::{
 const HINT_PAGE_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<Outcome, StoreError> {
-    let answer = match read {
+    let response = match read {
         Read::State { key, hints, mode, epoch, digest_only } => {
             let found = state(engine, key, hints, *mode);
             found.and_then(|found| told(live, key, found, *epoch, *digest_only))
@@ -57,7 +57,7 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
         Read::Quarantine { after } => tables::quarantine::page(engine, after.as_deref()).map(Outcome::Quarantine),
         Read::Meta { key } => get(engine, Space::Meta, &node_meta_key(key)).map(Outcome::Meta),
     };
-    counted(live, answer)
+    counted(live, response)
 }
 
 /// Answers a request without waiting. This works only for a single record that is in memory.
@@ -75,11 +75,11 @@ pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreE
     Some(counted(live, found.and_then(|found| told(live, key, found, *epoch, *digest_only))))
 }
 
-fn counted(live: &Live, answer: Result<Outcome, StoreError>) -> Result<Outcome, StoreError> {
-    if matches!(answer, Err(StoreError::Corrupt { .. })) {
+fn counted(live: &Live, response: Result<Outcome, StoreError>) -> Result<Outcome, StoreError> {
+    if matches!(response, Err(StoreError::Corrupt { .. })) {
         live.counters.corrupt.fetch_add(1, Ordering::Relaxed);
     }
-    answer
+    response
 }
 
 fn told(
@@ -94,7 +94,7 @@ fn told(
 }
 
 /// Called after the record was read. If the fence were checked first, a former replica could raise it and delete the
-/// record before the read. The answer would then wrongly be that the record never existed.
+/// record before the read. The response would then wrongly be that the record never existed.
 fn check_fence(live: &Live, key: &RecordKey, epoch: u64) -> Result<(), StoreError> {
     let fence = live.fences.of(key.partition());
     if epoch < fence { Err(StoreError::Sealed { fence }) } else { Ok(()) }

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 
 /// How a request ended.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum RequestOutcome {
     /// The node has answered. `None` if this client does not know the kind of answer.
     Answered(Option<Response>),
     /// The connection ended first.
@@ -34,7 +34,7 @@ pub(crate) enum Outcome {
 struct Entry {
     /// Distinguishes the request from earlier ones in the same slot.
     generation: u32,
-    caller: oneshot::Sender<Outcome>,
+    caller: oneshot::Sender<RequestOutcome>,
     /// The request, until it is sent.
     request: Option<Request>,
 }
@@ -58,7 +58,7 @@ struct Table {
 const QUEUE_UNTIDY: usize = 64;
 
 impl Table {
-    fn enter(&mut self, caller: oneshot::Sender<Outcome>, request: Request) -> u64 {
+    fn enter(&mut self, caller: oneshot::Sender<RequestOutcome>, request: Request) -> u64 {
         self.generation = self.generation.wrapping_add(1);
         let generation = self.generation;
         let place = self.entries.insert(Entry { generation, caller, request: Some(request) });
@@ -156,7 +156,7 @@ impl Pending {
     pub(crate) fn answered(&self, id: u64, response: Option<Response>) {
         let entry = self.table.lock().remove(id);
         if let Some(entry) = entry {
-            let _ = entry.caller.send(Outcome::Answered(response));
+            let _ = entry.caller.send(RequestOutcome::Answered(response));
         }
     }
 
@@ -181,7 +181,7 @@ impl Pending {
             std::mem::replace(&mut *table, Table { closed: Some(why.clone()), ..Table::default() })
         };
         for (_, Entry { caller, request, .. }) in entries {
-            let _ = caller.send(Outcome::Closed { why: why.clone(), in_doubt: request.is_none() && in_doubt });
+            let _ = caller.send(RequestOutcome::Closed { why: why.clone(), in_doubt: request.is_none() && in_doubt });
         }
         // The sending task then finds that the session is closed.
         if let Some(sender) = sender {
@@ -203,7 +203,7 @@ impl Pending {
 pub(crate) struct Waiting<'a> {
     pending: &'a Pending,
     id: u64,
-    pub(crate) outcome: oneshot::Receiver<Outcome>,
+    pub(crate) outcome: oneshot::Receiver<RequestOutcome>,
 }
 
 impl Waiting<'_> {
@@ -248,10 +248,10 @@ mod tests {
         std::iter::from_fn(next).map(|request| request.id).collect()
     }
 
-    fn closed(outcome: Outcome) -> (String, bool) {
+    fn closed(outcome: RequestOutcome) -> (String, bool) {
         match outcome {
-            Outcome::Closed { why, in_doubt } => (why.to_string(), in_doubt),
-            Outcome::Answered(_) => panic!("answered"),
+            RequestOutcome::Closed { why, in_doubt } => (why.to_string(), in_doubt),
+            RequestOutcome::Answered(_) => panic!("answered"),
         }
     }
 
@@ -334,7 +334,7 @@ mod tests {
         pending.answered(waiting.id, None);
         let later = enter(&pending);
         pending.answered(waiting.id, None);
-        assert!(matches!((&mut waiting.outcome).await.unwrap(), Outcome::Answered(None)));
+        assert!(matches!((&mut waiting.outcome).await.unwrap(), RequestOutcome::Answered(None)));
         assert_eq!((place_of(later.id), pending.len()), (place_of(waiting.id), 1));
     }
 }

@@ -30,7 +30,7 @@ use crate::{
     error::cause_of,
     large::{self, LARGE, bytes_of},
     liveness::Liveness,
-    pending::{Outcome, Pending, Waiting},
+    pending::{Pending, RequestOutcome, Waiting},
 };
 
 /// No node sends a larger answer. A silent node is pinged, and the connection ends if it does not answer that either.
@@ -126,7 +126,7 @@ impl Session {
         }
     }
 
-    async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, timeout: Timeouts) -> Result<Outcome, Failed> {
+    async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, timeout: Timeouts) -> Result<RequestOutcome, Failed> {
         loop {
             let (heard, look) = (self.liveness.count(), Instant::now() + timeout.silence);
             if let Ok(outcome) = timeout_at(look.min(timeout.to_answer), &mut waiting.outcome).await {
@@ -143,12 +143,12 @@ impl Session {
         }
     }
 
-    fn answer(&self, outcome: Outcome, kind: Kind) -> Result<Response, Failed> {
+    fn answer(&self, outcome: RequestOutcome, kind: Kind) -> Result<Response, Failed> {
         match outcome {
-            Outcome::Answered(Some(response)) => Ok(response),
-            Outcome::Answered(None) => Err(Failed::nonsense(&self.node, kind)),
-            Outcome::Closed { why, in_doubt: true } => Err(Failed::lost(&self.node, &why, kind)),
-            Outcome::Closed { why, in_doubt: false } => Err(Failed::closed_before(&self.node, &why)),
+            RequestOutcome::Answered(Some(response)) => Ok(response),
+            RequestOutcome::Answered(None) => Err(Failed::nonsense(&self.node, kind)),
+            RequestOutcome::Closed { why, in_doubt: true } => Err(Failed::lost(&self.node, &why, kind)),
+            RequestOutcome::Closed { why, in_doubt: false } => Err(Failed::closed_before(&self.node, &why)),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use dynamo_bucket_requests::Waiter;
 use dynamo_store::{
-    Applied, Busy, Completion, Outcome, Store, StoreError,
+    Applied, Busy, Completion, OpOutcome, Store, StoreError,
     tables::{Detail, TableOutcome},
 };
 use dynamo_wire::v1::ReplicaReply;
@@ -28,7 +28,7 @@ pub enum Done {
     /// To maintenance.
     Maintenance(Arc<Pending>),
     /// To a task that waits for it.
-    Task(oneshot::Sender<Result<Outcome, StoreError>>),
+    Task(oneshot::Sender<Result<OpOutcome, StoreError>>),
 }
 
 /// The error of an operation that the engine's queue did not take.
@@ -71,7 +71,7 @@ impl Completion for Done {
         }
     }
 
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         match self {
             Self::Request(node, waiter) => waiter.done(result, &mut NodeHost::new(&node)),
             Self::Table(node, permit) => tables::on_stored(&node, permit, result),

@@ -8,7 +8,7 @@ use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
     tables::TableOutcome,
 };
 use dynamo_table_replication::{
@@ -45,8 +45,8 @@ pub fn partitions() -> PartitionCount {
     PartitionCount::try_from(256).expect("a power of two")
 }
 
-fn of_table(result: Result<Outcome, StoreError>) -> TableOutcome {
-    let Ok(Outcome::Table(outcome)) = result else { unreachable!("the store answers {result:?}") };
+fn of_table(result: Result<OpOutcome, StoreError>) -> TableOutcome {
+    let Ok(OpOutcome::Table(outcome)) = result else { unreachable!("the store answers {result:?}") };
     *outcome
 }
 

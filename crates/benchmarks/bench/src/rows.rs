@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use crate::{
     cell::Cell,
     stores::Label,
-    workload::{closed::Outcome, open::Arrived, tally::quantile_ms},
+    workload::{closed::RunResult, open::Arrived, tally::quantile_ms},
 };
 
 /// The result of a run in a closed loop.
@@ -53,7 +53,7 @@ pub struct Row {
 
 impl Row {
     /// The row for a run.
-    pub fn of(label: &Label, cell: Cell, outcome: &Outcome) -> Self {
+    pub fn of(label: &Label, cell: Cell, outcome: &RunResult) -> Self {
         let latencies = outcome.tally.all();
         Self {
             store: label.store.clone(),
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn a_row_has_the_fields_that_are_promised_and_comes_back_from_its_file() {
         let outcome =
-            Outcome { tally: tally(), usage: usage(), costs: Costs::default(), measured: Duration::from_secs(20) };
+            RunResult { tally: tally(), usage: usage(), costs: Costs::default(), measured: Duration::from_secs(20) };
         let cell = Cell { value_bytes: 1024, read_percent: 50, clients: 32 };
         let row = Row::of(&label(), cell, &outcome);
         assert_eq!((row.ops_per_s, row.errors, row.server_us_per_op, row.rss_mib), (100.0, 1, 123.5, 77.8));

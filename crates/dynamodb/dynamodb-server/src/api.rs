@@ -95,7 +95,7 @@ impl<'a> Setting<'a> {
 
 /// The result of a call.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct CallOutcome {
     /// The response as JSON, or the error. Pass a long answer through [`whole_json`](crate::whole_json).
     pub result: Result<Bytes, ApiError>,
     /// The existing tables that the call has used.
@@ -123,7 +123,7 @@ pub struct Report {
     attempted: Vec<Usage>,
 }
 
-impl Outcome {
+impl CallOutcome {
     /// Of a call that was not begun.
     pub fn refused(error: ApiError) -> Self {
         Self { result: Err(error), tables: Vec::new(), report: Report::default() }
@@ -138,7 +138,7 @@ impl Api {
     }
 
     /// Runs a call. Dropping the future is safe, but a write may still happen.
-    pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, Outcome> {
+    pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, CallOutcome> {
         Box::pin(async move {
             let (Database { catalog, own_writes, .. }, delivery_ms) = (&*self.database, self.delivery_ms);
             let (used, report, cached) = Default::default();
@@ -168,7 +168,7 @@ impl Api {
             if result.as_ref().is_err_and(ApiError::has_used_units) && report.usage.is_empty() {
                 report.usage = std::mem::take(&mut report.attempted);
             }
-            Outcome { result, tables: context.used, report }
+            CallOutcome { result, tables: context.used, report }
         })
     }
 }

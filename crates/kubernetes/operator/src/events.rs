@@ -50,7 +50,7 @@ fn cut(text: &str, bytes: usize) -> String {
 
 /// An event to send.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Told {
+pub struct Notice {
     /// Whether somebody should look at it.
     pub warning: bool,
     /// The reason, in one CamelCase word.
@@ -59,19 +59,19 @@ pub struct Told {
     pub note: String,
 }
 
-impl Told {
-    fn normal(reason: &str, note: impl Into<String>) -> Told {
-        Told { warning: false, reason: reason.to_owned(), note: note.into() }
+impl Notice {
+    fn normal(reason: &str, note: impl Into<String>) -> Notice {
+        Notice { warning: false, reason: reason.to_owned(), note: note.into() }
     }
 
-    fn warning(reason: &str, note: impl Into<String>) -> Told {
-        Told { warning: true, ..Told::normal(reason, note) }
+    fn warning(reason: &str, note: impl Into<String>) -> Notice {
+        Notice { warning: true, ..Notice::normal(reason, note) }
     }
 }
 
 /// The event for an action that was carried out. `None`: the action is of no interest, or its result is reported
 /// instead.
-pub fn of_action(action: &Action) -> Option<Told> {
+pub fn of_action(action: &Action) -> Option<Notice> {
     let reason = match action {
         Action::CreateFounders(_) => "Founded",
         Action::CreateSet { .. } | Action::RaiseSet { .. } => "ScalingUp",
@@ -92,24 +92,24 @@ pub fn of_action(action: &Action) -> Option<Told> {
         },
         _ => return None,
     };
-    Some(Told::normal(reason, action.to_string()))
+    Some(Notice::normal(reason, action.to_string()))
 }
 
 /// The event for nodes that stop although their archiver has not ended.
-pub fn of_undrained_archive() -> Told {
+pub fn of_undrained_archive() -> Notice {
     let note = "the archiver did not end in time, so the archive may lack the last writes: they are on the volumes; \
         wake the cluster to archive them";
-    Told::warning("ArchiveNotDrained", note)
+    Notice::warning("ArchiveNotDrained", note)
 }
 
 /// The event for a bucket that was created.
-pub fn of_bucket(name: &str) -> Told {
-    Told::normal("BucketCreated", format!("bucket {name} was created"))
+pub fn of_bucket(name: &str) -> Notice {
+    Notice::normal("BucketCreated", format!("bucket {name} was created"))
 }
 
 /// The events for the changes between two statuses. The first status of a cluster causes none. `work` is that of the
 /// disruption slot. What it is meant to cause is no warning.
-pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus, work: Option<&Work>) -> Vec<Told> {
+pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus, work: Option<&Work>) -> Vec<Notice> {
     let restarts = |node: &NodeStatus| match work {
         Some(Work::Restart { pods, .. }) => node.name.parse().is_ok_and(|pod| pods.contains_key(&pod)),
         _ => false,
@@ -127,40 +127,42 @@ pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus, work
         _ => false,
     };
     let turned = |kind, holds, fails, bad| {
-        let told = turned(before, after, kind, holds, fails, bad)?;
-        Some(Told { warning: told.warning && !is_planned(kind), ..told })
+        let notice = turned(before, after, kind, holds, fails, bad)?;
+        Some(Notice { warning: notice.warning && !is_planned(kind), ..notice })
     };
-    let mut told = Vec::new();
-    told.extend(loss(before, after));
+    let mut notices = Vec::new();
+    notices.extend(loss(before, after));
     let available = after.condition(ConditionKind::Available);
     if let Some(available) = available.filter(|its| [HIBERNATING, HIBERNATED].contains(&its.reason.as_str())) {
         // The nodes are meant to be away.
         let is_news = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
-        told.extend((is_news && available.reason == HIBERNATED).then(|| Told::normal(HIBERNATED, &available.message)));
-        return told;
+        notices.extend(
+            (is_news && available.reason == HIBERNATED).then(|| Notice::normal(HIBERNATED, &available.message)),
+        );
+        return notices;
     }
-    told.extend(turned(ConditionKind::Available, "Available", "Unavailable", false));
-    told.extend(turned(ConditionKind::DataSafe, "DataSafe", "DataAtRisk", false));
-    told.extend(turned(ConditionKind::Degraded, "Degraded", "Recovered", true));
-    told.extend(certificates(before, after));
+    notices.extend(turned(ConditionKind::Available, "Available", "Unavailable", false));
+    notices.extend(turned(ConditionKind::DataSafe, "DataSafe", "DataAtRisk", false));
+    notices.extend(turned(ConditionKind::Degraded, "Degraded", "Recovered", true));
+    notices.extend(certificates(before, after));
     if starts {
-        return told;
+        return notices;
     }
-    told.extend(ring(before, after));
+    notices.extend(ring(before, after));
     for node in &after.nodes {
         if let Some(former) = before.nodes.iter().find(|former| former.name == node.name) {
-            told.extend(of_node(former, node, restarts(node)));
+            notices.extend(of_node(former, node, restarts(node)));
         }
     }
-    told.extend(waits(before, after));
-    told
+    notices.extend(waits(before, after));
+    notices
 }
 
-fn loss(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Told> {
+fn loss(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
     match (&before.possible_loss, &after.possible_loss) {
         (Some(former), Some(now)) if former.id == now.id => None,
-        (_, Some(now)) => Some(Told::warning("PossibleLoss", format!("{}: {}", now.id, now.message))),
-        (Some(former), None) => Some(Told::normal("LossAccepted", format!("{} is accepted", former.id))),
+        (_, Some(now)) => Some(Notice::warning("PossibleLoss", format!("{}: {}", now.id, now.message))),
+        (Some(former), None) => Some(Notice::normal("LossAccepted", format!("{} is accepted", former.id))),
         (None, None) => None,
     }
 }
@@ -188,61 +190,64 @@ fn turned(
     holds: &str,
     fails: &str,
     bad: bool,
-) -> Option<Told> {
+) -> Option<Notice> {
     let (former, now) = (before.condition(kind)?, after.condition(kind)?);
     let is = now.status == "True";
     if former.status == now.status && !(bad && is && former.reason != now.reason) {
         return None;
     }
     let reason = if is { holds } else { fails };
-    Some(if is == bad { Told::warning(reason, &now.message) } else { Told::normal(reason, &now.message) })
+    Some(if is == bad { Notice::warning(reason, &now.message) } else { Notice::normal(reason, &now.message) })
 }
 
-fn ring(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Told> {
+fn ring(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
     let (former, now) = (before.ring.as_ref()?, after.ring.as_ref()?);
     let ended = former.change.as_ref().filter(|_| now.change.is_none());
     if let Some(change) = ended {
         let note = if change.cancelled { "was taken back" } else { "is done" };
-        return Some(Told::normal("RingSettled", format!("ring change ({}) {note}: epoch {}", change.what, now.epoch)));
+        return Some(Notice::normal(
+            "RingSettled",
+            format!("ring change ({}) {note}: epoch {}", change.what, now.epoch),
+        ));
     }
     let (change, blocked) = (now.change.as_ref()?, former.change.as_ref().map(|change| !change.waits_for.is_empty()));
     let why = change.waits_for.first().filter(|_| blocked != Some(true))?;
-    Some(Told::warning("RingChangeBlocked", format!("ring change ({}) is blocked: {why}", change.what)))
+    Some(Notice::warning("RingChangeBlocked", format!("ring change ({}) is blocked: {why}", change.what)))
 }
 
-fn of_node(former: &NodeStatus, node: &NodeStatus, restarts: bool) -> Vec<Told> {
-    let mut told = Vec::new();
+fn of_node(former: &NodeStatus, node: &NodeStatus, restarts: bool) -> Vec<Notice> {
+    let mut notices = Vec::new();
     let name = &node.name;
     let away = |reason, note: String| match restarts {
-        true => Told::normal(reason, format!("{name} restarts, as planned: others stand in for it")),
-        false => Told::warning(reason, note),
+        true => Notice::normal(reason, format!("{name} restarts, as planned: others stand in for it")),
+        false => Notice::warning(reason, note),
     };
     match (former.state, node.state) {
         // A node that has left has nothing to stand in for. One that fails on its way holds up a step of the plan.
         (NodeState::Leaving | NodeState::Left, NodeState::Down) => {}
         (before, NodeState::Down) if before != NodeState::Down => {
-            told.push(away("NodeDown", format!("no node reaches {name}: others stand in for it")));
+            notices.push(away("NodeDown", format!("no node reaches {name}: others stand in for it")));
         }
         (before, NodeState::Suspect) if ![NodeState::Down, NodeState::Suspect].contains(&before) => {
-            told.push(away("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")));
+            notices.push(away("NodeSuspect", format!("some nodes do not reach {name}: it is not relied on")));
         }
         (NodeState::Down | NodeState::Suspect, NodeState::Serving) => {
-            told.push(Told::normal("NodeBack", format!("{name} serves again")));
+            notices.push(Notice::normal("NodeBack", format!("{name} serves again")));
         }
         (NodeState::Joining, NodeState::Serving) => {
-            told.push(Told::normal("NodeJoined", format!("{name} has joined")));
+            notices.push(Notice::normal("NodeJoined", format!("{name} has joined")));
         }
         (NodeState::Leaving, NodeState::Left) => {
-            told.push(Told::normal("NodeLeft", format!("{name} has left: all it had is on other nodes")));
+            notices.push(Notice::normal("NodeLeft", format!("{name} has left: all it had is on other nodes")));
         }
         _ => {}
     }
     match (former.disk, node.disk) {
-        (before, DiskState::Full) if before != DiskState::Full => told.push(Told::warning(
+        (before, DiskState::Full) if before != DiskState::Full => notices.push(Notice::warning(
             "DiskFull",
             format!("the volume of {name} is full: it refuses writes and goes on reading; raise spec.storage.size"),
         )),
-        (before, DiskState::Failing) if before != DiskState::Failing => told.push(Told::warning(
+        (before, DiskState::Failing) if before != DiskState::Failing => notices.push(Notice::warning(
             "DiskFailing",
             format!(
                 "the volume of {name} fails: `kubectl dynamo replace {name}` gives it an empty one, filled from \
@@ -250,15 +255,15 @@ fn of_node(former: &NodeStatus, node: &NodeStatus, restarts: bool) -> Vec<Told> 
             ),
         )),
         (DiskState::Full | DiskState::Failing, DiskState::Ok) => {
-            told.push(Told::normal("DiskOk", format!("the volume of {name} takes writes again")));
+            notices.push(Notice::normal("DiskOk", format!("the volume of {name} takes writes again")));
         }
         _ => {}
     }
-    told
+    notices
 }
 
 /// The events for steps of the plan that wait now and did not wait before.
-fn waits(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told> {
+fn waits(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Notice> {
     let steps = |status: &DynamoClusterStatus| -> BTreeMap<String, Vec<String>> {
         let plan = status.plan.clone().unwrap_or_default();
         plan.steps.into_iter().map(|step| (step.what, step.waits_for)).collect()
@@ -268,22 +273,22 @@ fn waits(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told>
         let first = waits.first()?.clone();
         // The same step still waits. The status says what for.
         let waited = former.get(&what).is_some_and(|waits| !waits.is_empty());
-        (!waited).then(|| Told::normal("Waiting", format!("{what}: {first}")))
+        (!waited).then(|| Notice::normal("Waiting", format!("{what}: {first}")))
     };
     steps(after).into_iter().filter_map(is_new).collect()
 }
 
-fn certificates(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Told> {
+fn certificates(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
     let (former, now) = (before.tls.as_ref()?.phase, after.tls.as_ref()?.phase);
     let ended = former != RotationPhase::Settled && now == RotationPhase::Settled;
-    ended.then(|| Told::normal("CertificateAuthority", "all nodes trust the new certificate authority alone"))
+    ended.then(|| Notice::normal("CertificateAuthority", "all nodes trust the new certificate authority alone"))
 }
 
 /// Sends events.
 pub struct Recorder {
     client: kube::Client,
     instance: String,
-    sent: Mutex<BTreeMap<(String, Told), Sent>>,
+    sent: Mutex<BTreeMap<(String, Notice), Sent>>,
 }
 
 #[derive(Debug, Clone)]
@@ -300,27 +305,27 @@ impl Recorder {
     }
 
     /// Sends events. A failure is only logged, and nothing waits for it.
-    pub async fn send<K: Kind>(&self, object: &K, told: impl IntoIterator<Item = Told>) {
+    pub async fn send<K: Kind>(&self, object: &K, told: impl IntoIterator<Item = Notice>) {
         let is_cluster = K::kind(&()) == DynamoCluster::kind(&());
-        for told in told {
+        for notice in told {
             tracing::info!(
                 namespace = object.namespace(),
                 cluster = is_cluster.then(|| object.name_any()),
                 name = (!is_cluster).then(|| object.name_any()),
-                reason = told.reason,
+                reason = notice.reason,
                 "{}",
-                told.note
+                notice.note
             );
-            if let Err(error) = self.send_one(object, &told).await {
+            if let Err(error) = self.send_one(object, &notice).await {
                 tracing::warn!("an event was not sent: {error}");
             }
         }
     }
 
-    async fn send_one(&self, object: &impl Kind, told: &Told) -> Result<(), kube::Error> {
+    async fn send_one(&self, object: &impl Kind, notice: &Notice) -> Result<(), kube::Error> {
         let namespace = object.namespace().unwrap_or_default();
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
-        let (key, now) = ((object.uid().unwrap_or_default(), told.clone()), Timestamp::now());
+        let (key, now) = ((object.uid().unwrap_or_default(), notice.clone()), Timestamp::now());
         let former = self.sent.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
         let recent = former.filter(|former| now.duration_since(former.at).unsigned_abs() < SERIES);
         let mut repeated = None;
@@ -337,7 +342,7 @@ impl Recorder {
         let sent = match repeated {
             Some(sent) => sent,
             None => {
-                let event = self.event(object, told, now);
+                let event = self.event(object, notice, now);
                 events.create(&PostParams::default(), &event).await?;
                 Sent { name: event.name_any(), count: 1, at: now }
             }
@@ -350,21 +355,21 @@ impl Recorder {
         Ok(())
     }
 
-    fn event(&self, object: &impl Kind, told: &Told, now: Timestamp) -> Event {
+    fn event(&self, object: &impl Kind, notice: &Notice, now: Timestamp) -> Event {
         Event {
-            action: Some(told.reason.clone()),
+            action: Some(notice.reason.clone()),
             event_time: Some(MicroTime(now)),
             metadata: ObjectMeta {
                 name: Some(format!("{}.{:x}", object.name_any(), now.as_nanosecond())),
                 namespace: object.namespace(),
                 ..ObjectMeta::default()
             },
-            note: Some(cut(&told.note, NOTE_MAX)),
-            reason: Some(told.reason.clone()),
+            note: Some(cut(&notice.note, NOTE_MAX)),
+            reason: Some(notice.reason.clone()),
             regarding: Some(object.object_ref(&())),
             reporting_controller: Some("dynamo-k8s.io/operator".to_owned()),
             reporting_instance: Some(cut(&self.instance, 128)),
-            type_: Some(if told.warning { "Warning" } else { "Normal" }.to_owned()),
+            type_: Some(if notice.warning { "Warning" } else { "Normal" }.to_owned()),
             ..Event::default()
         }
     }

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::{
     context::{Context, id_of},
     dependent::Conditions,
-    events::Told,
+    events::Notice,
     observe::Seen,
 };
 
@@ -26,7 +26,7 @@ pub(crate) fn of_cluster(
     context: &Context,
     cluster: &DynamoCluster,
     status: Option<&RegionStatus>,
-) -> Option<(Condition, Option<Told>)> {
+) -> Option<(Condition, Option<Notice>)> {
     cluster.spec.region.as_ref()?;
     let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let conditions = Conditions { before, generation: cluster.metadata.generation, now_s: context.clock.now_s() };
@@ -39,7 +39,7 @@ pub(crate) fn of_cluster(
     };
     let warning = needs_a_person(&condition);
     let is_told = conditions.is_news(&condition) && (warning || condition.status == "True");
-    let told = is_told.then(|| Told { warning, reason: condition.reason.clone(), note: condition.message.clone() });
+    let told = is_told.then(|| Notice { warning, reason: condition.reason.clone(), note: condition.message.clone() });
     Some((condition, told))
 }
 

@@ -16,7 +16,7 @@ use crate::{
     events, identity, losses, metrics,
     observe::Seen,
     render::CONTAINER,
-    status::{self, ChangeFacts, NodeFacts, ReportedError, Told},
+    status::{self, ChangeFacts, NodeFacts, ReportedError, StatusInputs},
 };
 
 const ANOTHER_OPERATOR: &str = "AnotherOperator";
@@ -36,7 +36,7 @@ pub async fn looked(
     let mut problems = errors.to_vec();
     problems.extend(identity::error(cluster, seen));
     problems.extend(done.mounts_not_refreshed.iter().map(mounts_not_refreshed));
-    let mut told: Vec<events::Told> = done.actions.iter().filter_map(events::of_action).collect();
+    let mut told: Vec<events::Notice> = done.actions.iter().filter_map(events::of_action).collect();
     let stops = done.actions.iter().any(|action| matches!(action, Action::StopSet { .. }));
     told.extend((stops && seen.observed.archiver == Archiver::Runs).then(events::of_undrained_archive));
     let mut there: Option<BTreeSet<String>> = None;
@@ -64,7 +64,7 @@ pub async fn looked(
     let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
     let (pods, claims) = (&seen.objects.pods, &seen.objects.claims);
     pod_problems.extend(status::pod_problems::pod_problems(cluster, pods, claims, classes.as_ref(), wall_s));
-    let mut status = status::status(&Told {
+    let mut status = status::status(&StatusInputs {
         cluster,
         operator: &context.settings.installation(),
         cluster_name: Some(&seen.name),
@@ -119,7 +119,7 @@ pub async fn steps_back(context: &Context, cluster: &DynamoCluster, other: &str)
         "{other} tends this cluster, and {me} steps back from it: let one of the two watch other namespaces, or \
          uninstall it"
     );
-    context.recorder.send(cluster, [events::Told { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
+    context.recorder.send(cluster, [events::Notice { warning: true, reason: ANOTHER_OPERATOR.to_owned(), note }]).await;
 }
 
 /// The problem if another operator also wants to reconcile this cluster.
@@ -148,7 +148,7 @@ async fn finish(
     cluster: &DynamoCluster,
     status: &dynamo_crd::DynamoClusterStatus,
     work: Option<&Work>,
-    mut told: Vec<events::Told>,
+    mut told: Vec<events::Notice>,
 ) -> Result<(), kube::Error> {
     let written = status::patch(&context.client, cluster, status).await;
     if let Some(before) = cluster.status.as_ref().filter(|before| before.is_written() && written.is_ok()) {

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::{
     context::{Context, id_of},
     dependent::{Conditions, reported_error},
-    events::Told,
+    events::Notice,
     render::{CONTAINER, LABEL_TEMPLATE, config_in, template_of},
     status::{ReportedError, tag_of},
 };
@@ -104,7 +104,7 @@ pub(crate) fn upgrade_waits() -> ReportedError {
 }
 
 /// The condition `Closed`, and its event if it is new. `None` if nothing is left to decide.
-pub(crate) fn condition(cluster: &DynamoCluster, now_s: u64) -> Option<(Condition, Option<Told>)> {
+pub(crate) fn condition(cluster: &DynamoCluster, now_s: u64) -> Option<(Condition, Option<Notice>)> {
     if cluster.access() != Access::Undecided {
         return None;
     }
@@ -112,8 +112,8 @@ pub(crate) fn condition(cluster: &DynamoCluster, now_s: u64) -> Option<(Conditio
     let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
     let message = advice(cluster);
     let condition = conditions.make(CLOSED, Some(false), "Undecided", &message);
-    let told = Told { warning: true, reason: condition.reason.clone(), note: message };
-    let told = conditions.is_news(&condition).then_some(told);
+    let notice = Notice { warning: true, reason: condition.reason.clone(), note: message };
+    let told = conditions.is_news(&condition).then_some(notice);
     Some((condition, told))
 }
 

@@ -447,7 +447,7 @@ pub fn load(node: &LocalNode) -> Load {
 pub fn stored_buckets(store: &crate::store::LocalStore) -> Vec<Bucket> {
     let read = dynamo_store::Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let table = match store.read_now(&read) {
-        Ok(dynamo_store::Outcome::Meta(Some(table))) => table,
+        Ok(dynamo_store::OpOutcome::Meta(Some(table))) => table,
         Ok(_) => return Vec::new(),
         Err(error) => {
             tracing::error!(

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use dynamo_dynamodb_server::Outcome;
+use dynamo_dynamodb_server::CallOutcome;
 use dynamo_table_layer::tasks::{TaskKind, TaskReport};
 use metrics::{
     Counter, Gauge, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
@@ -79,7 +79,7 @@ impl ApiMetrics {
     }
 
     /// A batch counts once for each of its tables.
-    pub fn answered(&self, operation: Option<&'static str>, outcome: &Outcome, took: Duration) {
+    pub fn answered(&self, operation: Option<&'static str>, outcome: &CallOutcome, took: Duration) {
         let (operation, error) = (operation.unwrap_or(NONE), outcome.result.as_ref().err().map(|error| error.name()));
         if outcome.tables.is_empty() {
             self.none.answered(operation, error, took);

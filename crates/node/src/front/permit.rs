@@ -3,7 +3,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use dynamo_admission::{Caller, Cost, Demand, Direction, Intent, Kind, Limit, LimitId, Rights, Seat, Tab};
-use dynamo_dynamodb_server::{LimitKind, Meter, Outcome, TableLimits};
+use dynamo_dynamodb_server::{CallOutcome, LimitKind, Meter, TableLimits};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 
@@ -129,7 +129,7 @@ impl Permit {
     }
 
     /// A call of the DynamoDB API has run, with so many requests to partitions.
-    pub fn note_outcome(&self, Outcome { result, tables, report }: &Outcome, requests: usize) {
+    pub fn note_outcome(&self, CallOutcome { result, tables, report }: &CallOutcome, requests: usize) {
         let (front, caller, mut notes) = (&self.0.node.front, &self.0.principal.caller, self.0.notes.lock());
         // The listener's preview of the name could be misled.
         match (&report.denied, &report.managed[..], &tables[..]) {

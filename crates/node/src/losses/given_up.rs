@@ -17,7 +17,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_dynamodb_server::portable::{self, PortableTable};
 use dynamo_item::{Item, Key, TableId};
-use dynamo_store::{Op, Outcome, Read, tables::QuarantinedItem};
+use dynamo_store::{Op, OpOutcome, Read, tables::QuarantinedItem};
 use serde_json::{Value, json};
 use tokio::{
     sync::{oneshot, watch},
@@ -85,7 +85,7 @@ async fn reconcile(node: &Arc<LocalNode>, api: &NodeApi) -> anyhow::Result<()> {
 }
 
 fn saved_losses(node: &LocalNode) -> anyhow::Result<u64> {
-    let Outcome::Meta(value) = node.store.read_now(&Read::Meta { key: SAVED_KEY.into() })? else {
+    let OpOutcome::Meta(value) = node.store.read_now(&Read::Meta { key: SAVED_KEY.into() })? else {
         unreachable!("the store answers in kind")
     };
     Ok(value.and_then(|value| value[..].try_into().ok()).map_or(0, u64::from_be_bytes))
@@ -107,7 +107,7 @@ fn files_in(folder: &Path) -> Vec<String> {
 }
 
 fn page(node: &LocalNode, after: Option<Bytes>) -> anyhow::Result<Vec<QuarantinedItem>> {
-    let Outcome::Quarantine(items) = node.store.read_now(&Read::Quarantine { after })? else {
+    let OpOutcome::Quarantine(items) = node.store.read_now(&Read::Quarantine { after })? else {
         unreachable!("the store answers in kind")
     };
     Ok(items)

@@ -9,7 +9,7 @@ use dynamo_maintenance::{
 };
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
-use dynamo_store::{Outcome, StoreError};
+use dynamo_store::{OpOutcome, StoreError};
 use dynamo_version::Mode;
 use parking_lot::Mutex;
 
@@ -65,7 +65,7 @@ impl Pending {
     }
 
     /// The engine has finished one of the operations. Called on the engine's threads.
-    pub fn done(&self, result: Result<Outcome, StoreError>) {
+    pub fn done(&self, result: Result<OpOutcome, StoreError>) {
         if let Err(error) = &result {
             tracing::debug!(target: "dynamo_node::keeping::store", %error, "a store operation of maintenance failed");
         }

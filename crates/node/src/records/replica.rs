@@ -6,7 +6,7 @@ use dynamo_bucket_requests::{Host, Notice, memory::when_sent};
 use dynamo_gossip::Message;
 use dynamo_item::codec::Codec;
 use dynamo_scan::{NodeScanRequest, NodeScanResponse, Served, serve};
-use dynamo_store::{Outcome, Read, StoreError};
+use dynamo_store::{OpOutcome, Read, StoreError};
 use dynamo_wire::v1::{
     GossipMessage, KnownBucketsRequest, ScanMessage,
     scan_peer_server::{ScanPeer, ScanPeerServer},
@@ -46,7 +46,7 @@ impl NodeRecords {
         (response, thread)
     }
 
-    async fn read(&self, read: Read) -> Result<Outcome, StoreError> {
+    async fn read(&self, read: Read) -> Result<OpOutcome, StoreError> {
         let (done, result) = oneshot::channel();
         if let Err((done, busy)) = self.node.store.read(read, Done::Task(done)) {
             done.not_taken(busy);

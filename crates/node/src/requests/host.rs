@@ -14,7 +14,7 @@ use dynamo_bucket_requests::{
     memory::{BUFFERED_BYTES, Lease},
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
-use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{
     ReplicaRefusal, ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent, replica_refusal::Reason,
@@ -201,7 +201,7 @@ impl Host for NodeHost<'_> {
         }
     }
 
-    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+    fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         self.node.store.at_hand(read)
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use dynamo_item::{Error, Response, TableId, log::Logged};
 use dynamo_store::{
-    Busy, Op, Outcome, Read, StoreError,
+    Busy, Op, OpOutcome, Read, StoreError,
     tables::{TableOutcome, TableRead},
 };
 use dynamo_table_replication::{Attempts, Effect, Tables, message::ReplicationResponse};
@@ -79,12 +79,12 @@ pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) 
 }
 
 /// The store has finished an operation or a read.
-pub fn on_stored(node: &Arc<LocalNode>, io_id: u64, result: Result<Outcome, StoreError>) {
+pub fn on_stored(node: &Arc<LocalNode>, io_id: u64, result: Result<OpOutcome, StoreError>) {
     drive(node, |driver, now| driver.machine.on_stored(io_id, result.map(table_outcome), now));
 }
 
-fn table_outcome(outcome: Outcome) -> TableOutcome {
-    let Outcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
+fn table_outcome(outcome: OpOutcome) -> TableOutcome {
+    let OpOutcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
     *outcome
 }
 

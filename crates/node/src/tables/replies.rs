@@ -2,15 +2,15 @@
 //! again. The results of writes can't be dropped, so the listeners reserve memory for them.
 
 use dynamo_item::{Error, Response};
-use dynamo_store::{Outcome, StoreError, tables::Detail};
+use dynamo_store::{OpOutcome, StoreError, tables::Detail};
 use dynamo_table_replication::message::{ReplicationResponse, Served};
 use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
 
 use crate::local_node::LocalNode;
 
 /// Counts an item while the leader holds it back for a majority.
-pub fn counted_item(node: &LocalNode, mut outcome: Outcome) -> Result<Outcome, StoreError> {
-    if let Outcome::Table(read) = &mut outcome
+pub fn counted_item(node: &LocalNode, mut outcome: OpOutcome) -> Result<OpOutcome, StoreError> {
+    if let OpOutcome::Table(read) = &mut outcome
         && let Detail::Served { result: Ok(Response::Item(Some(item))), .. } = &mut read.detail
         && !node.memory.hold_reply(&mut item.value)
     {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use dynamo_bucket_requests::Surroundings;
 use dynamo_ring::Partition;
-use dynamo_store::{Hinted, Outcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
+use dynamo_store::{Hinted, OpOutcome, PartitionFacts, RangeRead, Read, RecordKey, ScanEntry, StoreError};
 
 use crate::{Entry, Found, NodeScanRequest, NodeScanResponse, Range, Wanted};
 
@@ -79,7 +79,7 @@ impl Reading {
     /// `node` must show the state after the read: meanwhile the node may have deleted records or collected tombstones.
     pub fn finish(
         self,
-        result: Result<Outcome, StoreError>,
+        result: Result<OpOutcome, StoreError>,
         node: &impl Surroundings,
         disk: &impl PartitionFacts,
     ) -> (NodeScanResponse, Vec<RecordKey>) {
@@ -87,15 +87,15 @@ impl Reading {
             _ if node.ring().epoch() != self.request.epoch => {
                 return (NodeScanResponse::OtherEpoch(node.ring().epoch()), Vec::new());
             }
-            (Ok(Outcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
+            (Ok(OpOutcome::Hinted(hinted)), _) => return (holds(&hinted, node, disk), Vec::new()),
             (
-                Ok(Outcome::Range { mut entries, cut }),
+                Ok(OpOutcome::Range { mut entries, cut }),
                 Wanted::Held(range) | Wanted::States(range) | Wanted::Digests { range, .. },
             ) => {
                 entries.retain(|entry| selects(range, &entry.key));
                 (entries, cut)
             }
-            (Ok(Outcome::Records(records)), Wanted::Fetch(keys)) => {
+            (Ok(OpOutcome::Records(records)), Wanted::Fetch(keys)) => {
                 let cut = records.last().filter(|_| records.len() < keys.len()).map(|(key, _)| key.as_bytes().clone());
                 let found =
                     records.into_iter().filter_map(|(key, state)| Some(ScanEntry { key, state: state.transpose()? }));

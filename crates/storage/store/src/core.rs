@@ -27,7 +27,7 @@ use crate::{
     per_partition::PerPartition,
     plan::{Bounds, PlanSettings, Planned, Planner, Sweeps},
     reads,
-    store::{Identity, Op, Outcome, Read},
+    store::{Identity, Op, OpOutcome, Read},
     tables::{
         HistoryFiles, HistoryInMemory, ReplicaState,
         history::{self, History},
@@ -200,7 +200,7 @@ impl Core {
     ///
     /// If the engine fails, all operations fail that were not refused before. Everything after that fails, too, until
     /// [`Core::reopen`].
-    pub fn apply(&mut self, ops: Vec<Op>) -> Vec<Result<Outcome, StoreError>> {
+    pub fn apply(&mut self, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
         let count = ops.len();
         let writes = ops.iter().filter(|op| op.mints()).count();
         let mut results = Vec::with_capacity(count);
@@ -222,7 +222,7 @@ impl Core {
         &mut self,
         ops: impl IntoIterator<Item = Op>,
         bounds: Bounds<'_>,
-        results: &mut Vec<Result<Outcome, StoreError>>,
+        results: &mut Vec<Result<OpOutcome, StoreError>>,
     ) -> Result<usize, Uncommitted> {
         self.check_whole()?;
         let Core { live, settings, totals, epochs, sweeps, .. } = self;
@@ -341,7 +341,7 @@ impl Core {
     ///
     /// # Errors
     /// Damaged records, refusals and engine errors; never "not found", which is a response.
-    pub fn read(&self, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read(&self, read: &Read) -> Result<OpOutcome, StoreError> {
         reads::answer(&*self.live.engine, &self.live, read)
     }
 

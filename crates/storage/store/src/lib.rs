@@ -50,8 +50,8 @@ pub use key::{KeyError, KeyParts, RecordKey, tree_hash};
 pub use reads::RangeRead;
 pub use space::{Room, SpaceProbe, disk_probe};
 pub use store::{
-    Applied, Busy, CompactionPhase, CompactionStatus, Completion, Durability, HintEntry, Hinted, Identity, Op, Outcome,
-    Read, RecordFound, ScanEntry, Settings, Store,
+    Applied, Busy, CompactionPhase, CompactionStatus, Completion, Durability, HintEntry, Hinted, Identity, Op,
+    OpOutcome, Read, RecordFound, ScanEntry, Settings, Store,
 };
 pub use trees::TREE_DEPTH_MAX;
 

@@ -10,7 +10,7 @@ use crate::Violation;
 
 /// What a client knows about its transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TransactionOutcome {
     /// It may have happened, at any time after its beginning.
     Unknown,
     /// It has happened before this time, in microseconds.
@@ -33,21 +33,28 @@ pub struct Transaction {
     /// When its first call began.
     pub began_us: u64,
     /// What its calls have heard.
-    pub outcome: Outcome,
+    pub outcome: TransactionOutcome,
 }
 
 impl Transaction {
     /// One without items.
     pub fn begin(began_us: u64) -> Self {
-        Self { writes: Vec::new(), reads: Vec::new(), checks: Vec::new(), began_us, outcome: Outcome::Unknown }
+        Self {
+            writes: Vec::new(),
+            reads: Vec::new(),
+            checks: Vec::new(),
+            began_us,
+            outcome: TransactionOutcome::Unknown,
+        }
     }
 
     /// Takes the response to one of its calls.
-    pub fn hear(&mut self, outcome: Outcome) {
+    pub fn hear(&mut self, outcome: TransactionOutcome) {
         self.outcome = match (self.outcome, outcome) {
-            (Outcome::Unknown, _) => outcome,
-            (known @ Outcome::Done(_), Outcome::Done(_)) | (known @ Outcome::Refused, Outcome::Refused) => known,
-            _ => Outcome::Contradictory,
+            (TransactionOutcome::Unknown, _) => outcome,
+            (known @ TransactionOutcome::Done(_), TransactionOutcome::Done(_))
+            | (known @ TransactionOutcome::Refused, TransactionOutcome::Refused) => known,
+            _ => TransactionOutcome::Contradictory,
         };
     }
 }
@@ -62,9 +69,9 @@ pub fn check(history: &[Transaction]) -> Option<Violation> {
         let counts: Vec<usize> = transaction.writes.iter().map(times).collect();
         let (all, none) = (counts.iter().all(|count| *count == 1), counts.iter().all(|count| *count == 0));
         happened[number] = match transaction.outcome {
-            Outcome::Done(_) if all => true,
-            Outcome::Unknown | Outcome::Refused if none => continue,
-            Outcome::Unknown if all => true,
+            TransactionOutcome::Done(_) if all => true,
+            TransactionOutcome::Unknown | TransactionOutcome::Refused if none => continue,
+            TransactionOutcome::Unknown if all => true,
             outcome => {
                 let what = format!("transaction {number} is {outcome:?}, and its items have it {counts:?} times");
                 return Some(Violation::new("atomic", None, what));
@@ -84,7 +91,7 @@ pub fn check(history: &[Transaction]) -> Option<Violation> {
     }
     lists.values().flat_map(|list| list.windows(2)).for_each(|two| later[two[0]].push(two[1]));
     for (number, transaction) in history.iter().enumerate() {
-        if let Outcome::Done(ended_us) = transaction.outcome {
+        if let TransactionOutcome::Done(ended_us) = transaction.outcome {
             later[number].extend((0..history.len()).filter(|its| happened[*its] && history[*its].began_us > ended_us));
         }
     }

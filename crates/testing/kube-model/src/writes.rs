@@ -7,7 +7,7 @@ use dynamo_operator_planner::{Action, Mark, PARKED, PodId, ZoneWanted};
 
 use crate::{Store, World, kube::Kube, sets::Set};
 
-type Outcome = Result<(), String>;
+type WriteResult = Result<(), String>;
 
 fn conflict() -> String {
     "the object is another by now".to_owned()
@@ -24,12 +24,12 @@ impl<S: Store> World<S> {
     ///
     /// # Errors
     /// The write is refused.
-    pub fn write(&mut self, action: &Action) -> Outcome {
+    pub fn write(&mut self, action: &Action) -> WriteResult {
         self.write_by(0, action)
     }
 
     /// Carries out one write of this operator.
-    pub(crate) fn write_by(&mut self, operator: usize, action: &Action) -> Outcome {
+    pub(crate) fn write_by(&mut self, operator: usize, action: &Action) -> WriteResult {
         let outcome = self.try_write(operator, action);
         if outcome.is_ok() && !matches!(action, Action::CheckSets(_)) {
             self.writes += 1;
@@ -40,7 +40,7 @@ impl<S: Store> World<S> {
         outcome
     }
 
-    fn try_write(&mut self, operator: usize, action: &Action) -> Outcome {
+    fn try_write(&mut self, operator: usize, action: &Action) -> WriteResult {
         match action {
             Action::RecordZones(zones) => self.kube.zones.clone_from(zones),
             Action::CreateFounders(founders) => {
@@ -97,7 +97,7 @@ impl<S: Store> World<S> {
         specs.into_iter().any(|spec| spec.zones.as_ref().is_some_and(|zones| !names(zones)))
     }
 
-    fn set_or_pod(&mut self, action: &Action) -> Outcome {
+    fn set_or_pod(&mut self, action: &Action) -> WriteResult {
         match action {
             Action::CreateSet { set, zone, replicas, template, storage_bytes } => {
                 if !self.kube.create_set(set, zone, *replicas, template, *storage_bytes) {
@@ -172,7 +172,7 @@ impl<S: Store> World<S> {
         Ok(())
     }
 
-    fn claim(&mut self, action: &Action) -> Outcome {
+    fn claim(&mut self, action: &Action) -> WriteResult {
         let fresh = self.kube.fresh();
         match action {
             Action::MarkClaim { pod, version, mark, .. } => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{ApiError, Operation};
-use dynamo_history::tables::{Command, Outcome, Value};
+use dynamo_history::tables::{Command, TableCallOutcome, Value};
 use serde_json::{Value as Json, json};
 
 use crate::{
@@ -30,7 +30,7 @@ pub struct Called {
     /// Set for a call about an item of `numbers`.
     pub command: Option<Command>,
     /// The item's number is 0 in the other tables.
-    pub outcome: Outcome,
+    pub outcome: TableCallOutcome,
     /// Whether the response says that there is no such table.
     pub no_table: bool,
     /// The response to a successful scan or description of `tagged`.
@@ -175,7 +175,7 @@ impl Kernel {
         if operation.has_field("TableName") {
             body["TableName"] = call.what.table().into();
         }
-        let (number, outcome) = (clients.calls.len(), Outcome::Unknown);
+        let (number, outcome) = (clients.calls.len(), TableCallOutcome::Unknown);
         clients.calls.push(Called {
             call,
             command,
@@ -208,17 +208,17 @@ impl Kernel {
         called.ended_us = self.now;
         called.outcome = match result {
             Ok(response) => {
-                Outcome::Done(value_in(&serde_json::from_slice(response).expect("an answer is JSON"), called))
+                TableCallOutcome::Done(value_in(&serde_json::from_slice(response).expect("an answer is JSON"), called))
             }
-            Err(error) if error.name() == "ConditionalCheckFailedException" => Outcome::ConditionFailed,
-            Err(error) if error.status() == 500 => Outcome::Unknown,
-            Err(_) => Outcome::Refused,
+            Err(error) if error.name() == "ConditionalCheckFailedException" => TableCallOutcome::ConditionFailed,
+            Err(error) if error.status() == 500 => TableCallOutcome::Unknown,
+            Err(_) => TableCallOutcome::Refused,
         };
         if let (Ok(response), CallKind::ScanTagged | CallKind::DescribeTagged) = (result, called.call.what) {
             called.response = serde_json::from_slice(response).expect("an answer is JSON");
         }
         called.no_table = result.as_ref().is_err_and(|error| error.name() == "ResourceNotFoundException");
-        if let (Outcome::Done(value), Some(_)) = (called.outcome, called.command) {
+        if let (TableCallOutcome::Done(value), Some(_)) = (called.outcome, called.command) {
             self.api_clients.seen.insert(called.call.item, value);
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_dynamodb_server::{ApiError, Operation};
-use dynamo_history::transactions::{Outcome, Transaction};
+use dynamo_history::transactions::{Transaction, TransactionOutcome};
 use serde_json::{Value as Json, json};
 
 use crate::{
@@ -51,7 +51,7 @@ impl BankClients {
             self.transfers.iter().rev().take_while(|(at, _)| now_us < self.history[*at].began_us + 900 * TOKEN_MS);
         let recent: Vec<_> = recent.collect();
         if call.what == CallKind::Repeat && !recent.is_empty() {
-            let is_open = |(at, _): &&&(usize, Json)| self.history[*at].outcome == Outcome::Unknown;
+            let is_open = |(at, _): &&&(usize, Json)| self.history[*at].outcome == TransactionOutcome::Unknown;
             let (place, body) = recent.iter().rev().find(is_open).unwrap_or(chance.pick(&recent));
             self.calls.insert(number, *place);
             return (Operation::TransactWriteItems, body.clone());
@@ -126,12 +126,14 @@ impl BankClients {
                 if transaction.reads.len() > 1 {
                     self.sums.push(items.iter().map(|item| -> i64 { number(&item["Item"]["n"]) }).sum());
                 }
-                transaction.hear(Outcome::Done(now_us));
+                transaction.hear(TransactionOutcome::Done(now_us));
             }
-            Err(error) if error.name() == "TransactionCanceledException" => transaction.hear(Outcome::Refused),
+            Err(error) if error.name() == "TransactionCanceledException" => {
+                transaction.hear(TransactionOutcome::Refused)
+            }
             // A repetition may follow, so only a plain write is surely over.
             Err(error) if error.status() != 500 && transaction.writes.len() == 1 => {
-                transaction.hear(Outcome::Refused);
+                transaction.hear(TransactionOutcome::Refused);
             }
             Err(_) => {}
         }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use dynamo_history::tables::{Command, Operation, Outcome, Value};
+use dynamo_history::tables::{Command, Operation, TableCallOutcome, Value};
 use dynamo_item::{
     Action, Condition, Error, Invocation, Key, LogPosition, Mutation, PageSize, Query, Request, Response, TableId,
 };
@@ -75,7 +75,7 @@ impl TableClients {
 
     /// The numbers of successful writes and reads.
     pub fn successes(&self) -> (u64, u64) {
-        let done = || self.history.iter().filter(|operation| matches!(operation.outcome, Outcome::Done(_)));
+        let done = || self.history.iter().filter(|operation| matches!(operation.outcome, TableCallOutcome::Done(_)));
         let writes = done().filter(|operation| operation.command.is_write()).count();
         (writes as u64, (done().count() - writes) as u64)
     }
@@ -120,7 +120,7 @@ impl TableClients {
         (command, Action::Write { key, mutation })
     }
 
-    fn outcome_of(&mut self, operation: Operation, response: Response) -> Outcome {
+    fn outcome_of(&mut self, operation: Operation, response: Response) -> TableCallOutcome {
         let (version, value) = match (response, operation.command) {
             (Response::Item(item), _) => item.map(|item| (item.version, number_in(&item.value))).unzip(),
             (Response::Page { items, .. }, _) => {
@@ -128,12 +128,12 @@ impl TableClients {
                     items.iter().find(|(key, _)| *key == key_of(item)).map(|(_, item)| number_in(&item.value))
                 };
                 let item = operation.item ^ 1;
-                self.history.push(Operation { item, outcome: Outcome::Done(find(item)), ..operation });
-                return Outcome::Done(find(operation.item));
+                self.history.push(Operation { item, outcome: TableCallOutcome::Done(find(item)), ..operation });
+                return TableCallOutcome::Done(find(operation.item));
             }
             (Response::Written { applied: false, .. }, _) => {
                 cover!("table.condition_failed");
-                return Outcome::ConditionFailed;
+                return TableCallOutcome::ConditionFailed;
             }
             (Response::Written { version, .. }, Command::Set(value) | Command::SetIf { value, .. }) => (version, value),
             (Response::Written { version, response, .. }, _) => (version, Some(number_in(&response))),
@@ -144,7 +144,7 @@ impl TableClients {
             Some(seen) => self.seen.insert(operation.item, seen),
             None => self.seen.remove(&operation.item),
         };
-        Outcome::Done(value)
+        TableCallOutcome::Done(value)
     }
 }
 
@@ -179,7 +179,7 @@ impl Kernel {
             return None;
         }
         let (caller, partition) = (clients.history.len(), partition_of(item, &self.shape));
-        let (outcome, ended_us) = (Outcome::Unknown, now + DEADLINE_US);
+        let (outcome, ended_us) = (TableCallOutcome::Unknown, now + DEADLINE_US);
         clients.history.push(Operation { item, command, outcome, began_us: now, ended_us });
         clients.open.insert(caller, planned);
         say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
@@ -283,8 +283,8 @@ impl Kernel {
         let mut operation = Operation { ended_us: self.now, ..clients.history[at] };
         operation.outcome = match result {
             Ok(response) => clients.outcome_of(operation, response),
-            Err(Error::MayBeWritten) => Outcome::Unknown,
-            Err(_) => Outcome::Refused,
+            Err(Error::MayBeWritten) => TableCallOutcome::Unknown,
+            Err(_) => TableCallOutcome::Refused,
         };
         clients.history[at] = operation;
         let (node, item) = (planned.via, planned.item);

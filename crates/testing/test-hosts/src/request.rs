@@ -14,7 +14,7 @@ use dynamo_bucket_requests::{
 };
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpenFacts, Outcome, Read, StoreError, engine::MemoryEngine,
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
 };
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};
@@ -141,7 +141,7 @@ impl Cluster {
             }
             Work::Op(op, waiter) => {
                 let result = self.nodes[node].store.apply(op).pop().unwrap();
-                if let Ok(Outcome::Applied(applied)) = &result {
+                if let Ok(OpOutcome::Applied(applied)) = &result {
                     waiter.applied(applied, self);
                 }
                 waiter.done(result, self);
@@ -259,7 +259,7 @@ impl Host for Cluster {
     fn read(&mut self, read: Read, waiter: Waiter<usize>) {
         self.queue.push_back((self.at, Work::Read(Box::new(read), waiter)));
     }
-    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+    fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         self.cached.then(|| self.nodes[self.at].store.read(read))
     }
     fn reserve(&mut self, bytes: usize) -> Option<Lease> {

@@ -14,7 +14,7 @@ use crate::{
     rows::{Row, append},
     show::{self, Format},
     stores::Label,
-    workload::{closed::Outcome, tally::latencies},
+    workload::{closed::RunResult, tally::latencies},
 };
 
 const EXAMPLES: &str = "\
@@ -85,7 +85,7 @@ fn note(
     session: &Session,
     output: &Output,
     (cell, round): (Cell, u32),
-    outcomes: Vec<Outcome>,
+    outcomes: Vec<RunResult>,
     rows: &mut Vec<Row>,
     histograms: &mut Latencies,
 ) -> Result<()> {

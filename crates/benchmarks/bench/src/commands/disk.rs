@@ -21,7 +21,7 @@ use crate::{
     show::{self, Format},
     stores::peers::Peer,
     usage::until_settled,
-    workload::closed::Outcome,
+    workload::closed::RunResult,
 };
 
 const EXAMPLES: &str = "\
@@ -159,7 +159,7 @@ impl Command {
         Ok(Some(text.into()))
     }
 
-    fn row(&self, run: rows::Row, Outcome { costs, tally, .. }: &Outcome, settled: bool) -> Row {
+    fn row(&self, run: rows::Row, RunResult { costs, tally, .. }: &RunResult, settled: bool) -> Row {
         let divided = |one: f64, by: f64| if by > 0.0 { (100.0 * one / by).round() / 100.0 } else { 0.0 };
         let each = |counter: Counter, scale: f64| divided(costs.of(&counter) * scale, tally.operations() as f64);
         let threads = costs.thread_percents().into_iter().filter(|(_, percent)| *percent >= 1.0);

@@ -18,7 +18,7 @@ use crate::{
     usage::until_quiet,
     workload::{
         Load, SharedLoad,
-        closed::{self, Outcome, Run},
+        closed::{self, Run, RunResult},
         open::{self, Arrived, Offer},
     },
 };
@@ -166,7 +166,7 @@ impl Session {
     ///
     /// # Errors
     /// The store failed, or lost acknowledged writes.
-    pub async fn closed(&mut self, store: usize, cell: Cell, round: u32) -> Result<Outcome> {
+    pub async fn closed(&mut self, store: usize, cell: Cell, round: u32) -> Result<RunResult> {
         let load = self.load(cell);
         let mut tries = 1;
         loop {
@@ -192,7 +192,7 @@ impl Session {
     ///
     /// # Errors
     /// As for [`Session::closed`].
-    pub async fn side_by_side(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<Outcome>> {
+    pub async fn side_by_side(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
         let load = self.load(cell);
         for store in 0..self.stores.len() {
             self.ready(store, load, round, 0, &cell.to_string()).await?;
@@ -210,9 +210,9 @@ impl Session {
     ///
     /// # Errors
     /// A store failed.
-    pub async fn in_turns(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<Outcome>> {
+    pub async fn in_turns(&mut self, cell: Cell, round: u32, slices: u32) -> Result<Vec<RunResult>> {
         let load = self.load(cell);
-        let mut outcomes: Vec<Option<Outcome>> = self.stores.iter().map(|_| None).collect();
+        let mut outcomes: Vec<Option<RunResult>> = self.stores.iter().map(|_| None).collect();
         for slice in 0..slices {
             for turn in 0..self.stores.len() {
                 // Changes the order each time, so that no store always follows the same one.
@@ -230,7 +230,7 @@ impl Session {
         Ok(outcomes.into_iter().flatten().collect())
     }
 
-    async fn slice(&mut self, store: usize, load: Load, round: u32, (slice, of): (u32, u32)) -> Result<Outcome> {
+    async fn slice(&mut self, store: usize, load: Load, round: u32, (slice, of): (u32, u32)) -> Result<RunResult> {
         let label = self.stores[store].label();
         self.bar.set_message(format!("round {}: slice {} of {of}, {label}", round + 1, slice + 1));
         let asking = self.stores[store].asking(load).await?;

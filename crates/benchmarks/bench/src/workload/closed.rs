@@ -33,7 +33,7 @@ pub struct Run {
 
 /// The result of a run.
 #[derive(Debug)]
-pub struct Outcome {
+pub struct RunResult {
     /// The requests that ended within the measured time.
     pub tally: Tally,
     /// What was used within that time.
@@ -44,7 +44,7 @@ pub struct Outcome {
     pub measured: Duration,
 }
 
-impl Outcome {
+impl RunResult {
     /// Adds another part of the same run.
     pub fn add(&mut self, other: &Self) {
         self.usage = self.usage.with(
@@ -67,7 +67,7 @@ impl Outcome {
 ///
 /// # Errors
 /// A client panicked.
-pub async fn run(requests: Arc<impl Requests>, run: &Run) -> Result<Outcome> {
+pub async fn run(requests: Arc<impl Requests>, run: &Run) -> Result<RunResult> {
     let from = Instant::now() + run.warmup;
     let to = from + run.measured;
     let mut clients = JoinSet::new();
@@ -85,7 +85,7 @@ pub async fn run(requests: Arc<impl Requests>, run: &Run) -> Result<Outcome> {
         tally.add(&ended?);
     }
     let usage = after.since(&before, tally.operations());
-    Ok(Outcome { tally, usage, costs, measured: run.measured })
+    Ok(RunResult { tally, usage, costs, measured: run.measured })
 }
 
 /// Runs one client. It counts the requests that end within the measured time.
@@ -156,8 +156,8 @@ mod tests {
         refuses: bool,
         read_percent: u32,
         seed: u64,
-        enough: impl Fn(&Memory, &Outcome) -> bool,
-    ) -> (Arc<Memory>, Arc<SharedLoad<Arc<Memory>>>, Outcome) {
+        enough: impl Fn(&Memory, &RunResult) -> bool,
+    ) -> (Arc<Memory>, Arc<SharedLoad<Arc<Memory>>>, RunResult) {
         for _ in 0..100 {
             let memory = Arc::new(Memory { refuses, ..Memory::default() });
             let asking = asking(&memory, read_percent);
@@ -186,7 +186,7 @@ mod tests {
         let mut sequences = Vec::new();
         for seed in [1, 1, 2] {
             let enough =
-                |memory: &Memory, outcome: &Outcome| memory.asked.lock().len() >= 50 && outcome.tally.missing > 0;
+                |memory: &Memory, outcome: &RunResult| memory.asked.lock().len() >= 50 && outcome.tally.missing > 0;
             let (memory, _, outcome) = a_moment(false, 100, seed, enough).await;
             assert_eq!(outcome.tally.operations(), 0, "nothing was written before");
             sequences.push(memory.asked.lock()[..50].to_vec());
@@ -197,7 +197,7 @@ mod tests {
 
     #[tokio::test]
     async fn refused_writes_are_counted_shown_and_not_owed() {
-        let enough = |_: &Memory, outcome: &Outcome| outcome.tally.failed > 0 && outcome.tally.operations() > 0;
+        let enough = |_: &Memory, outcome: &RunResult| outcome.tally.failed > 0 && outcome.tally.operations() > 0;
         let (_, asking, outcome) = a_moment(true, 0, 1, enough).await;
         assert_eq!(outcome.tally.example.as_deref(), Some("no sevens"));
         assert!((0..1000).filter(|key| key % 7 == 3).all(|key| !asking.ledger.has(key)));

@@ -70,7 +70,7 @@ pub struct Command {
     output: args::Output,
 }
 
-struct Outcome {
+struct BackupReport {
     created: Created,
     pruned: usize,
 }
@@ -79,13 +79,13 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         self.report.clear()?;
         let ended = self.create().await;
-        self.report.write(ended.as_ref().map(Outcome::report));
+        self.report.write(ended.as_ref().map(BackupReport::report));
         let outcome = ended?;
         super::warn(&outcome.created.warnings);
         if self.output.json() { outcome.print_json() } else { outcome.print(&self.to) }
     }
 
-    async fn create(&self) -> Result<Outcome, Failure> {
+    async fn create(&self) -> Result<BackupReport, Failure> {
         self.id.as_deref().map(dynamo_backup::check_id).transpose()?;
         let client = self.endpoint.connect_as_job(self.access.timeout).await?;
         let session = self.access.create(&self.to).await?;
@@ -109,24 +109,24 @@ impl Command {
     }
 
     /// A failure here is only a warning, because the backup is complete.
-    async fn prune(&self, client: &Client, repository: &Repository, mut created: Created) -> Outcome {
+    async fn prune(&self, client: &Client, repository: &Repository, mut created: Created) -> BackupReport {
         if !self.retention.has_rule() {
-            return Outcome { created, pruned: 0 };
+            return BackupReport { created, pruned: 0 };
         }
         if created.backup.partial && client.status().await.is_ok_and(|status| status.possible_loss.is_some()) {
             created.warnings.push("nothing was pruned, because the cluster reports a possible loss".to_owned());
-            return Outcome { created, pruned: 0 };
+            return BackupReport { created, pruned: 0 };
         }
         let (pruned, warnings) = match repository.prune(&self.retention.options()).await {
             Ok(pruned) => (pruned.removed.len(), pruned.warnings.into_iter().chain(pruned.problem).collect()),
             Err(error) => (0, vec![format!("the backup is complete, but pruning failed: {error}")]),
         };
         created.warnings.extend(warnings);
-        Outcome { created, pruned }
+        BackupReport { created, pruned }
     }
 }
 
-impl Outcome {
+impl BackupReport {
     fn report(&self) -> Report {
         let Created { backup, traffic, warnings, .. } = &self.created;
         Report {

@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     context::{Context, id_of},
-    events::Told,
+    events::Notice,
     observe::{ANNOTATION_NAME, Seen},
     render::job::Task,
     status::{ReportedError, STARTING, cut},
@@ -236,7 +236,7 @@ impl State {
     }
 
     /// Adds the restore to a cluster's status. Returns the event, if there is news.
-    pub fn report(self, cluster: &DynamoCluster, status: &mut DynamoClusterStatus, now_s: u64) -> Option<Told> {
+    pub fn report(self, cluster: &DynamoCluster, status: &mut DynamoClusterStatus, now_s: u64) -> Option<Notice> {
         let before = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         let conditions = Conditions { before, generation: cluster.metadata.generation, now_s };
         let warning =
@@ -266,10 +266,10 @@ impl State {
         if is_closed(&restored) {
             close(status, &restored, &conditions);
         }
-        let told = Told { warning, reason: restored.reason.clone(), note: restored.message.clone() };
+        let notice = Notice { warning, reason: restored.reason.clone(), note: restored.message.clone() };
         let is_news = conditions.is_news(&restored);
         status.conditions.push(restored);
-        is_news.then_some(told)
+        is_news.then_some(notice)
     }
 }
 

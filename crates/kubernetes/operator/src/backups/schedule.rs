@@ -22,7 +22,7 @@ use super::{
 use crate::{
     caches::Missing,
     context::Context,
-    events::Told,
+    events::Notice,
     readiness::TIMEOUT_S,
     status::{ReportedError, time},
 };
@@ -190,9 +190,9 @@ fn backed_up(backups: &[Arc<DynamoBackup>], conditions: &Conditions<'_>) -> Cond
     }
 }
 
-fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<Told> {
+fn events(before: &Status, after: &Status, conditions: &Conditions<'_>) -> Vec<Notice> {
     let mut told = Vec::new();
-    let mut tell = |warning, reason: &str, note: String| told.push(Told { warning, reason: reason.to_owned(), note });
+    let mut tell = |warning, reason: &str, note: String| told.push(Notice { warning, reason: reason.to_owned(), note });
     if let Some(due) = after.last_schedule_time.as_ref().filter(|due| Some(*due) != before.last_schedule_time.as_ref())
     {
         tell(false, "BackupCreated", format!("created the backup that was due at {}", due.0));

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    events::Told,
+    events::Notice,
     observe::ANNOTATION_NAME,
     readiness::TIMEOUT_S,
     render::job::{ANNOTATION_LOCATION, LABEL_COMPONENT, Task},
@@ -47,8 +47,8 @@ pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Resul
     if status != before && status::write(context, backup, &status).await? && conditions.is_news(complete) {
         let warns = status.result.as_ref().is_some_and(|result| result.warning.is_some());
         let warning = warns || progress.is_err() || status.phase == Phase::Failed;
-        let told = Told { warning, reason: complete.reason.clone(), note: complete.message.clone() };
-        context.recorder.send(backup, [told]).await;
+        let notice = Notice { warning, reason: complete.reason.clone(), note: complete.message.clone() };
+        context.recorder.send(backup, [notice]).await;
     }
     progress.map(drop)
 }

@@ -33,7 +33,7 @@ use crate::{
     authority::{DECLARED, Kept, wall_s},
     context::{ClusterId, Context, id_of},
     dependent::{self, Conditions, api, cluster_of, is_mine, reported_error, unless_stale, with_timeout},
-    events::Told,
+    events::Notice,
     observe::is_ready,
     ring::CallError,
     status::{ReportedError, time},
@@ -191,7 +191,7 @@ struct KeyReconciler<'a> {
     context: &'a Context,
     key: &'a DynamoAccessKey,
     record: KeyRecord,
-    told: Vec<Told>,
+    told: Vec<Notice>,
     /// What a rotation waits for.
     rotation: Option<ReportedError>,
 }
@@ -301,7 +301,7 @@ impl KeyReconciler<'_> {
     }
 
     fn tell(&mut self, reason: &str, note: String) {
-        self.told.push(Told { warning: false, reason: reason.to_owned(), note });
+        self.told.push(Notice { warning: false, reason: reason.to_owned(), note });
     }
 
     /// Writes the status, and returns the seconds until the next reconcile.

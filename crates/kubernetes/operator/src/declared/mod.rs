@@ -38,7 +38,7 @@ use crate::{
     caches::Kind,
     context::{ClusterId, Context, id_of},
     dependent::{Conditions, find, is_mine, reported_error},
-    events::Told,
+    events::Notice,
     gauges::Samples,
     old_release,
     readiness::TIMEOUT_S,
@@ -235,9 +235,9 @@ fn pause_s(conditions: &[Condition]) -> u64 {
 }
 
 /// The warnings for the conditions that have begun to need a person.
-fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Told> {
+fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Notice> {
     let new = now.iter().filter(|condition| needs_a_person(condition) && before.is_news(condition));
-    new.map(|its| Told { warning: true, reason: its.reason.clone(), note: its.message.clone() }).collect()
+    new.map(|its| Notice { warning: true, reason: its.reason.clone(), note: its.message.clone() }).collect()
 }
 
 fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) -> Samples {

@@ -23,7 +23,7 @@ use crate::{
     backups::restore::Record,
     context::{Context, id_of},
     dependent::{self, Conditions, api, cluster_of, reported_error, unless_stale, with_timeout},
-    events::Told,
+    events::Notice,
     replicated,
     ring::Nodes,
     status::ReportedError,
@@ -43,8 +43,8 @@ pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants:
     let (generation, now_s) = (table.metadata.generation, context.clock.now_s());
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     let ready = match advance(context, table, (claimants, unchanged_s), &mut status).await {
-        Ok(Outcome::Ready(message)) => conditions.make(READY, Some(true), "Active", message),
-        Ok(Outcome::Outdated) => return SOON_S,
+        Ok(TableProgress::Ready(message)) => conditions.make(READY, Some(true), "Active", message),
+        Ok(TableProgress::Outdated) => return SOON_S,
         Err(why) => condition_of(&conditions, READY, &why),
     };
     let unready = unready(&conditions, &ready);
@@ -73,7 +73,7 @@ async fn replicated(context: &Context, table: &DynamoTable, conditions: &Conditi
     Some(replicated::of_problems(conditions, &regions.problems_of(regions.table(&table.table_name())?)))
 }
 
-enum Outcome {
+enum TableProgress {
     Ready(&'static str),
     /// The resource has changed or is going, so it gets no status now.
     Outdated,
@@ -84,7 +84,7 @@ async fn advance(
     table: &DynamoTable,
     (claimants, unchanged_s): (&Claimants, u64),
     status: &mut DynamoTableStatus,
-) -> Result<Outcome, ReportedError> {
+) -> Result<TableProgress, ReportedError> {
     let cluster = cluster_of(context, table, &table.spec.cluster);
     let has_finalizer = table.finalizers().iter().any(|name| name == FINALIZER);
     let is_deleted = table.metadata.deletion_timestamp.is_some();
@@ -92,7 +92,7 @@ async fn advance(
     match tables::finalizer(has_finalizer, deletes, is_deleted, cluster.is_err()) {
         Finalizer::Add => return set_finalizer(context, table, true).await,
         Finalizer::Remove => return set_finalizer(context, table, false).await,
-        Finalizer::Ignore => return Ok(Outcome::Outdated),
+        Finalizer::Ignore => return Ok(TableProgress::Outdated),
         Finalizer::Keep => {}
     }
     let cluster = cluster?;
@@ -125,7 +125,7 @@ async fn advance(
             declared.creation_held_until = creation_hold(table, status);
         }
         match tables::next(&declared, found.as_ref()) {
-            Next::Ready => return Ok(Outcome::Ready(ready_message(&cluster, &declared))),
+            Next::Ready => return Ok(TableProgress::Ready(ready_message(&cluster, &declared))),
             Next::Release => return set_finalizer(context, table, false).await,
             Next::Wait(hold) => {
                 if let Hold::Backfilling { indexes } = &hold {
@@ -136,12 +136,12 @@ async fn advance(
             Next::Make(change) => {
                 may_change(&cluster, &change)?;
                 if !is_current(context, table).await? || (is_deleted && !is_alone(context, table).await?) {
-                    return Ok(Outcome::Outdated);
+                    return Ok(TableProgress::Outdated);
                 }
                 // A table that the restore did not bring has nothing to rescue.
                 if let Some(value) = release.take_if(|_| change == Change::Create) {
                     if !patch(context, table, json!({"annotations": {ANNOTATION_RESUME_TTL: value}})).await? {
-                        return Ok(Outcome::Outdated);
+                        return Ok(TableProgress::Outdated);
                     }
                     declared.ttl_held_until = None;
                 }
@@ -149,7 +149,7 @@ async fn advance(
                 let failed =
                     |why: ReportedError| ReportedError { message: format!("{change}: {}", why.message), ..why };
                 nodes.call(operation, &parameters).await.map_err(|error| failed(error.into()))?;
-                let event = Told { warning: false, reason: "TableChanged".to_owned(), note: change.to_string() };
+                let event = Notice { warning: false, reason: "TableChanged".to_owned(), note: change.to_string() };
                 context.recorder.send(table, [event]).await;
             }
         }
@@ -214,10 +214,14 @@ fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), ReportedEr
     }
 }
 
-async fn set_finalizer(context: &Context, table: &DynamoTable, is_wanted: bool) -> Result<Outcome, ReportedError> {
+async fn set_finalizer(
+    context: &Context,
+    table: &DynamoTable,
+    is_wanted: bool,
+) -> Result<TableProgress, ReportedError> {
     let others = table.finalizers().iter().map(String::as_str).filter(|name| *name != FINALIZER);
     let finalizers: Vec<&str> = others.chain(is_wanted.then_some(FINALIZER)).collect();
-    patch(context, table, json!({"finalizers": finalizers})).await.map(|_| Outcome::Outdated)
+    patch(context, table, json!({"finalizers": finalizers})).await.map(|_| TableProgress::Outdated)
 }
 
 /// Changes the resource's metadata, unless it has changed since it was read. Returns whether it was written.

@@ -23,21 +23,21 @@ fn with(conditions: Vec<Condition>) -> DynamoClusterStatus {
 }
 
 /// The events while no work is under way.
-fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Told> {
+fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Notice> {
     super::of_status(before, after, None)
 }
 
-fn reasons(told: &[Told]) -> Vec<&str> {
-    told.iter().map(|told| told.reason.as_str()).collect()
+fn reasons(told: &[Notice]) -> Vec<&str> {
+    told.iter().map(|notice| notice.reason.as_str()).collect()
 }
 
 #[test]
 fn a_condition_is_told_when_it_changes_and_not_while_it_lasts() {
     let up = with(vec![condition(ConditionKind::Available, "True", "QuorumEverywhere")]);
     let down = with(vec![condition(ConditionKind::Available, "False", "QuorumLost")]);
-    let told = of_status(&up, &down);
-    assert_eq!(told, [Told::warning("Unavailable", "the message of QuorumLost")]);
-    assert_eq!(of_status(&down, &up), [Told::normal("Available", "the message of QuorumEverywhere")]);
+    let notices = of_status(&up, &down);
+    assert_eq!(notices, [Notice::warning("Unavailable", "the message of QuorumLost")]);
+    assert_eq!(of_status(&down, &up), [Notice::normal("Available", "the message of QuorumEverywhere")]);
     assert_eq!(of_status(&up, &up), []);
     assert_eq!(of_status(&DynamoClusterStatus::default(), &down), [], "the first status is no turn");
 }
@@ -87,9 +87,9 @@ fn node(state: NodeState, disk: DiskState) -> DynamoClusterStatus {
 #[test]
 fn nodes_and_disks_are_told_when_they_change() {
     let serving = node(NodeState::Serving, DiskState::Ok);
-    let told = of_status(&serving, &node(NodeState::Down, DiskState::Full));
-    assert_eq!(reasons(&told), ["NodeDown", "DiskFull"]);
-    assert!(told.iter().all(|told| told.warning));
+    let notices = of_status(&serving, &node(NodeState::Down, DiskState::Full));
+    assert_eq!(reasons(&notices), ["NodeDown", "DiskFull"]);
+    assert!(notices.iter().all(|notice| notice.warning));
     assert_eq!(reasons(&of_status(&node(NodeState::Down, DiskState::Full), &serving)), ["NodeBack", "DiskOk"]);
     let suspect = node(NodeState::Suspect, DiskState::Ok);
     assert_eq!(reasons(&of_status(&serving, &suspect)), ["NodeSuspect"]);
@@ -112,9 +112,9 @@ fn a_planned_restart_causes_no_warning_unless_something_else_fails() {
     let work = Work::Restart { pods: [(PodId::new("shop-a", 0), "uid".to_owned())].into(), template: "t".to_owned() };
     let warnings = |degraded, other, work| {
         let after = status(["False", REPLICAS_MISSING], ["True", degraded], [NodeState::Down, other]);
-        let told = super::of_status(&well, &after, work);
-        assert_eq!(reasons(&told)[..3], ["DataAtRisk", "Degraded", "NodeDown"]);
-        Vec::from_iter(told.into_iter().filter(|told| told.warning).map(|told| told.reason))
+        let notices = super::of_status(&well, &after, work);
+        assert_eq!(reasons(&notices)[..3], ["DataAtRisk", "Degraded", "NodeDown"]);
+        Vec::from_iter(notices.into_iter().filter(|notice| notice.warning).map(|notice| notice.reason))
     };
     assert_eq!(warnings(NODES_ABSENT, NodeState::Serving, Some(&work)), [""; 0]);
     assert_eq!(warnings("PodEndsAgain", NodeState::Serving, Some(&work)), ["Degraded"]);
@@ -134,7 +134,7 @@ fn nodes_that_catch_up_cause_a_warning_only_after_an_absence_or_on_another_disk(
     let warnings = |state, incarnation| {
         let (before, after) = (status("True", state, 0, 1), status("False", NodeState::Serving, 8, incarnation));
         let told = super::of_status(&before, &after, None).into_iter();
-        told.filter(|told| told.warning && ["Unavailable", "DataAtRisk"].contains(&&*told.reason)).count()
+        told.filter(|notice| notice.warning && ["Unavailable", "DataAtRisk"].contains(&&*notice.reason)).count()
     };
     assert_eq!(warnings(NodeState::Serving, 1), 0);
     assert_eq!(warnings(NodeState::Serving, 2), 2);
@@ -146,8 +146,8 @@ fn the_data_of_a_cluster_that_starts_is_not_at_risk() {
     let warns = |available: [&str; 2]| {
         let available = condition(ConditionKind::Available, available[0], available[1]);
         let status = |holds, reason| with(vec![available.clone(), condition(ConditionKind::DataSafe, holds, reason)]);
-        let told = super::of_status(&status("True", "AllReplicas"), &status("False", REPLICAS_MISSING), None);
-        told.iter().any(|told| told.warning)
+        let notices = super::of_status(&status("True", "AllReplicas"), &status("False", REPLICAS_MISSING), None);
+        notices.iter().any(|notice| notice.warning)
     };
     assert!(!warns(["False", STARTING]));
     assert!(warns(["True", "Quorums"]));
@@ -165,8 +165,8 @@ fn a_change_of_the_ring_is_told_at_its_end_and_when_it_stops_going_on() {
         });
         DynamoClusterStatus { ring: Some(RingStatus { epoch, members: 3, change }), ..DynamoClusterStatus::default() }
     };
-    let told = of_status(&ring(Some(&[]), 4), &ring(None, 5));
-    assert_eq!(told, [Told::normal("RingSettled", "ring change (shop-a-1 joins) is done: epoch 5")]);
+    let notices = of_status(&ring(Some(&[]), 4), &ring(None, 5));
+    assert_eq!(notices, [Notice::normal("RingSettled", "ring change (shop-a-1 joins) is done: epoch 5")]);
     let blocked = of_status(&ring(Some(&[]), 4), &ring(Some(&["shop-b-0 is down"]), 4));
     assert_eq!(reasons(&blocked), ["RingChangeBlocked"]);
     assert_eq!(of_status(&ring(Some(&["shop-b-0 is down"]), 4), &ring(Some(&["shop-b-0 is still down"]), 4)), []);
@@ -179,15 +179,15 @@ fn what_waits_is_told_once_whatever_its_sentence_says_meanwhile() {
         let step = PlannedStep { what: "restart nodes".to_owned(), state: StepState::Blocked, waits_for };
         DynamoClusterStatus { plan: Some(PlanStatus { steps: vec![step] }), ..DynamoClusterStatus::default() }
     };
-    let told = of_status(&waiting(""), &waiting("up to 10 hints are not delivered yet"));
-    assert_eq!(told, [Told::normal("Waiting", "restart nodes: up to 10 hints are not delivered yet")]);
+    let notices = of_status(&waiting(""), &waiting("up to 10 hints are not delivered yet"));
+    assert_eq!(notices, [Notice::normal("Waiting", "restart nodes: up to 10 hints are not delivered yet")]);
     assert_eq!(of_status(&waiting("up to 10 hints"), &waiting("up to 100 hints")), []);
 }
 
 #[test]
 fn what_is_done_is_told_in_the_planner_s_words() {
     let restart = Action::DeletePod { pod: PodId::new("shop-a", 0), uid: "u".to_owned(), under: 7 };
-    assert_eq!(of_action(&restart), Some(Told::normal("PodRestarted", "restart shop-a-0")));
+    assert_eq!(of_action(&restart), Some(Notice::normal("PodRestarted", "restart shop-a-0")));
     assert_eq!(of_action(&Action::CheckSets(BTreeMap::new())), None);
     let slot = |work| Action::TakeSlot { version: None, slot: DisruptionSlot { id: 1, work } };
     assert_eq!(of_action(&slot(Work::Ring)), None, "the change itself is told");

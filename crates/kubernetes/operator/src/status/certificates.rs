@@ -6,30 +6,30 @@ use dynamo_crd::{
 };
 use dynamo_operator_planner::{NodeView, certificates::Authorities};
 
-use super::{Told, time};
+use super::{StatusInputs, time};
 use crate::authority::any_node;
 
 const AUTHORITIES_MAX: usize = 2;
 const BEHIND_MAX: usize = 32;
 
-pub(super) fn tls(told: &Told<'_>) -> Option<TlsStatus> {
-    let mode = told.cluster.spec.tls.mode;
+pub(super) fn tls(inputs: &StatusInputs<'_>) -> Option<TlsStatus> {
+    let mode = inputs.cluster.spec.tls.mode;
     if mode == TlsMode::Plaintext {
         return None;
     }
-    let ends = told.nodes.values().filter_map(|facts| facts.certificate_until_s).min();
+    let ends = inputs.nodes.values().filter_map(|facts| facts.certificate_until_s).min();
     let mut status = TlsStatus {
         phase: RotationPhase::Settled,
-        nodes_uri: told.cluster_name.filter(|_| mode == TlsMode::Secret).map(any_node),
+        nodes_uri: inputs.cluster_name.filter(|_| mode == TlsMode::Secret).map(any_node),
         authorities: vec![],
         certificates_end_at: ends.map(time),
         behind: vec![],
     };
-    let Some(authorities) = &told.observed.authorities else { return Some(status) };
+    let Some(authorities) = &inputs.observed.authorities else { return Some(status) };
     status.authorities = trusted(authorities);
     let Some(newest) = authorities.newest() else { return Some(status) };
     let lacking = |has: &dyn Fn(&NodeView) -> bool| -> Vec<String> {
-        let lacks = told.observed.pods.keys().filter(|pod| !told.observed.node(pod).is_some_and(has));
+        let lacks = inputs.observed.pods.keys().filter(|pod| !inputs.observed.node(pod).is_some_and(has));
         lacks.take(BEHIND_MAX).map(ToString::to_string).collect()
     };
     let others = authorities.trusted.iter().any(|name| name != newest);
@@ -41,7 +41,7 @@ pub(super) fn tls(told: &Told<'_>) -> Option<TlsStatus> {
     } else {
         let knows_others = |node: &NodeView| node.trusts.iter().any(|name| name != newest);
         let behind = lacking(&|node| !knows_others(node));
-        let retires = told.observed.ring.iter().flat_map(|ring| ring.nodes.values()).any(knows_others);
+        let retires = inputs.observed.ring.iter().flat_map(|ring| ring.nodes.values()).any(knows_others);
         if retires { (RotationPhase::Retiring, behind) } else { (RotationPhase::Settled, vec![]) }
     };
     Some(status)

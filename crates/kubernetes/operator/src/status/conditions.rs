@@ -5,7 +5,7 @@ use dynamo_crd::{DynamoCluster, status::ConditionKind};
 use dynamo_operator_planner::{HIBERNATED, NODES_ABSENT, conditions as planned};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{ReportedError, Told, cut, time};
+use super::{ReportedError, StatusInputs, cut, time};
 
 /// The longest message that Kubernetes accepts.
 const MESSAGE_MAX: usize = 1024;
@@ -31,21 +31,21 @@ pub(super) fn degrade(cluster: &DynamoCluster, conditions: &mut Vec<Condition>, 
     conditions.sort_by_key(place);
 }
 
-pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition> {
-    let mut found = planned(told.observed, told.plan);
-    if told.plan.hibernation().is_none() {
-        found.iter_mut().for_each(|condition| excuse(condition, before, told.wall_s));
+pub(super) fn conditions(inputs: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
+    let mut found = planned(inputs.observed, inputs.plan);
+    if inputs.plan.hibernation().is_none() {
+        found.iter_mut().for_each(|condition| excuse(condition, before, inputs.wall_s));
     }
     for condition in found.iter_mut().filter(|condition| condition.kind == ConditionKind::Degraded.as_str()) {
         // Why pods do not start says more than that nodes do not serve. What the planner asks of a person says more
         // than either.
         let asks = condition.holds && condition.reason != NODES_ABSENT;
         if !asks {
-            put_before(condition, told.pod_problems);
-        } else if !told.pod_problems.is_empty() {
-            condition.message = format!("{}; {}", condition.message, words(told.pod_problems));
+            put_before(condition, inputs.pod_problems);
+        } else if !inputs.pod_problems.is_empty() {
+            condition.message = format!("{}; {}", condition.message, words(inputs.pod_problems));
         }
-        put_before(condition, told.errors);
+        put_before(condition, inputs.errors);
     }
     let condition = |condition: dynamo_operator_planner::Condition| {
         let status = if condition.holds { "True" } else { "False" };
@@ -57,9 +57,9 @@ pub(super) fn conditions(told: &Told<'_>, before: &[Condition]) -> Vec<Condition
             status: status.to_owned(),
             reason: condition.reason,
             message: cut(&condition.message, MESSAGE_MAX),
-            observed_generation: told.cluster.metadata.generation,
+            observed_generation: inputs.cluster.metadata.generation,
             last_transition_time: former
-                .map_or_else(|| time(told.wall_s), |former| former.last_transition_time.clone()),
+                .map_or_else(|| time(inputs.wall_s), |former| former.last_transition_time.clone()),
         }
     };
     found.into_iter().map(condition).collect()

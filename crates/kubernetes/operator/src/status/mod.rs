@@ -89,7 +89,7 @@ impl From<&ActError> for ReportedError {
 
 /// What the status is made from.
 #[derive(Debug, Clone, Copy)]
-pub struct Told<'a> {
+pub struct StatusInputs<'a> {
     /// The resource, with its present status.
     pub cluster: &'a DynamoCluster,
     /// The name of this operator's installation.
@@ -121,37 +121,37 @@ pub struct Told<'a> {
 }
 
 /// The status that the resource should have.
-pub fn status(told: &Told<'_>) -> DynamoClusterStatus {
-    let before = told.cluster.status.clone().unwrap_or_default();
-    let conditions = conditions::conditions(told, &before.conditions);
-    let nodes = nodes::nodes(told);
+pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
+    let before = inputs.cluster.status.clone().unwrap_or_default();
+    let conditions = conditions::conditions(inputs, &before.conditions);
+    let nodes = nodes::nodes(inputs);
     let image = nodes::common_image(&nodes).or(before.image.clone());
-    let name = told.cluster.name_any();
-    let (reason, summary) = summary(told, &conditions);
-    let buckets = told.buckets.map(|found| found.iter().cloned().collect());
+    let name = inputs.cluster.name_any();
+    let (reason, summary) = summary(inputs, &conditions);
+    let buckets = inputs.buckets.map(|found| found.iter().cloned().collect());
     DynamoClusterStatus {
-        observed_generation: told.cluster.metadata.generation,
+        observed_generation: inputs.cluster.metadata.generation,
         reason: Some(reason),
         summary,
         conditions,
-        replicas: number(told.observed.pods.len()),
+        replicas: number(inputs.observed.pods.len()),
         ready_replicas: number(nodes::serving(&nodes)),
         selector: names::selector_text(&name),
         version: image.as_deref().and_then(tag_of).or(before.version.clone()),
         image,
-        template: Some(told.wanted.template.clone()),
-        cluster_name: told.cluster_name.map(str::to_owned).or(before.cluster_name.clone()),
-        balance: nodes::balance(told),
-        operator: Some(told.operator.to_owned()),
-        volume_size: told.volume_bytes.map(quantity),
-        ring: ring(told).or(before.ring.clone()),
-        possible_loss: told.observed.ring.as_ref().map_or(before.possible_loss, |ring| ring.loss.as_ref().map(loss)),
-        zones: zones(told, &nodes),
+        template: Some(inputs.wanted.template.clone()),
+        cluster_name: inputs.cluster_name.map(str::to_owned).or(before.cluster_name.clone()),
+        balance: nodes::balance(inputs),
+        operator: Some(inputs.operator.to_owned()),
+        volume_size: inputs.volume_bytes.map(quantity),
+        ring: ring(inputs).or(before.ring.clone()),
+        possible_loss: inputs.observed.ring.as_ref().map_or(before.possible_loss, |ring| ring.loss.as_ref().map(loss)),
+        zones: zones(inputs, &nodes),
         // An empty plan would be applied as null if there were steps before, and the API server refuses that.
-        plan: Some(steps::plan(told)).filter(|plan| !plan.steps.is_empty()),
-        tls: certificates::tls(told),
+        plan: Some(steps::plan(inputs)).filter(|plan| !plan.steps.is_empty()),
+        tls: certificates::tls(inputs),
         buckets: buckets.unwrap_or(before.buckets),
-        access: Some(told.cluster.access()),
+        access: Some(inputs.cluster.access()),
         restore: None,
         region: None,
         nodes,
@@ -226,16 +226,16 @@ pub(crate) fn tag_of(image: &str) -> Option<String> {
 }
 
 /// The most important thing about the cluster, as a reason and a sentence.
-fn summary(told: &Told<'_>, conditions: &[Condition]) -> (String, String) {
+fn summary(inputs: &StatusInputs<'_>, conditions: &[Condition]) -> (String, String) {
     let of_error = |error: &ReportedError| (error.reason.clone(), error.message.clone());
     let of_why = |why: &Why| (why.name(), why.to_string());
-    let error = told.errors.first().map(of_error);
-    let asks = told.plan.waits.iter().find(|why| why.wants_a_person()).map(of_why);
-    let waits = told.plan.waits.iter().find(|why| !why.is_notice()).map(of_why);
-    let slot = told.observed.slot.current.as_ref().map(|slot| ("InTurn".to_owned(), slot.work.in_words()));
-    let change = told.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
+    let error = inputs.errors.first().map(of_error);
+    let asks = inputs.plan.waits.iter().find(|why| why.wants_a_person()).map(of_why);
+    let waits = inputs.plan.waits.iter().find(|why| !why.is_notice()).map(of_why);
+    let slot = inputs.observed.slot.current.as_ref().map(|slot| ("InTurn".to_owned(), slot.work.in_words()));
+    let change = inputs.observed.ring.as_ref().and_then(|ring| ring.change.as_ref());
     let change = change.map(|change| ("RingChanges".to_owned(), change.in_words()));
-    let pod_problems = told.pod_problems.first().map(of_error);
+    let pod_problems = inputs.pod_problems.first().map(of_error);
     let starts = conditions.iter().any(|condition| condition.reason == STARTING);
     let starts = starts.then(|| (STARTING.to_owned(), "waiting for the first nodes to start".to_owned()));
     let known = error.or(asks).or(pod_problems).or(starts).or(waits).or(slot).or(change);
@@ -256,10 +256,10 @@ fn unsettled(conditions: &[Condition]) -> Option<(String, String)> {
     })
 }
 
-fn ring(told: &Told<'_>) -> Option<RingStatus> {
-    let ring = told.observed.ring.as_ref()?;
+fn ring(inputs: &StatusInputs<'_>) -> Option<RingStatus> {
+    let ring = inputs.observed.ring.as_ref()?;
     let change = ring.change.as_ref().map(|change| {
-        let facts = told.change.cloned().unwrap_or_default();
+        let facts = inputs.change.cloned().unwrap_or_default();
         RingChange {
             what: cut(&change.in_words(), 1024),
             cancelled: change.cancelled,
@@ -282,13 +282,13 @@ fn coarse(done: u32, of: u32) -> u32 {
     if done >= of { of } else { done / step * step }
 }
 
-fn zones(told: &Told<'_>, nodes: &[dynamo_crd::status::NodeStatus]) -> Vec<ZoneStatus> {
-    let counts = told.cluster.spec.nodes_by_zone(told.zones.len().max(1));
+fn zones(inputs: &StatusInputs<'_>, nodes: &[dynamo_crd::status::NodeStatus]) -> Vec<ZoneStatus> {
+    let counts = inputs.cluster.spec.nodes_by_zone(inputs.zones.len().max(1));
     let zone = |(placed, replicas): (&PlacedZone, u32)| ZoneStatus {
         name: placed.name.clone(),
         node_label_value: placed.label_value.clone().unwrap_or_default(),
         replicas,
         ready_replicas: number(nodes::serving(nodes.iter().filter(|node| node.zone == placed.name))),
     };
-    told.zones.iter().zip(counts).map(zone).collect()
+    inputs.zones.iter().zip(counts).map(zone).collect()
 }

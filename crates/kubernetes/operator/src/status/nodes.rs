@@ -5,33 +5,33 @@ use std::collections::BTreeSet;
 use dynamo_crd::status::{NodeState, NodeStatus};
 use dynamo_operator_planner::{PodId, RingView};
 
-use super::{NodeFacts, Told, cut};
+use super::{NodeFacts, StatusInputs, cut};
 
 /// The largest number of nodes that are listed.
 const LISTED_MAX: usize = 2000;
 /// Disk usage is rounded up to steps of this size.
 const PERCENT_STEP: u32 = 5;
 
-pub(super) fn nodes(told: &Told<'_>) -> Vec<NodeStatus> {
-    let ring = told.observed.ring.as_ref();
-    let mut pods: BTreeSet<&PodId> = told.observed.pods.keys().collect();
+pub(super) fn nodes(inputs: &StatusInputs<'_>) -> Vec<NodeStatus> {
+    let ring = inputs.observed.ring.as_ref();
+    let mut pods: BTreeSet<&PodId> = inputs.observed.pods.keys().collect();
     if let Some(ring) = ring {
         pods.extend(ring.members.keys().chain(&ring.leavers));
     }
-    pods.into_iter().take(LISTED_MAX).map(|pod| node(told, pod)).collect()
+    pods.into_iter().take(LISTED_MAX).map(|pod| node(inputs, pod)).collect()
 }
 
-fn node(told: &Told<'_>, pod: &PodId) -> NodeStatus {
+fn node(inputs: &StatusInputs<'_>, pod: &PodId) -> NodeStatus {
     let nothing = NodeFacts::default();
-    let facts = told.nodes.get(pod).unwrap_or(&nothing);
-    let view = told.observed.node(pod);
-    let host = told.observed.pods.get(pod).and_then(|view| view.host.clone());
+    let facts = inputs.nodes.get(pod).unwrap_or(&nothing);
+    let view = inputs.observed.node(pod);
+    let host = inputs.observed.pods.get(pod).and_then(|view| view.host.clone());
     NodeStatus {
         name: pod.to_string(),
         id: facts.id.clone(),
-        zone: zone(told, pod),
+        zone: zone(inputs, pod),
         kubernetes_node: host,
-        state: state(told, pod, facts),
+        state: state(inputs, pod, facts),
         tokens: facts.tokens,
         incarnation: view.map(|view| view.incarnation).filter(|incarnation| *incarnation > 0),
         hints_about: view.map(|view| NodeStatus::about(view.hints)).unwrap_or_default(),
@@ -49,18 +49,18 @@ fn coarse(count: u32) -> u32 {
     if count == 0 { 0 } else { count.checked_next_power_of_two().unwrap_or(u32::MAX) }
 }
 
-fn zone(told: &Told<'_>, pod: &PodId) -> String {
-    let set = told.observed.sets.get(&pod.set).map(|set| set.zone.clone());
+fn zone(inputs: &StatusInputs<'_>, pod: &PodId) -> String {
+    let set = inputs.observed.sets.get(&pod.set).map(|set| set.zone.clone());
     let named = || {
-        let prefix = format!("{}-", told.wanted.cluster);
+        let prefix = format!("{}-", inputs.wanted.cluster);
         pod.set.strip_prefix(&prefix).unwrap_or(&pod.set).to_owned()
     };
     set.unwrap_or_else(named)
 }
 
-fn state(told: &Told<'_>, pod: &PodId, facts: &NodeFacts) -> NodeState {
-    let Some(ring) = &told.observed.ring else { return NodeState::Starting };
-    let view = told.observed.node(pod);
+fn state(inputs: &StatusInputs<'_>, pod: &PodId, facts: &NodeFacts) -> NodeState {
+    let Some(ring) = &inputs.observed.ring else { return NodeState::Starting };
+    let view = inputs.observed.node(pod);
     let (moves, up) = (moves(ring, pod), view.is_some_and(|view| view.up));
     let gone = view.is_some_and(|view| view.incarnation > 0 && ring.is_gone(pod, view.incarnation));
     match moves {
@@ -100,10 +100,10 @@ pub(super) fn common_image(nodes: &[NodeStatus]) -> Option<String> {
 }
 
 /// The largest load of a member for its weight, relative to the mean.
-pub(super) fn balance(told: &Told<'_>) -> Option<String> {
-    let ring = told.observed.ring.as_ref()?;
+pub(super) fn balance(inputs: &StatusInputs<'_>) -> Option<String> {
+    let ring = inputs.observed.ring.as_ref()?;
     let of = |(pod, weight): (&PodId, &u32)| {
-        let tokens = told.nodes.get(pod).map_or(0, |facts| facts.tokens);
+        let tokens = inputs.nodes.get(pod).map_or(0, |facts| facts.tokens);
         (f64::from(tokens), f64::from((*weight).max(1)))
     };
     let shares: Vec<(f64, f64)> = ring.members.iter().map(of).collect();

@@ -3,18 +3,18 @@
 use dynamo_crd::status::{PlanStatus, PlannedStep, StepState};
 use dynamo_operator_planner::{Action, Why};
 
-use super::{Told, cut};
+use super::{StatusInputs, cut};
 
 const STEPS_MAX: usize = 32;
 const WAITS_MAX: usize = 8;
 const WORDS_MAX: usize = 512;
 
-pub(super) fn plan(told: &Told<'_>) -> PlanStatus {
-    let mut steps = withheld(told);
-    steps.extend(under_way(told));
+pub(super) fn plan(inputs: &StatusInputs<'_>) -> PlanStatus {
+    let mut steps = withheld(inputs);
+    steps.extend(under_way(inputs));
     let has_served =
-        told.observed.ring.is_some() || told.cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
-    for why in &told.plan.waits {
+        inputs.observed.ring.is_some() || inputs.cluster.status.as_ref().is_some_and(|status| status.ring.is_some());
+    for why in &inputs.plan.waits {
         let Some(what) = goal(why, has_served) else { continue };
         let step = steps.iter_mut().find(|step| step.what == what && step.state == StepState::Blocked);
         match step {
@@ -31,9 +31,9 @@ pub(super) fn plan(told: &Told<'_>) -> PlanStatus {
 }
 
 /// The actions that are planned but not sent, because of `spec.maintenance`.
-fn withheld(told: &Told<'_>) -> Vec<PlannedStep> {
-    let because = told.plan.waits.iter().find(|why| matches!(why, Why::Paused | Why::PlanOnly)).map(sentence);
-    let actions = told.plan.withheld.iter().filter(|action| !matches!(action, Action::CheckSets(_)));
+fn withheld(inputs: &StatusInputs<'_>) -> Vec<PlannedStep> {
+    let because = inputs.plan.waits.iter().find(|why| matches!(why, Why::Paused | Why::PlanOnly)).map(sentence);
+    let actions = inputs.plan.withheld.iter().filter(|action| !matches!(action, Action::CheckSets(_)));
     let step = |(index, action): (usize, &Action)| PlannedStep {
         what: cut(&action.to_string(), WORDS_MAX),
         state: if index == 0 { StepState::Blocked } else { StepState::Later },
@@ -44,8 +44,8 @@ fn withheld(told: &Told<'_>) -> Vec<PlannedStep> {
 
 /// The disruption slot that is under way. Actions outside of a slot are no steps, because they are done before anybody
 /// reads of them.
-fn under_way(told: &Told<'_>) -> Option<PlannedStep> {
-    let slot = told.observed.slot.current.as_ref()?;
+fn under_way(inputs: &StatusInputs<'_>) -> Option<PlannedStep> {
+    let slot = inputs.observed.slot.current.as_ref()?;
     let what = cut(&slot.work.in_words(), WORDS_MAX);
     Some(PlannedStep { what, state: StepState::UnderWay, waits_for: vec![] })
 }

@@ -85,7 +85,7 @@ fn given() -> Given {
 
 impl Given {
     fn status(&self) -> DynamoClusterStatus {
-        status(&Told {
+        status(&StatusInputs {
             cluster: &self.cluster,
             operator: "dynamo-system/dynamo-operator",
             cluster_name: Some("prod/shop/1a2b3c4d"),

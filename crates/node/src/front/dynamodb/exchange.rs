@@ -5,7 +5,7 @@ use std::{net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use dynamo_admission::Caller;
 use dynamo_dynamodb_server::{
-    ApiError, Operation, Outcome, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
+    ApiError, CallOutcome, Operation, Setting, attempt::CallAttempt, is_whole_json, regions::NO_RELAY_HEADER,
     signature::Signed,
 };
 use http::{
@@ -86,7 +86,7 @@ impl Port {
     }
 
     fn refuse(&self, error: &ApiError) -> HttpResponse {
-        self.api.metrics.answered(None, &Outcome::refused(error.clone()), Duration::ZERO);
+        self.api.metrics.answered(None, &CallOutcome::refused(error.clone()), Duration::ZERO);
         answer(error.status(), JSON, error.to_json())
     }
 
@@ -119,7 +119,7 @@ impl Port {
             },
             Err(error) => {
                 self.note_denial(head, from, name, &error);
-                (Outcome::refused(error), Reservation::default())
+                (CallOutcome::refused(error), Reservation::default())
             }
         };
         self.api.metrics.answered(name, &outcome, began.elapsed());
@@ -172,7 +172,13 @@ impl Port {
         Ok(front::admit(&self.api.node, &Principal::new(caller.clone(), from, ListenerKind::DynamoDb), intent).await?)
     }
 
-    async fn run(&self, permit: &Permit, received: Received, host: &str, arrived_us: u64) -> (Outcome, Reservation) {
+    async fn run(
+        &self,
+        permit: &Permit,
+        received: Received,
+        host: &str,
+        arrived_us: u64,
+    ) -> (CallOutcome, Reservation) {
         let Received { operation, region, attempt, may_relay, body, reservation: for_body, .. } = received;
         let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
         let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
@@ -204,8 +210,8 @@ impl Port {
         (self.not_begun(operation, &body, error), Reservation::default())
     }
 
-    fn not_begun(&self, operation: Operation, body: &[u8], error: ApiError) -> Outcome {
-        Outcome { tables: self.api.metrics.known(operation.preview(body).1), ..Outcome::refused(error) }
+    fn not_begun(&self, operation: Operation, body: &[u8], error: ApiError) -> CallOutcome {
+        CallOutcome { tables: self.api.metrics.known(operation.preview(body).1), ..CallOutcome::refused(error) }
     }
 
     fn note_denial(&self, head: &Parts, from: Option<SocketAddr>, operation: Option<&'static str>, error: &ApiError) {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use dynamo_ring::NodeId;
-use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Refusal};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, ReplicaWrite, replica_reply::Reply, replica_request::Request};
@@ -26,7 +26,7 @@ pub enum Event {
     /// A hint for this target was stored.
     Stored(NodeId),
     /// The store has finished an operation on the hints for this target.
-    Done(NodeId, Operation, Result<Outcome, StoreError>),
+    Done(NodeId, Operation, Result<OpOutcome, StoreError>),
     /// A node has replied to a hint.
     Reply(ReplicaReply),
     /// A node can now be reached, or no longer.
@@ -206,11 +206,11 @@ impl Handoff {
         &mut self,
         target: NodeId,
         operation: Operation,
-        result: Result<Outcome, StoreError>,
+        result: Result<OpOutcome, StoreError>,
         host: &mut impl Host,
     ) {
         match (operation, result) {
-            (Operation::Page, Ok(Outcome::Hints { entries, end })) => {
+            (Operation::Page, Ok(OpOutcome::Hints { entries, end })) => {
                 let page = entries
                     .into_iter()
                     .map(|hint| HintMeta { key: hint.key.as_bytes().clone(), digest: hint.digest, bytes: hint.bytes })
@@ -221,7 +221,7 @@ impl Handoff {
                 let random = host.random();
                 self.drive(target, host, |delivery, now, effects| delivery.on_page_failed(now, random, effects));
             }
-            (Operation::Read(record, epoch), Ok(Outcome::State(Some(state)))) => {
+            (Operation::Read(record, epoch), Ok(OpOutcome::State(Some(state)))) => {
                 if let Err(refusal) = self.send(target, &record, state, epoch, host) {
                     self.refused(target, &record, refusal, host);
                 }
@@ -242,7 +242,7 @@ impl Handoff {
                 self.refused(target, &record, Refusal::Overloaded, host);
             }
             (Operation::Drop(record), result) => {
-                let dropped = matches!(result, Ok(Outcome::HintDropped(true)));
+                let dropped = matches!(result, Ok(OpOutcome::HintDropped(true)));
                 host.observe(Observation::HintConfirmed { dropped });
                 self.dropped(target, &record, dropped, host);
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
-use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent};
 
@@ -97,7 +97,7 @@ pub trait Host: Surroundings {
     /// Queues a read of the store. The waiter gets the result later, even if the queue is full.
     fn read(&mut self, read: Read, waiter: Waiter<Self::ReplyPermit>);
     /// Reads at once if the record is in memory. Waking a reading thread would cost several times as much.
-    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>>;
+    fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>>;
 
     /// Reserves memory for a request, if it is free now. Any amount is granted once other requests hold little.
     fn reserve(&mut self, _bytes: usize) -> Option<Lease> {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_ring::{NodeId, Position};
-use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{
     ForwardedUpdate, ReplicaAck, ReplicaRead, ReplicaRefusal, ReplicaReply, ReplicaRequest, ReplicaState, ReplicaWrite,
@@ -156,10 +156,10 @@ fn record(bucket: &str, key: &Bytes, node: &impl Surroundings) -> Result<RecordK
 }
 
 /// The reply for a result of the store.
-pub(crate) fn reply_of(result: Result<Outcome, StoreError>, durable: bool) -> Reply {
+pub(crate) fn reply_of(result: Result<OpOutcome, StoreError>, durable: bool) -> Reply {
     match result {
-        Ok(Outcome::State(None)) => Reply::State(ReplicaState::default()),
-        Ok(Outcome::State(Some((set, digest)))) => Reply::State(ReplicaState { set, digest }),
+        Ok(OpOutcome::State(None)) => Reply::State(ReplicaState::default()),
+        Ok(OpOutcome::State(Some((set, digest)))) => Reply::State(ReplicaState { set, digest }),
         Ok(_) => Reply::Ack(ReplicaAck { durable }),
         Err(error) => {
             let refusal = wire_refusal(refusal_of_store(&error), error.to_string());

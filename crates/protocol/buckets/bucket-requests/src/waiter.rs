@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use dynamo_quorum::Refusal;
 use dynamo_ring::NodeId;
-use dynamo_store::{Applied, Outcome, StoreError};
+use dynamo_store::{Applied, OpOutcome, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
 use crate::{
@@ -69,7 +69,7 @@ impl<P> Waiter<P> {
     }
 
     /// The operation has finished.
-    pub fn done(self, result: Result<Outcome, StoreError>, host: &mut impl Host<ReplyPermit = P>) {
+    pub fn done(self, result: Result<OpOutcome, StoreError>, host: &mut impl Host<ReplyPermit = P>) {
         let from = host.me();
         match self {
             Self::Mint(attempt, written) | Self::Write(attempt, written) => {
@@ -111,9 +111,9 @@ impl<P> Waiter<P> {
 }
 
 /// The coordinator's own response to a read.
-pub(crate) fn own_state(result: Result<Outcome, StoreError>, host: &mut impl Host) -> Result<ReplicaState, Refusal> {
+pub(crate) fn own_state(result: Result<OpOutcome, StoreError>, host: &mut impl Host) -> Result<ReplicaState, Refusal> {
     match result {
-        Ok(Outcome::State(state)) => Ok(state),
+        Ok(OpOutcome::State(state)) => Ok(state),
         Ok(_) => Err(Refusal::Invalid),
         Err(error) => {
             host.observe(Observation::StoreFailed);

@@ -112,7 +112,7 @@ pub enum ComparisonEffect {
     Hungry,
     /// Always the last effect. The machine may be dropped. Reads and merges that are under way need not be reported any
     /// more.
-    Finished(Outcome),
+    Finished(ComparisonOutcome),
 }
 
 /// Effects in the order in which to carry them out.
@@ -120,7 +120,7 @@ pub type ComparisonEffects = SmallVec<[ComparisonEffect; 4]>;
 
 /// The result of a comparison.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Outcome {
+pub struct ComparisonOutcome {
     /// How it ended.
     pub ended: Ended,
     /// What it moved.
@@ -548,7 +548,7 @@ impl Comparison {
             self.interrupted_at = self.bulk_position().cloned();
             self.phase = Phase::Finished;
             self.moves = Moves::default();
-            effects.push(ComparisonEffect::Finished(Outcome { ended, moved: self.requester.moved }));
+            effects.push(ComparisonEffect::Finished(ComparisonOutcome { ended, moved: self.requester.moved }));
         }
     }
 }

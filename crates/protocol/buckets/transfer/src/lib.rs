@@ -28,7 +28,7 @@ pub use anti_entropy::{
     RootsReply, RootsRequest, Schedule, ScheduleEffect, ScheduleEffects, ScheduleSettings, digest_of,
 };
 pub use comparison::{
-    Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, Moved, Outcome, Purpose,
+    Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, Moved, Purpose,
 };
 pub use controller::Watch;
 pub use delivery::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Progress, Refusal};

@@ -6,7 +6,7 @@ use crate::{
     apply::Next,
     error::StoreError,
     record::Record,
-    store::Outcome,
+    store::OpOutcome,
     tables::{Change, Detail},
 };
 
@@ -36,11 +36,11 @@ impl Bounds<'_> {
 }
 
 /// The memory that a result holds until its batch is done.
-pub(crate) fn bytes_of(outcome: &Outcome) -> usize {
+pub(crate) fn bytes_of(outcome: &OpOutcome) -> usize {
     let shown = |finding: &Finding| if let Finding::Refused(response) = finding { response.len() } else { 0 };
     match outcome {
-        Outcome::Applied(applied) => applied.set.len(),
-        Outcome::Table(outcome) => {
+        OpOutcome::Applied(applied) => applied.set.len(),
+        OpOutcome::Table(outcome) => {
             let Detail::Served { result, changes } = &outcome.detail else { return 0 };
             let response = match result {
                 Ok(Response::Written { response: reply, .. }) => reply.len(),

@@ -10,11 +10,11 @@ use crate::{
     error::StoreError,
     key::{RecordKey, hint_key},
     record::Record,
-    store::Outcome,
+    store::OpOutcome,
 };
 
 impl Planner<'_> {
-    pub(super) fn keep_hint(&mut self, target: NodeId, key: &RecordKey) -> Result<Outcome, StoreError> {
+    pub(super) fn keep_hint(&mut self, target: NodeId, key: &RecordKey) -> Result<OpOutcome, StoreError> {
         let storage_key = hint_key(target, key);
         match self.raw(Space::Hints, &storage_key)? {
             Some(body) if body.is_empty() => {}
@@ -38,13 +38,13 @@ impl Planner<'_> {
                 self.overlay.insert((Space::Hints, storage_key), Some(Bytes::new()));
             }
         }
-        Ok(Outcome::HintKept)
+        Ok(OpOutcome::HintKept)
     }
 
-    pub(super) fn drop_hint(&mut self, target: NodeId, key: &RecordKey, digest: u64) -> Result<Outcome, StoreError> {
+    pub(super) fn drop_hint(&mut self, target: NodeId, key: &RecordKey, digest: u64) -> Result<OpOutcome, StoreError> {
         let storage_key = hint_key(target, key);
         let Some(body) = self.raw(Space::Hints, &storage_key)? else {
-            return Ok(Outcome::HintDropped(true));
+            return Ok(OpOutcome::HintDropped(true));
         };
         let delivers = if body.is_empty() {
             self.own(key)?.map_or(0, |(record, _)| record.digest)
@@ -56,11 +56,11 @@ impl Planner<'_> {
             }
         };
         if delivers != digest {
-            return Ok(Outcome::HintDropped(false));
+            return Ok(OpOutcome::HintDropped(false));
         }
         self.totals.hint_changed(target, Some(storage_key.len() + body.len()), None);
         self.overlay.insert((Space::Hints, storage_key), None);
-        Ok(Outcome::HintDropped(true))
+        Ok(OpOutcome::HintDropped(true))
     }
 
     pub(super) fn check_hint_bound(&self, before: usize, after: usize) -> Result<(), StoreError> {

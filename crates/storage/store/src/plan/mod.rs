@@ -30,7 +30,7 @@ use crate::{
     key::{RecordKey, hint_key, partition_of_hint},
     live::Live,
     record::{HEAD_BYTES, Record, RecordError},
-    store::{Applied, Op, Outcome},
+    store::{Applied, Op, OpOutcome},
     trees::{notes::Notes, plan::PlannedLeaves},
 };
 
@@ -126,7 +126,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Adds an operation. After an error, the batch is unchanged.
-    pub fn add(&mut self, op: Op) -> Result<Outcome, StoreError> {
+    pub fn add(&mut self, op: Op) -> Result<OpOutcome, StoreError> {
         self.has_others |= !matches!(op, Op::Table(..));
         let result = self.plan(op);
         self.added += 1;
@@ -134,23 +134,23 @@ impl<'a> Planner<'a> {
         result
     }
 
-    fn plan(&mut self, op: Op) -> Result<Outcome, StoreError> {
+    fn plan(&mut self, op: Op) -> Result<OpOutcome, StoreError> {
         match op {
             Op::Write { key, context, context_ts, payload, mode, wall_ms, hint_for, epoch, .. } => {
                 self.check_fence(&key, hint_for, epoch)?;
                 let input = WriteInput { context: &context, context_ts, payload, mode, wall_ms };
-                self.write(&key, hint_for, input).map(Outcome::Applied)
+                self.write(&key, hint_for, input).map(OpOutcome::Applied)
             }
             Op::Update { key, update, limit, wall_ms, hint_for, epoch, .. } => {
                 self.check_fence(&key, hint_for, epoch)?;
                 let (place, minter) = (self.place(&key, hint_for)?, self.minter());
                 let next =
                     apply::update(place.current.as_ref(), &update, limit, wall_ms, &minter, || self.epochs.take());
-                self.settle(place, &key, next).map(Outcome::Applied)
+                self.settle(place, &key, next).map(OpOutcome::Applied)
             }
             Op::Merge { key, set, digest, mode, hint_for, epoch, .. } => {
                 self.check_fence(&key, hint_for, epoch)?;
-                self.merge(&key, hint_for, MergeInput { set, digest, mode }).map(Outcome::Applied)
+                self.merge(&key, hint_for, MergeInput { set, digest, mode }).map(OpOutcome::Applied)
             }
             Op::KeepHint { target, key } => self.keep_hint(target, &key),
             Op::DropHint { target, key, digest } => self.drop_hint(target, &key, digest),
@@ -163,7 +163,7 @@ impl<'a> Planner<'a> {
             Op::Table(partition, op) => self.table_op(partition, op),
             Op::PutMeta { key, value } => {
                 self.overlay.insert((Space::Meta, node_meta_key(&key)), value);
-                Ok(Outcome::MetaSet)
+                Ok(OpOutcome::MetaSet)
             }
         }
     }
@@ -239,7 +239,7 @@ impl<'a> Planner<'a> {
         if epoch < fence { Err(StoreError::Sealed { fence }) } else { Ok(()) }
     }
 
-    fn raise_fences(&mut self, partitions: &[Partition], epoch: u64, watermark: u64) -> Outcome {
+    fn raise_fences(&mut self, partitions: &[Partition], epoch: u64, watermark: u64) -> OpOutcome {
         if watermark > self.watermark.max(self.live.fences.watermark()) {
             self.watermark = watermark;
             self.overlay.insert((Space::Meta, watermark_key()), Some(fence_value(watermark)));
@@ -250,7 +250,7 @@ impl<'a> Planner<'a> {
                 self.overlay.insert((Space::Meta, fence_key(partition)), Some(fence_value(epoch)));
             }
         }
-        Outcome::Fenced
+        OpOutcome::Fenced
     }
 
     fn minter(&self) -> Minter {

@@ -19,7 +19,7 @@ use crate::{
     error::StoreError,
     key::{RecordKey, hint_key, leaf_range, partition_prefix, tree_hash},
     record::{Head, Record, RecordError},
-    store::Outcome,
+    store::OpOutcome,
     trees::load::for_each_head,
 };
 
@@ -47,7 +47,7 @@ struct Copied {
 }
 
 impl Planner<'_> {
-    pub(super) fn forget(&mut self, partition: Partition, epoch: u64, limit: usize) -> Result<Outcome, StoreError> {
+    pub(super) fn forget(&mut self, partition: Partition, epoch: u64, limit: usize) -> Result<OpOutcome, StoreError> {
         match self.fence(partition) {
             fence if fence == epoch && epoch > 0 => {}
             fence => return Err(StoreError::Serving { fence }),
@@ -89,16 +89,16 @@ impl Planner<'_> {
         self.overlay.extend(strays.into_iter().map(|storage_key| ((Space::Data, storage_key), None)));
         sums.into_iter().for_each(|(leaf, sum)| self.leaves.set(&self.live.trees, partition, leaf, sum));
         self.sweeps.advance(prefix, go_on);
-        Ok(Outcome::Forgot { left: !end })
+        Ok(OpOutcome::Forgot { left: !end })
     }
 
-    pub(super) fn collect(&mut self, key: &RecordKey, digest: u64) -> Result<Outcome, StoreError> {
-        let Some((set, _, bytes)) = self.exactly(key, digest)? else { return Ok(Outcome::Collected(false)) };
+    pub(super) fn collect(&mut self, key: &RecordKey, digest: u64) -> Result<OpOutcome, StoreError> {
+        let Some((set, _, bytes)) = self.exactly(key, digest)? else { return Ok(OpOutcome::Collected(false)) };
         if !set.is_deleted() || self.is_hinted(key)? {
-            return Ok(Outcome::Collected(false));
+            return Ok(OpOutcome::Collected(false));
         }
         self.remove(Removal { key: key.clone(), bytes, digest: Some(digest), deleted: true });
-        Ok(Outcome::Collected(true))
+        Ok(OpOutcome::Collected(true))
     }
 
     pub(super) fn prune(
@@ -106,9 +106,9 @@ impl Planner<'_> {
         key: &RecordKey,
         digest: u64,
         actors: &[(u128, u64)],
-    ) -> Result<Outcome, StoreError> {
-        let Some((before, own_epoch, bytes)) = self.exactly(key, digest)? else { return Ok(Outcome::Pruned(false)) };
-        let Some(set) = apply::pruned(&before, actors) else { return Ok(Outcome::Pruned(false)) };
+    ) -> Result<OpOutcome, StoreError> {
+        let Some((before, own_epoch, bytes)) = self.exactly(key, digest)? else { return Ok(OpOutcome::Pruned(false)) };
+        let Some(set) = apply::pruned(&before, actors) else { return Ok(OpOutcome::Pruned(false)) };
         // If the record's own actor was just removed, the node must not go on counting under it, or a dot would be
         // used twice.
         let (node, incarnation) = (self.settings.node, self.settings.incarnation);
@@ -125,13 +125,13 @@ impl Planner<'_> {
         self.totals.record_changed(Some((deleted, bytes)), Some((deleted, storage_key.len() + value.len())));
         self.leaves.record_changed(&self.live.trees, key, Some(digest), Some(pruned.digest));
         self.overlay.insert((Space::Data, storage_key), Some(value));
-        Ok(Outcome::Pruned(true))
+        Ok(OpOutcome::Pruned(true))
     }
 
-    pub(super) fn mend(&mut self, key: &RecordKey) -> Result<Outcome, StoreError> {
+    pub(super) fn mend(&mut self, key: &RecordKey) -> Result<OpOutcome, StoreError> {
         let storage_key = key.as_bytes();
         let Some(value) = self.raw(Space::Data, storage_key)?.filter(|value| is_damaged(storage_key, value)) else {
-            return Ok(Outcome::Mended(false));
+            return Ok(OpOutcome::Mended(false));
         };
         let removal = Removal::of(key.clone(), &value);
         let (partition, leaf) = (key.partition(), self.leaf_of(key));
@@ -143,10 +143,10 @@ impl Planner<'_> {
         if let Some(sum) = sum {
             self.leaves.set(&self.live.trees, partition, leaf, sum);
         }
-        Ok(Outcome::Mended(true))
+        Ok(OpOutcome::Mended(true))
     }
 
-    pub(super) fn rebuild(&mut self, partition: Partition) -> Result<Outcome, StoreError> {
+    pub(super) fn rebuild(&mut self, partition: Partition) -> Result<OpOutcome, StoreError> {
         let trees = &self.live.trees;
         let mut built = Tree::new(trees.shape());
         self.for_each_head_now(&partition_prefix(partition), None, None, |storage_key, digest| {
@@ -161,7 +161,7 @@ impl Planner<'_> {
         if changed_leaves > 0 {
             tracing::error!(partition = partition.0, changed_leaves, "a hash tree did not match the records");
         }
-        Ok(Outcome::Rebuilt { changed_leaves })
+        Ok(OpOutcome::Rebuilt { changed_leaves })
     }
 
     /// The record if it has this digest: its set, its own key epoch, and its bytes.

@@ -19,21 +19,21 @@ use crate::{
     live::Live,
     plan::{corrupt, decode, decode_checked, node_meta_key},
     record::Record,
-    store::{HintEntry, Hinted, Outcome, Read},
+    store::{HintEntry, Hinted, OpOutcome, Read},
     tables,
 };
 
 /// Bytes in one page of hints, keys and bodies together.
 const HINT_PAGE_BYTES_MAX: usize = 4 << 20;
 
-pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<Outcome, StoreError> {
+pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<OpOutcome, StoreError> {
     let response = match read {
         Read::State { key, hints, mode, epoch, digest_only } => {
             let found = state(engine, key, hints, *mode);
             found.and_then(|found| told(live, key, found, *epoch, *digest_only))
         }
         Read::HintPage { target, after, limit } => hint_page(engine, *target, after.as_ref(), *limit),
-        Read::Hint { target, key } => hint(engine, *target, key).map(Outcome::State),
+        Read::Hint { target, key } => hint(engine, *target, key).map(OpOutcome::State),
         Read::Scan { partition, after, limit, bytes_max } => {
             records::page(engine, &live.counters, *partition, after.as_ref(), *limit, *bytes_max)
         }
@@ -43,27 +43,27 @@ pub(crate) fn answer(engine: &dyn Reading, live: &Live, read: &Read) -> Result<O
             records::leaf(engine, shape, *partition, *leaf, after.as_deref(), *entries_max, *bytes_max)
         }
         Read::Records { keys, bytes_max } => {
-            Ok(Outcome::Records(records::several(engine, &live.counters, keys, *bytes_max)))
+            Ok(OpOutcome::Records(records::several(engine, &live.counters, keys, *bytes_max)))
         }
-        Read::HintsOf { partition } => hints_of(engine, *partition).map(Outcome::HintsOf),
+        Read::HintsOf { partition } => hints_of(engine, *partition).map(OpOutcome::HintsOf),
         Read::Digests { keys } => {
             let digest = |key: &RecordKey| own(engine, key).ok().flatten().map(|(_, digest)| digest);
-            Ok(Outcome::Digests(keys.iter().map(digest).collect()))
+            Ok(OpOutcome::Digests(keys.iter().map(digest).collect()))
         }
         Read::Table(partition, read) => {
-            tables::answer(engine, live, *partition, read).map(|outcome| Outcome::Table(Box::new(outcome)))
+            tables::answer(engine, live, *partition, read).map(|outcome| OpOutcome::Table(Box::new(outcome)))
         }
-        Read::Hinted => hinted(engine, live).map(Outcome::Hinted),
-        Read::Quarantine { after } => tables::quarantine::page(engine, after.as_deref()).map(Outcome::Quarantine),
-        Read::Meta { key } => get(engine, Space::Meta, &node_meta_key(key)).map(Outcome::Meta),
+        Read::Hinted => hinted(engine, live).map(OpOutcome::Hinted),
+        Read::Quarantine { after } => tables::quarantine::page(engine, after.as_deref()).map(OpOutcome::Quarantine),
+        Read::Meta { key } => get(engine, Space::Meta, &node_meta_key(key)).map(OpOutcome::Meta),
     };
     counted(live, response)
 }
 
 /// Answers a request without waiting. This works only for a single record that is in memory.
-pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreError>> {
+pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
     if let Read::Table(partition, read) = read {
-        return Some(tables::at_hand(live, *partition, read)?.map(|outcome| Outcome::Table(Box::new(outcome))));
+        return Some(tables::at_hand(live, *partition, read)?.map(|outcome| OpOutcome::Table(Box::new(outcome))));
     }
     let Read::State { key, hints, epoch, digest_only, .. } = read else { return None };
     if !hints.is_empty() {
@@ -75,7 +75,7 @@ pub(crate) fn at_hand(live: &Live, read: &Read) -> Option<Result<Outcome, StoreE
     Some(counted(live, found.and_then(|found| told(live, key, found, *epoch, *digest_only))))
 }
 
-fn counted(live: &Live, response: Result<Outcome, StoreError>) -> Result<Outcome, StoreError> {
+fn counted(live: &Live, response: Result<OpOutcome, StoreError>) -> Result<OpOutcome, StoreError> {
     if matches!(response, Err(StoreError::Corrupt { .. })) {
         live.counters.corrupt.fetch_add(1, Ordering::Relaxed);
     }
@@ -88,9 +88,9 @@ fn told(
     found: Option<(Bytes, u64)>,
     epoch: u64,
     digest_only: bool,
-) -> Result<Outcome, StoreError> {
+) -> Result<OpOutcome, StoreError> {
     check_fence(live, key, epoch)?;
-    Ok(Outcome::State(found.map(|(set, digest)| (if digest_only { Bytes::new() } else { set }, digest))))
+    Ok(OpOutcome::State(found.map(|(set, digest)| (if digest_only { Bytes::new() } else { set }, digest))))
 }
 
 /// Called after the record was read. If the fence were checked first, a former replica could raise it and delete the
@@ -153,7 +153,7 @@ fn hint_page(
     target: NodeId,
     after: Option<&RecordKey>,
     limit: usize,
-) -> Result<Outcome, StoreError> {
+) -> Result<OpOutcome, StoreError> {
     let prefix = target_prefix(target);
     let after = after.map(|key| hint_key(target, key));
     let (after, bytes_max) = (after.as_deref(), HINT_PAGE_BYTES_MAX);
@@ -168,7 +168,7 @@ fn hint_page(
         let digest = Record::decode(&storage_key, body).map_or(0, |record| record.digest);
         entries.push(HintEntry { key, digest, bytes });
     }
-    Ok(Outcome::Hints { entries, end: page.end })
+    Ok(OpOutcome::Hints { entries, end: page.end })
 }
 
 fn hints_of(engine: &dyn Reading, partition: Partition) -> Result<bool, StoreError> {

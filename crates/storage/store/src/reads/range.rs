@@ -11,7 +11,7 @@ use crate::{
     key::{ENCODED_BYTES_MAX, RecordKey, partition_prefix, target_prefix},
     plan::corrupt,
     record::Record,
-    store::{Outcome, ScanEntry},
+    store::{OpOutcome, ScanEntry},
 };
 
 /// What [`Read::Range`](crate::Read::Range) reads. The bounds are compared with encoded keys, and may be any bytes.
@@ -32,7 +32,7 @@ pub struct RangeRead {
 }
 
 /// Reads hints before records, because a node that has become a replica merges its hints into its records.
-pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead) -> Result<Outcome, StoreError> {
+pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead) -> Result<OpOutcome, StoreError> {
     let failed = |error: EngineError| StoreError::running(&error);
     // Each source is a space, and the bytes that stand before the encoded keys in it.
     let mut sources = Vec::new();
@@ -66,5 +66,5 @@ pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead)
         }
     }
     entries.retain(|entry| cut.as_ref().is_none_or(|cut| entry.key.as_bytes() <= cut));
-    Ok(Outcome::Range { entries, cut })
+    Ok(OpOutcome::Range { entries, cut })
 }

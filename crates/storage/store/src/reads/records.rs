@@ -15,7 +15,7 @@ use crate::{
     key::{RecordKey, leaf_range, partition_prefix},
     plan::{corrupt, decode},
     record::Head,
-    store::{Outcome, RecordFound, ScanEntry},
+    store::{OpOutcome, RecordFound, ScanEntry},
 };
 
 /// Bytes to read at a time for a leaf. Records come with their values, though only their heads are needed.
@@ -29,7 +29,7 @@ pub(super) fn page(
     after: Option<&RecordKey>,
     limit: usize,
     bytes_max: usize,
-) -> Result<Outcome, StoreError> {
+) -> Result<OpOutcome, StoreError> {
     let (prefix, after) = (partition_prefix(partition), after.map(|key| &key.as_bytes()[..]));
     let scan = Scan { space: Space::Data, prefix: &prefix, after, until: None, limit, bytes_max };
     let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
@@ -40,7 +40,7 @@ pub(super) fn page(
         count_corrupt(counters, &state);
         entries.push(ScanEntry { key, state });
     }
-    Ok(Outcome::Scan { entries, end: page.end })
+    Ok(OpOutcome::Scan { entries, end: page.end })
 }
 
 /// The keys and digests of a leaf. `after` may be any bytes.
@@ -52,10 +52,10 @@ pub(super) fn leaf(
     after: Option<&[u8]>,
     entries_max: usize,
     bytes_max: usize,
-) -> Result<Outcome, StoreError> {
+) -> Result<OpOutcome, StoreError> {
     let (mut entries, mut bytes) = (Vec::new(), 0);
     if leaf >= shape.leaves() {
-        return Ok(Outcome::Leaf { entries, end: true });
+        return Ok(OpOutcome::Leaf { entries, end: true });
     }
     let prefix = partition_prefix(partition);
     let (from, until) = leaf_range(partition, leaf, shape.leaf_bits());
@@ -80,11 +80,11 @@ pub(super) fn leaf(
             last = storage_key.clone();
             entries.push((storage_key, digest));
             if bytes >= bytes_max && at + 1 < read {
-                return Ok(Outcome::Leaf { entries, end: false });
+                return Ok(OpOutcome::Leaf { entries, end: false });
             }
         }
         if page.end || entries.len() >= entries_max || bytes >= bytes_max {
-            return Ok(Outcome::Leaf { entries, end: page.end });
+            return Ok(OpOutcome::Leaf { entries, end: page.end });
         }
     }
 }

@@ -42,7 +42,7 @@ pub use compactor::{CompactionPhase, CompactionStatus};
 use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use flume::{Sender, TrySendError};
-pub use op::{Applied, Busy, Completion, HintEntry, Hinted, Op, Outcome, Read, RecordFound, ScanEntry};
+pub use op::{Applied, Busy, Completion, HintEntry, Hinted, Op, OpOutcome, Read, RecordFound, ScanEntry};
 pub use open::Settings;
 use parking_lot::Mutex;
 
@@ -209,7 +209,7 @@ impl<C: Completion> Store<C> {
 
     /// Answers a request at once if the record is in memory. Returns None otherwise: then use [`Store::read`]. Never
     /// waits.
-    pub fn at_hand(&self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+    pub fn at_hand(&self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         at_hand(&self.shared.live, read)
     }
 
@@ -218,7 +218,7 @@ impl<C: Completion> Store<C> {
     ///
     /// # Errors
     /// Damaged records and disk errors; never "not found", which is a response.
-    pub fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read_now(&self, read: &Read) -> Result<OpOutcome, StoreError> {
         answer(&*self.shared.live.engine, &self.shared.live, read)
     }
 
@@ -226,7 +226,7 @@ impl<C: Completion> Store<C> {
     ///
     /// # Errors
     /// As for [`Store::read_now`].
-    pub fn read_from(&self, view: &dyn Reading, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read_from(&self, view: &dyn Reading, read: &Read) -> Result<OpOutcome, StoreError> {
         answer(view, &self.shared.live, read)
     }
 

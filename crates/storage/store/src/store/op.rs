@@ -386,7 +386,7 @@ pub type RecordFound = Result<Option<(Bytes, u64)>, StoreError>;
 
 /// The response to an [`Op`] or a [`Read`].
 #[derive(Clone, Debug)]
-pub enum Outcome {
+pub enum OpOutcome {
     /// `Write` and `Merge`: the operation was applied, and is as durable as requested. [`Completion::applied`] got the
     /// same.
     Applied(Applied),
@@ -485,7 +485,7 @@ pub trait Completion: Send + 'static {
     }
 
     /// The operation is over. Called exactly once.
-    fn done(self, result: Result<Outcome, StoreError>);
+    fn done(self, result: Result<OpOutcome, StoreError>);
 }
 
 /// Why the store did not take an operation. Nothing was done: try again later, or ask another node.

@@ -17,7 +17,7 @@ use std::{
 
 use flume::{Receiver, Sender};
 
-use super::{Completion, Outcome, Read, ReadRequest, Shared};
+use super::{Completion, OpOutcome, Read, ReadRequest, Shared};
 use crate::{engine::Effort, error::StoreError, reads::answer};
 
 /// The helpers of one reading thread.
@@ -109,6 +109,6 @@ pub(super) fn run_long<C: Completion>(shared: Arc<Shared>, requests: Receiver<(R
     }
 }
 
-fn read_now(shared: &Shared, read: &Read) -> Result<Outcome, StoreError> {
+fn read_now(shared: &Shared, read: &Read) -> Result<OpOutcome, StoreError> {
     answer(&*shared.live.engine, &shared.live, read)
 }

@@ -12,11 +12,11 @@ use std::{
 use flume::{Receiver, RecvTimeoutError};
 use tracing::error;
 
-use super::{Completion, Outcome, Shared};
+use super::{Completion, OpOutcome, Shared};
 use crate::{error::StoreError, highwater::HighWater};
 
 /// The operations of one batch that wait to become durable.
-pub(super) type Unsynced<C> = Vec<(C, Outcome)>;
+pub(super) type Unsynced<C> = Vec<(C, OpOutcome)>;
 
 /// How many batches may wait between the two threads.
 pub(super) const BATCHES_WAITING_MAX: usize = 64;

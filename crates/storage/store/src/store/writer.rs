@@ -14,7 +14,7 @@ use flume::{Receiver, RecvTimeoutError, Sender};
 use tracing::{error, info, warn};
 
 use super::{
-    Command, CompactionPhase, Completion, Durability, Op, Outcome, Shared,
+    Command, CompactionPhase, Completion, Durability, Op, OpOutcome, Shared,
     headroom::Headroom,
     syncer::{self, Unsynced},
 };
@@ -182,12 +182,12 @@ impl<C: Completion> Writer<C> {
     }
 
     /// The batch is committed. Operations that need no sync are completed, and the others wait for one.
-    fn tell(&mut self, results: impl Iterator<Item = ((C, bool), Result<Outcome, StoreError>)>) {
+    fn tell(&mut self, results: impl Iterator<Item = ((C, bool), Result<OpOutcome, StoreError>)>) {
         let mut unsynced = Vec::new();
         for ((mut completion, sync), result) in results {
             match &result {
-                Ok(Outcome::Applied(applied)) => completion.applied(applied),
-                Ok(Outcome::Table(outcome)) => completion.table_applied(outcome),
+                Ok(OpOutcome::Applied(applied)) => completion.applied(applied),
+                Ok(OpOutcome::Table(outcome)) => completion.table_applied(outcome),
                 _ => {}
             }
             match result {

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use dynamo_store::{Completion, DataDir, Outcome, Settings, Store, StoreError};
+use dynamo_store::{Completion, DataDir, OpOutcome, Settings, Store, StoreError};
 
 use crate::support::*;
 
@@ -13,7 +13,7 @@ use crate::support::*;
 struct Meet(Arc<AtomicUsize>, usize);
 
 impl Completion for Meet {
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         result.unwrap();
         self.0.fetch_add(1, Ordering::SeqCst);
         until("the others have come", || self.0.load(Ordering::SeqCst) >= self.1);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::Partition;
 use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
-use dynamo_store::{Core, CoreSettings, OpenFacts, Opened, Outcome, StoreError, tree_hash};
+use dynamo_store::{Core, CoreSettings, OpOutcome, OpenFacts, Opened, StoreError, tree_hash};
 use std::sync::Arc;
 
 fn settings() -> CoreSettings {
@@ -51,11 +51,11 @@ fn each_result_stands_in_its_operations_place() {
         put(key("a"), "2"),
         hinted(put(key("a"), "3"), OTHER),
     ]);
-    assert!(matches!(results[0], Ok(Outcome::Applied(_))));
+    assert!(matches!(results[0], Ok(OpOutcome::Applied(_))));
     assert!(matches!(results[1], Err(StoreError::BadState(_))));
-    assert!(matches!(results[2], Ok(Outcome::Fenced)));
+    assert!(matches!(results[2], Ok(OpOutcome::Fenced)));
     assert!(matches!(results[3], Err(StoreError::Sealed { fence: 2 })), "it came after the fence");
-    assert!(matches!(results[4], Ok(Outcome::Applied(_))), "only the floor concerns hints");
+    assert!(matches!(results[4], Ok(OpOutcome::Applied(_))), "only the floor concerns hints");
     assert_eq!(core.counters().commits(), commits + 1);
 }
 

@@ -12,7 +12,7 @@ use dynamo_store::engine::{
 };
 use dynamo_store::record::{HEAD_BYTES, Head, Record};
 use dynamo_store::{
-    Core, CoreSettings, HighWater, HintCount, Op, OpenFacts, Outcome, Read, RecordKey, StoreError, tree_hash,
+    Core, CoreSettings, HighWater, HintCount, Op, OpOutcome, OpenFacts, Read, RecordKey, StoreError, tree_hash,
 };
 use dynamo_version::SiblingSet;
 use proptest::{collection, prelude::*};
@@ -134,7 +134,7 @@ impl World {
 
     fn op(&self, plan: &Plan) -> Op {
         let found = |key: u8| match self.core.read(&request(small_key(key), &[])) {
-            Ok(Outcome::State(Some(state))) => Some(state),
+            Ok(OpOutcome::State(Some(state))) => Some(state),
             _ => None,
         };
         let digest = |key: u8| found(key).map_or(1, |(_, digest)| digest);
@@ -155,7 +155,7 @@ impl World {
             Plan::Note { key, target: n } => Op::KeepHint { target: target(n), key: small_key(key) },
             Plan::Delivered { key, target: n } => {
                 let hint = self.core.read(&Read::Hint { target: target(n), key: small_key(key) });
-                let digest = if let Ok(Outcome::State(Some((_, digest)))) = hint { digest } else { 0 };
+                let digest = if let Ok(OpOutcome::State(Some((_, digest)))) = hint { digest } else { 0 };
                 Op::DropHint { target: target(n), key: small_key(key), digest }
             }
             Plan::Fence { partition, epoch } => fence(&[Partition(partition)], epoch),
@@ -223,7 +223,7 @@ impl World {
     }
 
     /// Fences only rise. So an operation that was applied must have an epoch at or above the fence before the batch.
-    fn check_fenced(&self, op: &Op, result: &Result<Outcome, StoreError>) {
+    fn check_fenced(&self, op: &Op, result: &Result<OpOutcome, StoreError>) {
         let Op::Write { key, epoch, hint_for: None, .. } = op else { return };
         let before = self.fences.get(&key.partition()).copied().unwrap_or(0);
         match result {
@@ -269,7 +269,7 @@ impl World {
         for partition in (0..PARTITIONS).map(Partition) {
             let expected = trees.get(&partition).cloned().unwrap_or(Tree::new(SHAPE));
             self.core.with_tree(partition, |tree| assert_eq!(*tree, expected, "{partition:?}"));
-            let Ok(Outcome::HintsOf(any)) = self.core.read(&Read::HintsOf { partition }) else { panic!() };
+            let Ok(OpOutcome::HintsOf(any)) = self.core.read(&Read::HintsOf { partition }) else { panic!() };
             assert_eq!(any, held.contains(&partition));
         }
         assert!(

@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use dynamo_store::{Applied, Completion, Outcome, Settings, Store, StoreError, engine::MemoryEngine};
+use dynamo_store::{Applied, Completion, OpOutcome, Settings, Store, StoreError, engine::MemoryEngine};
 
 use crate::support::*;
 
@@ -39,7 +39,7 @@ impl Completion for Asking {
         self.1.send("applied").unwrap();
     }
 
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         if matches!(result, Err(StoreError::NoMemory)) {
             self.1.send("refused").unwrap();
         }

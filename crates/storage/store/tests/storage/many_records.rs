@@ -4,7 +4,7 @@ use crate::support::*;
 use bytes::Bytes;
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
-use dynamo_store::{Outcome, Read, RecordKey, Settings, Store, StoreError, tree_hash};
+use dynamo_store::{OpOutcome, Read, RecordKey, Settings, Store, StoreError, tree_hash};
 
 const PARTITION: Partition = Partition(3);
 
@@ -24,7 +24,7 @@ fn leaf(
     bytes_max: usize,
 ) -> (Vec<(Bytes, u64)>, bool) {
     match store.read_now(&Read::Leaf { partition: PARTITION, leaf, after, entries_max, bytes_max }).unwrap() {
-        Outcome::Leaf { entries, end } => (entries, end),
+        OpOutcome::Leaf { entries, end } => (entries, end),
         other => panic!("{other:?}"),
     }
 }
@@ -101,7 +101,7 @@ fn records_are_found_by_their_keys_in_order() {
         let read = |bytes_max| match store
             .read_now(&Read::Records { keys: [2, 9, 0, 1].map(in_partition).to_vec(), bytes_max })
         {
-            Ok(Outcome::Records(found)) => found,
+            Ok(OpOutcome::Records(found)) => found,
             other => panic!("{other:?}"),
         };
         let found = read(usize::MAX);
@@ -115,7 +115,7 @@ fn records_are_found_by_their_keys_in_order() {
 #[test]
 fn whether_hints_are_held_for_a_partition() {
     on_both(small(), |store| {
-        let held = |partition| matches!(store.read_now(&Read::HintsOf { partition }), Ok(Outcome::HintsOf(true)));
+        let held = |partition| matches!(store.read_now(&Read::HintsOf { partition }), Ok(OpOutcome::HintsOf(true)));
         assert!(!held(PARTITION));
         let hint = applied(store, hinted(put(in_partition(1), "v"), OTHER));
         assert!(held(PARTITION) && !held(Partition(2)) && !held(Partition(4)));
@@ -141,7 +141,7 @@ fn a_read_under_an_epoch_before_the_fence_is_refused() {
         };
         assert!(matches!(read(4, 1), Err(StoreError::Sealed { fence: 5 })));
         assert!(matches!(read(4, 2), Err(StoreError::Sealed { fence: 5 })), "nor is it said that there is none");
-        assert!(matches!(read(5, 1), Ok(Outcome::State(Some(_)))));
-        assert!(matches!(read(u64::MAX, 1), Ok(Outcome::State(Some(_)))));
+        assert!(matches!(read(5, 1), Ok(OpOutcome::State(Some(_)))));
+        assert!(matches!(read(u64::MAX, 1), Ok(OpOutcome::State(Some(_)))));
     });
 }

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dynamo_store::{
-    Completion, DIRECTORY_FORMAT, DataDir, Durability, Op, Outcome, Settings, Store, StoreError, disk_probe,
+    Completion, DIRECTORY_FORMAT, DataDir, Durability, Op, OpOutcome, Settings, Store, StoreError, disk_probe,
 };
 use dynamo_test_long::long;
 use dynamo_test_support::{
@@ -44,7 +44,7 @@ fn value(n: u64) -> String {
 struct Print(u64, SyncSender<()>);
 
 impl Completion for Print {
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         result.unwrap();
         println!("\nack {}", self.0);
         let _ = self.1.send(());
@@ -202,8 +202,8 @@ fn examine(dir: &Path, count: u64) -> Found {
     let mut failed = false;
     for n in 0..count {
         match store.read_now(&request(key(&n.to_string()), &[])) {
-            Ok(Outcome::State(Some(state))) => assert_eq!(values(&state), [value(n)], "a record that nobody wrote"),
-            Ok(Outcome::State(None)) => assert!(opened.lost_tail, "record {n} is silently missing: {opened:?}"),
+            Ok(OpOutcome::State(Some(state))) => assert_eq!(values(&state), [value(n)], "a record that nobody wrote"),
+            Ok(OpOutcome::State(None)) => assert!(opened.lost_tail, "record {n} is silently missing: {opened:?}"),
             Ok(other) => panic!("{other:?}"),
             Err(_) => failed = true,
         }

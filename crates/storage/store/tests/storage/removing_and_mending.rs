@@ -6,7 +6,7 @@ use dynamo_merkle::Tree;
 use dynamo_ring::Partition;
 use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space};
 use dynamo_store::record::HEAD_BYTES;
-use dynamo_store::{Hinted, Op, Outcome, Read, RecordKey, Store, StoreError};
+use dynamo_store::{Hinted, Op, OpOutcome, Read, RecordKey, Store, StoreError};
 use dynamo_version::{Actor, Dot, Mode, Payload, SiblingSet, Timestamp};
 
 const PARTITION: Partition = Partition(3);
@@ -21,14 +21,14 @@ fn in_partition(n: usize) -> RecordKey {
 
 fn forget(store: &Store<Tell>, epoch: u64, limit: usize) -> Result<bool, StoreError> {
     match run(store, Op::Forget { partition: PARTITION, epoch, limit })? {
-        Outcome::Forgot { left } => Ok(left),
+        OpOutcome::Forgot { left } => Ok(left),
         other => panic!("{other:?}"),
     }
 }
 
 fn yes(store: &Store<Tell>, op: Op) -> bool {
     match run(store, op).unwrap() {
-        Outcome::Collected(done) | Outcome::Pruned(done) | Outcome::Mended(done) => done,
+        OpOutcome::Collected(done) | OpOutcome::Pruned(done) | OpOutcome::Mended(done) => done,
         other => panic!("{other:?}"),
     }
 }
@@ -40,7 +40,7 @@ fn tree(store: &Store<Tell>) -> Tree {
 /// Builds a tree from the undamaged records that a scan finds.
 fn scanned(store: &Store<Tell>) -> Tree {
     let scan = Read::Scan { partition: PARTITION, after: None, limit: usize::MAX, bytes_max: usize::MAX };
-    let Outcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
+    let OpOutcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
     let whole = entries.iter().filter_map(|entry| Some((entry.key.tree_hash(), entry.state.as_ref().ok()?.1)));
     Tree::build(EMPTY.shape(), whole)
 }
@@ -85,12 +85,12 @@ fn what_a_note_promised_is_kept_when_its_record_is_forgotten() {
         run(store, fence(&[PARTITION], 5)).unwrap();
         assert!(!forget(store, 5, 10).unwrap());
         let hint = |n| match store.read_now(&Read::Hint { target: OTHER, key: in_partition(n) }).unwrap() {
-            Outcome::State(Some(state)) => values(&state),
+            OpOutcome::State(Some(state)) => values(&state),
             other => panic!("{other:?}"),
         };
         assert_eq!((hint(1), hint(2)), (vec!["promised".into()], vec!["held".into()]));
         let page = Read::HintPage { target: OTHER, after: None, limit: 9 };
-        let Outcome::Hints { entries, .. } = store.read_now(&page).unwrap() else { panic!() };
+        let OpOutcome::Hints { entries, .. } = store.read_now(&page).unwrap() else { panic!() };
         let bytes: u64 = entries.iter().map(|entry| u64::from(entry.bytes)).sum();
         assert_eq!((store.counters().hints(), store.counters().hint_bytes()), (2, bytes));
     });
@@ -138,7 +138,7 @@ fn only_what_is_deleted_unchanged_and_without_hints_is_collected() {
 
 fn hinted_now(store: &Store<Tell>) -> Hinted {
     match store.read_now(&Read::Hinted).unwrap() {
-        Outcome::Hinted(hinted) => hinted,
+        OpOutcome::Hinted(hinted) => hinted,
         other => panic!("{other:?}"),
     }
 }
@@ -265,7 +265,7 @@ fn digests_are_of_what_is_whole() {
     applied(&store, put(in_partition(2), "v"));
     damage(&engine, &in_partition(2), |bytes| bytes - 1);
     let keys = (1..4).map(in_partition).collect();
-    let Ok(Outcome::Digests(found)) = store.read_now(&Read::Digests { keys }) else { panic!() };
+    let Ok(OpOutcome::Digests(found)) = store.read_now(&Read::Digests { keys }) else { panic!() };
     assert_eq!(found, [Some(whole), None, None]);
 }
 
@@ -360,7 +360,7 @@ fn a_leaf_with_a_damaged_head_names_the_record_to_mend() {
     let Err(StoreError::Corrupt { record: Some(key), .. }) = store.read_now(&read) else { panic!() };
     assert_eq!(key, in_partition(1));
     assert!(yes(&store, Op::Mend { key }));
-    assert!(matches!(store.read_now(&read), Ok(Outcome::Leaf { entries, end: true }) if entries.is_empty()));
+    assert!(matches!(store.read_now(&read), Ok(OpOutcome::Leaf { entries, end: true }) if entries.is_empty()));
 }
 
 #[test]
@@ -403,7 +403,7 @@ fn a_tree_that_disagrees_is_rebuilt() {
     let (store, _) = in_memory(&engine, small());
     (0..30).for_each(|n| drop(applied(&store, put(in_partition(n), "v"))));
     let rebuild = || match run(&store, Op::Rebuild { partition: PARTITION }).unwrap() {
-        Outcome::Rebuilt { changed_leaves } => changed_leaves,
+        OpOutcome::Rebuilt { changed_leaves } => changed_leaves,
         other => panic!("{other:?}"),
     };
     assert_eq!(rebuild(), 0);
@@ -439,11 +439,11 @@ fn one_batch_may_write_and_remove_the_same_record() {
         fence(&[PARTITION], 5),
         forget(),
     ]);
-    assert!(matches!(results[3], Ok(Outcome::Rebuilt { changed_leaves: 0 })), "{results:?}");
-    assert!(matches!(results[5], Ok(Outcome::Forgot { left: true })), "{results:?}");
+    assert!(matches!(results[3], Ok(OpOutcome::Rebuilt { changed_leaves: 0 })), "{results:?}");
+    assert!(matches!(results[5], Ok(OpOutcome::Forgot { left: true })), "{results:?}");
     let found = |partition: Partition| {
         let read = Read::Scan { partition, after: None, limit: 99, bytes_max: 1 << 20 };
-        let Outcome::Scan { entries, .. } = core.read(&read).unwrap() else { panic!() };
+        let OpOutcome::Scan { entries, .. } = core.read(&read).unwrap() else { panic!() };
         Tree::build(EMPTY.shape(), entries.iter().map(|entry| (entry.key.tree_hash(), entry.state.as_ref().unwrap().1)))
     };
     core.with_tree(PARTITION, |tree| assert_eq!(*tree, found(PARTITION)));

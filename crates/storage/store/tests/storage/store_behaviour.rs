@@ -5,8 +5,8 @@ use bytes::Bytes;
 use dynamo_ring::Partition;
 use dynamo_store::engine::{Batch, Engine, MemoryEngine, Reading, Space};
 use dynamo_store::{
-    Applied, Busy, Completion, DataDir, Durability, HintCount, Identity, Op, Outcome, Read, RecordKey, Settings, Store,
-    StoreError,
+    Applied, Busy, Completion, DataDir, Durability, HintCount, Identity, Op, OpOutcome, Read, RecordKey, Settings,
+    Store, StoreError,
 };
 use dynamo_version::{Mode, Timestamp};
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ fn a_write_is_applied_then_durable_then_read() {
     on_both(small(), |store| {
         let (applied, result) = end_of(&submit(store, put(key("milk"), "1 l")));
         let applied = applied.expect("told that it is with the system");
-        let Outcome::Applied(done) = result.unwrap() else { panic!() };
+        let OpOutcome::Applied(done) = result.unwrap() else { panic!() };
         assert_eq!(applied, done);
         assert!(done.dot.is_some() && done.changed);
         assert_eq!(state(store, key("milk")), Some((done.set, done.digest)));
@@ -79,7 +79,7 @@ fn writes_of_one_key_in_one_batch_see_each_other() {
         let dots: BTreeSet<_> = told
             .iter()
             .map(|told| match end_of(told).1.unwrap() {
-                Outcome::Applied(applied) => applied.dot.unwrap(),
+                OpOutcome::Applied(applied) => applied.dot.unwrap(),
                 other => panic!("{other:?}"),
             })
             .collect();
@@ -170,21 +170,23 @@ fn last_write_wins_keeps_one() {
 
 fn hint_page(store: &Store<Tell>, after: Option<RecordKey>, limit: usize) -> (Vec<(RecordKey, u64)>, bool) {
     match store.read_now(&Read::HintPage { target: OTHER, after, limit }).unwrap() {
-        Outcome::Hints { entries, end } => (entries.into_iter().map(|entry| (entry.key, entry.digest)).collect(), end),
+        OpOutcome::Hints { entries, end } => {
+            (entries.into_iter().map(|entry| (entry.key, entry.digest)).collect(), end)
+        }
         other => panic!("{other:?}"),
     }
 }
 
 fn hint(store: &Store<Tell>, name: &str) -> Option<(Bytes, u64)> {
     match store.read_now(&Read::Hint { target: OTHER, key: key(name) }).unwrap() {
-        Outcome::State(state) => state,
+        OpOutcome::State(state) => state,
         other => panic!("{other:?}"),
     }
 }
 
 fn drop_hint(store: &Store<Tell>, name: &str, digest: u64) -> bool {
     match run(store, Op::DropHint { target: OTHER, key: key(name), digest }).unwrap() {
-        Outcome::HintDropped(dropped) => dropped,
+        OpOutcome::HintDropped(dropped) => dropped,
         other => panic!("{other:?}"),
     }
 }
@@ -221,8 +223,8 @@ fn a_note_delivers_the_own_record_and_stays_while_that_moves_on() {
     on_both(small(), |store| {
         applied(store, put(key("a"), "1"));
         let note = || Op::KeepHint { target: OTHER, key: key("a") };
-        assert!(matches!(run(store, note()).unwrap(), Outcome::HintKept));
-        assert!(matches!(run(store, note()).unwrap(), Outcome::HintKept));
+        assert!(matches!(run(store, note()).unwrap(), OpOutcome::HintKept));
+        assert!(matches!(run(store, note()).unwrap(), OpOutcome::HintKept));
         assert_eq!(store.counters().hints(), 1);
         let delivered = hint(store, "a").unwrap();
         assert_eq!(Some(&delivered), state(store, key("a")).as_ref());
@@ -258,7 +260,7 @@ fn a_read_at_a_fallback_merges_its_hints() {
     on_both(small(), |store| {
         applied(store, hinted(put(key("a"), "held"), OTHER));
         let read = |read| match store.read_now(&read).unwrap() {
-            Outcome::State(state) => state,
+            OpOutcome::State(state) => state,
             other => panic!("{other:?}"),
         };
         assert_eq!(values(&read(request(key("a"), &[OTHER])).unwrap()), ["held"]);
@@ -314,7 +316,7 @@ fn a_partition_is_scanned_in_pages_on_a_snapshot() {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
             let scan = Read::Scan { partition: Partition(3), after: after.clone(), limit: 10, bytes_max: usize::MAX };
-            let Outcome::Scan { entries, end } = store.read_from(&*view, &scan).unwrap() else { panic!() };
+            let OpOutcome::Scan { entries, end } = store.read_from(&*view, &scan).unwrap() else { panic!() };
             after = entries.last().map(|entry| entry.key.clone());
             found.extend(entries.into_iter().map(|entry| (entry.key, entry.state.unwrap())));
             if end {
@@ -331,7 +333,7 @@ fn the_nodes_own_values_are_kept_apart() {
     let dir = tempfile::tempdir().unwrap();
     let meta = |value: Option<&'static str>| Op::PutMeta { key: "ring".into(), value: value.map(Bytes::from) };
     let read = |store: &Store<Tell>| match store.read_now(&Read::Meta { key: "ring".into() }).unwrap() {
-        Outcome::Meta(value) => value,
+        OpOutcome::Meta(value) => value,
         other => panic!("{other:?}"),
     };
     let (store, _) = open(dir.path(), small());
@@ -424,7 +426,7 @@ fn a_damaged_record_is_an_error_and_never_missing() {
     assert!(matches!(run(&store, put(key("a"), "new")), Err(StoreError::Corrupt { .. })));
     assert_eq!(store.counters().corrupt(), 2);
     let scan = Read::Scan { partition: key("a").partition(), after: None, limit: 9, bytes_max: usize::MAX };
-    let Outcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
+    let OpOutcome::Scan { entries, .. } = store.read_now(&scan).unwrap() else { panic!() };
     assert!(matches!(entries[0].state, Err(StoreError::Corrupt { .. })), "one damaged record does not end a scan");
     let hint = store.read_now(&Read::Hint { target: OTHER, key: key("h") });
     assert!(matches!(hint, Err(StoreError::Corrupt { record: None, .. })), "the own record needs no repair");
@@ -471,7 +473,7 @@ fn requests_are_answered_by_the_reading_threads() {
         let (tell, told) = channel();
         assert!(store.read(request(key("a"), &[]), Tell(tell)).is_ok());
         let (_, result) = end_of(&told);
-        let Outcome::State(Some(state)) = result.unwrap() else { panic!() };
+        let OpOutcome::State(Some(state)) = result.unwrap() else { panic!() };
         assert_eq!(values(&state), ["1"]);
     });
 }
@@ -547,7 +549,7 @@ impl Completion for Watching {
         self.commit = self.store.get().expect("it is open").counters().commits();
     }
 
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         result.unwrap();
         let synced = self.store.get().expect("it is open").counters().synced();
         self.ended.send((self.commit, synced)).unwrap();

@@ -10,7 +10,7 @@ use dynamo_item::{Action, Ballot, Condition, Key, Mutation, Response, TableId};
 use dynamo_merkle::Shape;
 use dynamo_ring::Partition;
 use dynamo_store::{
-    Core, CoreSettings, LEAF_NOTES, Op, OpenFacts, Outcome, RecordKey,
+    Core, CoreSettings, LEAF_NOTES, Op, OpOutcome, OpenFacts, RecordKey,
     engine::{Batch, Engine, EngineError, EngineStats, MemoryEngine, Page, Reading, Scan, Space},
     tables::{Detail, TableOp},
 };
@@ -106,8 +106,8 @@ fn filled(write: fn(u16) -> Op) -> (Arc<Counting>, Core) {
 /// Returns whether records are left.
 fn step(core: &mut Core, op: &Op) -> bool {
     match core.apply(vec![op.clone()]).remove(0).unwrap() {
-        Outcome::Forgot { left } => left,
-        Outcome::Table(outcome) => matches!(
+        OpOutcome::Forgot { left } => left,
+        OpOutcome::Table(outcome) => matches!(
             outcome.detail,
             Detail::Forgot { left: true } | Detail::Served { result: Ok(Response::Purged { left: true }), .. }
         ),
@@ -159,7 +159,7 @@ fn a_follower_deletes_what_its_leader_purges_also_if_that_has_changed_in_the_sam
     let Op::Table(_, mut deletion) = item(100) else { unreachable!() };
     let TableOp::Write { action: Action::Write { mutation, .. }, .. } = &mut deletion else { unreachable!() };
     *mutation = Mutation::Delete(Condition::Always);
-    let Ok(Outcome::Table(purged)) = leader.apply(vec![purge()]).remove(0) else { panic!() };
+    let Ok(OpOutcome::Table(purged)) = leader.apply(vec![purge()]).remove(0) else { panic!() };
     let Detail::Served { changes, .. } = purged.detail else { panic!() };
     let position = BALLOT.at(u64::from(RECORDS) + 2);
     let append = TableOp::Append { position, changes, quarantine: false, undo: false };

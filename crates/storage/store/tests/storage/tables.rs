@@ -8,7 +8,7 @@ use dynamo_item::{
     Query, Request, Response, TableId,
 };
 use dynamo_store::{
-    Durability, Op, Outcome, Read, Settings, Store,
+    Durability, Op, OpOutcome, Read, Settings, Store,
     engine::{Batch, Engine, MemoryEngine, Reading, Scan, Space},
     tables::{Change, Chunk, Detail, TableOp, TableOutcome, TableRead},
 };
@@ -46,7 +46,7 @@ fn write(table: TableId, key: Key, value: Option<&[u8]>) -> TableOp {
 }
 
 fn apply(store: &Store<Tell>, op: TableOp) -> TableOutcome {
-    let Ok(Outcome::Table(outcome)) = run(store, Op::Table(PARTITION, op)) else { panic!("not applied") };
+    let Ok(OpOutcome::Table(outcome)) = run(store, Op::Table(PARTITION, op)) else { panic!("not applied") };
     *outcome
 }
 
@@ -56,7 +56,7 @@ fn apply_all(store: &Store<Tell>, ops: impl IntoIterator<Item = TableOp>) {
 }
 
 fn read(store: &Store<Tell>, read: TableRead) -> Detail {
-    let Ok(Outcome::Table(outcome)) = store.read_now(&Read::Table(PARTITION, Box::new(read))) else { panic!() };
+    let Ok(OpOutcome::Table(outcome)) = store.read_now(&Read::Table(PARTITION, Box::new(read))) else { panic!() };
     outcome.detail
 }
 
@@ -289,7 +289,7 @@ fn an_item_of_an_earlier_leader_is_quarantine_on_request_and_survives_a_power_fa
     engine.lose_power();
     let (store, _) = in_memory(&engine, small());
     let quarantine = || match store.read_now(&Read::Quarantine { after: None }) {
-        Ok(Outcome::Quarantine(items)) => items,
+        Ok(OpOutcome::Quarantine(items)) => items,
         other => panic!("{other:?}"),
     };
     let [item] = &quarantine()[..] else { panic!("{:?}", quarantine()) };

@@ -47,7 +47,7 @@ pub enum Command {
 
 /// What the client heard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TableCallOutcome {
     /// The request succeeded, and the item had this value afterwards.
     Done(Value),
     /// The condition did not hold.
@@ -66,7 +66,7 @@ pub struct Operation {
     /// The request.
     pub command: Command,
     /// Its result.
-    pub outcome: Outcome,
+    pub outcome: TableCallOutcome,
     /// When the request began.
     pub began_us: u64,
     /// When it was answered. If the client has lost its coordinator, this is the request's deadline.
@@ -82,7 +82,7 @@ impl Command {
 
 impl Operation {
     fn has_failed(&self) -> bool {
-        matches!(self.outcome, Outcome::Refused | Outcome::Unknown)
+        matches!(self.outcome, TableCallOutcome::Refused | TableCallOutcome::Unknown)
     }
 }
 
@@ -109,7 +109,7 @@ fn without_plain_reads(mut operations: Vec<Operation>) -> Vec<Operation> {
     operations.sort_by_key(|operation| if is_eventual(operation) { operation.ended_us } else { operation.began_us });
     let mut shown = BTreeSet::from([None]);
     operations.retain(|operation| match operation.outcome {
-        Outcome::Done(value) => shown.insert(value) || !is_eventual(operation),
+        TableCallOutcome::Done(value) => shown.insert(value) || !is_eventual(operation),
         _ => operation.command.is_write(),
     });
     operations
@@ -126,9 +126,9 @@ fn check_item(operations: &[Operation]) -> Option<(&'static str, String)> {
     let failed = operations.iter().enumerate().filter(|(_, its)| its.has_failed() && its.began_us <= stuck.ended_us);
     for (at, write) in failed.rev().take(SUSPECTS_MAX) {
         let mut relaxed = operations.to_vec();
-        relaxed[at] = Operation { outcome: Outcome::Unknown, ended_us: u64::MAX, ..*write };
+        relaxed[at] = Operation { outcome: TableCallOutcome::Unknown, ended_us: u64::MAX, ..*write };
         if explains(&relaxed) {
-            let checker = if write.outcome == Outcome::Refused { "refused" } else { "late-write" };
+            let checker = if write.outcome == TableCallOutcome::Refused { "refused" } else { "late-write" };
             return Some((checker, format!("{write} appears in {stuck}")));
         }
     }

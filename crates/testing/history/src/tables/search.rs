@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Command, Operation, Outcome, Value};
+use super::{Command, Operation, TableCallOutcome, Value};
 
 /// The limits for guesses in a row. Only the search without a limit can show that no order exists.
 const GUESSES_MAX: [u8; 3] = [1, 2, 4];
@@ -36,7 +36,7 @@ fn search(operations: &[Operation], guesses_max: Option<u8>) -> Option<Operation
             continue;
         }
         states = reachable(states, operations, guesses_max);
-        if operations[at].outcome == Outcome::Unknown {
+        if operations[at].outcome == TableCallOutcome::Unknown {
             states.iter_mut().for_each(|state| state.pending.retain(|other| *other != at));
         }
         states.retain(|state| !state.pending.contains(&at));
@@ -56,7 +56,7 @@ fn moments(operations: &[Operation]) -> BTreeSet<(u64, bool, usize)> {
     operations
         .iter()
         .enumerate()
-        .filter(|(_, operation)| operation.outcome != Outcome::Refused)
+        .filter(|(_, operation)| operation.outcome != TableCallOutcome::Refused)
         .flat_map(both)
         .collect()
 }
@@ -66,11 +66,11 @@ fn reachable(mut next: Vec<State>, operations: &[Operation], guesses_max: Option
     let mut found = BTreeSet::new();
     while let Some(mut state) = next.pop() {
         // A request that changes nothing takes effect as early as it can. That rules out no order.
-        let only_reads = |its: &Operation| !its.command.is_write() || its.outcome == Outcome::ConditionFailed;
+        let only_reads = |its: &Operation| !its.command.is_write() || its.outcome == TableCallOutcome::ConditionFailed;
         state.pending.retain(|at| {
             let operation = &operations[*at];
             let takes_effect = only_reads(operation) && apply(operation, state.value).is_some();
-            if takes_effect && matches!(operation.outcome, Outcome::Done(_)) {
+            if takes_effect && matches!(operation.outcome, TableCallOutcome::Done(_)) {
                 state.guesses = 0;
             }
             !takes_effect
@@ -81,8 +81,8 @@ fn reachable(mut next: Vec<State>, operations: &[Operation], guesses_max: Option
         next.extend(state.pending.iter().filter_map(|at| {
             let value = apply(&operations[*at], state.value)?;
             let guesses = match (operations[*at].outcome, guesses_max) {
-                (Outcome::Unknown, Some(limit)) if state.guesses == limit => return None,
-                (Outcome::Unknown, Some(_)) => state.guesses + 1,
+                (TableCallOutcome::Unknown, Some(limit)) if state.guesses == limit => return None,
+                (TableCallOutcome::Unknown, Some(_)) => state.guesses + 1,
                 _ => 0,
             };
             let pending = state.pending.iter().copied().filter(|other| other != at).collect();
@@ -98,10 +98,10 @@ fn apply(operation: &Operation, before: Value) -> Option<Value> {
     let after = match operation.command {
         Command::Get | Command::EventualGet => before,
         Command::SetIf { expected, .. } if expected != before => {
-            return (operation.outcome == Outcome::ConditionFailed).then_some(before);
+            return (operation.outcome == TableCallOutcome::ConditionFailed).then_some(before);
         }
         Command::Set(value) | Command::SetIf { value, .. } => value,
         Command::Add(amount) => Some(before.unwrap_or(0).checked_add(amount)?),
     };
-    [Outcome::Done(after), Outcome::Unknown].contains(&operation.outcome).then_some(after)
+    [TableCallOutcome::Done(after), TableCallOutcome::Unknown].contains(&operation.outcome).then_some(after)
 }

@@ -5,11 +5,11 @@ use std::ops::Range;
 use dynamo_history::tables::{
     Command::{self, Add, EventualGet, Get, Set, SetIf},
     Operation,
-    Outcome::{self, ConditionFailed, Done, Refused, Unknown},
+    TableCallOutcome::{self, ConditionFailed, Done, Refused, Unknown},
     check,
 };
 
-fn request(time: Range<u64>, command: Command, outcome: Outcome) -> Operation {
+fn request(time: Range<u64>, command: Command, outcome: TableCallOutcome) -> Operation {
     Operation { item: 0, command, outcome, began_us: time.start, ended_us: time.end }
 }
 

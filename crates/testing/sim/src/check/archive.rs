@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, ops::Range};
 
 use dynamo_dynamodb_server::portable::item_to_json;
-use dynamo_history::transactions::{Outcome, Transaction};
+use dynamo_history::transactions::{Transaction, TransactionOutcome};
 use dynamo_table_layer::archive::{LogSegment, Replay, WindowEnd};
 use serde_json::Value as Json;
 
@@ -102,7 +102,7 @@ fn check_restore(
     }
     for (place, transaction) in history.iter().enumerate() {
         let found = transaction.writes.iter().filter(|account| written.contains(&(place, **account))).count();
-        let is_due = matches!(transaction.outcome, Outcome::Done(at_us) if at_us < undecided.start);
+        let is_due = matches!(transaction.outcome, TransactionOutcome::Done(at_us) if at_us < undecided.start);
         if found > 0 && transaction.began_us > undecided.end {
             return Err(format!("has transaction {place}, which began later"));
         }

@@ -1,13 +1,13 @@
 //! A table exists from its creation to its deletion, and a new table of the same name has exactly its own items.
 
-use dynamo_history::tables::Outcome;
+use dynamo_history::tables::TableCallOutcome;
 
 use crate::{api_client::Called, api_plan::CallKind, history::Violation};
 
 /// `last` are the reads at the end of the run.
 pub fn check_catalog(calls: &[Called], last: &[Called]) -> Option<Violation> {
     let all = |what| calls.iter().filter(move |its| its.call.what == what);
-    let done = |what| all(what).filter(|its| matches!(its.outcome, Outcome::Done(_)));
+    let done = |what| all(what).filter(|its| matches!(its.outcome, TableCallOutcome::Done(_)));
     // From then on each table exists. Each call that deletes one has ended before.
     let deleted_by = all(CallKind::DeleteScratch).map(|its| its.ended_us).max().unwrap_or(0);
     let creations = done(CallKind::CreateNumbers).chain(done(CallKind::CreateSessions));
@@ -24,11 +24,13 @@ pub fn check_catalog(calls: &[Called], last: &[Called]) -> Option<Violation> {
             let put = || done(CallKind::PutScratch).filter(|put| put.call.item == item);
             let recreated_after = |put: &Called| done(CallKind::CreateScratch).any(|its| put.ended_us < its.began_us);
             match (read.call.what, read.outcome) {
-                (CallKind::DescribeScratch, Outcome::Done(None)) => Some("the deletion of scratch never ends".into()),
-                (CallKind::GetScratch, Outcome::Done(None)) if put().any(exists_for) => {
+                (CallKind::DescribeScratch, TableCallOutcome::Done(None)) => {
+                    Some("the deletion of scratch never ends".into())
+                }
+                (CallKind::GetScratch, TableCallOutcome::Done(None)) if put().any(exists_for) => {
                     Some(format!("item {item} was put after the last creation of scratch, and is gone"))
                 }
-                (CallKind::GetScratch, Outcome::Done(Some(_))) if put().any(recreated_after) => {
+                (CallKind::GetScratch, TableCallOutcome::Done(Some(_))) if put().any(recreated_after) => {
                     Some(format!("item {item} of a deleted table is in the new one"))
                 }
                 _ => None,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_history::tables::{Command, Operation, Outcome};
+use dynamo_history::tables::{Command, Operation, TableCallOutcome};
 
 use crate::Plan;
 
@@ -43,7 +43,8 @@ impl Distance {
             !history.iter().any(|write| write.item == read.item && write.command.is_write() && is_near(write))
         };
         let is_slow = |read: &&Operation| {
-            let has_item = read.command == Command::EventualGet && matches!(read.outcome, Outcome::Done(Some(_)));
+            let has_item =
+                read.command == Command::EventualGet && matches!(read.outcome, TableCallOutcome::Done(Some(_)));
             has_item && read.began_us >= BEGIN_US && read.ended_us - read.began_us >= round_trip_us && is_settled(read)
         };
         history.iter().find(is_slow).map(|read| format!("{read} waits for another site"))

@@ -1,6 +1,6 @@
 //! An item goes after its time, and never before it.
 
-use dynamo_history::tables::Outcome;
+use dynamo_history::tables::TableCallOutcome;
 
 use crate::{
     api_client::{Called, SESSION_SECONDS},
@@ -11,24 +11,26 @@ use crate::{
 /// `last` are the reads at the end of the run, long after the last session's time.
 pub fn check_expiry(calls: &[Called], last: &[Called]) -> Option<Violation> {
     let about = |what, item| calls.iter().filter(move |its| its.call.what == what && its.call.item == item);
-    let is_done = |its: &&Called| matches!(its.outcome, Outcome::Done(_));
+    let is_done = |its: &&Called| matches!(its.outcome, TableCallOutcome::Done(_));
     let early = calls.iter().filter(|its| its.call.what == CallKind::Prolong).find(|prolong| {
         let covers = |open: &Called| {
             open.ended_us < prolong.began_us && prolong.ended_us < open.began_us + SESSION_SECONDS * 1_000_000
         };
-        prolong.outcome == Outcome::ConditionFailed
+        prolong.outcome == TableCallOutcome::ConditionFailed
             && about(CallKind::OpenSession, prolong.call.item).filter(is_done).any(covers)
     });
     let what = early.map(|prolong| format!("session {} was gone before its time", prolong.call.item)).or_else(|| {
         last.iter().filter(|read| read.call.what == CallKind::GetSession).find_map(|read| {
             let item = read.call.item;
             let may_be_prolonged =
-                about(CallKind::Prolong, item).any(|its| is_done(&its) || its.outcome == Outcome::Unknown);
+                about(CallKind::Prolong, item).any(|its| is_done(&its) || its.outcome == TableCallOutcome::Unknown);
             match read.outcome {
-                Outcome::Done(None) if about(CallKind::Prolong, item).any(|its| is_done(&its)) => {
+                TableCallOutcome::Done(None) if about(CallKind::Prolong, item).any(|its| is_done(&its)) => {
                     Some(format!("session {item} was prolonged, and is gone"))
                 }
-                Outcome::Done(Some(_)) if !may_be_prolonged => Some(format!("session {item} has expired, and stays")),
+                TableCallOutcome::Done(Some(_)) if !may_be_prolonged => {
+                    Some(format!("session {item} has expired, and stays"))
+                }
                 _ => None,
             }
         })

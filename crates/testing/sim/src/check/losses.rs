@@ -11,7 +11,7 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_history::tables::{Command, Operation, Outcome};
+use dynamo_history::tables::{Command, Operation, TableCallOutcome};
 use dynamo_maintenance::loss::PossibleLoss;
 use dynamo_ring::Partition;
 
@@ -218,7 +218,7 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
         operations.iter().filter(|other| other.began_us <= one.ended_us && other.ended_us >= one.began_us).count() == 1
     };
     let first = operations.iter().filter(|its| its.began_us > loss_us && ran_alone(its)).find_map(|its| {
-        let Outcome::Done(value) = its.outcome else { return None };
+        let TableCallOutcome::Done(value) = its.outcome else { return None };
         Some(Operation { command: Command::Set(value), ..*its })
     });
     let Some(first) = first else { return Vec::new() };
@@ -229,11 +229,14 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
 
 /// With a single rolled-back disk, another replica had each acknowledged write.
 fn check_quarantine(kernel: &mut Kernel, operations: &[Operation], quarantine: &[i64]) {
-    let may_write =
-        |its: &&Operation| its.command.is_write() && matches!(its.outcome, Outcome::Done(_) | Outcome::Unknown);
+    let may_write = |its: &&Operation| {
+        its.command.is_write() && matches!(its.outcome, TableCallOutcome::Done(_) | TableCallOutcome::Unknown)
+    };
     let (Some(last), Some(end)) = (operations.iter().rfind(may_write), operations.last()) else { return };
     let is_last = operations.iter().filter(may_write).filter(|its| its.ended_us >= last.began_us).count() == 1;
-    let (Outcome::Done(Some(written)), Outcome::Done(left)) = (last.outcome, end.outcome) else { return };
+    let (TableCallOutcome::Done(Some(written)), TableCallOutcome::Done(left)) = (last.outcome, end.outcome) else {
+        return;
+    };
     if !is_last || left == Some(written) || kernel.losses.lost_together.iter().any(|lost| lost.len() > 1) {
         return;
     }

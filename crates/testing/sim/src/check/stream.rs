@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_history::tables::Outcome;
+use dynamo_history::tables::TableCallOutcome;
 use serde_json::Value as Json;
 
 use crate::api_client::ApiClients;
@@ -25,7 +25,8 @@ pub fn check_stream(clients: &ApiClients, scan: &Json) -> Option<String> {
     let (from_us, until_us) = (stream.complete_from_us().unwrap_or(u64::MAX), stream.disabled_us.unwrap_or(u64::MAX));
     let missing = stream.puts.iter().find(|(number, item)| {
         let put = &clients.calls[**number];
-        let is_due = matches!(put.outcome, Outcome::Done(_)) && put.began_us >= from_us && put.ended_us < until_us;
+        let is_due =
+            matches!(put.outcome, TableCallOutcome::Done(_)) && put.began_us >= from_us && put.ended_us < until_us;
         is_due && stream.records.iter().all(|record| record["dynamodb"]["NewImage"] != **item)
     });
     if let Some((_, item)) = missing {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_maintenance::loss::{PossibleLoss, Provenance};
-use dynamo_store::{Outcome, Read};
+use dynamo_store::{OpOutcome, Read};
 
 use super::Node;
 use crate::{
@@ -68,7 +68,7 @@ impl Node {
     /// The numbers in the items that this node has set aside.
     pub fn quarantine(&self) -> Vec<i64> {
         let (mut numbers, mut after) = (Vec::new(), None);
-        while let Ok(Outcome::Quarantine(items)) = self.read_now(&Read::Quarantine { after })
+        while let Ok(OpOutcome::Quarantine(items)) = self.read_now(&Read::Quarantine { after })
             && let Some(last) = items.last()
         {
             after = Some(last.meta_key.clone());

@@ -2,7 +2,7 @@
 
 use dynamo_maintenance::store::{StoreOperation, Task};
 use dynamo_maintenance::{StoreDone, StoreRequest, consensus::registry, tombstones::Item};
-use dynamo_store::{Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
 
@@ -68,7 +68,7 @@ impl Node {
         let Some(key) = (0..self.shape.plan.keys).find(|key| self.shape.key(*key).record == record) else { return };
         let mode = self.shape.bucket_of(key).mode;
         let read = Read::State { key: record, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
-        let Ok(Outcome::State(Some((set, digest)))) = self.read_now(&read) else { return };
+        let Ok(OpOutcome::State(Some((set, digest)))) = self.read_now(&read) else { return };
         let Ok(set) = SiblingSet::decode(set) else { return };
         if digest == item.digest && self.shape.plan.typed {
             match (set.is_deleted(), set.has_pending_removals()) {
@@ -95,7 +95,7 @@ impl Node {
     pub(super) fn maintenance_engine_done(
         &mut self,
         io_id: u64,
-        result: Result<Outcome, StoreError>,
+        result: Result<OpOutcome, StoreError>,
         kernel: &mut Kernel,
     ) {
         let Some(task) = self.maintenance.tasks.get_mut(&io_id) else { return };

@@ -11,7 +11,7 @@ use dynamo_gossip::{
     Settings, Target,
 };
 use dynamo_store::{
-    DiskState, Op, Outcome, Read,
+    DiskState, Op, OpOutcome, Read,
     engine::{Batch, Space},
 };
 
@@ -99,7 +99,7 @@ pub fn machine(
     let mut gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
     let read = Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let names = match store.read(&read) {
-        Ok(Outcome::Meta(Some(names))) => names,
+        Ok(OpOutcome::Meta(Some(names))) => names,
         _ => Bytes::new(),
     };
     let stored = |name: &str| names.split(|byte| *byte == b'\n').any(|known| known == name.as_bytes());

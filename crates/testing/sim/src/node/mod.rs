@@ -40,7 +40,7 @@ use dynamo_maintenance::{
     driver::{Departure, Start},
 };
 use dynamo_scan::Surveys;
-use dynamo_store::{HighWater, Op, Opened, Outcome, Read, StoreError};
+use dynamo_store::{HighWater, Op, OpOutcome, Opened, Read, StoreError};
 use dynamo_version::ContextCodec;
 
 use self::{
@@ -303,14 +303,14 @@ impl Node {
     /// Asks the store. The response comes a little later.
     fn read(&mut self, read: &Read, done: Done, kernel: &mut Kernel) {
         let result = Box::new(self.read_now(read));
-        if matches!((read, &*result), (Read::State { hints, .. }, Ok(Outcome::State(Some(_)))) if !hints.is_empty()) {
+        if matches!((read, &*result), (Read::State { hints, .. }, Ok(OpOutcome::State(Some(_)))) if !hints.is_empty()) {
             cover!("get.from_hints");
         }
         let after = self.read_time(kernel);
         kernel.node_after(after, self.me, self.boot, NodeEvent::Read { done, result });
     }
 
-    pub fn read_now(&self, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read_now(&self, read: &Read) -> Result<OpOutcome, StoreError> {
         self.store.read(read)
     }
 
@@ -354,7 +354,7 @@ impl Node {
         }
     }
 
-    fn done(&mut self, done: Done, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
+    fn done(&mut self, done: Done, result: Result<OpOutcome, StoreError>, kernel: &mut Kernel) {
         match done {
             Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
             Done::Table { io_id } => self.tables_stored(io_id, result, kernel),

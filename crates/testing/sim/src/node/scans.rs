@@ -3,7 +3,7 @@
 use dynamo_bucket_requests::Notice;
 use dynamo_ring::NodeId;
 use dynamo_scan::{BucketScan, NodeScanRequest, NodeScanResponse, Reading, Served, Step};
-use dynamo_store::{Outcome, StoreError};
+use dynamo_store::{OpOutcome, StoreError};
 
 use super::{Node, SimHost};
 use crate::world::Kernel;
@@ -29,7 +29,7 @@ impl Node {
     pub fn finish_scan(
         &mut self,
         reading: Reading,
-        result: Result<Outcome, StoreError>,
+        result: Result<OpOutcome, StoreError>,
         kernel: &mut Kernel,
     ) -> NodeScanResponse {
         let host = SimHost::new(self, kernel);

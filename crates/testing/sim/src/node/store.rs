@@ -11,8 +11,8 @@ use dynamo_bucket_requests::Waiter;
 use dynamo_merkle::{Shape as TreeShape, Tree};
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::{
-    Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpenFacts, Opened, Outcome,
-    Read, RecordKey, Room, StoreError,
+    Applied, Core, CoreSettings, DiskState, Durability, HighWater, HintCount, Identity, Op, OpOutcome, OpenFacts,
+    Opened, Read, RecordKey, Room, StoreError,
     engine::{Engine, Reading, Space},
     record::Record,
     tables::{Detail, ReplicaState, TableOutcome},
@@ -61,7 +61,7 @@ pub enum StoreNews {
     },
     Done {
         done: Done,
-        result: Result<Outcome, StoreError>,
+        result: Result<OpOutcome, StoreError>,
     },
 }
 
@@ -73,9 +73,9 @@ pub struct Store {
     high_water: HighWater,
     waiting: Vec<(Op, Done)>,
     applying: bool,
-    unsynced: Vec<(Done, Outcome)>,
+    unsynced: Vec<(Done, OpOutcome)>,
     /// The operations that wait for the sync under way, and the last commit when it began.
-    syncing: Option<(Vec<(Done, Outcome)>, u64)>,
+    syncing: Option<(Vec<(Done, OpOutcome)>, u64)>,
     /// The last commit with a hint whose sender waits for a sync.
     hint_commit: u64,
     room: Room,
@@ -205,7 +205,7 @@ impl Store {
         self.high_water.epochs_end = self.core.high_water().epochs_end;
     }
 
-    fn apply_to_core(&mut self, ops: Vec<Op>) -> Vec<Result<Outcome, StoreError>> {
+    fn apply_to_core(&mut self, ops: Vec<Op>) -> Vec<Result<OpOutcome, StoreError>> {
         if ops.is_empty() {
             return Vec::new();
         }
@@ -219,11 +219,11 @@ impl Store {
         self.core.apply(ops)
     }
 
-    fn tell(&mut self, done: Done, sync: bool, result: Result<Outcome, StoreError>, news: &mut Vec<StoreNews>) {
-        if let (Ok(Outcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
+    fn tell(&mut self, done: Done, sync: bool, result: Result<OpOutcome, StoreError>, news: &mut Vec<StoreNews>) {
+        if let (Ok(OpOutcome::Applied(applied)), Done::Request { waiter, mints: Some(write) }) = (&result, &done) {
             news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
         }
-        if let (Ok(Outcome::Table(outcome)), Done::Table { io_id }) = (&result, &done)
+        if let (Ok(OpOutcome::Table(outcome)), Done::Table { io_id }) = (&result, &done)
             && !matches!(outcome.detail, Detail::Done)
         {
             news.push(StoreNews::TableApplied { io_id: *io_id, outcome: outcome.clone() });
@@ -252,7 +252,7 @@ impl Store {
     }
 
     /// The engine has failed. Returns the error for the operations in the batch.
-    fn broke(&mut self, results: &[Result<Outcome, StoreError>], now: u64) -> Option<StoreError> {
+    fn broke(&mut self, results: &[Result<OpOutcome, StoreError>], now: u64) -> Option<StoreError> {
         if results.is_empty() {
             return None;
         }
@@ -349,7 +349,7 @@ impl Store {
         self.core.is_broken() || self.room == Room::BookKeeping
     }
 
-    pub fn read(&self, read: &Read) -> Result<Outcome, StoreError> {
+    pub fn read(&self, read: &Read) -> Result<OpOutcome, StoreError> {
         self.core.read(read)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dynamo_ring::NodeId;
-use dynamo_store::{Op, Outcome, Read, RecordKey};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey};
 use dynamo_version::{Causality, Dot, Mode, Payload, SiblingSet, Update};
 use dynamo_wire::{Fetched, Typed};
 
@@ -80,7 +80,7 @@ impl Node {
     fn state(&self, key: &RecordKey, hint_for: Option<NodeId>) -> SiblingSet {
         let (key, hints) = (key.clone(), hint_for.into_iter().collect());
         match self.read_now(&Read::State { key, hints, mode: Mode::Siblings, epoch: u64::MAX, digest_only: false }) {
-            Ok(Outcome::State(Some((set, _)))) => SiblingSet::decode(set).unwrap_or_default(),
+            Ok(OpOutcome::State(Some((set, _)))) => SiblingSet::decode(set).unwrap_or_default(),
             _ => SiblingSet::new(),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo_history::{
-    tables::{self, Operation, Outcome},
+    tables::{self, Operation, TableCallOutcome},
     transactions,
 };
 use dynamo_item::{TableId, clock::AGREE_US, log};
@@ -110,7 +110,7 @@ impl World {
         let (calls, last) = all.split_at(planned);
         tables::check(&operations).or_else(|| {
             is_settled.then_some(())?;
-            let failed = last.iter().find(|read| !matches!(read.outcome, Outcome::Done(_)) && !read.no_table);
+            let failed = last.iter().find(|read| !matches!(read.outcome, TableCallOutcome::Done(_)) && !read.no_table);
             let failed = failed.map(|read| format!("{:?} fails in a settled cluster", read.call));
             let failed = failed.map(|what| Violation::new("availability", None, what));
             failed
@@ -148,7 +148,7 @@ impl World {
         self.last_calls([(CallKind::CreateBank, accounts)]);
         self.last_calls([(CallKind::Audit, 0)]);
         let bank = &self.kernel.api_clients.bank;
-        if !matches!(bank.history.last()?.outcome, transactions::Outcome::Done(_)) {
+        if !matches!(bank.history.last()?.outcome, transactions::TransactionOutcome::Done(_)) {
             return Some(Violation::new("availability", None, "an audit fails in a settled cluster".into()));
         }
         let sum = bank.sums.iter().find(|sum| **sum != 0).map(|sum| format!("an audit finds the sum {sum}"));
@@ -232,7 +232,7 @@ impl World {
     fn check_own_write(&mut self, item: u16) -> Option<Violation> {
         let (write, until_us) = (self.kernel.api_clients.calls.len(), self.kernel.now + CALL_US);
         self.begin_calls([(CallKind::Tag, item)]);
-        while !matches!(self.kernel.api_clients.calls[write].outcome, Outcome::Done(_)) {
+        while !matches!(self.kernel.api_clients.calls[write].outcome, TableCallOutcome::Done(_)) {
             if self.kernel.now >= until_us {
                 return Some(Violation::new("availability", None, "a write fails in a settled cluster".into()));
             }

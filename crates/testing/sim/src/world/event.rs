@@ -2,7 +2,7 @@
 
 use dynamo_bucket_requests::Lost;
 use dynamo_gossip::Message;
-use dynamo_store::{Outcome, Read, StoreError};
+use dynamo_store::{OpOutcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
 use super::backups::{BackupEvent, Process};
@@ -92,7 +92,7 @@ pub enum NodeEvent {
     /// The store has synced.
     Synced,
     /// The store has read.
-    Read { done: Done, result: Box<Result<Outcome, StoreError>> },
+    Read { done: Done, result: Box<Result<OpOutcome, StoreError>> },
     /// Check the open requests.
     Tick,
     /// Check the tables.

@@ -127,7 +127,7 @@ impl Testbed {
 }
 
 /// Sends requests as fast as the store answers.
-pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed::Outcome> {
+pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed::RunResult> {
     let (warmup, measured) = (Duration::ZERO, Duration::from_secs(seconds));
     closed::run(load.clone(), &closed::Run { warmup, measured, servers: Vec::new(), seed: draw::fresh() }).await
 }

@@ -183,8 +183,8 @@ enum Source {
 
 /// The result of a restore from either source.
 enum Ended {
-    Backup(Box<outcome::Outcome>),
-    Archive(Box<to_time::Outcome>),
+    Backup(Box<outcome::RestoreReport>),
+    Archive(Box<to_time::RecoveryReport>),
 }
 
 impl Command {
@@ -262,7 +262,7 @@ impl Command {
         }
     }
 
-    async fn restore_backup(&self, run: &Run<'_>, replaces_archive: bool) -> Result<outcome::Outcome, Failure> {
+    async fn restore_backup(&self, run: &Run<'_>, replaces_archive: bool) -> Result<outcome::RestoreReport, Failure> {
         let options = RestoreOptions {
             backup: self.backup.clone(),
             selection: self.datasets.selection(),
@@ -279,7 +279,7 @@ impl Command {
         warn(&plan.warnings);
         let restored = self.apply(run, Planned::Restore(&restore), &plan.datasets, UNFINISHED).await;
         restore.close().await;
-        Ok(outcome::Outcome {
+        Ok(outcome::RestoreReport {
             plan,
             restored: restored?,
             verified: self.verify,

@@ -15,7 +15,7 @@ use crate::{
     progress::counted,
 };
 
-pub struct Outcome {
+pub struct RestoreReport {
     pub plan: Plan,
     /// `None` after a dry run.
     pub restored: Option<Restored>,
@@ -26,7 +26,7 @@ pub struct Outcome {
     pub finished: Timestamp,
 }
 
-impl Outcome {
+impl RestoreReport {
     /// It counts all chosen keys of the backup, so a restore that was resumed reports the same as one that was not.
     pub fn report(&self) -> Report {
         let Plan { backup, datasets, .. } = &self.plan;

@@ -18,7 +18,7 @@ use crate::{
     output,
 };
 
-pub struct Outcome {
+pub struct RecoveryReport {
     plan: RecoveryPlan,
     /// `None` after a dry run.
     restored: Option<Restored>,
@@ -29,7 +29,7 @@ pub struct Outcome {
 
 impl Command {
     /// Without a time it restores the archive's latest one.
-    pub(super) async fn restore_to(&self, run: &Run<'_>, time: Option<Timestamp>) -> Result<Outcome, Failure> {
+    pub(super) async fn restore_to(&self, run: &Run<'_>, time: Option<Timestamp>) -> Result<RecoveryReport, Failure> {
         let options = RecoverOptions {
             time,
             history: self.history,
@@ -51,7 +51,7 @@ impl Command {
         warn(&plan.warnings);
         let restored = self.apply(run, Planned::Recovery(&recovery), &affected, &unfinished(&plan)).await;
         recovery.close().await;
-        Ok(Outcome {
+        Ok(RecoveryReport {
             plan,
             restored: restored?,
             verified: self.verify,
@@ -103,7 +103,7 @@ fn unfinished(plan: &RecoveryPlan) -> String {
     )
 }
 
-impl Outcome {
+impl RecoveryReport {
     /// The keys of the restored state. A restore that was resumed has the same number as one that was not.
     fn keys(&self) -> u64 {
         let Counts { unchanged, changed, deleted, .. } = preview::total(&all_datasets(&self.plan));

@@ -8,7 +8,7 @@ use dynamo_table_layer::{
     DatabaseError,
     archive::{
         mailbox::{self, Restore},
-        transfer::{Outcome, Settled, Transfer, TransferState, Work},
+        transfer::{Settled, Transfer, TransferOutcome, TransferState, Work},
     },
     definition::Definition,
     streams::about_now_ms,
@@ -32,10 +32,10 @@ pub async fn advance(backend: &dyn Backend, id: &str, state: TransferState) -> R
     }
 }
 
-fn lost_items(backend: &dyn Backend, transfer: &Transfer) -> Option<Outcome> {
+fn lost_items(backend: &dyn Backend, transfer: &Transfer) -> Option<TransferOutcome> {
     let why = "the cluster may have lost writes during the import; start it again";
     matches!(&transfer.work, Work::Import(import) if backend.losses() > import.losses)
-        .then(|| Outcome::Failed("PossibleLoss".to_owned(), why.to_owned()))
+        .then(|| TransferOutcome::Failed("PossibleLoss".to_owned(), why.to_owned()))
 }
 
 /// Returns the transfers that go on. The tables were read after them.
@@ -55,7 +55,7 @@ pub async fn all(
     for (mut transfer, version) in transfers {
         let has_table = tables.iter().any(|table| table.id.0 == transfer.table_id && !table.definition.deleting);
         if transfer.state.outcome.is_none() && !transfer.is_export() && !has_table {
-            transfer.state.outcome = Some(Outcome::Cancelled);
+            transfer.state.outcome = Some(TransferOutcome::Cancelled);
             store(backend, &transfer, Some(version)).await?;
         }
         match transfer.state.outcome {
@@ -70,7 +70,7 @@ pub async fn all(
 pub async fn abandon(database: &Database, backend: &dyn Backend) -> Result<()> {
     for (mut transfer, version) in mailbox::list::<Transfer>(backend, "").await? {
         let failure =
-            Outcome::Failed("ArchiveEnded".to_owned(), "the cluster's owner has ended its archive".to_owned());
+            TransferOutcome::Failed("ArchiveEnded".to_owned(), "the cluster's owner has ended its archive".to_owned());
         transfer.state.outcome.get_or_insert(failure);
         store(backend, &transfer, Some(version)).await?;
         settle(database, backend, transfer).await?;
@@ -80,7 +80,7 @@ pub async fn abandon(database: &Database, backend: &dyn Backend) -> Result<()> {
 
 async fn settle(database: &Database, backend: &dyn Backend, transfer: Transfer) -> Result<()> {
     if !transfer.is_export() {
-        let is_filled = transfer.state.outcome == Some(Outcome::Finished);
+        let is_filled = transfer.state.outcome == Some(TransferOutcome::Finished);
         end_import(database, backend, &transfer.table, transfer.table_id, is_filled).await?;
     }
     let settled = Settled { transfer, ended_ms: about_now_ms(backend) };

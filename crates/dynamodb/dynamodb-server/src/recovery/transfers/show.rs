@@ -1,7 +1,7 @@
 //! Describes and lists exports and imports.
 
 use dynamo_admission::Access;
-use dynamo_table_layer::archive::transfer::{Export, Outcome, Transfer, Work};
+use dynamo_table_layer::archive::transfer::{Export, Transfer, TransferOutcome, Work};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
@@ -110,7 +110,7 @@ fn description((transfer, ended_ms): &Known) -> Json {
     let mut status = "IN_PROGRESS";
     if let Some(ms) = ended_ms {
         shown["EndTime"] = seconds(*ms).into();
-        status = if state.outcome == Some(Outcome::Cancelled) { "CANCELLED" } else { "COMPLETED" };
+        status = if state.outcome == Some(TransferOutcome::Cancelled) { "CANCELLED" } else { "COMPLETED" };
         if let Some((code, why)) = failure(transfer) {
             status = "FAILED";
             shown["FailureCode"] = code.into();
@@ -132,9 +132,11 @@ fn description((transfer, ended_ms): &Known) -> Json {
 
 fn failure(transfer: &Transfer) -> Option<(&str, String)> {
     match transfer.state.outcome.as_ref()? {
-        Outcome::Failed(code, why) if transfer.is_export() => Some((code, format!("{why}. The export is incomplete"))),
-        Outcome::Failed(code, why) => Some((code, format!("{why}. The table was not created"))),
-        Outcome::Finished if transfer.state.errors > 0 => {
+        TransferOutcome::Failed(code, why) if transfer.is_export() => {
+            Some((code, format!("{why}. The export is incomplete")))
+        }
+        TransferOutcome::Failed(code, why) => Some((code, format!("{why}. The table was not created"))),
+        TransferOutcome::Finished if transfer.state.errors > 0 => {
             let first = transfer.state.first_errors.join("; ");
             let items = transfer.state.items;
             Some((

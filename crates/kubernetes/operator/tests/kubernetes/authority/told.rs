@@ -5,7 +5,7 @@ use dynamo_crd::{
     status::{PlanStatus, PlannedStep, StepState},
 };
 use dynamo_operator::{
-    events::{Recorder, Told},
+    events::{Notice, Recorder},
     status,
 };
 use k8s_openapi::api::events::v1::Event;
@@ -39,7 +39,7 @@ async fn a_status_is_written_when_it_changes_and_an_event_that_comes_again_count
     assert_eq!(read().await.status, Some(less));
 
     let recorder = Recorder::new(stage.client.clone(), "operator-0");
-    let told = |note: &str| Told { warning: true, reason: "NodeDown".to_owned(), note: note.to_owned() };
+    let told = |note: &str| Notice { warning: true, reason: "NodeDown".to_owned(), note: note.to_owned() };
     for note in ["shop-a-0", "shop-a-0", "shop-a-0", "shop-b-0"] {
         recorder.send(&written, [told(note)]).await;
     }

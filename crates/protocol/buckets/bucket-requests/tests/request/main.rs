@@ -15,7 +15,7 @@ use dynamo_bucket_requests::{
     buckets::{BucketSettings, BucketTable},
 };
 use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
-use dynamo_store::{Op, Outcome, Read, RecordKey};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey};
 use dynamo_test_hosts::request as host;
 use dynamo_version::{Mode, SiblingSet};
 use dynamo_wire::v1::{ErrorCode, GetRequest, PutRequest};
@@ -101,7 +101,7 @@ impl Cluster {
     fn versions(&self, node: usize, bucket: &str) -> usize {
         let (key, hints) = (self.record(bucket), (0..5).map(|node| self.id(node)).collect());
         let read = Read::State { key, hints, mode: Mode::Siblings, epoch: u64::MAX, digest_only: false };
-        let Ok(Outcome::State(state)) = self.nodes[node].store.read(&read) else { panic!("the store fails") };
+        let Ok(OpOutcome::State(state)) = self.nodes[node].store.read(&read) else { panic!("the store fails") };
         state.map_or(0, |(set, _)| SiblingSet::decode(set).unwrap().siblings().len())
     }
 

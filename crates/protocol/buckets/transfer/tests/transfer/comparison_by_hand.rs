@@ -4,8 +4,8 @@ use crate::support::{EPOCH, PARTITION, Store, bits, hash, key, union};
 use bytes::Bytes;
 use dynamo_merkle::{self as merkle, Covered, Entry, Key, LeafDiff, LeafRead, PeerError, Shape};
 use dynamo_transfer::{
-    Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page, Purpose,
-    Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
+    Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, MergeRefusal, Page,
+    Purpose, Record, Refused, StoreFailed, Stored, SyncRequest, SyncRequestBody, SyncResponse, SyncResponseBody,
 };
 use proptest::{collection::vec, option, prelude::*};
 
@@ -25,7 +25,7 @@ struct Asking {
     merges: Vec<(u32, Vec<Record>)>,
     reads: Vec<(u32, Vec<Key>)>,
     hungry: bool,
-    outcome: Option<Outcome>,
+    outcome: Option<ComparisonOutcome>,
 }
 
 impl Asking {

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use dynamo_ring::{
     NodeId,
     register::{
-        Acceptor, AcceptorEffect, Change, Outcome, PaxosResponse, Proposer, ProposerEffect, RegisterRequest,
+        Acceptor, AcceptorEffect, AttemptOutcome, Change, PaxosResponse, Proposer, ProposerEffect, RegisterRequest,
         RegisterResponse, State, Value, Voter,
     },
     ring_config::RingConfig,
@@ -563,25 +563,25 @@ impl Registry {
         }
     }
 
-    fn finished(&mut self, outcome: Outcome, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
+    fn finished(&mut self, outcome: AttemptOutcome, now: u64, random: u64, effects: &mut Vec<RegistryEffect>) {
         self.attempt = None;
         let said = outcome.to_string();
         let Some(wanted) = self.wanted.front_mut() else { return };
         let pause = now.saturating_add(1 + random % PAUSE_US);
         match outcome {
-            Outcome::Chosen(value) => {
+            AttemptOutcome::Chosen(value) => {
                 let version = value.version();
                 self.on_chosen(value, effects);
                 self.end(Ok(version), effects);
             }
-            Outcome::Outdated { current } => {
+            AttemptOutcome::Outdated { current } => {
                 let version = current.version();
                 self.on_chosen(current, effects);
                 self.end(Err(ChangeError::Outdated { version }), effects);
             }
-            Outcome::Preempted { by } => (wanted.beyond, wanted.not_before) = (Some(by), pause),
-            Outcome::NoMajority { .. } => (wanted.last, wanted.not_before) = (Some(said), pause),
-            Outcome::Unknown { by, .. } => {
+            AttemptOutcome::Preempted { by } => (wanted.beyond, wanted.not_before) = (Some(by), pause),
+            AttemptOutcome::NoMajority { .. } => (wanted.last, wanted.not_before) = (Some(said), pause),
+            AttemptOutcome::Unknown { by, .. } => {
                 (wanted.beyond, wanted.not_before, wanted.maybe) = (by.or(wanted.beyond), pause, true);
             }
         }

@@ -5,7 +5,7 @@ use dynamo_ring::{
     NodeId, Partition,
     ring_config::{Gone, RingConfig},
 };
-use dynamo_store::{Outcome, Read, StoreError};
+use dynamo_store::{OpOutcome, Read, StoreError};
 
 use crate::{
     Found, Kept, Maintenance, Settings, Started, Superseded,
@@ -54,11 +54,11 @@ impl OnDisk {
     /// A read failed.
     pub fn read(
         first: &RingConfig,
-        read: impl Fn(&Read) -> Result<Outcome, StoreError>,
+        read: impl Fn(&Read) -> Result<OpOutcome, StoreError>,
         fence: impl Fn(Partition) -> u64,
     ) -> Result<OnDisk, StoreError> {
         let get = |key: &str| match read(&Read::Meta { key: meta_key(key) })? {
-            Outcome::Meta(value) => Ok(value),
+            OpOutcome::Meta(value) => Ok(value),
             _ => unreachable!("meta is answered with meta"),
         };
         let [state, known, incarnations, complete, starts, clear, nonces, losses] = KEYS.map(get);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use dynamo_merkle::LeafRead;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_transfer::{
-    Class, Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome,
+    Class, Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, MergeRefusal,
     PartitionView, Purpose, ResponderEffect, ResponderEffects, StoreFailed, SyncRequest, SyncRequestBody,
     SyncResponder,
 };
@@ -112,7 +112,7 @@ pub enum JobEffect {
         /// The comparison.
         job: Job,
         /// How it ended.
-        outcome: Outcome,
+        outcome: ComparisonOutcome,
         /// Bytes that it was granted and did not move.
         left: u64,
     },

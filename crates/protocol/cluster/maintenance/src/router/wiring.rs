@@ -2,7 +2,7 @@
 
 use dynamo_gossip::Founding;
 use dynamo_ring::{ClusterId, Ring, register::Value, ring_config::RingConfig};
-use dynamo_transfer::{Ended, Outcome, Purpose, ScheduleEffect, ScheduleEffects};
+use dynamo_transfer::{ComparisonOutcome, Ended, Purpose, ScheduleEffect, ScheduleEffects};
 
 use crate::{
     consensus::{registry::RegistryEffect, spread},
@@ -246,7 +246,7 @@ impl Maintenance {
     }
 
     /// A comparison has ended.
-    fn job_ended(&mut self, job: Job, outcome: Outcome, at: &DriverContext<'_>) {
+    fn job_ended(&mut self, job: Job, outcome: ComparisonOutcome, at: &DriverContext<'_>) {
         if let Ended::Refused { epoch, .. } = outcome.ended
             && epoch > self.ring_config().ring().epoch()
         {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_ring::Partition;
-use dynamo_store::{Op, Outcome, Read, RecordKey, StoreError};
+use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
 use dynamo_version::Mode;
 
@@ -124,7 +124,7 @@ impl Task {
     }
 
     /// The store has finished one of the operations. After the last one this returns what to tell maintenance.
-    pub fn done(&mut self, result: Result<Outcome, StoreError>) -> Option<StoreDone> {
+    pub fn done(&mut self, result: Result<OpOutcome, StoreError>) -> Option<StoreDone> {
         match &self.what {
             What::Merge => match result.map_err(|error| responses::refusal(&error)) {
                 Ok(_) => {}
@@ -132,8 +132,8 @@ impl Task {
                 Err(refusal) => self.stopped = Some(refusal),
             },
             What::Collect => match result {
-                Ok(Outcome::Collected(true)) => self.gone += 1,
-                Ok(Outcome::Pruned(true)) => self.pruned += 1,
+                Ok(OpOutcome::Collected(true)) => self.gone += 1,
+                Ok(OpOutcome::Pruned(true)) => self.pruned += 1,
                 Ok(_) => {}
                 Err(_) => self.refused += 1,
             },

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_merkle::Entry;
-use dynamo_store::{Hinted, Outcome, ScanEntry, StoreError, apply::is_spent};
+use dynamo_store::{Hinted, OpOutcome, ScanEntry, StoreError, apply::is_spent};
 use dynamo_transfer::{MergeRefusal, Page, Record, Stored};
 use dynamo_version::SiblingSet;
 
@@ -10,23 +10,25 @@ use super::What;
 use crate::{StoreDone, tombstones::Item};
 
 /// The result of a task that is one operation.
-pub(crate) fn one(what: &What, outcome: Outcome) -> StoreDone {
+pub(crate) fn one(what: &What, outcome: OpOutcome) -> StoreDone {
     match (what, outcome) {
-        (_, Outcome::MetaSet | Outcome::Fenced | Outcome::Mended(_)) => StoreDone::Kept,
-        (_, Outcome::Forgot { left }) => StoreDone::Forgot { left },
-        (_, Outcome::Leaf { entries, end }) => {
+        (_, OpOutcome::MetaSet | OpOutcome::Fenced | OpOutcome::Mended(_)) => StoreDone::Kept,
+        (_, OpOutcome::Forgot { left }) => StoreDone::Forgot { left },
+        (_, OpOutcome::Leaf { entries, end }) => {
             let entry = |(key, digest): (Bytes, u64)| Entry { key: key.to_vec().into(), digest };
             StoreDone::Leaf { entries: entries.into_iter().map(entry).collect(), end }
         }
-        (_, Outcome::Records(found)) => StoreDone::Records(found.into_iter().map(|(_, found)| stored(found)).collect()),
-        (_, Outcome::Digests(digests)) => StoreDone::Digests(digests),
-        (_, Outcome::Hinted(Hinted { kept, held })) => StoreDone::Hinted {
+        (_, OpOutcome::Records(found)) => {
+            StoreDone::Records(found.into_iter().map(|(_, found)| stored(found)).collect())
+        }
+        (_, OpOutcome::Digests(digests)) => StoreDone::Digests(digests),
+        (_, OpOutcome::Hinted(Hinted { kept, held })) => StoreDone::Hinted {
             kept: kept.into_iter().map(|(partition, kept)| (partition.0, kept)).collect(),
             held: held.into_iter().map(|partition| partition.0).collect(),
         },
-        (What::Scrub, Outcome::Scan { entries, end }) => scrubbed(entries, end),
-        (What::Spent { retired }, Outcome::Scan { entries, end }) => spent(entries, end, retired),
-        (What::Page { after }, Outcome::Scan { entries, end }) => StoreDone::Page(page(after.clone(), entries, end)),
+        (What::Scrub, OpOutcome::Scan { entries, end }) => scrubbed(entries, end),
+        (What::Spent { retired }, OpOutcome::Scan { entries, end }) => spent(entries, end, retired),
+        (What::Page { after }, OpOutcome::Scan { entries, end }) => StoreDone::Page(page(after.clone(), entries, end)),
         _ => StoreDone::Failed,
     }
 }

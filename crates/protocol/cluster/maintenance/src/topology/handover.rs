@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dynamo_transfer::{Class, Outcome};
+use dynamo_transfer::{Class, ComparisonOutcome};
 
 use crate::{
     TableReport,
@@ -143,7 +143,7 @@ impl Handover {
         }
     }
 
-    pub(crate) fn on_ended(&mut self, job: Job, outcome: &Outcome, now: u64) {
+    pub(crate) fn on_ended(&mut self, job: Job, outcome: &ComparisonOutcome, now: u64) {
         self.fetched += outcome.moved.fetched_bytes;
         if let Some(fill) = self.fills.get_mut(&job.partition) {
             fill.ended(job.peer, outcome.ended, now);

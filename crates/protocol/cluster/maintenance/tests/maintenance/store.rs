@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_maintenance::store::{StoreOperation, Task};
 use dynamo_maintenance::{StoreDone, StoreRequest, tombstones::Item};
 use dynamo_ring::Partition;
-use dynamo_store::{Applied, Op, Outcome, RecordKey, ScanEntry, StoreError};
+use dynamo_store::{Applied, Op, OpOutcome, RecordKey, ScanEntry, StoreError};
 use dynamo_transfer::{MergeRefusal, Record};
 use dynamo_version::{Mode, Timestamp};
 
@@ -16,9 +16,9 @@ fn record(key: &RecordKey) -> Record {
     Record { key: key.as_bytes().to_vec().into(), set: Bytes::from_static(b"set"), digest: 5 }
 }
 
-fn merged() -> Outcome {
+fn merged() -> OpOutcome {
     let (timestamp, set) = (Timestamp::default(), Bytes::from_static(b"set"));
-    Outcome::Applied(Applied { set, digest: 5, dot: None, timestamp, siblings: 1, values: 1, changed: true })
+    OpOutcome::Applied(Applied { set, digest: 5, dot: None, timestamp, siblings: 1, values: 1, changed: true })
 }
 
 fn mode(bucket: &str) -> Mode {
@@ -76,12 +76,12 @@ fn a_collection_counts_removals_and_fails_if_one_operation_fails() {
     let begin = |items| Task::begin(StoreRequest::Collect { partition: 3, items, retired: [].into() }, false, mode);
     let (mut task, operations) = begin(vec![item(b"a"), item(b"b")]).unwrap();
     assert_eq!(operations.len(), 4);
-    assert_eq!(task.done(Ok(Outcome::Collected(true))), None);
-    assert_eq!(task.done(Ok(Outcome::Pruned(false))), None);
-    assert_eq!(task.done(Ok(Outcome::Collected(false))), None);
-    assert_eq!(task.done(Ok(Outcome::Pruned(true))), Some(StoreDone::Collected { gone: 1, pruned: 1 }));
+    assert_eq!(task.done(Ok(OpOutcome::Collected(true))), None);
+    assert_eq!(task.done(Ok(OpOutcome::Pruned(false))), None);
+    assert_eq!(task.done(Ok(OpOutcome::Collected(false))), None);
+    assert_eq!(task.done(Ok(OpOutcome::Pruned(true))), Some(StoreDone::Collected { gone: 1, pruned: 1 }));
     let (mut task, _) = begin(vec![item(b"a")]).unwrap();
-    assert_eq!(task.done(Ok(Outcome::Collected(true))), None);
+    assert_eq!(task.done(Ok(OpOutcome::Collected(true))), None);
     assert_eq!(task.done(Err(StoreError::DiskFull)), Some(StoreDone::Failed));
     assert!(matches!(begin(vec![]), Err(StoreDone::Failed)));
 }
@@ -93,7 +93,7 @@ fn a_page_goes_on_after_its_last_record_and_counts_what_is_damaged() {
     let page = |entries, end| {
         let (mut task, operations) = Task::begin(request.clone(), false, mode).unwrap();
         assert_eq!(operations.len(), 1);
-        match task.done(Ok(Outcome::Scan { entries, end })) {
+        match task.done(Ok(OpOutcome::Scan { entries, end })) {
             Some(StoreDone::Page(page)) => (page.go_on.map(|key| key.to_vec()), page.records.len(), page.damaged),
             other => panic!("{other:?}"),
         }

@@ -122,8 +122,8 @@ impl Acceptor {
     }
 
     /// Makes a ballot for an attempt, above those seen here and above `beyond` (the ballot of
-    /// [`Outcome::Preempted`](super::Outcome::Preempted)). It comes as [`AcceptorEffect::Minted`] once it is on disk.
-    /// Otherwise a proposer that crashed could use it for a second value.
+    /// [`AttemptOutcome::Preempted`](super::AttemptOutcome::Preempted)). It comes as [`AcceptorEffect::Minted`] once it
+    /// is on disk. Otherwise a proposer that crashed could use it for a second value.
     ///
     /// # Errors
     /// No ballots are left.

@@ -80,8 +80,8 @@
 //!   first member that starts with an empty disk must not conclude from its name in the configuration that this is its
 //!   first start.
 //! - A ballot is used for one attempt. [`Acceptor::mint`] makes ballots, and its disk remembers them.
-//! - The value that a proposer is given as known is chosen: it is version 1, or an [`Outcome`] or gossip reported it as
-//!   chosen.
+//! - The value that a proposer is given as known is chosen: it is version 1, or an [`AttemptOutcome`] or gossip
+//!   reported it as chosen.
 //! - Voters are not malicious.
 
 mod acceptor;
@@ -102,7 +102,7 @@ pub use ballot::{Ballot, Voter};
 pub use encoding::REGISTER_FORMAT;
 pub use error::RegisterError;
 pub use message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse};
-pub use outcome::Outcome;
+pub use outcome::AttemptOutcome;
 pub use proposer::{Change, Proposer, ProposerEffect};
 pub use reading::{ReadOutcome, Reading};
 pub use state::State;

@@ -6,7 +6,7 @@ use super::{ballot::Ballot, value::Value};
 
 /// How an attempt ended. Every attempt ends, at the latest when it is given up.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum AttemptOutcome {
     /// A change: it is made, and this is the register's value. A read: this was the value at some moment between the
     /// read's beginning and its end, and no newer value was chosen before the read began.
     ///
@@ -46,7 +46,7 @@ pub enum Outcome {
     },
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for AttemptOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Chosen(value) => write!(f, "version {} is chosen", value.version()),

@@ -9,7 +9,7 @@ use super::{
     ballot::{Ballot, Voter},
     error::RegisterError,
     message::{Accepted, PaxosRequest, PaxosResponse, RegisterRequest, RegisterResponse},
-    outcome::Outcome,
+    outcome::AttemptOutcome,
     value::Value,
     votes::{Count, Vote, Votes},
 };
@@ -20,7 +20,7 @@ pub enum ProposerEffect {
     /// Send this to the node of the voter for which it is meant.
     Send(RegisterRequest),
     /// The attempt is over. The machine may be dropped.
-    Finished(Outcome),
+    Finished(AttemptOutcome),
 }
 
 /// A change of the register.
@@ -223,7 +223,7 @@ impl Proposer {
         // A recovery needs all promises, so that no voter keeps a value of the old chain under a higher ballot.
         if self.recovers && self.phase == Phase::Prepare && counts[1].yes < counts[1].of {
             if let Some(by) = self.votes.outbid_by() {
-                self.finish(Outcome::Preempted { by }, effects);
+                self.finish(AttemptOutcome::Preempted { by }, effects);
             }
             return;
         }
@@ -266,8 +266,8 @@ impl Proposer {
     /// Ends the attempt: this value is the register's.
     fn settle(&mut self, value: Value, effects: &mut Vec<ProposerEffect>) {
         let outcome = match &self.own {
-            Some(own) if *own != value => Outcome::Outdated { current: value },
-            _ => Outcome::Chosen(value),
+            Some(own) if *own != value => AttemptOutcome::Outdated { current: value },
+            _ => AttemptOutcome::Chosen(value),
         };
         self.finish(outcome, effects);
     }
@@ -276,22 +276,22 @@ impl Proposer {
         let by = self.votes.outbid_by();
         let outcome = match (&self.phase, by) {
             (Phase::Accept(value), _) if Some(value) == self.own.as_ref() => {
-                Outcome::Unknown { value: value.clone(), by }
+                AttemptOutcome::Unknown { value: value.clone(), by }
             }
-            (_, Some(by)) if self.counts().iter().any(|count| count.outbid()) => Outcome::Preempted { by },
+            (_, Some(by)) if self.counts().iter().any(|count| count.outbid()) => AttemptOutcome::Preempted { by },
             _ => self.no_majority(),
         };
         self.finish(outcome, effects);
     }
 
-    fn no_majority(&self) -> Outcome {
+    fn no_majority(&self) -> AttemptOutcome {
         let lacks = |count: &Count| count.needed().saturating_sub(count.answered());
         let [first, second] = self.counts();
         let worst = if !first.filled() && (second.filled() || lacks(&first) > lacks(&second)) { first } else { second };
-        Outcome::NoMajority { answered: worst.answered(), needed: worst.needed(), of: worst.of }
+        AttemptOutcome::NoMajority { answered: worst.answered(), needed: worst.needed(), of: worst.of }
     }
 
-    fn finish(&mut self, outcome: Outcome, effects: &mut Vec<ProposerEffect>) {
+    fn finish(&mut self, outcome: AttemptOutcome, effects: &mut Vec<ProposerEffect>) {
         self.phase = Phase::Finished;
         effects.push(ProposerEffect::Finished(outcome));
     }

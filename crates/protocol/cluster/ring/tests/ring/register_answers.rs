@@ -2,7 +2,7 @@
 
 use crate::register_cluster::{Cluster, ballot, change, chosen, first, voter, voters};
 use dynamo_ring::register::{
-    Accepted, Acceptor, AcceptorEffect, Outcome, PaxosRequest, PaxosResponse, Proposer, ProposerEffect,
+    Accepted, Acceptor, AcceptorEffect, AttemptOutcome, PaxosRequest, PaxosResponse, Proposer, ProposerEffect,
     RegisterResponse, Voter,
 };
 
@@ -12,14 +12,14 @@ fn a_change_needs_majorities_of_the_previous_voters_and_of_the_new_ones() {
         let (mut cluster, first) = (Cluster::new(), first(1..=3));
         cluster.silence(silent);
         let outcome = cluster.run(change(ballot(1, 1), &first, 4..=6, "moved"));
-        assert_eq!(outcome, Outcome::NoMajority { answered, needed: 2, of: 3 });
+        assert_eq!(outcome, AttemptOutcome::NoMajority { answered, needed: 2, of: 3 });
         assert_eq!(cluster.accepts_sent(), 0);
     }
     for deaf_later in [1..=2, 4..=5] {
         let (mut cluster, first) = (Cluster::new(), first(1..=3));
         cluster.forget(deaf_later);
         let outcome = cluster.run(change(ballot(1, 1), &first, 4..=6, "moved"));
-        assert!(matches!(outcome, Outcome::Unknown { by: None, .. }), "{outcome:?}");
+        assert!(matches!(outcome, AttemptOutcome::Unknown { by: None, .. }), "{outcome:?}");
     }
 }
 
@@ -28,7 +28,7 @@ fn half_of_an_even_number_is_no_majority() {
     let (mut cluster, first) = (Cluster::new(), first(1..=4));
     cluster.silence(1..=2);
     let outcome = cluster.run(change(ballot(1, 1), &first, 1..=4, "second"));
-    assert_eq!(outcome, Outcome::NoMajority { answered: 2, needed: 3, of: 4 });
+    assert_eq!(outcome, AttemptOutcome::NoMajority { answered: 2, needed: 3, of: 4 });
 }
 
 #[test]
@@ -47,7 +47,7 @@ fn an_attempt_whose_voters_are_gone_does_not_wait() {
         let reply = cluster.ask(request).expect("an answer");
         proposer.on_reply(reply, &mut effects);
     }
-    let gone = Outcome::NoMajority { answered: 0, needed: 2, of: 3 };
+    let gone = AttemptOutcome::NoMajority { answered: 0, needed: 2, of: 3 };
     assert_eq!(effects, [ProposerEffect::Finished(gone)]);
 }
 
@@ -56,7 +56,7 @@ fn an_attempt_that_is_outbid_says_by_whom() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     chosen(cluster.run(Proposer::read(ballot(7, 2), first.clone())));
     let outcome = cluster.run(change(ballot(3, 1), &first, 1..=3, "second"));
-    assert_eq!(outcome, Outcome::Preempted { by: ballot(7, 2) });
+    assert_eq!(outcome, AttemptOutcome::Preempted { by: ballot(7, 2) });
     let mut me = Acceptor::new(voter(9), None);
     let mut effects = Vec::new();
     me.mint(Some(ballot(7, 2)), &mut effects).expect("a ballot");
@@ -89,7 +89,7 @@ fn of_several_that_outbid_an_attempt_it_names_the_last() {
         }
         cluster.silence([]);
         let outcome = cluster.run(change(ballot(3, 1), &first, 1..=3, "second"));
-        assert_eq!(outcome, Outcome::Preempted { by: ballot(8, 2) });
+        assert_eq!(outcome, AttemptOutcome::Preempted { by: ballot(8, 2) });
     }
 }
 
@@ -104,7 +104,7 @@ fn an_attempt_waits_for_voters_that_may_know_newer_voters() {
         cluster.nodes.insert(wiped, Acceptor::new(wiped, None));
     }
     // Of the first voters, those that answer first are gone, and they are a majority.
-    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), first)), Outcome::Chosen(third));
+    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), first)), AttemptOutcome::Chosen(third));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn a_report_against_what_is_chosen_is_not_built_upon() {
     cluster.forget(2..=3);
     cluster.run(change(ballot(1, 1), &first, 1..=3, "other"));
     let outcome = cluster.run(change(ballot(2, 2), &known, 1..=3, "mine"));
-    assert!(matches!(outcome, Outcome::NoMajority { .. }), "{outcome:?}");
+    assert!(matches!(outcome, AttemptOutcome::NoMajority { .. }), "{outcome:?}");
     assert_eq!(cluster.accepts_sent(), 0);
 }
 
@@ -167,7 +167,7 @@ fn a_voter_does_not_retract_an_acceptance() {
     ] {
         mine.on_reply(RegisterResponse { from, ballot: me, body: response }, &mut effects);
     }
-    assert!(matches!(effects[..], [ProposerEffect::Finished(Outcome::Chosen(_))]), "{effects:?}");
+    assert!(matches!(effects[..], [ProposerEffect::Finished(AttemptOutcome::Chosen(_))]), "{effects:?}");
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_proposal_that_is_outbid_while_being_accepted_has_an_unknown_outcome() {
         let reply = cluster.ask(request).expect("a refusal");
         mine.on_reply(reply, &mut effects);
     }
-    let [ProposerEffect::Finished(Outcome::Unknown { by, .. })] = &effects[..] else { panic!("{effects:?}") };
+    let [ProposerEffect::Finished(AttemptOutcome::Unknown { by, .. })] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(*by, Some(ballot(2, 2)));
 }
 

@@ -4,7 +4,7 @@
 use dynamo_test_long::long;
 
 use crate::register_world::{Broken, World};
-use dynamo_ring::register::Outcome;
+use dynamo_ring::register::AttemptOutcome;
 use proptest::prelude::*;
 
 const STEPS: usize = 4000;
@@ -63,8 +63,8 @@ proptest! {
         let mut world = weathered(seed, STEPS / 2);
         world.calm_down();
         world.leave_majorities();
-        let endings = world.attempts(0, ATTEMPTS, |ending| matches!(ending, Outcome::Chosen(_)));
-        prop_assert!(matches!(endings.last(), Some(Outcome::Chosen(_))), "{:?}", endings);
+        let endings = world.attempts(0, ATTEMPTS, |ending| matches!(ending, AttemptOutcome::Chosen(_)));
+        prop_assert!(matches!(endings.last(), Some(AttemptOutcome::Chosen(_))), "{:?}", endings);
         all_is_right(&mut world);
     }
 
@@ -74,8 +74,8 @@ proptest! {
         let mut world = weathered(seed, STEPS / 2);
         world.calm_down();
         let node = world.leave_no_majority();
-        let endings = world.attempts(node, ATTEMPTS, |ending| matches!(ending, Outcome::NoMajority { .. }));
-        let Some(Outcome::NoMajority { answered, needed, of }) = endings.last() else { panic!("{endings:?}") };
+        let endings = world.attempts(node, ATTEMPTS, |ending| matches!(ending, AttemptOutcome::NoMajority { .. }));
+        let Some(AttemptOutcome::NoMajority { answered, needed, of }) = endings.last() else { panic!("{endings:?}") };
         prop_assert!(answered < needed && needed <= of);
         all_is_right(&mut world);
     }

@@ -1,7 +1,7 @@
 //! Single attempts at the register, by hand: what they do with what they find.
 
 use crate::register_cluster::{Cluster, ballot, change, chosen, first, voters};
-use dynamo_ring::register::{Change, Outcome, Proposer, RegisterError};
+use dynamo_ring::register::{AttemptOutcome, Change, Proposer, RegisterError};
 
 #[test]
 fn a_change_is_one_version_more() {
@@ -16,7 +16,7 @@ fn of_two_changes_of_one_version_the_later_is_outdated() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=3, "second")));
     let late = cluster.run(change(ballot(2, 2), &first, 1..=3, "another"));
-    assert_eq!(late, Outcome::Outdated { current: second });
+    assert_eq!(late, AttemptOutcome::Outdated { current: second });
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn a_change_of_a_version_known_to_be_old_is_refused_without_asking() {
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=3, "second")));
     let old = Change { expected_version: 1, voters: voters(1..=3), payload: b"another".to_vec() };
     let outcome = cluster.run(Proposer::change(ballot(2, 2), second.clone(), old).expect("a change"));
-    assert_eq!(outcome, Outcome::Outdated { current: second });
+    assert_eq!(outcome, AttemptOutcome::Outdated { current: second });
     assert!(cluster.asked.is_empty());
 }
 
@@ -41,12 +41,12 @@ fn a_half_accepted_value_is_finished_first() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
     cluster.forget(2..=3);
     let half = cluster.run(change(ballot(1, 1), &first, 1..=3, "half"));
-    let Outcome::Unknown { value: half, by: None } = half else { panic!("{half:?}") };
+    let AttemptOutcome::Unknown { value: half, by: None } = half else { panic!("{half:?}") };
     cluster.forget([]);
     let other = cluster.run(change(ballot(2, 2), &first, 1..=3, "other"));
-    assert_eq!(other, Outcome::Outdated { current: half.clone() });
+    assert_eq!(other, AttemptOutcome::Outdated { current: half.clone() });
     assert!(cluster.accepts_sent() > 0);
-    assert_eq!(cluster.run(Proposer::read(ballot(3, 3), first)), Outcome::Chosen(half));
+    assert_eq!(cluster.run(Proposer::read(ballot(3, 3), first)), AttemptOutcome::Chosen(half));
     assert_eq!(cluster.accepts_sent(), 0, "its voters said already that it is chosen");
 }
 
@@ -60,7 +60,7 @@ fn a_half_accepted_value_that_a_majority_never_saw_may_be_forgotten() {
     let other = chosen(cluster.run(change(ballot(2, 2), &first, 1..=3, "other")));
     cluster.silence([]);
     let again = cluster.run(change(ballot(3, 1), &first, 1..=3, "half"));
-    assert_eq!(again, Outcome::Outdated { current: other });
+    assert_eq!(again, AttemptOutcome::Outdated { current: other });
 }
 
 /// The first voter to answer has an old half-accepted value, which completes the majority. The next one has the newer
@@ -73,10 +73,10 @@ fn of_two_half_accepted_values_the_later_is_finished() {
     cluster.silence([1]);
     cluster.forget([3, 4, 5]);
     let late = cluster.run(change(ballot(2, 2), &first, 1..=5, "late"));
-    let Outcome::Unknown { value: late, .. } = late else { panic!("{late:?}") };
+    let AttemptOutcome::Unknown { value: late, .. } = late else { panic!("{late:?}") };
     cluster.silence([4, 5]);
     cluster.forget([]);
-    assert_eq!(cluster.run(Proposer::read(ballot(3, 3), first)), Outcome::Chosen(late));
+    assert_eq!(cluster.run(Proposer::read(ballot(3, 3), first)), AttemptOutcome::Chosen(late));
 }
 
 #[test]
@@ -97,10 +97,10 @@ fn a_change_tried_again_after_its_value_was_made_is_reported_so() {
 #[test]
 fn a_read_of_what_is_known_proposes_nothing() {
     let (mut cluster, first) = (Cluster::new(), first(1..=3));
-    assert_eq!(cluster.run(Proposer::read(ballot(1, 1), first.clone())), Outcome::Chosen(first.clone()));
+    assert_eq!(cluster.run(Proposer::read(ballot(1, 1), first.clone())), AttemptOutcome::Chosen(first.clone()));
     assert_eq!((cluster.asked.len(), cluster.accepts_sent()), (3, 0));
     let second = chosen(cluster.run(change(ballot(2, 1), &first, 1..=3, "second")));
-    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), second.clone())), Outcome::Chosen(second));
+    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), second.clone())), AttemptOutcome::Chosen(second));
     assert_eq!((cluster.asked.len(), cluster.accepts_sent()), (3, 0));
 }
 
@@ -111,9 +111,9 @@ fn a_proposer_several_changes_behind_follows_the_voters() {
     for (counter, ids) in [(1, 2..=4), (2, 4..=6), (3, 7..=9)] {
         newest = chosen(cluster.run(change(ballot(counter, 1), &newest, ids, "moved")));
     }
-    assert_eq!(cluster.run(Proposer::read(ballot(4, 2), first.clone())), Outcome::Chosen(newest.clone()));
+    assert_eq!(cluster.run(Proposer::read(ballot(4, 2), first.clone())), AttemptOutcome::Chosen(newest.clone()));
     let late = cluster.run(change(ballot(5, 2), &first, 1..=3, "late"));
-    assert_eq!(late, Outcome::Outdated { current: newest });
+    assert_eq!(late, AttemptOutcome::Outdated { current: newest });
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn a_lagging_voter_sets_no_proposer_back() {
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=4, "second")));
     cluster.forget([4]);
     let third = chosen(cluster.run(change(ballot(2, 1), &second, 4..=6, "third")));
-    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), third.clone())), Outcome::Chosen(third));
+    assert_eq!(cluster.run(Proposer::read(ballot(3, 2), third.clone())), AttemptOutcome::Chosen(third));
     assert_eq!(cluster.asked.len(), 3);
 }
 
@@ -149,9 +149,9 @@ fn a_recovery_needs_all_its_voters_and_overtakes_what_the_lost_ones_have_left() 
         (cluster.run(proposer.expect("a recovery")), cluster.accepts_sent())
     };
     assert_eq!(run(&[1], recover(ballot(1, 4), "alone")).1, 0, "a majority is not enough");
-    assert_eq!(run(&[], recover(ballot(2, 4), "low")), (Outcome::Preempted { by: ballot(5, 2) }, 0));
+    assert_eq!(run(&[], recover(ballot(2, 4), "low")), (AttemptOutcome::Preempted { by: ballot(5, 2) }, 0));
     let recovered = chosen(run(&[], recover(ballot(6, 4), "recovered")).0);
     assert_eq!((recovered.version(), recovered.payload()), (1_000_000, &b"recovered"[..]));
-    assert_eq!(run(&[], recover(ballot(7, 5), "another")).0, Outcome::Outdated { current: recovered.clone() });
+    assert_eq!(run(&[], recover(ballot(7, 5), "another")).0, AttemptOutcome::Outdated { current: recovered.clone() });
     assert_eq!(chosen(run(&[1], Ok(change(ballot(8, 5), &recovered, [1, 4, 5], "next"))).0).version(), 1_000_001);
 }

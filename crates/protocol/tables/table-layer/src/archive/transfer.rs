@@ -116,12 +116,12 @@ pub struct TransferState {
     /// The time that an export has taken.
     pub time_us: Option<u64>,
     /// Set once, at the end.
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<TransferOutcome>,
 }
 
 /// How a transfer has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
+pub enum TransferOutcome {
     /// It has gone through all its input. An import may have errors.
     Finished,
     /// It has stopped: the `FailureCode`, and why.

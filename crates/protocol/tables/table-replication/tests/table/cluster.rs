@@ -17,7 +17,7 @@ use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
 use dynamo_merkle::{Shape, Tree};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
-    Core, CoreSettings, Identity, Op, OpenFacts, Outcome, Read, Room, StoreError,
+    Core, CoreSettings, Identity, Op, OpOutcome, OpenFacts, Read, Room, StoreError,
     engine::{Engine, MemoryEngine, Scan, Space},
     tables::{HistoryInMemory, TableOutcome},
 };
@@ -114,8 +114,8 @@ fn maintenance(node: usize, config: &RingConfig) -> Maintenance {
     Maintenance::new(id(node), 0, config, &Kept::default(), settings, (0, 0)).unwrap()
 }
 
-fn table_outcome(result: Result<Outcome, StoreError>) -> TableOutcome {
-    let Ok(Outcome::Table(outcome)) = result else { panic!("the store answers {result:?}") };
+fn table_outcome(result: Result<OpOutcome, StoreError>) -> TableOutcome {
+    let Ok(OpOutcome::Table(outcome)) = result else { panic!("the store answers {result:?}") };
     *outcome
 }
 

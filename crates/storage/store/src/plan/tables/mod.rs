@@ -11,7 +11,7 @@ use dynamo_version::SiblingSet;
 use self::draft::StoreDraft;
 use super::Planner;
 use crate::{
-    Outcome, StoreError,
+    OpOutcome, StoreError,
     engine::{Effort, Scan, Space},
     key::{ENCODED_BYTES_MAX, tree_hash},
     record::Record,
@@ -48,7 +48,7 @@ fn is_same(change: &Change, stored: &Bytes) -> bool {
 }
 
 impl Planner<'_> {
-    pub(super) fn table_op(&mut self, partition: u16, op: TableOp) -> Result<Outcome, StoreError> {
+    pub(super) fn table_op(&mut self, partition: u16, op: TableOp) -> Result<OpOutcome, StoreError> {
         let before = self.live.tables.state(partition);
         let mut state = before;
         let result = self.plan_table_op(partition, op, &mut state);
@@ -57,7 +57,7 @@ impl Planner<'_> {
             let (key, value) = state::state_entry(partition, &state);
             self.overlay.insert((Space::Meta, key), value);
         }
-        tables::outcome(self.live, partition, result).map(|outcome| Outcome::Table(Box::new(outcome)))
+        tables::outcome(self.live, partition, result).map(|outcome| OpOutcome::Table(Box::new(outcome)))
     }
 
     fn plan_table_op(&mut self, partition: u16, op: TableOp, state: &mut ReplicaState) -> Result<Detail, Failure> {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use dynamo_ring::{NodeId, Partition};
 use dynamo_store::engine::{Batch, Engine, FjallEngine, FjallSettings, MemoryEngine, Reading, Scan, Space};
 use dynamo_store::{
-    Applied, Completion, DataDir, Identity, Op, Opened, Outcome, Read, RecordKey, Settings, Store, StoreError,
+    Applied, Completion, DataDir, Identity, Op, OpOutcome, Opened, Read, RecordKey, Settings, Store, StoreError,
 };
 pub use dynamo_test_support::files::copy_folder as copy;
 use dynamo_version::{Causality, Mode, Payload, SiblingSet, Timestamp};
@@ -23,7 +23,7 @@ pub const MIB: u64 = 1 << 20;
 #[derive(Debug)]
 pub enum Told {
     Applied(Applied),
-    Done(Result<Outcome, StoreError>),
+    Done(Result<OpOutcome, StoreError>),
 }
 
 pub struct Tell(pub Sender<Told>);
@@ -33,13 +33,13 @@ impl Completion for Tell {
         let _ = self.0.send(Told::Applied(applied.clone()));
     }
 
-    fn done(self, result: Result<Outcome, StoreError>) {
+    fn done(self, result: Result<OpOutcome, StoreError>) {
         let _ = self.0.send(Told::Done(result));
     }
 }
 
 /// Waits until an operation is done. The timeout only turns a hang into a failure.
-pub fn end_of(told: &Receiver<Told>) -> (Option<Applied>, Result<Outcome, StoreError>) {
+pub fn end_of(told: &Receiver<Told>) -> (Option<Applied>, Result<OpOutcome, StoreError>) {
     let mut applied = None;
     loop {
         match told.recv_timeout(Duration::from_secs(60)).expect("every completion is called") {
@@ -76,13 +76,13 @@ pub fn submit(store: &Store<Tell>, op: Op) -> Receiver<Told> {
     }
 }
 
-pub fn run(store: &Store<Tell>, op: Op) -> Result<Outcome, StoreError> {
+pub fn run(store: &Store<Tell>, op: Op) -> Result<OpOutcome, StoreError> {
     end_of(&submit(store, op)).1
 }
 
 pub fn applied(store: &Store<Tell>, op: Op) -> Applied {
     match run(store, op).unwrap() {
-        Outcome::Applied(applied) => applied,
+        OpOutcome::Applied(applied) => applied,
         other => panic!("{other:?}"),
     }
 }
@@ -165,9 +165,9 @@ pub fn state(store: &Store<Tell>, key: RecordKey) -> Option<(Bytes, u64)> {
     found
 }
 
-pub fn state_in(response: Outcome) -> Option<(Bytes, u64)> {
+pub fn state_in(response: OpOutcome) -> Option<(Bytes, u64)> {
     match response {
-        Outcome::State(state) => state,
+        OpOutcome::State(state) => state,
         other => panic!("{other:?}"),
     }
 }

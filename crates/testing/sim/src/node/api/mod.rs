@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, Operation, Outcome, Rights, Setting};
+use dynamo_dynamodb_server::{Api, ApiError, BoxFuture, Call, CallOutcome, Operation, Rights, Setting};
 use dynamo_item::{
     Action, Error, Reader, Response, WallClock,
     log::{LogAction, Logged},
@@ -65,7 +65,7 @@ pub enum Owner {
 }
 
 enum Output {
-    Call(usize, Outcome),
+    Call(usize, CallOutcome),
     Archiver(u64, Result<ArchiveResponse, DatabaseError>),
     Region(u64, Result<Bytes, ApiError>),
     Tasks(Worked),

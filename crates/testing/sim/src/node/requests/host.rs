@@ -8,7 +8,7 @@ use dynamo_bucket_requests::{
     Request, RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
 };
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
-use dynamo_store::{Core, Op, Outcome, Read, StoreError};
+use dynamo_store::{Core, Op, OpOutcome, Read, StoreError};
 use dynamo_version::ContextCodec;
 use dynamo_wire::v1::{ErrorCode, ReplicaReply, ReplicaRequest, TableMessage, replica_request};
 
@@ -224,10 +224,10 @@ impl Host for SimHost<'_> {
     }
 
     /// As in the real store, only a replica's existing records are ever in memory.
-    fn read_cached(&mut self, read: &Read) -> Option<Result<Outcome, StoreError>> {
+    fn read_cached(&mut self, read: &Read) -> Option<Result<OpOutcome, StoreError>> {
         let of_replica = matches!(read, Read::State { hints, .. } if hints.is_empty());
         let result = (of_replica && self.node.disk_chance.permille(CACHED_PERMILLE)).then(|| self.node.read_now(read));
-        result.filter(|result| !matches!(result, Ok(Outcome::State(None)))).inspect(|_| cover!("get.from_memory"))
+        result.filter(|result| !matches!(result, Ok(OpOutcome::State(None)))).inspect(|_| cover!("get.from_memory"))
     }
 
     fn random(&mut self) -> u64 {

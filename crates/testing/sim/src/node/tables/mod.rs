@@ -9,7 +9,7 @@ use dynamo_item::{Action, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::Started;
 use dynamo_ring::NodeId;
 use dynamo_store::{
-    DiskState, Op, Outcome, Read, StoreError,
+    DiskState, Op, OpOutcome, Read, StoreError,
     tables::{Detail, TableOutcome, TableRead},
 };
 use dynamo_table_replication::{
@@ -75,8 +75,8 @@ fn set_wall_clock(machine: &mut Tables, me: u8, kernel: &Kernel) {
     machine.set_wall_clock(ClockReading { wall_us: kernel.wall_us(me), uptime_us: kernel.now }, kernel.clock_us());
 }
 
-fn table_outcome(outcome: Outcome) -> TableOutcome {
-    let Outcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
+fn table_outcome(outcome: OpOutcome) -> TableOutcome {
+    let OpOutcome::Table(outcome) = outcome else { unreachable!("the store answers in kind") };
     *outcome
 }
 
@@ -149,7 +149,7 @@ impl Node {
         self.drive_tables(kernel, |tables, now| tables.on_stream_end(id_of(peer), class, lost, now));
     }
 
-    pub(super) fn tables_stored(&mut self, io_id: u64, result: Result<Outcome, StoreError>, kernel: &mut Kernel) {
+    pub(super) fn tables_stored(&mut self, io_id: u64, result: Result<OpOutcome, StoreError>, kernel: &mut Kernel) {
         self.drive_tables(kernel, |tables, now| tables.on_stored(io_id, result.map(table_outcome), now));
     }
 
@@ -159,7 +159,7 @@ impl Node {
         kernel.node_after(self.read_time(kernel), self.me, self.boot, NodeEvent::Read { done, result });
     }
 
-    fn read_table(&self, read: &Read) -> Result<Outcome, StoreError> {
+    fn read_table(&self, read: &Read) -> Result<OpOutcome, StoreError> {
         let mut outcome = self.read_now(read)?;
         self.tables.tamper.read(read, &mut outcome);
         Ok(outcome)

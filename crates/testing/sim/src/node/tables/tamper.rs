@@ -7,7 +7,7 @@ use dynamo_bucket_requests::Lost;
 use dynamo_item::{Error, Item, LogPosition, Response};
 use dynamo_maintenance::{Maintenance, TableReport};
 use dynamo_store::{
-    Outcome, Read,
+    OpOutcome, Read,
     tables::{Change, Detail, TableOp, TableRead},
 };
 use dynamo_table_replication::{
@@ -124,8 +124,8 @@ impl Tamper {
     }
 
     /// Makes what a read has found look chosen.
-    pub fn read(&self, read: &Read, outcome: &mut Outcome) {
-        if let (Read::Table(_, read), Outcome::Table(outcome)) = (read, outcome)
+    pub fn read(&self, read: &Read, outcome: &mut OpOutcome) {
+        if let (Read::Table(_, read), OpOutcome::Table(outcome)) = (read, outcome)
             && let TableRead::Serve(request) = &**read
             && self.variant == Some(if request.consistent { BadTable::UnchosenRead } else { BadTable::DirtyRead })
         {

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use dynamo_scan::{Reading, TableScan};
-use dynamo_store::{Outcome, Read, StoreError};
+use dynamo_store::{OpOutcome, Read, StoreError};
 
 use self::{
     pages::Asking,
@@ -55,7 +55,7 @@ pub enum BackupEvent {
     /// The node's store begins to read.
     Reads(Box<Read>, Reading),
     /// The node's store has read.
-    HasRead(Result<Outcome, StoreError>, Reading),
+    HasRead(Result<OpOutcome, StoreError>, Reading),
     /// A node's response reaches the coordinator, or the news that no process listens there.
     Answered(u8, Option<Bytes>),
     /// The table has answered.

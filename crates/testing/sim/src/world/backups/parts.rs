@@ -6,7 +6,7 @@ use bytes::Bytes;
 use dynamo_bucket_requests::Settings;
 use dynamo_history::{
     BackedUp, WriteId, WriteRecord,
-    tables::{Command, Operation, Outcome},
+    tables::{Command, Operation, TableCallOutcome},
 };
 use dynamo_ring::NodeId;
 use dynamo_wire::{
@@ -126,8 +126,9 @@ impl Backup {
         let command = if self.partial.contains(&partition) { Command::EventualGet } else { Command::Get };
         for item in (0..items).filter(|item| partition_of(*item, &shape) == partition) {
             let key = key_of(item);
-            let outcome =
-                Outcome::Done(self.values(&key.partition_key, &key.sort_key).first().map(|its| number_in(its)));
+            let outcome = TableCallOutcome::Done(
+                self.values(&key.partition_key, &key.sort_key).first().map(|its| number_in(its)),
+            );
             kernel.table_clients.history.push(Operation { item, command, outcome, began_us, ended_us });
         }
     }

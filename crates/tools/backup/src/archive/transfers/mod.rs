@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_client::Records;
 use dynamo_dynamodb_server::recovery::Orders;
-use dynamo_table_layer::archive::transfer::{Outcome, Transfer, TransferState, Work, touches};
+use dynamo_table_layer::archive::transfer::{Transfer, TransferOutcome, TransferState, Work, touches};
 use dynamo_text::counted;
 use dynamo_wire::v1::DynamoDbTable;
 use parking_lot::Mutex;
@@ -157,16 +157,17 @@ impl Followed {
     fn reap(&mut self, archiver: &Archiver) {
         let Some(ended) = self.attempt.try_join_next() else { return };
         // A panic fails only this transfer. Otherwise one bad object would end the archiver after each start.
-        let (news, outcome) = match ended
-            .unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string())))
-        {
-            Ok(()) => (
-                format!("has ended, with {}", counted(self.state.lock().errors, "bad record")),
-                Some(Outcome::Finished),
-            ),
-            Err(Stop::Passing(why)) => (format!("waits, and will go on: {why}"), None),
-            Err(Stop::Final(code, why)) => (format!("has failed: {why}"), Some(Outcome::Failed(code.to_owned(), why))),
-        };
+        let (news, outcome) =
+            match ended.unwrap_or_else(|panic| Err(Stop::Final("InternalServerError", panic.to_string()))) {
+                Ok(()) => (
+                    format!("has ended, with {}", counted(self.state.lock().errors, "bad record")),
+                    Some(TransferOutcome::Finished),
+                ),
+                Err(Stop::Passing(why)) => (format!("waits, and will go on: {why}"), None),
+                Err(Stop::Final(code, why)) => {
+                    (format!("has failed: {why}"), Some(TransferOutcome::Failed(code.to_owned(), why)))
+                }
+            };
         let kind = if self.order.is_export() { "export" } else { "import" };
         (archiver.options.tell)(format!("the {kind} {} of the table {} {news}", self.order.id, self.order.table));
         self.state.lock().outcome = outcome;

@@ -11,7 +11,7 @@ use dynamo_merkle::{self as merkle, Call, Entry, Key, LeafRead, Shape, Tree};
 use dynamo_ring::NodeId;
 pub use dynamo_test_support::chance::hash;
 use dynamo_transfer::{
-    Comparison, ComparisonEffect, ComparisonEffects, ComparisonSettings, Ended, MergeRefusal, Outcome, Page,
+    Comparison, ComparisonEffect, ComparisonEffects, ComparisonOutcome, ComparisonSettings, Ended, MergeRefusal, Page,
     PartitionView, Purpose, Record, ResponderEffect, ResponderEffects, ResponderSettings, Stored, SyncRequest,
     SyncRequestBody, SyncResponder, SyncResponse, SyncResponseBody,
 };
@@ -142,7 +142,7 @@ pub struct World {
     pub settings: ComparisonSettings,
     pub responder: SyncResponder,
     pub now: u64,
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<ComparisonOutcome>,
     /// Whether no client writes. Then no push is in vain.
     pub quiet: bool,
     /// How much a comparison without budget is granted at once.
@@ -256,7 +256,7 @@ impl World {
         }
     }
 
-    pub fn run(&mut self, choices: &[usize]) -> Outcome {
+    pub fn run(&mut self, choices: &[usize]) -> ComparisonOutcome {
         let mut choices = choices.iter().cycle();
         for _ in 0..self.steps_max() {
             if !self.step(*choices.next().expect("some")) {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dynamo_ring::{
     NodeId,
     register::{
-        Acceptor, AcceptorEffect, Ballot, Change, Outcome, PaxosRequest, Proposer, ProposerEffect, RegisterRequest,
-        RegisterResponse, Value, Voter,
+        Acceptor, AcceptorEffect, AttemptOutcome, Ballot, Change, PaxosRequest, Proposer, ProposerEffect,
+        RegisterRequest, RegisterResponse, Value, Voter,
     },
 };
 
@@ -49,7 +49,7 @@ impl Cluster {
     }
 
     /// Runs an attempt until nothing is under way. If it has not ended by then, gives it up.
-    pub fn run(&mut self, mut proposer: Proposer) -> Outcome {
+    pub fn run(&mut self, mut proposer: Proposer) -> AttemptOutcome {
         let mut effects = Vec::new();
         self.asked.clear();
         proposer.start(&mut effects);
@@ -106,9 +106,9 @@ impl Cluster {
     }
 }
 
-pub fn chosen(outcome: Outcome) -> Value {
+pub fn chosen(outcome: AttemptOutcome) -> Value {
     match outcome {
-        Outcome::Chosen(value) => value,
+        AttemptOutcome::Chosen(value) => value,
         other => panic!("{other:?}"),
     }
 }

@@ -1,6 +1,6 @@
 //! Faults of nodes, and how they end.
 
-use dynamo_ring::register::{Acceptor, Outcome, State, Value, Voter};
+use dynamo_ring::register::{Acceptor, AttemptOutcome, State, Value, Voter};
 
 use super::{Broken, World, index};
 
@@ -173,7 +173,12 @@ impl World {
     /// Makes one attempt after the other at a node to change the register, while no other node does. Returns how each
     /// ended. Stops when an attempt ends as `until` asks, or after `most` attempts. An attempt is given up when nothing
     /// is under way any more.
-    pub fn attempts(&mut self, node: usize, most: usize, until: impl Fn(&Outcome) -> bool) -> Vec<Outcome> {
+    pub fn attempts(
+        &mut self,
+        node: usize,
+        most: usize,
+        until: impl Fn(&AttemptOutcome) -> bool,
+    ) -> Vec<AttemptOutcome> {
         let before = self.endings.len();
         while self.endings.len() < before + most {
             if self.nodes[node].job.is_none() {

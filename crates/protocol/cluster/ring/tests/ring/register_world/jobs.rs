@@ -1,6 +1,6 @@
 //! The drivers of proposers: they start attempts, repeat them, and remember what they were told.
 
-use dynamo_ring::register::{Ballot, Change, Outcome, Proposer, ProposerEffect, Value, Voter};
+use dynamo_ring::register::{AttemptOutcome, Ballot, Change, Proposer, ProposerEffect, Value, Voter};
 
 use super::{Broken, Node, World, broken::Heard, index};
 
@@ -143,20 +143,20 @@ impl World {
         self.follow(node, effects);
     }
 
-    pub(super) fn finished(&mut self, node: usize, outcome: Outcome) {
+    pub(super) fn finished(&mut self, node: usize, outcome: AttemptOutcome) {
         let Some(mut job) = self.nodes[node].job.take() else { return };
         self.endings.push(outcome.clone());
-        if job.sent_own && matches!(outcome, Outcome::NoMajority { .. } | Outcome::Preempted { .. }) {
+        if job.sent_own && matches!(outcome, AttemptOutcome::NoMajority { .. } | AttemptOutcome::Preempted { .. }) {
             self.judge.wrong.push(format!("{outcome} after its own value was sent"));
         }
         let beyond = match outcome {
-            Outcome::Chosen(value) => {
+            AttemptOutcome::Chosen(value) => {
                 if job.payload.as_ref().is_some_and(|payload| value.payload() != payload) {
                     self.judge.wrong.push("a change was told as made that is another".into());
                 }
                 return self.learn(node, value, job.least);
             }
-            Outcome::Outdated { current } => {
+            AttemptOutcome::Outdated { current } => {
                 let payload = job.payload.as_deref().expect("a change");
                 let same_version = current.version() == job.against.version() + 1;
                 if current.version() <= job.against.version() {
@@ -166,9 +166,9 @@ impl World {
                 }
                 return self.learn(node, current, job.least);
             }
-            Outcome::NoMajority { .. } => None,
-            Outcome::Preempted { by } => Some(by),
-            Outcome::Unknown { by, .. } => by,
+            AttemptOutcome::NoMajority { .. } => None,
+            AttemptOutcome::Preempted { by } => Some(by),
+            AttemptOutcome::Unknown { by, .. } => by,
         };
         if job.tries < TRIES {
             (job.machine, job.pausing) = (None, Some(beyond));

@@ -15,8 +15,8 @@ pub use broken::Broken;
 use dynamo_ring::{
     NodeId,
     register::{
-        Acceptor, AcceptorEffect, Outcome, PaxosRequest, ProposerEffect, RegisterRequest, RegisterResponse, State,
-        Value, Voter,
+        Acceptor, AcceptorEffect, AttemptOutcome, PaxosRequest, ProposerEffect, RegisterRequest, RegisterResponse,
+        State, Value, Voter,
     },
 };
 use dynamo_test_support::chance::Chance;
@@ -89,7 +89,7 @@ pub struct World {
     /// How often a mere reader confirmed the register's value.
     pub read_results: usize,
     /// How attempts ended.
-    pub endings: Vec<Outcome>,
+    pub endings: Vec<AttemptOutcome>,
 }
 
 fn id(index: usize) -> NodeId {

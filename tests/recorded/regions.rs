@@ -36,7 +36,7 @@ impl Regions {
 fn status(region: &Site, table: &str) -> Value {
     let mut status = region.user.json("region status");
     let tables = status["tables"].as_array_mut().unwrap();
-    tables.iter_mut().find(|its| its["name"] == table).expect(table).take()
+    tables.iter_mut().find(|value| value["name"] == table).expect(table).take()
 }
 
 fn a_global_table_sends_what_waits_and_the_later_write_wins(release: &str) {

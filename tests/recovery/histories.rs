@@ -89,7 +89,8 @@ fn a_cluster_that_has_lost_all_disks_is_another_one_for_its_backups_and_its_arch
     user.ok("backup create --to b --id next");
     let mut archiver = site.archiver("--all-tables");
     site.archived(&mut archiver);
-    let endings = Vec::from_iter(site.periods().iter().map(|its| (its["history"].clone(), its["ending"].clone())));
+    let endings =
+        Vec::from_iter(site.periods().iter().map(|value| (value["history"].clone(), value["ending"].clone())));
     assert_eq!(endings, [(json!(1), json!("other-cluster")), (json!(2), json!(null))]);
 }
 
@@ -197,7 +198,8 @@ fn a_rollback_of_all_disks_begins_a_new_history() {
 
     assert_eq!(site.restored("orders", "--at latest"), items((0..30).chain(200..410)));
     assert_eq!(site.restored("orders", &format!("--at {undone}")), items((0..30).chain(100..160)));
-    let endings = Vec::from_iter(site.periods().iter().map(|its| (its["history"].clone(), its["ending"].clone())));
+    let endings =
+        Vec::from_iter(site.periods().iter().map(|value| (value["history"].clone(), value["ending"].clone())));
     assert_eq!(endings, [(json!(1), json!("rollback")), (json!(2), json!(null))]);
     site.user().ok("backup verify b");
 }

@@ -94,7 +94,7 @@ impl Transcript {
 /// Runs commands again, on four new nodes. Each must end as before, and print all that it has printed before.
 pub fn repeat(nodes: &Nodes, program: &Path, earlier: &[Transcript]) -> Vec<Transcript> {
     let (dir, mut all) = (tempfile::tempdir().unwrap(), Vec::new());
-    let first_with_table = earlier.iter().position(|its| its.args.iter().any(|arg| arg == tables::TABLE));
+    let first_with_table = earlier.iter().position(|transcript| transcript.args.iter().any(|arg| arg == tables::TABLE));
     for (number, before) in earlier.iter().enumerate() {
         if Some(number) == first_with_table {
             tables::create(nodes);

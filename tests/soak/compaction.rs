@@ -129,7 +129,9 @@ fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table() {
     nodes.until("the status shows it", || {
         let Some(status) = nodes.json(&["status"]) else { return false };
         let mut shown = status["nodes"].as_array().unwrap().iter().map(|node| &node["compaction"]);
-        shown.all(|its| its["phase"] == "idle" && its["failed"] == 0 && its["reclaimed_bytes"].as_u64() > Some(0))
+        shown.all(|value| {
+            value["phase"] == "idle" && value["failed"] == 0 && value["reclaimed_bytes"].as_u64() > Some(0)
+        })
     });
 }
 

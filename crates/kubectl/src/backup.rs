@@ -165,7 +165,9 @@ fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> 
 fn schedule_text(schedule: &DynamoBackupSchedule) -> String {
     let (name, spec) = (schedule.name_any(), &schedule.spec);
     let conditions = schedule.status.iter().flat_map(|status| status.conditions.clone());
-    let rows = conditions.map(|its| vec![its.type_, its.status, its.reason, its.message]).collect();
+    let rows = conditions
+        .map(|condition| vec![condition.type_, condition.status, condition.reason, condition.message])
+        .collect();
     let conditions = table(&["CONDITION", "STATUS", "REASON", "MESSAGE"], rows);
     format!("schedule {name}: {} ({}) to {}\n{conditions}", spec.schedule, spec.time_zone, spec.destination)
 }

@@ -118,7 +118,8 @@ impl Command {
             },
         };
         let delete = Delete { bucket: bucket.clone(), key: key.clone(), context: context.clone(), w: self.w };
-        let deleted = if is_typed { Ok(Bytes::new()) } else { client.delete(delete).await.map(|its| its.context) };
+        let deleted =
+            if is_typed { Ok(Bytes::new()) } else { client.delete(delete).await.map(|written| written.context) };
         let context = if is_typed || typed::is_refused_as_typed(&deleted, &client, &bucket).await {
             client.apply(Update::of(&bucket, key.clone()).clear().context(context).quorums(None, self.w)).await?;
             Bytes::new()

@@ -34,7 +34,8 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let client = self.endpoint.connect().await?;
-        let only = self.endpoint.via_endpoint.then(|| self.endpoint.config()).transpose()?.map(|its| its.endpoints);
+        let only =
+            self.endpoint.via_endpoint.then(|| self.endpoint.config()).transpose()?.map(|config| config.endpoints);
         let (lists, silent) = ask(&client, addresses(&client, only, &self.nodes).await?).await;
         if let ([], Some((name, why))) = (&lists[..], silent.first()) {
             return Err(Failure::unavailable(format!("{name} has not listed its tasks: {why}")));

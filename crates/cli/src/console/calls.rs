@@ -224,7 +224,8 @@ async fn cluster(client: &Client, epoch: Option<u64>) -> Result<Value, Failure> 
     document["loads"] = loads.unwrap_or_default().iter().map(load).collect();
     if epoch != Some(status.ring_epoch) {
         let ring = present_ring(client).await?;
-        let members = Value::from_iter(ring.members().iter().map(|its| json!({ "id": its.name, "zone": its.zone })));
+        let members =
+            Value::from_iter(ring.members().iter().map(|member| json!({ "id": member.name, "zone": member.zone })));
         let replicas =
             Vec::from_iter(ring.partitions().iter().map(|partition| &ring.walk_ids(partition)[..ring.replicas()]));
         document["ring"] = json!({ "epoch": ring.epoch(), "members": members, "homes": replicas });

@@ -147,7 +147,7 @@ fn file(name: &str) -> Response {
 
 impl Server {
     async fn call(&self, request: Request) -> Response {
-        let shown = request.headers().get(header::AUTHORIZATION).and_then(|its| dynamo_tls::bearer(its.as_bytes()));
+        let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| dynamo_tls::bearer(value.as_bytes()));
         if shown.is_none_or(|token| !self.tokens.have(&Token::of(token))) {
             let why = "this page lacks the console's token, which is new at each start: open the whole URL that the \
                 console has printed";

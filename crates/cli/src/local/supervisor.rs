@@ -270,7 +270,8 @@ impl Supervisor {
     pub fn write_cluster_file(&self) -> Result<(), Failure> {
         let rows = self.rows();
         let endpoint = rows.first().map(|row| row.endpoint.as_str());
-        let document = json!({ "endpoint": endpoint, "dynamodb": self.dynamodb().map(|its| its.url), "nodes": rows });
+        let document =
+            json!({ "endpoint": endpoint, "dynamodb": self.dynamodb().map(|endpoint| endpoint.url), "nodes": rows });
         let text = serde_json::to_string_pretty(&document).expect("plain data can be written") + "\n";
         let write = |path: PathBuf, text: String| {
             write_atomically(&path, text.as_bytes(), Readers::All)

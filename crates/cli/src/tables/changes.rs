@@ -51,7 +51,8 @@ fn globals(table: &Description) -> impl Iterator<Item = &Value> {
 
 /// The other table's index with the same name, key and attributes.
 fn twin<'a>(table: &Description, index: &Value, other: &'a Description) -> Option<&'a Value> {
-    globals(other).find(|its| its["IndexName"] == index["IndexName"] && other.shape_of(its) == table.shape_of(index))
+    globals(other)
+        .find(|value| value["IndexName"] == index["IndexName"] && other.shape_of(value) == table.shape_of(index))
 }
 
 /// The throughput of a table or an index, as `UpdateTable` takes it.
@@ -93,7 +94,7 @@ impl<'a> Planner<'a> {
         let locals = tables.map(|table| {
             let mut all = Vec::from_iter(
                 list(&table.0["LocalSecondaryIndexes"])
-                    .map(|its| format!("{} {}", text(&its["IndexName"]), table.shape_of(its))),
+                    .map(|value| format!("{} {}", text(&value["IndexName"]), table.shape_of(value))),
             );
             all.sort();
             format!("[{}]", all.join(", "))
@@ -182,8 +183,9 @@ impl<'a> Planner<'a> {
 
     fn recovery(&mut self) {
         let section = "PointInTimeRecoverySpecification";
-        let [own, wanted] =
-            self.both(section).map(|its| its.is_object().then(|| its["RecoveryPeriodInDays"].as_u64().unwrap_or(35)));
+        let [own, wanted] = self
+            .both(section)
+            .map(|value| value.is_object().then(|| value["RecoveryPeriodInDays"].as_u64().unwrap_or(35)));
         if own != wanted {
             let call =
                 json!({ section: { "PointInTimeRecoveryEnabled": wanted.is_some(), "RecoveryPeriodInDays": wanted } });
@@ -195,7 +197,7 @@ impl<'a> Planner<'a> {
 
     fn plain_settings(&mut self) {
         for (setting, default) in [("DeletionProtectionEnabled", json!(false)), ("TableClass", json!("STANDARD"))] {
-            let [own, wanted] = self.both(setting).map(|its| if its.is_null() { &default } else { its });
+            let [own, wanted] = self.both(setting).map(|value| if value.is_null() { &default } else { value });
             if own != wanted {
                 let sentence = format!("change {setting} from {} to {}", shown(own), shown(wanted));
                 self.add(sentence, Operation::UpdateTable, [json!({ setting: wanted })]).removes = *wanted == false;

@@ -108,12 +108,14 @@ impl Seeds {
     async fn imports(&self, tables: &[String]) -> Result<Vec<Import>, Failure> {
         let into = |name: &String, paths: &[PathBuf]| Import::of_seed(paths.to_vec(), Some(Name::Table(name.clone())));
         let defined = || self.definitions.tables.iter();
-        let mut imports =
-            Vec::from_iter(defined().filter(|its| !its.items.is_empty()).map(|its| into(&its.name, &its.items)));
+        let mut imports = Vec::from_iter(
+            defined().filter(|table| !table.items.is_empty()).map(|table| into(&table.name, &table.items)),
+        );
         // A table is meant by its name in any letter case, or by its resource in a template.
         let find = |given: &OsStr| {
             let is_meant = |name: &String| given.eq_ignore_ascii_case(name);
-            let by_resource = || defined().find(|its| its.resource.as_ref().is_some_and(is_meant)).map(|its| &its.name);
+            let by_resource =
+                || defined().find(|table| table.resource.as_ref().is_some_and(is_meant)).map(|table| &table.name);
             tables
                 .iter()
                 .find(|name| given == name.as_str())

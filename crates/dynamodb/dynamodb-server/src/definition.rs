@@ -25,10 +25,10 @@ impl TableSchema for Schema {
             Some(name) => Some(attribute(definition, name)?),
             None => None,
         };
-        let indexes: Vec<_> = definition.indexes.iter().map(|its| index(definition, its)).collect::<Option<_>>()?;
+        let indexes: Vec<_> = definition.indexes.iter().map(|other| index(definition, other)).collect::<Option<_>>()?;
         let partition = attribute(definition, &definition.partition_key)?;
         let globals: Vec<_> =
-            definition.global_indexes.iter().map(|its| global(definition, its)).collect::<Option<_>>()?;
+            definition.global_indexes.iter().map(|index| global(definition, index)).collect::<Option<_>>()?;
         let fits = indexes.len() <= INDEXES_MAX && globals.len() <= GLOBAL_INDEXES_MAX;
         fits.then_some(Schema { partition, sort, indexes, globals })
     }

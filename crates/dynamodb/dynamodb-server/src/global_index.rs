@@ -78,7 +78,7 @@ impl GlobalIndex {
         is_changed: impl Fn(&[u8]) -> bool,
     ) -> Result<()> {
         for (attributes, bytes_max) in [(&self.partition, PARTITION_KEY_MAX), (&self.sort, SORT_KEY_MAX)] {
-            let values = attributes.iter().filter_map(|its| Some((its, item.root().get(&its.name)?)));
+            let values = attributes.iter().filter_map(|attribute| Some((attribute, item.root().get(&attribute.name)?)));
             let bytes = values.clone().map(|(_, value)| value.payload.len()).sum();
             for (attribute, value) in values.filter(|(attribute, _)| is_changed(&attribute.name)) {
                 attribute.check_in_index(&self.name, value, write_timestamp)?;

@@ -93,7 +93,7 @@ impl Context<'_> {
             let of_index = if direction == Direction::Write { Demand::Item(0) } else { demand };
             let own = global.is_none().then_some((None, &table.definition.billing, demand));
             for (index, billing, demand) in
-                own.into_iter().chain(used.map(|(_, its)| (Some(&*its.name), &its.billing, of_index)))
+                own.into_iter().chain(used.map(|(_, index)| (Some(&*index.name), &index.billing, of_index)))
             {
                 let Some((kind, units)) = stored(billing, direction, meter.table_limits()) else { continue };
                 demands.push((Limit { id: LimitId::of_table(&table.name, index, direction), units }, demand));

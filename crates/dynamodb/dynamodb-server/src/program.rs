@@ -242,8 +242,10 @@ impl Program {
             | (ReturnValues::UpdatedNew, Change::Update { update, .. }, _, Some(item)) => Some(update.parts_of(&item)?),
             _ => None,
         };
-        let written =
-            Written { attributes: attributes.filter(|its| its.size() > 0).map(|its| its.bytes().clone()), units };
+        let written = Written {
+            attributes: attributes.filter(|document| document.size() > 0).map(|document| document.bytes().clone()),
+            units,
+        };
         Ok(if globals.is_empty() {
             ProgramResponse::Written(written)
         } else {

@@ -133,7 +133,9 @@ pub fn of_status(before: &DynamoClusterStatus, after: &DynamoClusterStatus, work
     let mut notices = Vec::new();
     notices.extend(loss(before, after));
     let available = after.condition(ConditionKind::Available);
-    if let Some(available) = available.filter(|its| [HIBERNATING, HIBERNATED].contains(&its.reason.as_str())) {
+    if let Some(available) =
+        available.filter(|condition| [HIBERNATING, HIBERNATED].contains(&condition.reason.as_str()))
+    {
         // The nodes are meant to be away.
         let is_news = before.condition(ConditionKind::Available).is_some_and(|former| former.reason != HIBERNATED);
         notices.extend(

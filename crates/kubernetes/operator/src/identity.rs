@@ -52,7 +52,8 @@ pub(crate) fn delete_resource(cluster: &DynamoCluster) -> String {
 
 /// The cluster that a node has found on its disk. All releases end with the same sentence, which the kubelet keeps.
 fn name_on_disk(pod: &Pod) -> Option<String> {
-    let node = pod.status.as_ref()?.container_statuses.iter().flatten().find(|its| its.name == CONTAINER)?;
+    let node =
+        pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == CONTAINER)?;
     let ended = node.state.iter().chain(&node.last_state).find_map(|state| state.terminated.as_ref());
     let log = ended.filter(|_| !node.ready)?.message.as_ref()?;
     let (_, rest) = log.rsplit_once("holds the data of node ")?.1.split_once(" of cluster ")?;

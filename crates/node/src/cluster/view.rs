@@ -96,7 +96,8 @@ impl View {
         peers.sort_by_key(|peer| peer.id);
         let place = |id| peers.binary_search_by_key(&id, |peer: &Arc<Peer>| peer.id).expect("it is among the peers");
         let members = config.ring().members().iter().map(|member| place(member.id) as u16).collect();
-        let zone = |id| crate::cluster::features::members(&config).find(|member| member.id == id).map(|its| &its.zone);
+        let zone =
+            |id| crate::cluster::features::members(&config).find(|member| member.id == id).map(|member| &member.zone);
         for (peer, links) in peers.iter().filter_map(|peer| Some((peer.id, peer.links.as_ref()?))) {
             let is_far = zone(peer) != zone(me);
             [&links.foreground, &links.background].iter().for_each(|link| link.is_far.store(is_far, Ordering::Relaxed));

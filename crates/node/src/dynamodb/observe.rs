@@ -104,7 +104,7 @@ impl ApiMetrics {
         let mut sums = HashMap::<(Arc<str>, bool), (u64, u64)>::new();
         for task in tasks.iter().filter(|task| matches!(task.kind, TaskKind::Expiry | TaskKind::Delivery)) {
             let sum = sums.entry((self.of(&task.table).table.clone(), task.kind == TaskKind::Expiry)).or_default();
-            *sum = (sum.0 + task.progress.map_or(0, |its| its.backlog), sum.1.max(task.lag_ms));
+            *sum = (sum.0 + task.progress.map_or(0, |progress| progress.backlog), sum.1.max(task.lag_ms));
         }
         // A table that is not listed was deleted, or has no such task.
         for series in self.tables.read().values().chain([&self.other]) {

@@ -79,7 +79,8 @@ impl RegionMetrics {
             }
         }
         // A split table needs a person also without a replicator.
-        for (number, found) in status.problems().iter().filter(|its| site.is_some() || its.table.is_some()).enumerate()
+        for (number, found) in
+            status.problems().iter().filter(|problem| site.is_some() || problem.table.is_some()).enumerate()
         {
             let table = if number < TABLES_MAX { found.table.as_deref().unwrap_or_default() } else { "(other)" };
             set(problem, &[("reason", &found.reason.name()), ("table", table)], 1.0);

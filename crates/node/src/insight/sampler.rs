@@ -154,14 +154,17 @@ impl Sampler {
 
     /// Counts each item of a request to a table. For a read, returns the key for [`Sampler::count_response`].
     pub fn count_request(&self, request: &Request) -> Option<(TableId, Bytes)> {
-        let usage = |mutation: Option<&Mutation>| mutation.map_or(Usage::Read, |its| Usage::Write(its.bytes()));
+        let usage =
+            |mutation: Option<&Mutation>| mutation.map_or(Usage::Read, |mutation| Usage::Write(mutation.bytes()));
         for (key, mutation) in request.action.mutations() {
             self.count(request.table, &key.partition_key, usage(Some(mutation)));
         }
         if let Action::Transact(step) = &request.action
             && let Step::Lock { intents, .. } | Step::AtOnce { intents, .. } = &**step
         {
-            intents.iter().for_each(|its| self.count(its.table, &its.key.partition_key, usage(its.mutation.as_ref())));
+            intents.iter().for_each(|intent| {
+                self.count(intent.table, &intent.key.partition_key, usage(intent.mutation.as_ref()))
+            });
         }
         let key = match request.action.without_wrapper() {
             Action::Get(key) => &key.partition_key,
@@ -208,12 +211,12 @@ pub(super) async fn sample(node: &LocalNode, duration: Duration, table: &str) ->
     let partitions = node.cluster.view().ring().partitions();
     let describe = |id: TableId, stored: &[u8]| {
         let table = tables.get(&id);
-        let dataset = table.map(|its| &*its.table).or(buckets.get(&id).map(|its| &*its.name));
+        let dataset = table.map(|space| &*space.table).or(buckets.get(&id).map(|settings| &*settings.name));
         HotKey {
             dataset: dataset.unwrap_or("(deleted)").to_owned(),
             dynamodb: !id.is_bucket(),
-            index: table.and_then(|its| its.index.clone()).unwrap_or_default(),
-            key: table.map_or_else(|| stored.to_vec(), |its| its.readable(stored)).into(),
+            index: table.and_then(|space| space.index.clone()).unwrap_or_default(),
+            key: table.map_or_else(|| stored.to_vec(), |space| space.readable(stored)).into(),
             partition: partition_of(partitions, stored).into(),
             ..HotKey::default()
         }
@@ -234,7 +237,7 @@ mod tests {
         let reads = |running: Running| {
             let [reads, ..] = running.end();
             let ranking = reads.ranking("reads", |_, key| HotKey { key: key.to_vec().into(), ..HotKey::default() });
-            HashMap::<_, _>::from_iter(ranking.keys.into_iter().map(|its| (its.key, its.count as usize)))
+            HashMap::<_, _>::from_iter(ranking.keys.into_iter().map(|key| (key.key, key.count as usize)))
         };
         let long = sampler.begin(None).unwrap();
         read("before", 1);

@@ -117,10 +117,11 @@ fn checked_duration(request: &HotKeysRequest) -> Result<Duration, Status> {
 }
 
 fn replica_nodes(ring: &Ring, partition: u32) -> Vec<String> {
-    let partition = u16::try_from(partition).ok().map(Partition).filter(|its| ring.partitions().contains(*its));
+    let partition =
+        u16::try_from(partition).ok().map(Partition).filter(|partition| ring.partitions().contains(*partition));
     partition
         .into_iter()
-        .flat_map(|its| ring.walk(its))
+        .flat_map(|partition| ring.walk(partition))
         .take(ring.replicas())
         .map(|replica| replica.name.clone())
         .collect()
@@ -155,8 +156,9 @@ impl Insight for InsightService {
                 Err(status) => report.missing.push(MissingNode { name, why: why_missing(&status) }),
             }
         }
-        let merged =
-            |measure| merge(measure, rankings.iter().filter(|its| its.measure == measure), request.top as usize);
+        let merged = |measure| {
+            merge(measure, rankings.iter().filter(|ranking| ranking.measure == measure), request.top as usize)
+        };
         report.rankings = MEASURES.map(merged).into();
         let (view, rights) = (self.node.cluster.view(), &permit.principal().caller.rights);
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();

@@ -104,8 +104,9 @@ impl StartupPeers<'_> {
         let view = self.node.cluster.view();
         let mut others = view.ring().members().iter().map(|member| member.id).filter(|id| *id != self.node.cluster.me);
         self.membership.with(|gossip| {
-            others
-                .any(|id| gossip.state(id) == PeerState::Up && gossip.info(id).is_some_and(|its| its.ring_version > 0))
+            others.any(|id| {
+                gossip.state(id) == PeerState::Up && gossip.info(id).is_some_and(|node| node.ring_version > 0)
+            })
         })
     }
 

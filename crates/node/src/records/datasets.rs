@@ -41,7 +41,8 @@ impl NodeRecords {
             if partial { Ok(()) } else { Err(refused) }
         };
         self.learn_buckets_and_id(coverage).await.or_else(&mut tolerate)?;
-        let mut datasets: Vec<Dataset> = self.node.buckets.list().iter().map(|its| its.to_wire().into()).collect();
+        let mut datasets: Vec<Dataset> =
+            self.node.buckets.list().iter().map(|settings| settings.to_wire().into()).collect();
         let mut closed = Vec::new();
         let mut unfilled = Vec::new();
         match portable::tables(&*self.dynamodb).await {

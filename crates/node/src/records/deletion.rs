@@ -34,8 +34,9 @@ impl NodeRecords {
             let mut seen: Vec<(Arc<BucketSettings>, u32)> = Vec::new();
             loop {
                 sleep(self.pause()).await;
-                let looks =
-                    |bucket: &BucketSettings| seen.iter().find(|(its, _)| is_same(its, bucket)).map_or(0, |its| its.1);
+                let looks = |bucket: &BucketSettings| {
+                    seen.iter().find(|(settings, _)| is_same(settings, bucket)).map_or(0, |its| its.1)
+                };
                 seen = self.to_finish().into_iter().map(|bucket| (bucket.clone(), looks(&bucket) + 1)).collect();
                 for (bucket, _) in seen.iter().filter(|(_, looks)| *looks > LOOKS_BEFORE) {
                     self.finish(bucket).await;
@@ -64,7 +65,7 @@ impl NodeRecords {
 
     fn to_finish(&self) -> Vec<Arc<BucketSettings>> {
         let is_first =
-            self.node.cluster.view().ring().members().first().is_some_and(|its| its.id == self.node.cluster.me);
+            self.node.cluster.view().ring().members().first().is_some_and(|member| member.id == self.node.cluster.me);
         let mut buckets = self.node.buckets.all();
         buckets.retain(|bucket| is_first && bucket.deleting);
         buckets
@@ -75,7 +76,7 @@ impl NodeRecords {
         let permit = Permit::of_node(&self.node, "Buckets/FinishDeletion", Kind::Change, &bucket.name);
         let mut partitions_done = 0;
         permit.note_unchanged();
-        while self.to_finish().iter().any(|its| is_same(its, bucket)) {
+        while self.to_finish().iter().any(|settings| is_same(settings, bucket)) {
             let Err(problem) = self.delete(&permit, bucket, &mut partitions_done).await else { break };
             self.show(bucket, partitions_done, Some(problem));
             sleep(self.pause()).await;

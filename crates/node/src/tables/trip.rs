@@ -35,7 +35,7 @@ impl Trip {
     /// Tells [`Trip::count`], if that runs the present task.
     pub(super) fn report(self) {
         let add = |(number, slowest): (usize, Option<Trip>)| {
-            (number + 1, slowest.filter(|its| its.took_us > self.took_us).or(Some(self)))
+            (number + 1, slowest.filter(|trip| trip.took_us > self.took_us).or(Some(self)))
         };
         let _ = TRIPS.try_with(|trips| trips.update(add));
     }
@@ -50,7 +50,8 @@ impl Trip {
 
     /// The replica that has taken most of the time. That may be a leader that has waited for its followers.
     fn late(&self) -> Option<NodeId> {
-        self.attempts.map(|its| if its.last_after_us > self.took_us / 2 { its.first } else { its.last })
+        self.attempts
+            .map(|attempts| if attempts.last_after_us > self.took_us / 2 { attempts.first } else { attempts.last })
     }
 
     /// It shows only the hop to a replica.

@@ -145,8 +145,8 @@ impl ApiClients {
     }
 
     fn is_crowded(&self, item: u16, now: u64) -> bool {
-        let is_open = |its: &&Called| its.ended_us > now && its.call.item == item;
-        self.calls.iter().filter(is_open).filter(|its| its.command.is_some_and(Command::is_write)).count()
+        let is_open = |called: &&Called| called.ended_us > now && called.call.item == item;
+        self.calls.iter().filter(is_open).filter(|called| called.command.is_some_and(Command::is_write)).count()
             >= OPEN_WRITES_MAX
     }
 }
@@ -165,7 +165,7 @@ impl Kernel {
     /// Records the beginning of a call, and returns its number and body. Until it is answered, its outcome is unknown.
     pub fn api_call(&mut self, call: ApiCall) -> Option<(usize, Operation, Bytes)> {
         let (clients, now) = (&mut self.api_clients, self.now);
-        if let Some(create) = self.shape.plan.calls.iter().find(|its| its.what == CallKind::CreateBank) {
+        if let Some(create) = self.shape.plan.calls.iter().find(|call| call.what == CallKind::CreateBank) {
             clients.bank.accounts = clients.bank.accounts.max(create.item);
         }
         let (operation, mut body, command) = clients.compose(call, now)?;

@@ -200,7 +200,7 @@ impl ArchiveClient {
                     if session
                         .scanned
                         .as_ref()
-                        .is_some_and(|base| self.bases.iter().all(|its| its.window != base.window))
+                        .is_some_and(|base| self.bases.iter().all(|other| other.window != base.window))
                     {
                         cover!("archive.first_base_locked");
                     }

@@ -196,7 +196,7 @@ impl Plan {
         self.clients.iter().map(Vec::len).sum::<usize>()
             + requests
             + self.calls.len()
-            + self.regions.as_ref().map_or(0, |its| its.acts.len())
+            + self.regions.as_ref().map_or(0, |regions| regions.acts.len())
     }
 
     /// Whether a lost disk or a power failure may take acknowledged writes with it, by the promised durability. Such a

@@ -123,7 +123,9 @@ impl Shrinker {
         for other in 0..self.best.plan.regions.as_ref().map_or(0, |regions| regions.others.len()) {
             self.chunks(
                 |plan| plan.regions.as_ref().map_or(0, |regions| regions.others[other].faults.len()),
-                |plan, from, to| plan.regions.iter_mut().for_each(|its| drop(its.others[other].faults.drain(from..to))),
+                |plan, from, to| {
+                    plan.regions.iter_mut().for_each(|regions| drop(regions.others[other].faults.drain(from..to)))
+                },
             );
         }
         self.chunks(

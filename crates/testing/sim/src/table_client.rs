@@ -87,15 +87,18 @@ impl TableClients {
     }
 
     fn is_crowded(&self, planned: &TableRequest, now: u64) -> bool {
-        let counts = |its: &Operation| its.item == planned.item && its.command.is_write() && its.ended_us > now;
+        let counts = |operation: &Operation| {
+            operation.item == planned.item && operation.command.is_write() && operation.ended_us > now
+        };
         let open = || self.open.iter().filter(|(at, _)| counts(&self.history[**at]));
-        open().filter(|(_, its)| its.via == planned.via).count() >= OPEN_WRITES_MAX.0
+        open().filter(|(_, request)| request.via == planned.via).count() >= OPEN_WRITES_MAX.0
             || self.open_writes(planned.item, now) >= OPEN_WRITES_MAX.1
     }
 
     fn open_writes(&self, item: u16, now: u64) -> usize {
         let open = self.open.keys().chain(&self.repeats).map(|at| &self.history[*at]);
-        open.filter(|its| its.item == item && its.command.is_write() && its.ended_us > now).count()
+        open.filter(|operation| operation.item == item && operation.command.is_write() && operation.ended_us > now)
+            .count()
     }
 
     /// The request as the checker sees it, and as the node does.

@@ -195,7 +195,9 @@ fn a_cut_by_silence_loses_writes_at_aws_and_in_a_cluster_without_a_majority() {
     let loses_two_nodes: fn(&Plan) -> bool = |plan| plan.cluster.nodes == 5 && plan.faults.len() == 2;
     for is_meant in [is_at_aws, loses_two_nodes] {
         let mut plans = (0..SEEDS_MAX).map(|seed| scenario.plan(seed)).filter(is_meant);
-        assert!(plans.any(|plan| run(&plan, Telling::No, variant).violation.is_some_and(|its| its.checker == "cut")));
+        assert!(plans.any(|plan| {
+            run(&plan, Telling::No, variant).violation.is_some_and(|violation| violation.checker == "cut")
+        }));
     }
 }
 

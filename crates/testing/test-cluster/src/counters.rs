@@ -121,7 +121,9 @@ impl Counters {
         for routing in [Routing::Coordinator, Routing::Server] {
             let config = Config { routing, timeout, ..nodes.client_config() };
             let client = runtime.block_on(Client::connect(config)).unwrap();
-            workers.extend(counters.iter().map(|its| runtime.spawn(its.clone().work(client.clone(), stop.clone()))));
+            workers.extend(
+                counters.iter().map(|counter| runtime.spawn(counter.clone().work(client.clone(), stop.clone()))),
+            );
         }
         let started = Self { runtime, counters, workers, stop };
         started.go_on(nodes, "at the start");

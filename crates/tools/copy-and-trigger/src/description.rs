@@ -90,8 +90,8 @@ impl Description {
 
     /// The type of an attribute that is a key. It is empty for any other.
     pub fn type_of(&self, attribute: &str) -> &str {
-        let defined = list(&self.0["AttributeDefinitions"]).find(|its| its["AttributeName"] == attribute);
-        defined.map_or("", |its| text(&its["AttributeType"]))
+        let defined = list(&self.0["AttributeDefinitions"]).find(|value| value["AttributeName"] == attribute);
+        defined.map_or("", |value| text(&value["AttributeType"]))
     }
 
     /// The key of the table, or of one of its indexes, such as `user:S, order:N`.

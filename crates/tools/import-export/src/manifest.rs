@@ -183,7 +183,7 @@ fn find(folder: &Path) -> Result<PathBuf, String> {
 
 /// The JSON objects in a file. DynamoDB calls its checksum `.md5`, and DynamoDB's manual calls it `.checksum`.
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, String> {
-    for checksum in ["md5", "checksum"].map(|ending| path.with_extension(ending)).iter().filter(|its| its.exists()) {
+    for checksum in ["md5", "checksum"].map(|ending| path.with_extension(ending)).iter().filter(|path| path.exists()) {
         verify(path, fs::read_to_string(checksum).map_err(|error| unreadable(checksum, &error))?.trim())?;
     }
     let mut objects = Vec::new();

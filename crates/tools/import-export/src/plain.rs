@@ -117,7 +117,7 @@ fn typed(value: &RawValue, depth: usize, values: &mut usize) -> Result<Value, St
         b'{' => typed_object(members(text.as_bytes())?, depth, values)?,
         b'[' => {
             let elements: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid)?;
-            let list: Result<Value, _> = elements.into_iter().map(|its| typed(its, depth + 1, values)).collect();
+            let list: Result<Value, _> = elements.into_iter().map(|value| typed(value, depth + 1, values)).collect();
             Value::from_iter([("L", list?)])
         }
         b'"' => json!({ "S": serde_json::from_str::<String>(text).map_err(invalid)? }),
@@ -196,7 +196,7 @@ pub(crate) fn collection(kind: &str, cell: &str, may_be_typed: bool) -> Option<V
     if !is_set {
         return Some(json!({ kind: inner }));
     }
-    let member = |its: &Value| its.as_object()?.values().next().filter(|text| text.is_string()).cloned();
+    let member = |value: &Value| value.as_object()?.values().next().filter(|text| text.is_string()).cloned();
     Some(json!({ kind: inner.as_array()?.iter().map(member).collect::<Option<Value>>()? }))
 }
 

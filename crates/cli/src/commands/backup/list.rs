@@ -80,7 +80,7 @@ impl Command {
             let uncertainties = archive
                 .periods
                 .iter()
-                .flat_map(|its| its.uncertainties.iter().map(|uncertainty| (its.history, uncertainty)));
+                .flat_map(|period| period.uncertainties.iter().map(|uncertainty| (period.history, uncertainty)));
             for (history, uncertainty) in BTreeSet::from_iter(uncertainties) {
                 output::line(format!("In history {history} the clocks were wrong or did not agree {uncertainty}."))?;
             }

@@ -335,7 +335,8 @@ impl Command {
         let beside = self.state.to_str().and_then(|path| path.strip_suffix(BACK_SUFFIX)).map(Path::new);
         let Some(path) = beside.filter(|path| StateFolder::exists(path)) else { return Ok(None) };
         let folder = StateFolder::open(path, false).await?;
-        let is_cut = |names: &TableNames| state_in(&folder, &names.target).is_some_and(|its| its.finished_ms.is_some());
+        let is_cut =
+            |names: &TableNames| state_in(&folder, &names.target).is_some_and(|state| state.finished_ms.is_some());
         Ok(self.tables.iter().all(is_cut).then_some(folder))
     }
 

@@ -233,7 +233,8 @@ impl Keep {
         for (name, _) in &tables {
             call(&records, name, RejoinCall::Keep).await?;
         }
-        for (name, _) in tables.iter().filter(|(name, _)| status.table(name).is_some_and(|its| !its.former.is_empty()))
+        for (name, _) in
+            tables.iter().filter(|(name, _)| status.table(name).is_some_and(|regions| !regions.former.is_empty()))
         {
             dynamo_output::errln!(
                 "note: {name} still has its copy from before a rejoin. Run `dynamo region rejoin --table {name}` here, \

@@ -72,8 +72,9 @@ fn document(status: &RegionStatus) -> Value {
     };
     let tables = status.tables.iter().map(|table| {
         let received = Value::from_iter(table.received.iter().map(received));
-        let split =
-            table.split.map(|its| json!({ "cause": its.cause, "since": time(its.since_ms), "open": its.is_open }));
+        let split = table
+            .split
+            .map(|split| json!({ "cause": split.cause, "since": time(split.since_ms), "open": split.is_open }));
         json!({
             "name": table.name, "regions": table.regions, "failures": table.failures, "received": received,
             "split": split, "note": lacks(table),

@@ -93,7 +93,7 @@ impl Command {
             let place = format!("This was statement {} of {}, and only those before it have run", done + 1, all.len());
             self.execute(&api, statement, false)
                 .await
-                .map_err(|its| if all.len() > 1 { its.and(&place) } else { its })?;
+                .map_err(|failure| if all.len() > 1 { failure.and(&place) } else { failure })?;
         }
         if all.is_empty() { Err(Failure::usage("nothing was done: there is no statement")) } else { Ok(()) }
     }

@@ -120,7 +120,8 @@ impl Command {
         let (keys, indexes) =
             (Vec::from_iter(self.partition_key.iter().chain(&self.sort_key).cloned()), &self.features.indexes);
         let mut settings = self.features.settings();
-        settings["AttributeDefinitions"] = features::attributes(indexes.iter().flat_map(|its| &its.keys).chain(&keys));
+        settings["AttributeDefinitions"] =
+            features::attributes(indexes.iter().flat_map(|index| &index.keys).chain(&keys));
         settings["KeySchema"] = features::key_schema(&keys);
         settings["GlobalSecondaryIndexes"] = indexes.iter().map(features::Index::definition).collect();
         settings
@@ -144,7 +145,7 @@ impl Command {
         };
         let mut results = Vec::new();
         for (table, count) in tables.iter().zip(counts) {
-            let (name, is_new) = (&table.name, new.iter().any(|its| its.name == table.name));
+            let (name, is_new) = (&table.name, new.iter().any(|other| other.name == table.name));
             if let Some(api) = api.as_ref().filter(|_| is_new) {
                 create::create(api, table).await?;
                 if count > 0 {

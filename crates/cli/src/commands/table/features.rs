@@ -78,7 +78,7 @@ impl Features {
         let view = self
             .stream
             .and_then(|view| view.to_possible_value())
-            .map(|its| its.get_name().to_uppercase().replace('-', "_"));
+            .map(|value| value.get_name().to_uppercase().replace('-', "_"));
         json!({
             "StreamSpecification": view.map(|view| json!({ "StreamEnabled": true, "StreamViewType": view })),
             "TimeToLiveSpecification": self.ttl.as_ref().map(|name| json!({ "Enabled": true, "AttributeName": name })),

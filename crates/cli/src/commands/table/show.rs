@@ -102,7 +102,7 @@ fn print(table: &Description) -> Result<(), Failure> {
         ("Protection", or_off((own["DeletionProtectionEnabled"] == true).then(|| "on".to_owned()))),
         ("Tags", if tags.is_empty() { "none".to_owned() } else { tags.join(", ") }),
     ];
-    let replica = |its: &Value| format!("{} ({})", text(&its["RegionName"]), plain(&its["ReplicaStatus"]));
+    let replica = |value: &Value| format!("{} ({})", text(&value["RegionName"]), plain(&value["ReplicaStatus"]));
     let regions = own.get("Replicas").map(|all| ("Regions", Vec::from_iter(list(all).map(replica)).join(", ")));
     let regions = regions.or_else(|| own.get("SplitDescription").map(|why| ("Regions", text(why).to_owned())));
     let policy =

@@ -94,7 +94,7 @@ impl Path {
 
     /// Refuses two paths that can't be in one expression. In a sorted list it is enough to check neighbours.
     pub(super) fn check_apart(&self, other: &Path) -> Result<()> {
-        let fault = match self.0.iter().zip(&other.0).find(|(own, its)| own != its) {
+        let fault = match self.0.iter().zip(&other.0).find(|(own, segment)| own != segment) {
             Some((Segment::Name(_), Segment::Name(_)) | (Segment::Index(_), Segment::Index(_))) => return Ok(()),
             Some(_) => "conflict",
             None => "overlap",

@@ -93,13 +93,13 @@ impl Consumed {
             let (local, global) = self.halves[1..].split_at(table.schema.indexes.len());
             write_indexes(
                 "LocalSecondaryIndexes",
-                table.schema.indexes.iter().map(|its| &its.name).zip(local),
+                table.schema.indexes.iter().map(|index| &index.name).zip(local),
                 kind,
                 json,
             );
             write_indexes(
                 "GlobalSecondaryIndexes",
-                table.schema.globals.iter().map(|its| &its.name).zip(global),
+                table.schema.globals.iter().map(|index| &index.name).zip(global),
                 kind,
                 json,
             );

@@ -108,10 +108,16 @@ impl<'a> GlobalRead<'a> {
         const MISSED: &str = "Query condition missed key schema element:";
         const EQUAL: &str = "must have equality conditions specified in the query";
         let GlobalIndex { partition, sort, .. } = self.index;
-        let operator =
-            |its: &KeyAttribute| tests.iter().find(|test| test.attribute == its.name).map(|test| test.operator);
+        let operator = |attribute: &KeyAttribute| {
+            tests.iter().find(|test| test.attribute == attribute.name).map(|test| test.operator)
+        };
         let unequal = |attributes: &[KeyAttribute]| {
-            listed(attributes.iter().filter(|its| operator(its) != Some(Operator::Equal)).map(|its| &its.name[..]))
+            listed(
+                attributes
+                    .iter()
+                    .filter(|attribute| operator(attribute) != Some(Operator::Equal))
+                    .map(|attribute| &attribute.name[..]),
+            )
         };
         let (given, defined) = (tests.len(), partition.len() + sort.len());
         ensure!(
@@ -125,8 +131,11 @@ impl<'a> GlobalRead<'a> {
             ensure!(operator(&partition[0]).is_some(), "{MISSED} {lacking}");
             refuse!("{UNSUPPORTED}");
         }
-        let is_foreign = |test: &KeyTest<'_>| self.index.key_attributes().all(|its| its.name != test.attribute);
-        if let Some(missed) = sort.iter().find(|its| operator(its).is_none()).filter(|_| tests.iter().any(is_foreign)) {
+        let is_foreign =
+            |test: &KeyTest<'_>| self.index.key_attributes().all(|attribute| attribute.name != test.attribute);
+        if let Some(missed) =
+            sort.iter().find(|attribute| operator(attribute).is_none()).filter(|_| tests.iter().any(is_foreign))
+        {
             refuse!("{MISSED} {}", text(&missed.name));
         }
         let Some((last, before)) = named.split_last() else { return Ok(()) };

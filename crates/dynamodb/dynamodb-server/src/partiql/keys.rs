@@ -72,7 +72,7 @@ pub(crate) fn key_values<'a>(condition: &'a Condition, schema: &Schema) -> Resul
 
 /// Whether the condition has nothing but equalities of key attributes.
 pub(crate) fn is_only_about_key(condition: &Condition, schema: &Schema) -> bool {
-    let is_key = |test: &KeyTest<'_>| schema.key_attributes().any(|its| its.name == test.attribute);
+    let is_key = |test: &KeyTest<'_>| schema.key_attributes().any(|attribute| attribute.name == test.attribute);
     2 * equalities(condition).into_iter().filter(is_key).count() == condition.0.len() + 1
 }
 
@@ -120,7 +120,10 @@ pub(crate) fn branches<'a>(
     sort: Option<&KeyAttribute>,
 ) -> Result<Vec<Branch<'a>>> {
     let open = |all: &[Branch<'_>]| {
-        vec![Branch { may_overlap: all.iter().any(|its| its.may_overlap || !its.sort.is_empty()), ..Branch::default() }]
+        vec![Branch {
+            may_overlap: all.iter().any(|branch| branch.may_overlap || !branch.sort.is_empty()),
+            ..Branch::default()
+        }]
     };
     let mut stack: Vec<Vec<Branch<'a>>> = Vec::new();
     for step in &condition.0 {

@@ -221,7 +221,7 @@ impl Parser<'_> {
         let (function, first) = (self.token(), self.token_ahead(2));
         let (name, place, operands) = (function.text.to_ascii_uppercase(), self.place_of(function), self.arguments()?);
         let [set, members] = &operands[..] else { refuse!("{name} must have exactly two arguments {place}") };
-        let is_same = matches!(set, Operand::Path(its) if its == path);
+        let is_same = matches!(set, Operand::Path(other) if other == path);
         ensure!(is_same, "The first argument to {name} must equal the assignment value {place}");
         match members {
             Operand::Literal(members) if members.kind.is_set() => Ok(members.clone()),

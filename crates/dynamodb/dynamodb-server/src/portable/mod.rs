@@ -138,7 +138,9 @@ pub async fn open(
 /// The definition in the result of [`settings::read`].
 pub fn definition_in(settings: &Value) -> Result<String> {
     let kept = settings::members(settings).filter(|(name, _)| template::SETTINGS.contains(&name.as_str()));
-    Ok(template::write(&template::read(&Value::from_iter(kept.map(|(name, its)| (name, its.clone()))).to_string())?))
+    Ok(template::write(&template::read(
+        &Value::from_iter(kept.map(|(name, value)| (name, value.clone()))).to_string(),
+    )?))
 }
 
 /// The same definition with expiry switched off.

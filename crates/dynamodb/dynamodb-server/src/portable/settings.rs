@@ -83,10 +83,10 @@ pub fn read(name: &str, given: &Value, notes: &mut Vec<String>) -> Result<Value,
     if days.as_i64().is_some_and(|days| days > DAYS_MAX) {
         return Err(format!("the table {name}: RecoveryPeriodInDays is {days}, and may be at most {DAYS_MAX}"));
     }
-    let keys = Vec::from_iter(indexes_in(&settings).chain([&settings]).flat_map(|its| list(&its["KeySchema"])));
+    let keys = Vec::from_iter(indexes_in(&settings).chain([&settings]).flat_map(|value| list(&value["KeySchema"])));
     let is_used = |attribute: &Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
     let (used, unused): (Vec<_>, Vec<_>) = list(&settings["AttributeDefinitions"]).cloned().partition(is_used);
-    for attribute in unused.iter().map(|its| &its["AttributeName"]) {
+    for attribute in unused.iter().map(|value| &value["AttributeName"]) {
         notes.push(format!("the table {name} defines {attribute}, which is left out because it is no key"));
     }
     settings["AttributeDefinitions"] = used.into();
@@ -238,7 +238,7 @@ fn key_schema(given: &Value) -> Vec<Value> {
 }
 
 fn attributes<'a>(given: &'a Value, kind: &'a str) -> impl Iterator<Item = Value> + 'a {
-    list(given).map(move |its| json!({ "AttributeName": text(&its["AttributeName"]), kind: text(&its[kind]) }))
+    list(given).map(move |value| json!({ "AttributeName": text(&value["AttributeName"]), kind: text(&value[kind]) }))
 }
 
 /// The description of a table that pays per request has zeros here.
@@ -273,7 +273,7 @@ fn without_empty(value: Value) -> Value {
         |(_, value): &(String, Value)| !value.is_null() && value.as_array().is_none_or(|its| !its.is_empty());
     match value {
         Value::Object(members) => {
-            Map::from_iter(members.into_iter().filter(is_there).map(|(key, its)| (key, without_empty(its)))).into()
+            Map::from_iter(members.into_iter().filter(is_there).map(|(key, value)| (key, without_empty(value)))).into()
         }
         Value::Array(elements) => elements.into_iter().map(without_empty).collect(),
         scalar => scalar,

@@ -95,8 +95,10 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
         let message = format!("a cluster has at most {BACKUPS_MAX} backups: nothing was created; delete one first");
         return Err(ApiError::new(ErrorKind::LimitExceeded, message));
     }
-    let is_archived =
-        ranges(backend, &table.name).await?.iter().any(|(its, _)| its.table_id == table.id.0 && its.until_us.is_none());
+    let is_archived = ranges(backend, &table.name)
+        .await?
+        .iter()
+        .any(|(window, _)| window.table_id == table.id.0 && window.until_us.is_none());
     let created_ms = about_now_ms(backend) + SPREAD_MS;
     let mut backup = OrderedBackup {
         id: format!("{created_ms:014}-{:08x}", backend.random() as u32),

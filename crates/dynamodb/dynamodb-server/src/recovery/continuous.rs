@@ -90,8 +90,8 @@ async fn description(backend: &dyn Backend, table: &Table) -> Result<Json> {
     let mut recovery = json!({ "PointInTimeRecoveryStatus": status(days.is_some()) });
     if let Some(days) = days {
         recovery["RecoveryPeriodInDays"] = days.into();
-        let own = ranges(backend, &table.name).await?.into_iter().rfind(|(its, _)| its.table_id == table.id.0);
-        if let Some((range, until_us)) = own.filter(|(its, _)| !its.is_abandoned) {
+        let own = ranges(backend, &table.name).await?.into_iter().rfind(|(window, _)| window.table_id == table.id.0);
+        if let Some((range, until_us)) = own.filter(|(window, _)| !window.is_abandoned) {
             recovery["EarliestRestorableDateTime"] = seconds(range.from_us / 1000).into();
             recovery["LatestRestorableDateTime"] = seconds(until_us / 1000).into();
         }

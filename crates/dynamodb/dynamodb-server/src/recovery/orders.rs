@@ -142,11 +142,13 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
             }
         }
         other if report.has_claim || other.as_ref().is_some_and(|(other, _)| !may_replace(&state, other)) => {
-            return standing(Standing::Other(other.as_ref().map(|(its, _)| its.location.clone()).unwrap_or_default()));
+            return standing(Standing::Other(
+                other.as_ref().map(|(state, _)| state.location.clone()).unwrap_or_default(),
+            ));
         }
         None if !is_needed(database, backend, report.wants_all).await? => return standing(Standing::Idle),
         other => {
-            let until_us = other.as_ref().and_then(|(its, _)| its.until_us);
+            let until_us = other.as_ref().and_then(|(state, _)| state.until_us);
             store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
             mailbox::delete(backend, &Knock {}).await?;
         }
@@ -220,8 +222,11 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
     match done {
         Done::Backup { id, items, bytes, time_ms } => {
             let stage = BackupStage::Available { items, bytes };
-            let end =
-                |its: OrderedBackup| OrderedBackup { stage, created_ms: time_ms.unwrap_or(its.created_ms), ..its };
+            let end = |backup: OrderedBackup| OrderedBackup {
+                stage,
+                created_ms: time_ms.unwrap_or(backup.created_ms),
+                ..backup
+            };
             end_backup(backend, &id, end).await?;
         }
         Done::NoBackup(id) => {
@@ -231,7 +236,9 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
         }
         Done::Restore { table, id, failure } => {
             let end = |definition: &mut Definition| {
-                if let Some(restore) = definition.restore.as_mut().filter(|its| definition.id == id && !its.is_done) {
+                if let Some(restore) =
+                    definition.restore.as_mut().filter(|restore| definition.id == id && !restore.is_done)
+                {
                     (restore.is_done, restore.failure) = (failure.is_none(), failure.clone());
                 }
                 Ok(())
@@ -290,8 +297,13 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
         definition.recovery_days = None;
         Ok::<_, DatabaseError>(())
     };
-    for table in
-        database.catalog.read_all(backend).await?.into_iter().filter(|its| !its.definition.deleting).collect::<Vec<_>>()
+    for table in database
+        .catalog
+        .read_all(backend)
+        .await?
+        .into_iter()
+        .filter(|table| !table.definition.deleting)
+        .collect::<Vec<_>>()
     {
         if table.definition.recovery_days.is_some() {
             database.catalog.change(backend, &table.name, &switch_off).await?;

@@ -87,13 +87,14 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
     if let Some(table) = table.as_ref().filter(|_| wanted_us.is_none()) {
         check_is_no_replacement(backend, table, &restorable_ranges).await?;
         // The latest state of a table is never that of an earlier one with its name.
-        restorable_ranges.retain(|(its, _)| table.id.0 == its.table_id);
+        restorable_ranges.retain(|(window, _)| table.id.0 == window.table_id);
     }
-    let has_time = |(its, until_us): &&(RestorableRange, u64)| {
-        wanted_us.map_or(!its.is_abandoned, |us| (its.from_us..=*until_us).contains(&us))
+    let has_time = |(window, until_us): &&(RestorableRange, u64)| {
+        wanted_us.map_or(!window.is_abandoned, |us| (window.from_us..=*until_us).contains(&us))
     };
-    let uncertainty = |its: &RestorableRange| {
-        its.uncertainties
+    let uncertainty = |window: &RestorableRange| {
+        window
+            .uncertainties
             .iter()
             .find(|(from_us, until_us)| wanted_us.is_some_and(|us| (*from_us..=*until_us).contains(&us)))
             .copied()
@@ -112,7 +113,7 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
     let Some((range, until_us)) = found else {
         let ranges = restorable_ranges
             .iter()
-            .map(|(its, until_us)| format!("{}Z to {}Z", label(its.from_us / 1000), label(until_us / 1000)));
+            .map(|(window, until_us)| format!("{}Z to {}Z", label(window.from_us / 1000), label(until_us / 1000)));
         return Err(match (Vec::from_iter(ranges).join(", "), table) {
             (none, None) if none.is_empty() => no_table(name),
             (none, Some(_)) if none.is_empty() => error(
@@ -139,7 +140,7 @@ async fn check_is_no_replacement(
     table: &Table,
     ranges: &[(RestorableRange, u64)],
 ) -> Result<()> {
-    let earlier = ranges.iter().rfind(|(its, _)| its.table_id != table.id.0 && !its.is_abandoned);
+    let earlier = ranges.iter().rfind(|(window, _)| window.table_id != table.id.0 && !window.is_abandoned);
     let Some((_, until_us)) = earlier else { return Ok(()) };
     if archive::count(backend, table.id).await?.items > 0 {
         return Ok(());

@@ -55,7 +55,8 @@ pub fn serve_link<'a>(
             }
             LinkCall::Receive(batches) => {
                 let results =
-                    join_all(batches.into_iter().map(|its| receive(catalog, backend, admission, its).boxed())).await;
+                    join_all(batches.into_iter().map(|batch| receive(catalog, backend, admission, batch).boxed()))
+                        .await;
                 Vec::from_iter(results.into_iter().map(|its| its.map(|()| true).map_err(|error| error.message)))
                     .encode()
             }
@@ -152,9 +153,10 @@ async fn listen(
     // A late heartbeat must not undo a newer one: the sender would take this region's disks for older.
     let own = known.iter().filter_map(|table| Some(&table.definition.global.as_ref()?.membership));
     let own = own.filter(|membership| membership.stage_of(from) != Stage::Left);
-    let ids = BTreeSet::from_iter(own.chain(tables.iter().map(|shared| &shared.membership)).map(|its| its.id));
+    let ids =
+        BTreeSet::from_iter(own.chain(tables.iter().map(|shared| &shared.membership)).map(|membership| membership.id));
     peer.tables.retain(|id, _| ids.contains(id));
-    let lacks_tables = before.region.is_empty() && found.iter().any(|its| matches!(its, Found::Failure(_)));
+    let lacks_tables = before.region.is_empty() && found.iter().any(|found| matches!(found, Found::Failure(_)));
     if peer != before && !lacks_tables {
         mailbox::put(backend, &peer, version.map_or(Condition::Absent, Condition::Version)).await?;
     }
@@ -163,8 +165,11 @@ async fn listen(
 
 /// Whether the sender wants this region as a new member, although this one has removed the sender by force.
 fn have_removed_each_other(global: &Global, from: &str, shared: &Shared) -> bool {
-    let is_added_again =
-        shared.membership.members.get(&global.region).is_some_and(|its| its.incarnation > global.own().incarnation);
+    let is_added_again = shared
+        .membership
+        .members
+        .get(&global.region)
+        .is_some_and(|member| member.incarnation > global.own().incarnation);
     is_added_again && !global.listens_to(from, &shared.membership)
 }
 
@@ -241,7 +246,7 @@ async fn meet(
         note(format!("report the table {name} as split from {from}"));
         return catalog.change(backend, name, &split).await;
     }
-    let Some(global) = global_of(&table, membership.id).filter(|its| its.listens_to(from, membership)) else {
+    let Some(global) = global_of(&table, membership.id).filter(|global| global.listens_to(from, membership)) else {
         return Ok(Some(table));
     };
     let event = Event::Hear(from.to_owned(), membership.clone());

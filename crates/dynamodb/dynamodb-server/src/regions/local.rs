@@ -66,8 +66,8 @@ pub(super) async fn decide(
     table: (&str, u64),
     event: &Event,
 ) -> Result<Option<Arc<Table>>> {
-    let edit = |its: &mut Definition| {
-        its.apply_event(event, backend);
+    let edit = |definition: &mut Definition| {
+        definition.apply_event(event, backend);
         Ok(())
     };
     change(catalog, backend, table, &edit).await
@@ -89,9 +89,10 @@ async fn survey(catalog: &Catalog, backend: &dyn Backend, site: Site, is_first: 
             catalog.change(backend, &table.name, &split).await?;
         }
     }
-    let shared = Vec::from_iter(tables.into_iter().filter(|table| global(table).is_some_and(|its| !its.is_alone())));
+    let shared =
+        Vec::from_iter(tables.into_iter().filter(|table| global(table).is_some_and(|global| !global.is_alone())));
     if let Some((table, own)) =
-        shared.iter().find_map(|table| Some((table, global(table).filter(|its| its.region != site.region)?)))
+        shared.iter().find_map(|table| Some((table, global(table).filter(|global| global.region != site.region)?)))
     {
         refuse!(
             "it is the region {} of the table {}, and can't become {}: nothing was changed; start the replicator under \
@@ -177,7 +178,7 @@ fn keep_up(definition: &mut Definition, peers: &[Peer], backend: &dyn Backend) {
     }
     let under = (global.membership.id, global.membership.generation().hash);
     let has_copied =
-        |region: &str| peers.iter().any(|its| its.region == region && its.delivered_us(under, &global.region) > 0);
+        |region: &str| peers.iter().any(|peer| peer.region == region && peer.delivered_us(under, &global.region) > 0);
     if !global.is_filled && global.others().all(|(region, _)| has_copied(region)) {
         // Regions that were all being filled when they lost the last whole copy can't complete each other.
         if !peers.iter().any(|peer| peer.is_filled(under)) {

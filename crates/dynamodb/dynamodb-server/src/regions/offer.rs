@@ -35,7 +35,9 @@ pub(super) async fn make(catalog: &Catalog, backend: &dyn Backend, name: &str, t
     let is_linked = super::site(backend).await?.is_some_and(|site| site.link(to).is_some());
     let table = catalog.read(backend, name).await?.filter(|table| is_linked && !table.definition.deleting);
     let definition = table.as_ref().map(|table| &table.definition);
-    let global = definition.and_then(|its| its.global.as_ref()).filter(|its| its.membership.members.contains_key(to));
+    let global = definition
+        .and_then(|definition| definition.global.as_ref())
+        .filter(|global| global.membership.members.contains_key(to));
     let Some((definition, global)) = definition.zip(global) else {
         refuse!("it has no such table that {to:.32} has belonged to");
     };
@@ -81,7 +83,7 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     let is_separate = |region: &str, theirs: &Membership| {
         theirs.id != offer.membership.id || offer.membership.stage_of(region) == Stage::Left
     };
-    if let Some((other, _)) = offers.iter().find(|(region, its)| is_separate(region, &its.membership)) {
+    if let Some((other, _)) = offers.iter().find(|(region, offer)| is_separate(region, &offer.membership)) {
         refuse!("{source} and {other} have separate tables {name}: nothing was changed; choose one with --from");
     }
     // The source may not have heard of this region's last rejoin yet.

@@ -117,7 +117,7 @@ async fn begin(catalog: &Catalog, backend: &dyn Backend, table: Arc<Table>, from
 
     let mut highest = Generation::default();
     for _ in 0..ATTEMPTS_MAX {
-        let closed = edit(catalog, backend, &table, &|its| close(its, &region, highest, backend)).await?;
+        let closed = edit(catalog, backend, &table, &|definition| close(definition, &region, highest, backend)).await?;
         let generation = generation_of(&closed);
         highest = former::close(backend, table.id, generation).await?;
         if highest > generation {

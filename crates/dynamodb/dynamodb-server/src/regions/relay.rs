@@ -229,7 +229,7 @@ async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTime
 fn carried_error(name: &str, message: String) -> ApiError {
     use ErrorKind::*;
     let kinds = [Validation, NotFound, TableNotFound, InUse, LimitExceeded, Throttling, AccessDenied];
-    let error = kinds.into_iter().map(|kind| ApiError::new(kind, message.clone())).find(|its| its.name() == name);
+    let error = kinds.into_iter().map(|kind| ApiError::new(kind, message.clone())).find(|error| error.name() == name);
     error.unwrap_or_else(|| ApiError::unavailable(message))
 }
 
@@ -263,7 +263,7 @@ pub(super) async fn serve(
     if operation == offer::OPERATION {
         return Ok(offer::make(&api.database.catalog, backend, &table.0, &body).await.map_err(carried));
     }
-    let is_meant = |its: &&Operation| its.name() == operation && is_relayed(**its, body.as_bytes());
+    let is_meant = |other: &&Operation| other.name() == operation && is_relayed(**other, body.as_bytes());
     let Some(&operation) = Operation::ALL.iter().find(is_meant) else { refuse!("a link can't make this call") };
     let run = async {
         let found = find(&api.database.catalog, backend, &table).await?;

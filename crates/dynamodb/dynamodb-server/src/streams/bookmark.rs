@@ -56,7 +56,7 @@ impl ShardCursor {
 
     /// How much of one of our shards lies in front of it.
     fn share(&self) -> Share {
-        let position = |number: &str| Sequence::parse(number).map_or(0, |its| its.position);
+        let position = |number: &str| Sequence::parse(number).map_or(0, |sequence| sequence.position);
         match self {
             Self::At(_) => Share::Nothing,
             Self::Before(number) => Share::UpTo(position(number).saturating_sub(1)),
@@ -69,7 +69,7 @@ impl ShardCursor {
     /// Another server's first number is that of a record.
     fn start_of(shard: &Json) -> Self {
         let number = shard["SequenceNumberRange"]["StartingSequenceNumber"].as_str().unwrap_or_default();
-        match Sequence::parse(number).filter(|its| its.position == 0 && its.to_string() == number) {
+        match Sequence::parse(number).filter(|sequence| sequence.position == 0 && sequence.to_string() == number) {
             Some(_) => Self::After(number.to_owned()),
             None => Self::At(Start::Oldest),
         }

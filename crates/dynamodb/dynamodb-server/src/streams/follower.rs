@@ -52,7 +52,7 @@ impl Follower {
     pub fn next_step(&mut self) -> NextStep {
         let Bookmark { table, stream, .. } = &self.bookmark;
         if let Some(listed) = &self.listing {
-            let last = |name: &str| listed.last().map(|its| its[name].clone());
+            let last = |name: &str| listed.last().map(|value| value[name].clone());
             return match stream.is_empty() {
                 true => NextStep::Call(
                     Operation::ListStreams,
@@ -89,7 +89,8 @@ impl Follower {
         if self.bookmark.stream.is_empty() {
             listed.extend(list(&mut reply["Streams"]));
             if reply["LastEvaluatedStreamArn"].is_null() {
-                let newest = std::mem::take(listed).pop().and_then(|its| its["StreamArn"].as_str().map(str::to_owned));
+                let newest =
+                    std::mem::take(listed).pop().and_then(|value| value["StreamArn"].as_str().map(str::to_owned));
                 self.bookmark.stream = newest.ok_or(StreamProblem::NoStream)?;
             }
             return Ok(Vec::new());

@@ -21,7 +21,7 @@ pub(crate) const VIEWS: [(View, &str); 4] = [
 ];
 
 pub(crate) fn view_name(view: View) -> &'static str {
-    VIEWS.iter().find(|(its, _)| *its == view).expect("all views are listed").1
+    VIEWS.iter().find(|(other, _)| *other == view).expect("all views are listed").1
 }
 
 /// Such as `2027-01-15T08:00:00.000`.

@@ -98,8 +98,8 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
             shards::position_before(context.backend, stream, &shard, &state, time_us).await?
         }
         ("AT_SEQUENCE_NUMBER" | "AFTER_SEQUENCE_NUMBER", Some(text), None) => {
-            let known =
-                Sequence::parse(text).filter(|its| its.shard == shard.name.number && its.position <= state.last);
+            let known = Sequence::parse(text)
+                .filter(|sequence| sequence.shard == shard.name.number && sequence.position <= state.last);
             let Some(Sequence { position, .. }) = known else {
                 refuse!("Invalid SequenceNumber for the shard {id}: it has no record with the number {text:.64}");
             };

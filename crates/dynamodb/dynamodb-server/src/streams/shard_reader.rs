@@ -65,9 +65,10 @@ impl ShardReader {
         self.iterator = text(&reply["NextShardIterator"]).or_else(|| text(&reply["ShardIterator"]));
         let records = reply["Records"].as_array_mut().map(std::mem::take).unwrap_or_default();
         // Our iterators name their place, also before the first record.
-        let own = self.iterator.as_deref().and_then(ShardIterator::parse).filter(|its| !its.is_horizon);
-        let last =
-            own.map(|its| its.after.to_string()).or_else(|| text(&records.last()?["dynamodb"]["SequenceNumber"]));
+        let own = self.iterator.as_deref().and_then(ShardIterator::parse).filter(|iterator| !iterator.is_horizon);
+        let last = own
+            .map(|iterator| iterator.after.to_string())
+            .or_else(|| text(&records.last()?["dynamodb"]["SequenceNumber"]));
         match last {
             _ if self.iterator.is_none() => self.cursor = ShardCursor::Done,
             Some(number) => self.cursor = ShardCursor::After(number),

@@ -74,7 +74,8 @@ pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Js
         description["ResourcePolicyIsIgnored"] = true.into();
     }
     if !definition.indexes.is_empty() {
-        description["LocalSecondaryIndexes"] = definition.indexes.iter().map(|its| index(table, its, &arn)).collect();
+        description["LocalSecondaryIndexes"] =
+            definition.indexes.iter().map(|other| index(table, other, &arn)).collect();
     }
     if !definition.global_indexes.is_empty() {
         let describe = |index| global_index(index, counts, &arn, definition.deleting);

@@ -66,8 +66,11 @@ pub(super) fn check_limits(table: &Definition) -> Result<()> {
         table.global_indexes.len() <= GLOBAL_INDEXES_MAX,
         "{INVALID} GlobalSecondaryIndex count exceeds the per-table limit of {GLOBAL_INDEXES_MAX}"
     );
-    let lists =
-        table.indexes.iter().map(|its| &its.projected).chain(table.global_indexes.iter().map(|its| &its.projected));
+    let lists = table
+        .indexes
+        .iter()
+        .map(|index| &index.projected)
+        .chain(table.global_indexes.iter().map(|index| &index.projected));
     let projected: usize = lists.flatten().map(Vec::len).sum();
     ensure!(
         projected <= PROJECTED_MAX,

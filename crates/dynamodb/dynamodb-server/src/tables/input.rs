@@ -145,7 +145,7 @@ impl Input {
     /// The view of the stream that the call switches on.
     pub fn view(&self) -> Result<Option<View>> {
         // DynamoDB also refuses an empty specification. Here it asks for nothing.
-        let is_given = |its: &&Switch| its.enabled.is_some() || its.stream_view_type.is_some();
+        let is_given = |switch: &&Switch| switch.enabled.is_some() || switch.stream_view_type.is_some();
         let Some(switch) = self.stream_specification.as_ref().filter(is_given) else { return Ok(None) };
         if !required(switch.enabled, "streamSpecification.streamEnabled")? {
             return Ok(None);
@@ -158,7 +158,7 @@ impl Input {
 
     /// Whether the call switches the stream off.
     pub fn ends_stream(&self) -> bool {
-        self.stream_specification.as_ref().is_some_and(|its| its.enabled == Some(false))
+        self.stream_specification.as_ref().is_some_and(|switch| switch.enabled == Some(false))
     }
 
     /// The global indexes that the call creates or changes.
@@ -173,7 +173,7 @@ impl Input {
         check_limits(self.on_demand_throughput.as_ref(), self.warm_throughput.as_ref())?;
         for index in self.local_secondary_indexes.as_deref().unwrap_or_default().iter().chain(self.global_indexes()) {
             check_limits(index.on_demand_throughput.as_ref(), index.warm_throughput.as_ref())?;
-            let projected = index.projection.as_ref().and_then(|its| its.non_key_attributes.as_deref());
+            let projected = index.projection.as_ref().and_then(|projection| projection.non_key_attributes.as_deref());
             if let Some(name) = duplicate(&Vec::from_iter(projected.into_iter().flatten().map(String::as_str))) {
                 refuse!("{INVALID} Duplicate element in NonKeyAttributes: {name}");
             }
@@ -202,7 +202,7 @@ pub(crate) fn is_reserved_tag(key: &str) -> bool {
 /// -1 removes a limit. 0 does too, because some tools send it for a number that they lack.
 fn check_limits(on_demand: Option<&Throughput>, warm: Option<&Throughput>) -> Result<()> {
     for (name, throughput, least) in [("OnDemandThroughput", on_demand, -1), ("WarmThroughput", warm, 0)] {
-        for units in throughput.iter().flat_map(|its| [its.read, its.write]).flatten() {
+        for units in throughput.iter().flat_map(|throughput| [throughput.read, throughput.write]).flatten() {
             ensure!(units >= least, "{INVALID} Requested units for {name} are outside of valid range: {units}");
         }
     }

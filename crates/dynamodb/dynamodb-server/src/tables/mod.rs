@@ -108,7 +108,9 @@ async fn change(
 ) -> Result<Arc<Table>> {
     let name = allowed_name(context, input, Access::Manage)?;
     let backend = context.backend;
-    let dated = |definition: &mut Definition| regions::settings::edit(definition, backend, |its| edit(input, its));
+    let dated = |definition: &mut Definition| {
+        regions::settings::edit(definition, backend, |definition| edit(input, definition))
+    };
     let changed = context.catalog.change(backend, name, &dated).await?;
     found(context, name, changed)
 }
@@ -194,8 +196,9 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     }
     let mut description = describe::table(&table, &describe::count(backend, &table).await, context);
     let deleted = updates.iter().find_map(|update| update.delete.as_ref()?.index_name.as_ref());
-    if let Some(index) =
-        before.as_ref().and_then(|its| its.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted))
+    if let Some(index) = before
+        .as_ref()
+        .and_then(|table| table.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted))
     {
         describe::add_deleted(index, &mut description);
     }

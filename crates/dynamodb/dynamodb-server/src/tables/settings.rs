@@ -70,7 +70,12 @@ pub(super) fn limits_in_force(billing: &Billing) -> [Option<i64>; 2] {
 /// in the definition.
 pub(super) fn settle_limits(input: &Input, definition: &mut Definition) -> Result<()> {
     let of_indexes = input.global_indexes().flat_map(|index| &index.on_demand_throughput);
-    let mut given = input.on_demand_throughput.iter().chain(of_indexes).flat_map(|its| [its.read, its.write]).flatten();
+    let mut given = input
+        .on_demand_throughput
+        .iter()
+        .chain(of_indexes)
+        .flat_map(|throughput| [throughput.read, throughput.write])
+        .flatten();
     ensure!(
         definition.billing.provisioned.is_none() || !given.any(|units| units > 0),
         "{INVALID} OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"

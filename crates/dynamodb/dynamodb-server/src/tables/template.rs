@@ -69,7 +69,7 @@ pub(crate) fn write(definition: &Definition) -> String {
         "KeySchema": describe::key_schema(definition, sort_key.as_deref()),
     });
     if !indexes.is_empty() {
-        template["LocalSecondaryIndexes"] = indexes.iter().map(|its| index(definition, its)).collect();
+        template["LocalSecondaryIndexes"] = indexes.iter().map(|other| index(definition, other)).collect();
     }
     if !global_indexes.is_empty() {
         template["GlobalSecondaryIndexes"] = global_indexes.iter().map(global_index).collect();

@@ -157,7 +157,8 @@ impl<'a> Value<'a> {
             if self.kind == Type::Map {
                 size += take_bytes(&mut rest)?.len();
             }
-            let inner = take_value(&mut rest).filter(|its| self.kind.member().is_none_or(|kind| kind == its.kind))?;
+            let inner =
+                take_value(&mut rest).filter(|value| self.kind.member().is_none_or(|kind| kind == value.kind))?;
             size += each + inner.measure(level + usize::from(!self.kind.is_set()))?;
         }
         Some(size)

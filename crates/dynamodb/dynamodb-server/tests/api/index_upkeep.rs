@@ -169,8 +169,7 @@ pub fn check_late_repair(node: &Node) {
     node.keep_indexes(20_000);
     assert_eq!(scan(node, Some("by_g")).len(), 1);
 
-    let is_repair =
-        |its: &&Request| matches!(&its.action, Action::Log(action) if matches!(**action, LogAction::Repair { .. }));
+    let is_repair = |request: &&Request| matches!(&request.action, Action::Log(action) if matches!(**action, LogAction::Repair { .. }));
     let late = node.state().requests.iter().find(is_repair).unwrap().clone();
     node.put(item(0, "a"));
     node.keep_indexes(2000);
@@ -195,7 +194,7 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     let (_, id) = node.state().items.keys().copied().find(|(_, id)| id.is_log()).unwrap();
     let orphan = Item::new(LogPosition::default(), vec![0; 1 << 20].into());
     let orphans = (500..510).map(|position| (log::entry_key(position), orphan.clone()));
-    node.state().items.iter_mut().find(|((_, its), _)| *its == id).unwrap().1.extend(orphans);
+    node.state().items.iter_mut().find(|((_, table_id), _)| *table_id == id).unwrap().1.extend(orphans);
     (10..30).for_each(|number| node.put(item(number, "later")));
     while status(&node) == "ACTIVE" {
         node.work();

@@ -101,9 +101,13 @@ fn a_scan_skips_empty_partitions_but_not_failing_ones() {
     let node = Node::with_table("N");
     node.put(key("a", 1));
     assert_eq!(node.ok("Scan", json!({}))["Count"], 1);
-    assert_eq!(node.state().requests.iter().filter(|its| matches!(its.action, Action::Scan { .. })).count(), 1);
-    let counts =
-        node.state().requests.iter().filter(|its| its.action == Action::Count && its.table.is_dynamodb()).count();
+    assert_eq!(node.state().requests.iter().filter(|request| matches!(request.action, Action::Scan { .. })).count(), 1);
+    let counts = node
+        .state()
+        .requests
+        .iter()
+        .filter(|request| request.action == Action::Count && request.table.is_dynamodb())
+        .count();
     assert_eq!(counts, 2);
     node.fail("b", Error::NoMajority);
     node.refuses("Scan", json!({}), "ServiceUnavailable");
@@ -115,8 +119,9 @@ fn a_consistent_scan_has_a_count_confirmed_only_if_it_finds_no_item() {
     node.put(key("a", 1));
     assert_eq!(node.ok("Scan", json!({"ConsistentRead": true}))["Count"], 1);
     let state = node.state();
-    let confirmed = state.requests.iter().filter(|its| its.consistent && its.table.is_dynamodb());
-    let confirmed = Vec::from_iter(confirmed.map(|its| &its.action).skip_while(|its| **its != Action::Count));
+    let confirmed = state.requests.iter().filter(|request| request.consistent && request.table.is_dynamodb());
+    let confirmed =
+        Vec::from_iter(confirmed.map(|request| &request.action).skip_while(|action| **action != Action::Count));
     // The first partition is empty, and is counted before the search for the others.
     assert!(matches!(confirmed[..], [Action::Count, Action::FindEmpty(_), Action::Scan { .. }]), "{confirmed:?}");
 }

@@ -164,7 +164,7 @@ fn a_statement_is_bounded_in_size_depth_and_ranges() {
     node.refuses("ExecuteStatement", statement(&format!("UPDATE things SET n = {}", "(".repeat(8000))), "too many");
 
     let nested =
-        ["e", "d", "c", "b"].iter().fold(json!({"S": "x".repeat(390_000)}), |its, name| json!({"M": {*name: its}}));
+        ["e", "d", "c", "b"].iter().fold(json!({"S": "x".repeat(390_000)}), |value, name| json!({"M": {*name: value}}));
     node.put(with(key("large", 1), json!({"a": nested})));
     node.refuses("ExecuteStatement", statement("SELECT a, a.b, a.b.c, a.b.c.d, a.b.c.d.e FROM things"), "Item size");
 }

@@ -55,7 +55,12 @@ fn grid() -> Node {
 }
 
 fn codes(response: &Json) -> Vec<&str> {
-    response["Responses"].as_array().unwrap().iter().map(|its| its["Error"]["Code"].as_str().unwrap_or("ok")).collect()
+    response["Responses"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|value| value["Error"]["Code"].as_str().unwrap_or("ok"))
+        .collect()
 }
 
 #[test]
@@ -114,7 +119,7 @@ fn a_select_with_its_partition_keys_makes_no_scan_and_pages_in_its_order() {
             assert_eq!(found(&node, &format!("SELECT * FROM things{rest}"), limit), expected, "{rest}");
         }
     }
-    assert!(!node.state().requests.iter().any(|its| matches!(its.action, Action::Scan { .. } | Action::Count)));
+    assert!(!node.state().requests.iter().any(|request| matches!(request.action, Action::Scan { .. } | Action::Count)));
     let narrow = "SELECT s FROM things WHERE p IN ['a', 'b'] AND s >= 0 AND s <= 9 AND s < 1 ORDER BY p, s DESC";
     let page = node.ok(ONE, json!({"Statement": narrow, "Limit": 3, "ReturnConsumedCapacity": "TOTAL"}));
     assert_eq!(page["Items"], json!([{"s": {"N": "0"}}, {"s": {"N": "0"}}]));

@@ -418,7 +418,7 @@ fn an_iterator_for_now_makes_one_write_for_all_logs_and_none_if_its_shard_has_al
     for writes in [1, 0] {
         node.state().requests.clear();
         iterator(&node, place(&node, &arn, "LATEST"));
-        assert_eq!(node.state().requests.iter().filter(|its| its.is_write()).count(), writes);
+        assert_eq!(node.state().requests.iter().filter(|request| request.is_write()).count(), writes);
     }
 }
 

@@ -115,7 +115,8 @@ fn a_purge_makes_two_steps_a_second_while_a_node_is_strained() {
     node.ok("DeleteTable", json!({}));
     let [first, second, third] = [true, true, false].map(|is_strained| {
         node.state().is_strained = is_strained;
-        let step = (0..1000).map(|_| (node.memory().now_ms(), node.work())).find(|(_, its)| its.bytes == 32 << 10);
+        let step =
+            (0..1000).map(|_| (node.memory().now_ms(), node.work())).find(|(_, worked)| worked.bytes == 32 << 10);
         step.unwrap().0
     });
     assert_eq!((second - first, third - second), (500, 4));

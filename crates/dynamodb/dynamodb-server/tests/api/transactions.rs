@@ -237,7 +237,8 @@ pub fn check_late_lock(node: &Node) {
 #[test]
 fn a_decision_stays_while_its_locks_do_and_a_late_step_finds_the_horizon() {
     let node = abandoned(true);
-    let late: Vec<Request> = node.state().requests.iter().filter(|its| step_of(its).is_some()).cloned().collect();
+    let late: Vec<Request> =
+        node.state().requests.iter().filter(|request| step_of(request).is_some()).cloned().collect();
     node.state().sabotage =
         Some((|request| matches!(step_of(request), Some(Step::Unlock { .. })), Error::NoMajority, false));
     node.sweep(30 * MINUTE_MS);

@@ -38,8 +38,7 @@ fn a_watermark_delivers_the_logs_and_needs_each_partition() {
 fn a_watermark_and_a_streams_end_wait_for_an_acknowledged_transaction_that_is_still_locked() {
     for ends in [false, true] {
         let (node, arn) = streamed("KEYS_ONLY");
-        let is_unlock =
-            |its: &Request| matches!(&its.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        let is_unlock = |request: &Request| matches!(&request.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
         node.state().sabotage = Some((is_unlock, Error::NoMajority, false));
         let puts = ["a", "b", "c"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 0)}}));
         node.ok("TransactWriteItems", json!({"TransactItems": puts}));

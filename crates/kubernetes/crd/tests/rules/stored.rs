@@ -87,7 +87,8 @@ async fn what_older_versions_stored_is_kept_whole_and_takes_edits() {
     for (name, old) in stored_clusters {
         let mut status = json!({ "status": old.status });
         // A stored status does not have the default of a new resource.
-        status["status"]["observedGeneration"] = json!(old.status.as_ref().and_then(|its| its.observed_generation));
+        status["status"]["observedGeneration"] =
+            json!(old.status.as_ref().and_then(|cluster| cluster.observed_generation));
         clusters
             .patch_status(&name, &PatchParams::default(), &Patch::Merge(&status))
             .await

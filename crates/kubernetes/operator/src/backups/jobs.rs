@@ -121,9 +121,9 @@ pub(super) async fn pods_of(context: &Context, job: &Job) -> Result<Vec<Pod>, Re
 async fn end_if_idle(context: &Context, job: &Job, pods: &[Pod]) -> Result<(), ReportedError> {
     let Some(spec) = job.spec.as_ref().filter(|spec| spec.active_deadline_seconds.is_none()) else { return Ok(()) };
     let containers = spec.template.spec.iter().flat_map(|pod| &pod.containers);
-    let timeout = containers.flat_map(|container| container.env.iter().flatten()).find(|its| its.name == STALL_TIMEOUT);
+    let timeout = containers.flat_map(|container| container.env.iter().flatten()).find(|var| var.name == STALL_TIMEOUT);
     let now_s = context.clock.now_s();
-    let Some(timeout_s) = timeout.and_then(|its| its.value.as_ref()?.parse::<u64>().ok()) else { return Ok(()) };
+    let Some(timeout_s) = timeout.and_then(|var| var.value.as_ref()?.parse::<u64>().ok()) else { return Ok(()) };
     let ran_s = progress::last_ran_s(job, pods, now_s);
     let patch = if now_s >= ran_s + timeout_s {
         json!({ "spec": { "activeDeadlineSeconds": timeout_s } })

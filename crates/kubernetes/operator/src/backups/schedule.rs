@@ -48,7 +48,8 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
     status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];
     status.conditions.extend(drill::condition(schedule, &status, &drilled, &conditions));
     status.conditions.extend(archiver::condition(&archived, &conditions));
-    let sleeps = cluster_of(context, schedule, &schedule.spec.cluster).is_ok_and(|its| its.spec.maintenance.hibernate);
+    let sleeps =
+        cluster_of(context, schedule, &schedule.spec.cluster).is_ok_and(|cluster| cluster.spec.maintenance.hibernate);
     status.conditions.extend(unready(&status.conditions, sleeps, &conditions));
     if status != before && status::write(context, schedule, &status).await? {
         context.recorder.send(schedule, events(&before, &status, &conditions)).await;
@@ -172,10 +173,10 @@ fn ready(
 /// The condition `Reconciling` or `Stalled`, if backups, drills or the archiver can't start. How a backup or a drill
 /// has ended says nothing about the spec.
 fn unready(all: &[Condition], sleeps: bool, conditions: &Conditions<'_>) -> Option<Condition> {
-    let unmet = all.iter().find(|its| match its.type_.as_str() {
-        condition::READY => its.status != "True",
-        condition::ARCHIVING => its.status == "False" || (its.status != "True" && !sleeps),
-        condition::DRILL_PASSED => its.status == "False" && its.reason != drill::FAILED,
+    let unmet = all.iter().find(|condition| match condition.type_.as_str() {
+        condition::READY => condition.status != "True",
+        condition::ARCHIVING => condition.status == "False" || (condition.status != "True" && !sleeps),
+        condition::DRILL_PASSED => condition.status == "False" && condition.reason != drill::FAILED,
         _ => false,
     })?;
     Some(conditions.unready(unmet, (unmet.status == "False").then_some(TIMEOUT_S)))

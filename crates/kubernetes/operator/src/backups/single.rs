@@ -38,7 +38,9 @@ pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Resul
     if before.phase.is_final() {
         // An earlier release has ended it.
         let mut status = before.clone();
-        status.conditions.retain(|its| [condition::COMPLETE, condition::FAILED].contains(&its.type_.as_str()));
+        status
+            .conditions
+            .retain(|condition| [condition::COMPLETE, condition::FAILED].contains(&condition.type_.as_str()));
         return status::write(context, backup, &summed_up(status, &conditions)).await.map(drop);
     }
     let progress = advance(context, backup).await;

@@ -143,8 +143,8 @@ pub(super) async fn old_pods(
 ) -> Result<Vec<String>, ReportedError> {
     let (pods, name) = (api::<Pod>(context, key), key.secret_name());
     let is_old = |pod: &&Pod| {
-        let statuses = pod.status.iter().flat_map(|its| [&its.container_statuses, &its.init_container_statuses]);
-        let running = statuses.flatten().flatten().filter_map(|its| its.state.as_ref()?.running.as_ref());
+        let statuses = pod.status.iter().flat_map(|pod| [&pod.container_statuses, &pod.init_container_statuses]);
+        let running = statuses.flatten().flatten().filter_map(|container| container.state.as_ref()?.running.as_ref());
         let is_old = running.filter_map(|running| running.started_at.as_ref()).any(|start| seconds(start) <= until_s);
         is_old && refers_to(&json!(pod.spec), &name)
     };

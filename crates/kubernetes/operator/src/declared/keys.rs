@@ -69,7 +69,7 @@ pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bo
     keys.retain(|key| key.spec.cluster == *name && key.metadata.deletion_timestamp.is_none());
     keys.sort_by_key(|key| key.name_any());
     keys.iter().for_each(|key| context.gauges.show(&**key, gauge_of(&**key, name, key.conditions())));
-    let cluster = caches.clusters.get(namespace, name).filter(|its| its.metadata.deletion_timestamp.is_none());
+    let cluster = caches.clusters.get(namespace, name).filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
     let has_keys = !keys.is_empty() || (cluster.is_some() && are_given_out(context, id));
     let specs = Vec::from_iter(keys.iter().map(|key| (key.uid(), key.metadata.generation)));
     let secrets = Vec::from_iter(caches.secrets.of(namespace, name).values().map(|secret| secret.resource_version()));

@@ -67,8 +67,9 @@ pub async fn run(context: &Context) {
         let existing = caches.clusters.everywhere().into_iter().map(|cluster| id_of(&cluster));
         declared.chain(existing.filter(|id| keys::are_given_out(context, id))).collect()
     };
-    let with_triggers =
-        || caches.triggers.everywhere().iter().map(|its| named(its.namespace(), &its.spec.cluster)).collect();
+    let with_triggers = || {
+        caches.triggers.everywhere().iter().map(|trigger| named(trigger.namespace(), &trigger.spec.cluster)).collect()
+    };
     tokio::join!(
         for_each_cluster(context, with_triggers, |id| reconcile_triggers(context, id).boxed()),
         for_each_cluster(context, with_tables, |id| reconcile_tables(context, id).boxed()),
@@ -107,7 +108,7 @@ async fn reconcile_triggers(context: &Context, id: ClusterId) -> ClusterId {
     let mut due = BTreeMap::new();
     loop {
         let mut triggers = context.caches.triggers.within(&id.0);
-        triggers.retain(|its| its.spec.cluster == id.1 && its.metadata.deletion_timestamp.is_none());
+        triggers.retain(|trigger| trigger.spec.cluster == id.1 && trigger.metadata.deletion_timestamp.is_none());
         if triggers.is_empty() || !is_mine(context, &id.0, &id.1) {
             return id;
         }
@@ -168,7 +169,8 @@ async fn pass_over_tables(
     let cluster = context.caches.clusters.get(&id.0, &id.1);
     // A table's condition follows that of its cluster at once.
     let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
-    let replicated = status.and_then(|status| find(&status.conditions, REPLICATED)).map(|its| its.reason.clone());
+    let replicated =
+        status.and_then(|status| find(&status.conditions, REPLICATED)).map(|condition| condition.reason.clone());
     let state = cluster.map(|cluster| (cluster.metadata.generation, serving(&cluster).map_err(|why| why.reason)));
     let inputs = |table: &DynamoTable| {
         let (meta, claimants) = (&table.metadata, &claimants[&table.table_name()]);
@@ -178,7 +180,10 @@ async fn pass_over_tables(
     *due = tables.iter().filter_map(|table| due.remove_entry(&table.uid())).collect();
     // Edits come first, then other changes, and then the checks for drift.
     let urgency = |table: &DynamoTable| {
-        let is_seen = table.status.as_ref().is_some_and(|its| its.observed_generation == table.metadata.generation);
+        let is_seen = table
+            .status
+            .as_ref()
+            .is_some_and(|dynamo_table| dynamo_table.observed_generation == table.metadata.generation);
         due.get(&table.uid()).filter(|due| due.inputs == inputs(table)).map_or(u64::from(is_seen), |due| due.at_s)
     };
     let now_s = context.clock.now_s();
@@ -237,7 +242,8 @@ fn pause_s(conditions: &[Condition]) -> u64 {
 /// The warnings for the conditions that have begun to need a person.
 fn warnings(before: &Conditions<'_>, now: &[Condition]) -> Vec<Notice> {
     let new = now.iter().filter(|condition| needs_a_person(condition) && before.is_news(condition));
-    new.map(|its| Notice { warning: true, reason: its.reason.clone(), note: its.message.clone() }).collect()
+    new.map(|condition| Notice { warning: true, reason: condition.reason.clone(), note: condition.message.clone() })
+        .collect()
 }
 
 fn gauge_of<K: Kind>(resource: &K, cluster: &str, conditions: &[Condition]) -> Samples {

@@ -63,7 +63,8 @@ pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants:
 /// `None` unless the table has other regions, or is split from them.
 async fn replicated(context: &Context, table: &DynamoTable, conditions: &Conditions<'_>) -> Option<Condition> {
     let unknown = dependent::find(conditions.before, REPLICATED).map(|_| replicated::unknown(conditions));
-    let Some(cluster) = cluster_of(context, table, &table.spec.cluster).ok().filter(|its| serving(its).is_ok()) else {
+    let Some(cluster) = cluster_of(context, table, &table.spec.cluster).ok().filter(|cluster| serving(cluster).is_ok())
+    else {
         return unknown;
     };
     if cluster.spec.region.is_none() && unknown.is_none() {
@@ -246,7 +247,7 @@ fn report(description: &Value, status: &mut DynamoTableStatus) {
     }
     status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
     status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
-    let replica = |its: &Value| (text(&its["RegionName"]), text(&its["ReplicaStatus"]));
+    let replica = |value: &Value| (text(&value["RegionName"]), text(&value["ReplicaStatus"]));
     (status.backfill, status.replicas) = (None, list(&description["Replicas"]).map(replica).collect());
 }
 

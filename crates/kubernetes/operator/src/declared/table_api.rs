@@ -47,7 +47,8 @@ pub(super) fn found(description: &Value) -> Found {
     let mut definition = definition(description);
     let filling = list(&description["GlobalSecondaryIndexes"]).filter(|index| index["IndexStatus"] == "CREATING");
     let replicas = |statuses: &'static [&str]| {
-        list(&description["Replicas"]).filter(move |its| statuses.iter().any(|status| its["ReplicaStatus"] == *status))
+        list(&description["Replicas"])
+            .filter(move |value| statuses.iter().any(|status| value["ReplicaStatus"] == *status))
     };
     let regions = |statuses| replicas(statuses).map(|replica| text(&replica["RegionName"])).collect();
     definition.replicas.get_or_insert_default();
@@ -135,8 +136,9 @@ pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) ->
 
 /// The definitions of the attributes that these tables or indexes have as keys. The API refuses any others.
 fn attributes_of<'a>(keyed: impl Iterator<Item = &'a Value>, spec: &Value) -> Value {
-    let used: Vec<&Value> = keyed.flat_map(|its| list(&its["KeySchema"])).map(|key| &key["AttributeName"]).collect();
-    list(&spec["AttributeDefinitions"]).filter(|its| used.contains(&&its["AttributeName"])).cloned().collect()
+    let used: Vec<&Value> =
+        keyed.flat_map(|value| list(&value["KeySchema"])).map(|key| &key["AttributeName"]).collect();
+    list(&spec["AttributeDefinitions"]).filter(|value| used.contains(&&value["AttributeName"])).cloned().collect()
 }
 
 fn spec(table: &DynamoTable) -> Value {
@@ -155,8 +157,8 @@ fn spec(table: &DynamoTable) -> Value {
 
 fn definition(table: &Value) -> Definition {
     let key = |key: &Value| {
-        let defined = list(&table["AttributeDefinitions"]).find(|its| its["AttributeName"] == key["AttributeName"]);
-        let attribute_type = defined.map(|its| text(&its["AttributeType"])).unwrap_or_default();
+        let defined = list(&table["AttributeDefinitions"]).find(|value| value["AttributeName"] == key["AttributeName"]);
+        let attribute_type = defined.map(|value| text(&value["AttributeType"])).unwrap_or_default();
         KeyAttribute { name: text(&key["AttributeName"]), attribute_type, key_type: text(&key["KeyType"]) }
     };
     let keys = |keyed: &Value| list(&keyed["KeySchema"]).map(key).collect();
@@ -186,7 +188,7 @@ fn definition(table: &Value) -> Definition {
             .map(|tag| (text(&tag["Key"]), text(&tag["Value"])))
             .collect(),
         protected: table["DeletionProtectionEnabled"] == true,
-        replicas: table["Replicas"].as_array().map(|all| all.iter().map(|its| text(&its["RegionName"])).collect()),
+        replicas: table["Replicas"].as_array().map(|all| all.iter().map(|value| text(&value["RegionName"])).collect()),
     }
 }
 

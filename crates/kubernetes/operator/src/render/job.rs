@@ -269,7 +269,10 @@ impl<'a> Task<'a> {
             flags("maximum-record-age-in-seconds", spec.maximum_record_age_in_seconds),
             switches(&[("bisect-batch-on-function-error", spec.bisect_batch_on_function_error)]),
             flags("function-response-types", &spec.function_response_types),
-            flags("filter", spec.filter_criteria.iter().flat_map(|its| &its.filters).map(|filter| &filter.pattern)),
+            flags(
+                "filter",
+                spec.filter_criteria.iter().flat_map(|criteria| &criteria.filters).map(|filter| &filter.pattern),
+            ),
             flags("timeout", spec.timeout_seconds),
             flags("concurrency", spec.concurrency),
             flags("parallelization-factor", spec.parallelization_factor),

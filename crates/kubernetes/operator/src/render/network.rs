@@ -141,7 +141,7 @@ mod tests {
         };
         let mut admitted = Vec::new();
         for rule in json!(policy(&sample.inputs()))["spec"]["ingress"].as_array().unwrap() {
-            if rule["ports"].as_array().unwrap().iter().any(|its| its["port"] == port) {
+            if rule["ports"].as_array().unwrap().iter().any(|value| value["port"] == port) {
                 let Some(peers) = rule["from"].as_array() else { return vec!["all".to_owned()] };
                 admitted.extend(peers.iter().map(name));
             }

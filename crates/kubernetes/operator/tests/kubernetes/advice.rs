@@ -48,7 +48,10 @@ async fn a_class_that_is_mistyped_for_one_founder_can_be_corrected() {
     let zones =
         |class| json!({"zones": [{"name": "a"}, {"name": "b"}, {"name": "c", "storage": {"storageClassName": class}}]});
     world.create(3, zones("missing")).await;
-    eventually("the others answer", async || world.resource().await.status.is_some_and(|its| its.ring.is_some())).await;
+    eventually("the others answer", async || {
+        world.resource().await.status.is_some_and(|cluster| cluster.ring.is_some())
+    })
+    .await;
     // The advice follows the status before, so it needs one more look.
     world.edit(json!({"replaceAfterSeconds": 1234})).await;
     eventually("the edit is seen", async || {

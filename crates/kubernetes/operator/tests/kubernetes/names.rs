@@ -28,8 +28,8 @@ async fn labelled<K>(world: &World) -> Vec<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + std::fmt::Debug + DeserializeOwned,
 {
-    let its = ListParams::default().labels(&format!("dynamo-k8s.io/cluster={YOUNGER}"));
-    world.api::<K>().list(&its).await.unwrap().items
+    let params = ListParams::default().labels(&format!("dynamo-k8s.io/cluster={YOUNGER}"));
+    world.api::<K>().list(&params).await.unwrap().items
 }
 
 /// All objects of the younger cluster.

@@ -148,7 +148,8 @@ impl Admin for NodeService {
         let compaction = compaction(&self.node);
         let mut nodes: Vec<NodeStatus> = self.membership.with(|machine| {
             let heard = machine.members().filter(|(info, detector)| shown(info, detector));
-            let heard = heard.map(|(info, its)| self.node_status(info, its.state(), its.heard_us(), &compaction));
+            let heard = heard
+                .map(|(info, detector)| self.node_status(info, detector.state(), detector.heard_us(), &compaction));
             let unheard = self.membership.unheard(machine);
             heard
                 .chain(unheard.iter().map(|known| self.node_status(&known.info, known.state, 0, &compaction)))

@@ -82,7 +82,8 @@ impl TasksService {
     fn tasks(&self, tables: &Summary) -> Vec<Task> {
         let status = self.maintenance.load_full();
         let strained = self.api.strained_node();
-        let mut tasks = Vec::from_iter(self.api.tasks().into_iter().map(|its| of_leader(its, strained.as_deref())));
+        let mut tasks =
+            Vec::from_iter(self.api.tasks().into_iter().map(|report| of_leader(report, strained.as_deref())));
         tasks.extend(self.records.deletion_task());
         let left = [
             ("catch-up", (tables.behind + tables.arriving) as u64, "partitions"),

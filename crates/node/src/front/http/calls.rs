@@ -66,7 +66,8 @@ impl HttpApi {
         let document = match operation {
             Operation::DescribeApi => serde_yaml::from_str(OPENAPI).expect("a test reads it"),
             Operation::ListBuckets => {
-                let buckets = self.node.buckets.list().into_iter().map(|its| dynamo_json::bucket(&its.to_wire()));
+                let buckets =
+                    self.node.buckets.list().into_iter().map(|settings| dynamo_json::bucket(&settings.to_wire()));
                 json!({ "buckets": Value::from_iter(buckets) })
             }
             Operation::DescribeBucket => dynamo_json::bucket(&self.node.buckets.get(&named.bucket)?.to_wire()),

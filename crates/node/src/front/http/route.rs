@@ -141,10 +141,11 @@ mod tests {
         let (api, mut described): (Value, _) = (serde_yaml::from_str(super::super::OPENAPI).unwrap(), 0);
         for (path, item) in api["paths"].as_object().unwrap() {
             for method in [Method::GET, Method::PUT, Method::POST, Method::DELETE, Method::PATCH, Method::OPTIONS] {
-                let (uri, its) = (path.replace(['{', '}'], "").parse().unwrap(), &item[method.as_str().to_lowercase()]);
+                let (uri, value) =
+                    (path.replace(['{', '}'], "").parse().unwrap(), &item[method.as_str().to_lowercase()]);
                 let served = parse(&method, &uri).ok().map(|(operation, _)| operation);
-                assert_eq!(served.map(|served| format!("{served:?}")).as_deref(), its["operationId"].as_str());
-                let parameters = its["parameters"].as_array().into_iter().flatten();
+                assert_eq!(served.map(|served| format!("{served:?}")).as_deref(), value["operationId"].as_str());
+                let parameters = value["parameters"].as_array().into_iter().flatten();
                 let parameters = parameters.map(|one| api.pointer(&one["$ref"].as_str().unwrap()[1..]).unwrap());
                 let names = parameters.filter(|one| one["in"] == "query").map(|one| one["name"].as_str().unwrap());
                 assert_eq!(Vec::from_iter(names), served.map_or(&[][..], Operation::parameters), "{method} {path}");

@@ -47,16 +47,19 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
     };
     let mut candidates: Candidates = walk.iter().enumerate().map(candidate).collect();
     // A replica in another zone that has not answered yet must not pass for the quickest.
-    let (me, is_untried) = (host.me(), |its: &Candidate| its.replica && its.latency_us == 0 && its.node != host.me());
+    let (me, is_untried) = (host.me(), |candidate: &Candidate| {
+        candidate.replica && candidate.latency_us == 0 && candidate.node != host.me()
+    });
     if candidates.iter().any(is_untried)
-        && !candidates.iter().any(|its| its.replica && its.node == me)
-        && let Some(near) = candidates
-            .iter()
-            .find(|its| its.replica && its.latency_us != LAST_RESORT_US && ring.share_zone(its.node, me))
+        && !candidates.iter().any(|candidate| candidate.replica && candidate.node == me)
+        && let Some(near) = candidates.iter().find(|candidate| {
+            candidate.replica && candidate.latency_us != LAST_RESORT_US && ring.share_zone(candidate.node, me)
+        })
     {
         let latency_us = near.latency_us + 1;
-        let far = candidates.iter_mut().filter(|its| is_untried(its) && !ring.share_zone(its.node, me));
-        far.for_each(|its| its.latency_us = latency_us);
+        let far =
+            candidates.iter_mut().filter(|candidate| is_untried(candidate) && !ring.share_zone(candidate.node, me));
+        far.for_each(|candidate| candidate.latency_us = latency_us);
     }
     if asks_down_node {
         host.observe(Observation::AsksDownNode);
@@ -67,6 +70,7 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
 /// A deletion may use a disk's reserve. So it also goes to the nodes that take no other writes, unless they have
 /// `refused` it already.
 pub(crate) fn use_reserves(candidates: &mut [Candidate], refused: &[NodeId]) {
-    let may_take = |its: &&mut Candidate| its.state == NodeState::ReadOnly && !refused.contains(&its.node);
-    candidates.iter_mut().filter(may_take).for_each(|its| its.state = NodeState::Up);
+    let may_take =
+        |candidate: &&mut Candidate| candidate.state == NodeState::ReadOnly && !refused.contains(&candidate.node);
+    candidates.iter_mut().filter(may_take).for_each(|candidate| candidate.state = NodeState::Up);
 }

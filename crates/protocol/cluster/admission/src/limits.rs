@@ -246,12 +246,13 @@ impl Limits {
         }
         for told in report {
             // A peer may not know a changed limit yet, so this node's own calls decide.
-            let own = self.buckets.get(&told.limit.id).filter(|its| its.used_us.is_some_and(|us| now_us < us + NEW_US));
+            let own =
+                self.buckets.get(&told.limit.id).filter(|bucket| bucket.used_us.is_some_and(|us| now_us < us + NEW_US));
             let bucket =
-                self.bucket(now_us, Limit { units: own.map_or(told.limit.units, |its| its.units), ..told.limit });
+                self.bucket(now_us, Limit { units: own.map_or(told.limit.units, |bucket| bucket.units), ..told.limit });
             let before = bucket.peers.insert(from, (*told, now_us));
-            let before =
-                before.filter(|(its, heard_us)| its.since_us == told.since_us && now_us < heard_us + REPORTED_US);
+            let before = before
+                .filter(|(spending, heard_us)| spending.since_us == told.since_us && now_us < heard_us + REPORTED_US);
             match before.map(|(before, _)| before.spent).or(told.is_new.then_some(0)) {
                 Some(known) => bucket.add(known.saturating_sub(told.spent).saturating_mul(HALF), burst_us),
                 // What the peer has used out of this node's sight is not charged again. Its copy says what is left.

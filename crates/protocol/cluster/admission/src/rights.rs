@@ -104,7 +104,9 @@ impl Rights {
             Access::Read => self.have(Right::Backup) || self.read.iter().any(matches),
             Access::Write => self.have(Right::Admin) || self.write.iter().any(matches),
             Access::Manage => self.have(Right::Admin) || self.manage.iter().any(matches),
-            Access::Describe => [Access::Read, Access::Write, Access::Manage].iter().any(|its| self.allow(*its, table)),
+            Access::Describe => {
+                [Access::Read, Access::Write, Access::Manage].iter().any(|access| self.allow(*access, table))
+            }
         }
     }
 }

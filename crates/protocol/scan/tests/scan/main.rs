@@ -57,7 +57,7 @@ fn state(writer: u128, values: &[&'static str]) -> Bytes {
 
 /// Each record as `key=value,value`, sorted.
 fn shown(page: &ScanResponse) -> Vec<String> {
-    let lines = page.records.iter().map(|its| [&its.key[..], b"=", &its.values.join(&b',')].concat());
+    let lines = page.records.iter().map(|record| [&record.key[..], b"=", &record.values.join(&b',')].concat());
     let mut lines: Vec<String> = lines.map(|line| String::from_utf8(line).unwrap()).collect();
     lines.sort();
     lines

@@ -25,7 +25,9 @@ fn all_pages(scene: &mut Scene, mut request: ScanRequest) -> (ScanResponse, Vec<
     let (mut all, mut cursors) = (ScanResponse::default(), Vec::new());
     loop {
         let page = scene.page(request.clone()).unwrap();
-        assert!(page.records.iter().skip(1).map(|its| its.bytes()).sum::<usize>() < scene.limits.page_bytes as usize);
+        assert!(
+            page.records.iter().skip(1).map(|record| record.bytes()).sum::<usize>() < scene.limits.page_bytes as usize
+        );
         all.records.extend(page.records);
         if page.next.is_empty() {
             return (all, cursors);

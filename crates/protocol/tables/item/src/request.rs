@@ -474,7 +474,7 @@ impl Request {
             Action::Transact(step) => match &**step {
                 Step::Lock { attempt, intents } | Step::AtOnce { attempt, intents } => {
                     is_key(&attempt.decision_key())
-                        && intents.iter().all(|its| its.table.is_dynamodb() && is_key(&its.key))
+                        && intents.iter().all(|intent| intent.table.is_dynamodb() && is_key(&intent.key))
                 }
                 Step::Decide(request) => is_key(&request.attempt.decision_key()),
                 Step::Unlock { items, .. } => items.iter().all(|(table, key)| table.is_dynamodb() && is_key(key)),
@@ -483,13 +483,13 @@ impl Request {
             Action::PastLocks(_) => false,
             Action::Region(step) => match &**step {
                 _ if !self.table.is_dynamodb() => false,
-                RegionStep::Round(round) => round.links.iter().all(|its| its.link.is(Reader::Link)),
+                RegionStep::Round(round) => round.links.iter().all(|progress| progress.link.is(Reader::Link)),
                 RegionStep::Receive { .. } => step.versions().all(|version| is_key(&version.key)),
                 RegionStep::Forget(keys) => keys.iter().all(is_key),
             },
             Action::Shard { .. } => self.table.is(Reader::Stream),
             Action::Resolve(resolve) => {
-                resolve.logs.iter().all(|its| its.table.is_dynamodb() && its.window.is(Reader::Span))
+                resolve.logs.iter().all(|request| request.table.is_dynamodb() && request.window.is(Reader::Span))
             }
             Action::Get(key)
             | Action::Write { key, .. }

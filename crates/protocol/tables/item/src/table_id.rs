@@ -193,7 +193,7 @@ impl TableId {
     /// The tables whose items go with this one's: an index's positions, or a table's tombstones, fence and log.
     pub fn companions(self) -> impl Iterator<Item = TableId> {
         let all = [self.positions(), self.tombstones(), self.fence(), self.log()];
-        all.into_iter().filter(move |its| (its.kind() == Self::POSITIONS) == (self.kind() == Self::INDEX))
+        all.into_iter().filter(move |id| (id.kind() == Self::POSITIONS) == (self.kind() == Self::INDEX))
     }
 
     /// Whether it serves indexes, streams, transactions, the archive or regions, so that no client has written its

@@ -247,14 +247,14 @@ impl<S: TableSchema> Catalog<S> {
     ) -> Result<Option<Arc<Table<S>>>> {
         for _ in 0..ATTEMPTS_MAX {
             let newest = self.read(backend, &table.name).await?;
-            let Some(newest) = newest.filter(|its| its.id == table.id) else { return Ok(None) };
+            let Some(newest) = newest.filter(|other| other.id == table.id) else { return Ok(None) };
             let (mut definition, condition) = (newest.definition.clone(), Condition::Version(newest.version));
             edit(&mut definition.streams);
             if definition.streams == newest.definition.streams {
                 return Ok(Some(newest));
             }
             if definition.streams.len() < newest.definition.streams.len() {
-                let kept = |old: &&Stream| definition.streams.iter().any(|its| its.id == old.id);
+                let kept = |old: &&Stream| definition.streams.iter().any(|stream| stream.id == old.id);
                 let gone = newest.definition.streams.iter().filter(|old| !kept(old)).map(|old| old.created_ms).max();
                 definition.former_stream_ms = definition.former_stream_ms.max(gone);
             }

@@ -113,8 +113,9 @@ impl GlobalIndexDefinition {
 impl Definition {
     /// The tables of its global indexes, and its streams that take changes.
     pub fn consumers(&self) -> impl Iterator<Item = Consumer> {
-        let streams = self.streams.iter().enumerate().filter(|(_, its)| its.phase < Phase::Closing);
-        let consumer = |(index, its): (_, &Stream)| Consumer { id: its.table(), index, is_original: its.is_original };
+        let streams = self.streams.iter().enumerate().filter(|(_, stream)| stream.phase < Phase::Closing);
+        let consumer =
+            |(index, stream): (_, &Stream)| Consumer { id: stream.table(), index, is_original: stream.is_original };
         self.index_tables().chain(streams.map(consumer))
     }
 
@@ -125,12 +126,12 @@ impl Definition {
 
     /// Its stream, unless that is switched off.
     pub fn stream(&self) -> Option<&Stream> {
-        self.streams.last().filter(|its| its.phase <= Phase::Enabled)
+        self.streams.last().filter(|stream| stream.phase <= Phase::Enabled)
     }
 
     /// When its newest stream began, even if that has ended.
     pub fn latest_stream_ms(&self) -> Option<u64> {
-        self.streams.last().map(|its| its.created_ms).max(self.former_stream_ms)
+        self.streams.last().map(|stream| stream.created_ms).max(self.former_stream_ms)
     }
 
     /// The names and types of the attributes in its key.
@@ -141,11 +142,14 @@ impl Definition {
 
     /// The tables of its global indexes.
     pub fn index_tables(&self) -> impl Iterator<Item = Consumer> {
-        self.global_indexes.iter().enumerate().flat_map(|(index, its)| {
+        self.global_indexes.iter().enumerate().flat_map(|(index, global_index)| {
             let consumer = |id, is_original| Consumer { id: TableId(id), index, is_original };
-            [its.serving.map(|id| consumer(id, its.is_original)), its.filling.map(|id| consumer(id, false))]
-                .into_iter()
-                .flatten()
+            [
+                global_index.serving.map(|id| consumer(id, global_index.is_original)),
+                global_index.filling.map(|id| consumer(id, false)),
+            ]
+            .into_iter()
+            .flatten()
         })
     }
 

@@ -110,11 +110,13 @@ impl Coordinator {
         }
 
         if let Some(ballot) = pending.as_leader {
-            let leads = |replica: &&mut Replica| replica.leadership().is_some_and(|its| its.chosen.ballot == ballot);
+            let leads = |replica: &&mut Replica| {
+                replica.leadership().is_some_and(|leadership| leadership.chosen.ballot == ballot)
+            };
             let replica = replicas.get_mut(&partition).filter(leads).ok_or(Error::NotReady)?;
             (pending.attempts, pending.unknown_after) = (pending.attempts + 1, request.is_write().then_some(node.now));
             // With this log position, a read shows all chosen writes even while the leader begins no requests.
-            let chosen = replica.leadership().map(|its| its.chosen).unwrap_or_default();
+            let chosen = replica.leadership().map(|leadership| leadership.chosen).unwrap_or_default();
             replica.serve(request, chosen, None, ReplyTo::Here(id), node);
             return Ok(());
         }

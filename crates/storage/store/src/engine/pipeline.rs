@@ -47,7 +47,8 @@ impl<E: Engine> Stage<E> {
                 self.has_work.wait(&mut slot);
                 continue;
             };
-            let bytes = changes.iter().map(|its| its.key.len() + its.value.as_ref().map_or(0, Bytes::len)).sum();
+            let bytes =
+                changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len)).sum();
             let batch = || Batch { changes: changes.to_vec(), bytes, needs_sync: false };
             match MutexGuard::unlocked(&mut slot, || self.engine.commit(batch())) {
                 Ok(()) => slot.changes = None,
@@ -96,7 +97,8 @@ impl<E: Engine> Pipeline<E> {
     }
 
     fn wait_for_range(&self, &Scan { space, prefix, .. }: &Scan<'_>) -> Result<(), EngineError> {
-        self.shared.wait(|changes| first_from(changes, space, prefix).is_some_and(|its| its.key.starts_with(prefix)))
+        self.shared
+            .wait(|changes| first_from(changes, space, prefix).is_some_and(|change| change.key.starts_with(prefix)))
     }
 
     fn stop(&self) {
@@ -118,7 +120,8 @@ impl<E: Engine> Drop for Pipeline<E> {
 impl<E: Engine> Reading for Pipeline<E> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let changes = self.shared.slot.lock().changes.clone();
-        match changes.as_deref().and_then(|changes| first_from(changes, space, key)).filter(|its| its.key == key) {
+        match changes.as_deref().and_then(|changes| first_from(changes, space, key)).filter(|change| change.key == key)
+        {
             Some(change) => Ok(change.value.clone()),
             None => self.shared.engine.get(space, key),
         }

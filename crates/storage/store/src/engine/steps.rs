@@ -73,7 +73,7 @@ pub(super) fn chosen_step(keyspace: &Keyspace, level: u8, strategy: Leveled) -> 
             let files = Vec::from_iter(tables().map(|table| (table.path.to_path_buf(), table.metadata.file_size)));
             let upper = version.level(level.into())?.list_ids();
             let upper_bytes =
-                tables().filter(|table| upper.contains(&table.id())).map(|its| its.metadata.file_size).sum();
+                tables().filter(|table| upper.contains(&table.id())).map(|table| table.metadata.file_size).sum();
             Some(Step { strategy, bytes: files.iter().map(|(_, bytes)| bytes).sum(), upper_bytes, files })
         }
         _ => None,

@@ -33,7 +33,8 @@ pub(crate) fn back_to(partition: u16, complete: LogPosition) -> Vec<u8> {
 
 /// The change that restores an undo record. A damaged one gives a damaged item, which is never taken for a missing one.
 pub(crate) fn change_back(storage_key: Bytes, saved: Bytes) -> Change {
-    let decode = || Record::decode(&storage_key, saved.clone()).map_or((Bytes::new(), 0), |its| (its.set, its.digest));
+    let decode =
+        || Record::decode(&storage_key, saved.clone()).map_or((Bytes::new(), 0), |record| (record.set, record.digest));
     Change { record: (!saved.is_empty()).then(decode), storage_key }
 }
 

@@ -123,7 +123,10 @@ fn check_item(operations: &[Operation]) -> Option<(&'static str, String)> {
     if explains(&consistent) {
         return Some(("dirty-read", format!("a read has shown a value that was never chosen: see {stuck}")));
     }
-    let failed = operations.iter().enumerate().filter(|(_, its)| its.has_failed() && its.began_us <= stuck.ended_us);
+    let failed = operations
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.has_failed() && operation.began_us <= stuck.ended_us);
     for (at, write) in failed.rev().take(SUSPECTS_MAX) {
         let mut relaxed = operations.to_vec();
         relaxed[at] = Operation { outcome: TableCallOutcome::Unknown, ended_us: u64::MAX, ..*write };

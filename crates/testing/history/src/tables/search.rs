@@ -66,7 +66,9 @@ fn reachable(mut next: Vec<State>, operations: &[Operation], guesses_max: Option
     let mut found = BTreeSet::new();
     while let Some(mut state) = next.pop() {
         // A request that changes nothing takes effect as early as it can. That rules out no order.
-        let only_reads = |its: &Operation| !its.command.is_write() || its.outcome == TableCallOutcome::ConditionFailed;
+        let only_reads = |operation: &Operation| {
+            !operation.command.is_write() || operation.outcome == TableCallOutcome::ConditionFailed
+        };
         state.pending.retain(|at| {
             let operation = &operations[*at];
             let takes_effect = only_reads(operation) && apply(operation, state.value).is_some();

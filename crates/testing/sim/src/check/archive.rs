@@ -37,8 +37,11 @@ pub fn check_archive(
         let own = segments.iter().flat_map(|segment| segment.windows.iter().map(move |window| (segment, window)));
         let own = Vec::from_iter(own.filter(|(_, window)| window.window == base.window));
         let until_us = own.iter().map(|(segment, _)| segment.until_us).max().unwrap_or(0);
-        let changes =
-            own.iter().flat_map(|(_, window)| &window.runs).flat_map(|run| &run.changes).map(|its| its.time_us);
+        let changes = own
+            .iter()
+            .flat_map(|(_, window)| &window.runs)
+            .flat_map(|run| &run.changes)
+            .map(|archived| archived.time_us);
         let times = changes.chain(own.iter().map(|(segment, _)| segment.until_us)).chain([base.from_us]);
         let times = BTreeSet::from_iter(times.filter(|time_us| (base.from_us..=until_us).contains(time_us)));
         let count = if at + 1 == archive.bases.len() { usize::MAX } else { TIMES };

@@ -10,9 +10,9 @@ use crate::{
 
 /// `last` are the reads at the end of the run, long after the last session's time.
 pub fn check_expiry(calls: &[Called], last: &[Called]) -> Option<Violation> {
-    let about = |what, item| calls.iter().filter(move |its| its.call.what == what && its.call.item == item);
-    let is_done = |its: &&Called| matches!(its.outcome, TableCallOutcome::Done(_));
-    let early = calls.iter().filter(|its| its.call.what == CallKind::Prolong).find(|prolong| {
+    let about = |what, item| calls.iter().filter(move |called| called.call.what == what && called.call.item == item);
+    let is_done = |called: &&Called| matches!(called.outcome, TableCallOutcome::Done(_));
+    let early = calls.iter().filter(|called| called.call.what == CallKind::Prolong).find(|prolong| {
         let covers = |open: &Called| {
             open.ended_us < prolong.began_us && prolong.ended_us < open.began_us + SESSION_SECONDS * 1_000_000
         };
@@ -22,10 +22,10 @@ pub fn check_expiry(calls: &[Called], last: &[Called]) -> Option<Violation> {
     let what = early.map(|prolong| format!("session {} was gone before its time", prolong.call.item)).or_else(|| {
         last.iter().filter(|read| read.call.what == CallKind::GetSession).find_map(|read| {
             let item = read.call.item;
-            let may_be_prolonged =
-                about(CallKind::Prolong, item).any(|its| is_done(&its) || its.outcome == TableCallOutcome::Unknown);
+            let may_be_prolonged = about(CallKind::Prolong, item)
+                .any(|called| is_done(&called) || called.outcome == TableCallOutcome::Unknown);
             match read.outcome {
-                TableCallOutcome::Done(None) if about(CallKind::Prolong, item).any(|its| is_done(&its)) => {
+                TableCallOutcome::Done(None) if about(CallKind::Prolong, item).any(|called| is_done(&called)) => {
                     Some(format!("session {item} was prolonged, and is gone"))
                 }
                 TableCallOutcome::Done(Some(_)) if !may_be_prolonged => {

@@ -167,7 +167,11 @@ pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], quarantine: &[i64])
     }
     excuse_keys(kernel, endings);
     let mut by_item: BTreeMap<u16, Vec<Operation>> = BTreeMap::new();
-    kernel.table_clients.history.drain(..).for_each(|its| by_item.entry(its.item).or_default().push(its));
+    kernel
+        .table_clients
+        .history
+        .drain(..)
+        .for_each(|operation| by_item.entry(operation.item).or_default().push(operation));
     for (item, mut operations) in by_item {
         if let Some(before_us) = kernel.losses.excused.get(&partition_of(item, &kernel.shape)).copied() {
             check_quarantine(kernel, &operations, quarantine);
@@ -217,10 +221,12 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
     let ran_alone = |one: &Operation| {
         operations.iter().filter(|other| other.began_us <= one.ended_us && other.ended_us >= one.began_us).count() == 1
     };
-    let first = operations.iter().filter(|its| its.began_us > loss_us && ran_alone(its)).find_map(|its| {
-        let TableCallOutcome::Done(value) = its.outcome else { return None };
-        Some(Operation { command: Command::Set(value), ..*its })
-    });
+    let first = operations.iter().filter(|operation| operation.began_us > loss_us && ran_alone(operation)).find_map(
+        |operation| {
+            let TableCallOutcome::Done(value) = operation.outcome else { return None };
+            Some(Operation { command: Command::Set(value), ..*operation })
+        },
+    );
     let Some(first) = first else { return Vec::new() };
     operations.retain(|operation| operation.began_us > first.ended_us);
     operations.insert(0, first);
@@ -229,11 +235,13 @@ fn after(mut operations: Vec<Operation>, loss_us: u64) -> Vec<Operation> {
 
 /// With a single rolled-back disk, another replica had each acknowledged write.
 fn check_quarantine(kernel: &mut Kernel, operations: &[Operation], quarantine: &[i64]) {
-    let may_write = |its: &&Operation| {
-        its.command.is_write() && matches!(its.outcome, TableCallOutcome::Done(_) | TableCallOutcome::Unknown)
+    let may_write = |operation: &&Operation| {
+        operation.command.is_write()
+            && matches!(operation.outcome, TableCallOutcome::Done(_) | TableCallOutcome::Unknown)
     };
     let (Some(last), Some(end)) = (operations.iter().rfind(may_write), operations.last()) else { return };
-    let is_last = operations.iter().filter(may_write).filter(|its| its.ended_us >= last.began_us).count() == 1;
+    let is_last =
+        operations.iter().filter(may_write).filter(|operation| operation.ended_us >= last.began_us).count() == 1;
     let (TableCallOutcome::Done(Some(written)), TableCallOutcome::Done(left)) = (last.outcome, end.outcome) else {
         return;
     };

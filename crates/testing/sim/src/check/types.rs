@@ -86,16 +86,16 @@ impl TypedKey {
             Some(Made { id: *id, attempt, minted: write.minted?, acknowledged_us, takers: Vec::new() })
         }));
         let takes = |later: &Made, earlier: &Made| {
-            let (its, name) = (later.attempt, earlier.attempt.put);
-            let [removes, puts] = [its.remove, its.put].map(|other| name.is_some() && other == name);
+            let (attempt, name) = (later.attempt, earlier.attempt.put);
+            let [removes, puts] = [attempt.remove, attempt.put].map(|other| name.is_some() && other == name);
             // Without a context, the node reads for the client.
             let reads_all = is_strict
-                && !its.has_context
-                && (its.clears || removes)
+                && !attempt.has_context
+                && (attempt.clears || removes)
                 && !history.has_lost_a_copy(earlier.id, later.minted.at_us);
             (reads_all && earlier.acknowledged_us.is_some_and(|at| at < history.write(later.id).began_us))
-                || ((its.clears || removes || puts) && its.read.binary_search(&earlier.id).is_ok())
-                || (puts && its.arrived.binary_search(&earlier.id).is_ok())
+                || ((attempt.clears || removes || puts) && attempt.read.binary_search(&earlier.id).is_ok())
+                || (puts && attempt.arrived.binary_search(&earlier.id).is_ok())
         };
         for at in 0..made.len() {
             made[at].takers = (0..made.len()).filter(|other| *other != at && takes(&made[*other], &made[at])).collect();

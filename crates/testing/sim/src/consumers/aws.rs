@@ -261,7 +261,8 @@ impl Aws {
         }
         let mut page = stage.call(GetRecords, &json!({ "ShardIterator": iterator.inner })).await?;
         let made_ms = |record: &Value| 1000 * record["dynamodb"]["ApproximateCreationDateTime"].as_u64().unwrap_or(0);
-        if iterator.empty_pages_left.is_none() && list(&page["Records"]).any(|its| self.hides(stage, made_ms(its))) {
+        if iterator.empty_pages_left.is_none() && list(&page["Records"]).any(|value| self.hides(stage, made_ms(value)))
+        {
             cover!("aws.empty_pages");
             return empty_page(Some(self.empty_pages));
         }

@@ -140,8 +140,8 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
         ActKind::Audit => claims::audit(&place, &history).await,
         ActKind::Add => drop(place.api(Operation::UpdateTable, replicas("Create")).await),
         ActKind::Remove => {
-            let serves = has(&describe().await["Replicas"], &|its| {
-                its["RegionName"] == other && its["ReplicaStatus"] == "ACTIVE"
+            let serves = has(&describe().await["Replicas"], &|value| {
+                value["RegionName"] == other && value["ReplicaStatus"] == "ACTIVE"
             });
             if serves {
                 place.api(Operation::UpdateTable, replicas("Delete")).await.ok();

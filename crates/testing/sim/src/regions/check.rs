@@ -50,16 +50,16 @@ async fn look(places: Vec<Place>) -> Result<Agreed, Violation> {
     };
     let replicas = |table: &Json| {
         let all = table["Table"]["Replicas"].as_array().cloned().unwrap_or_default().into_iter();
-        Vec::from_iter(all.filter(|its| its["ReplicaStatus"] != "CREATION_FAILED"))
+        Vec::from_iter(all.filter(|value| value["ReplicaStatus"] != "CREATION_FAILED"))
     };
     let first = replicas(&ask(0, Operation::DescribeTable, json!({})).await?);
-    let is_member = |region: &usize| *region == 0 || first.iter().any(|its| its["RegionName"] == name(*region));
+    let is_member = |region: &usize| *region == 0 || first.iter().any(|value| value["RegionName"] == name(*region));
     let (members, mut common) = (Vec::from_iter((0..places.len()).filter(is_member)), None);
     for &region in &members {
         let table = ask(region, Operation::DescribeTable, json!({})).await?;
         let others = replicas(&table);
         let is_active =
-            table["Table"]["TableStatus"] == "ACTIVE" && others.iter().all(|its| its["ReplicaStatus"] == "ACTIVE");
+            table["Table"]["TableStatus"] == "ACTIVE" && others.iter().all(|value| value["ReplicaStatus"] == "ACTIVE");
         if !is_active || others.len() + 1 != members.len() {
             return Err(differ(format!(
                 "{} is {}, with the replicas {}",
@@ -75,7 +75,11 @@ async fn look(places: Vec<Place>) -> Result<Agreed, Violation> {
             return Err(Violation::new("index", None, format!("in {}: {what}", name(region))));
         }
         let items = Items::from_iter(
-            scan["Items"].as_array().into_iter().flatten().filter_map(|its| number(&its["k"]).zip(number(&its["v"]))),
+            scan["Items"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(|value| number(&value["k"]).zip(number(&value["v"]))),
         );
         let mut values = Vec::new();
         for setting in Setting::ALL {
@@ -233,8 +237,10 @@ impl Regions {
             let promised = || writes.iter().filter(|write| write.item == item && is_promised(write));
             let Some(&winner) = items.get(&item.into()) else {
                 let put = promised().rfind(|write| write.is_lasting)?;
-                let mut ends =
-                    writes.iter().enumerate().filter(|(_, its)| its.item == item && !its.is_lasting && !its.is_refused);
+                let mut ends = writes
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, write)| write.item == item && !write.is_lasting && !write.is_refused);
                 let is_ended =
                     ends.any(|(number, _)| !promised().any(|later| later.is_lasting && follows(later, number)));
                 return (!is_ended).then(|| format!("item {item} is gone, and nothing has deleted {put:?}"));
@@ -256,7 +262,7 @@ impl Regions {
             .checks
             .iter()
             .filter(|((from, _), _)| *from == name(0))
-            .map(|(_, its)| its.ended_ms)
+            .map(|(_, check)| check.ended_ms)
             .max();
         self.await_here(first, async move { place.call(0, None, Work::Order(Event::Check)).await.ok() });
         loop {

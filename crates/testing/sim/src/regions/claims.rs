@@ -38,7 +38,8 @@ pub async fn audit(place: &Place, history: &Mutex<History>) {
     if !scan["LastEvaluatedKey"].is_null() {
         return;
     }
-    let items = BTreeSet::from_iter(scan["Items"].as_array().into_iter().flatten().filter_map(|its| number(&its["k"])));
+    let items =
+        BTreeSet::from_iter(scan["Items"].as_array().into_iter().flatten().filter_map(|value| number(&value["k"])));
     let history = &mut *history.lock();
     for write in history.writes.iter().filter(|write| write.item >= FIRST_SESSION) {
         let until_ms = status.tables.first().and_then(|table| table.received.get(&name(write.region))?.until_ms());

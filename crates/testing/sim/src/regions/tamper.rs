@@ -42,7 +42,8 @@ pub fn work(known_bad: Option<KnownBad>, work: &mut Work) -> bool {
             *work = Work::ReceiveWithoutLowWatermark(std::mem::take(batches));
         }
         (BadRegions::ExpiryObeyed, Work::Link(LinkCall::Receive(batches))) => {
-            let expiries = batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|its| its.is_expiry());
+            let expiries =
+                batches.iter_mut().flat_map(|batch| &mut batch.versions).filter(|version| version.is_expiry());
             expiries.for_each(|expiry| expiry.write_timestamp.us += 1);
         }
         (BadRegions::NoRevival, Work::Link(LinkCall::Receive(batches))) => {

@@ -108,7 +108,8 @@ impl Work {
             }
             Work::StalePut(line) => {
                 let table = api.database.catalog.read(backend, TABLE).await?;
-                let table = table.filter(|table| table.definition.global.as_ref().is_some_and(|its| its.is_filled));
+                let table =
+                    table.filter(|table| table.definition.global.as_ref().is_some_and(|global| global.is_filled));
                 let table = table.ok_or_else(|| ApiError::validation("the table has not served here"))?;
                 let format = ItemFormat::of_definition(&keys()?)?;
                 let (key, value) = format.from_json(line.as_bytes())?;
@@ -120,8 +121,12 @@ impl Work {
             }
             Work::DropCursors(partition) => {
                 let Some(table) = api.database.catalog.read(backend, TABLE).await? else { return Ok(Bytes::new()) };
-                let links =
-                    table.definition.global.iter().flat_map(|its| its.others()).map(|(name, its)| its.link(name));
+                let links = table
+                    .definition
+                    .global
+                    .iter()
+                    .flat_map(|global| global.others())
+                    .map(|(name, member)| member.link(name));
                 let action = Action::Log(Box::new(LogAction::Unsubscribe(links.collect())));
                 backend.request(Request { partition, table: table.id, consistent: true, action }).await.log()?;
                 Ok(Bytes::new())

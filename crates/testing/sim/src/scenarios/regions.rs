@@ -28,7 +28,9 @@ pub fn sites(seed: u64, shape: &mut Chance) -> Plan {
     fill(&mut plan, Mix { clients: 3, anywhere: 100, ..Mix::USUAL });
     // A query is settled only if its whole partition is: a write that is not chosen yet may have deleted an item.
     let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
-    requests.filter(|its| its.what == RequestKind::EventualQuery).for_each(|its| its.what = RequestKind::EventualGet);
+    requests
+        .filter(|request| request.what == RequestKind::EventualQuery)
+        .for_each(|request| request.what = RequestKind::EventualGet);
     plan
 }
 

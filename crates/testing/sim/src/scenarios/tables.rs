@@ -240,8 +240,9 @@ fn at_reserve(mut plan: Plan, chance: &mut Chance) -> Plan {
     let node = any_node(&plan, chance);
     let lasts = if plan.cluster.replication >= 3 { *chance.pick(&[200, 60_000]) } else { 200 };
     add(&mut plan, 19_000, lasts, Fault::Crash { node, power: chance.permille(500) });
-    must_succeed(&mut plan, |its| {
-        matches!(its.at_ms, 13_000..18_000 | 25_000..29_000) && matches!(its.what, Delete | DeleteIf | Get | Query)
+    must_succeed(&mut plan, |request| {
+        matches!(request.at_ms, 13_000..18_000 | 25_000..29_000)
+            && matches!(request.what, Delete | DeleteIf | Get | Query)
     });
     plan
 }
@@ -329,7 +330,9 @@ pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
         };
         add(&mut plan, at, 9_000, fault);
         let time = at + 3_000..at + 8_000;
-        must_succeed(&mut plan, |its| time.contains(&its.at_ms.into()) && !pair[..concerned].contains(&its.via));
+        must_succeed(&mut plan, |request| {
+            time.contains(&request.at_ms.into()) && !pair[..concerned].contains(&request.via)
+        });
     }
     plan
 }

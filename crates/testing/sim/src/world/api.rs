@@ -98,7 +98,7 @@ impl World {
         self.last_calls([(CreateNumbers, 0), (CreateSessions, 0)]);
         self.last_calls([(EnableExpiry, 0)]);
         self.run_until(self.kernel.now + TASKS_US);
-        let calls = self.kernel.api_clients.calls.iter().map(|its| its.call);
+        let calls = self.kernel.api_clients.calls.iter().map(|called| called.call);
         let written: BTreeSet<_> = calls.map(|call| (call.what.table(), call.item)).collect();
         let read = |table| [Get, GetSession, GetScratch].into_iter().find(|read| read.table() == table);
         let planned = self.kernel.api_clients.calls.len();
@@ -254,7 +254,7 @@ impl World {
     fn unpurged(&self) -> Option<Violation> {
         self.tables_by_partition().find_map(|(partition, tables)| {
             let is_left = |marked: TableId| {
-                tables.contains_key(&marked) || marked.companions().any(|its| tables.contains_key(&its))
+                tables.contains_key(&marked) || marked.companions().any(|id| tables.contains_key(&id))
             };
             let table = tables.keys().find(|table| table.marks().is_some_and(is_left))?;
             Some(Violation::new("catalog", None, format!("p{partition} keeps the items that {table:?} marks")))

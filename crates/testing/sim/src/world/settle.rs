@@ -123,8 +123,9 @@ impl World {
         if self.backups.under_way() > 0 {
             return Some("a backup or a restore is under way".into());
         }
-        let waits =
-            |key: &u16| self.replicas(*key).iter().flat_map(|its| &its.set).any(SiblingSet::has_pending_removals);
+        let waits = |key: &u16| {
+            self.replicas(*key).iter().flat_map(|replica| &replica.set).any(SiblingSet::has_pending_removals)
+        };
         if let Some(key) = self.kernel.typed_keys.keys().copied().find(waits) {
             return Some(format!("key-{key} has a pending removal"));
         }

@@ -221,7 +221,7 @@ impl<'a> Chooser<'a> {
         if is_named || !was_absent && !self.options.allow_partial {
             let periods = self.contents.windows.iter().filter(|window| window.table == *name);
             let periods = periods.flat_map(|window| self.contents.periods(window));
-            let periods = Vec::from_iter(periods.map(|its| format!("{} to {}", its.from, its.until)));
+            let periods = Vec::from_iter(periods.map(|period| format!("{} to {}", period.from, period.until)));
             let why = before.and_then(|reach| reach.ending).map(|why| format!(" ({why})")).unwrap_or_default();
             refuse!(
                 NoSuchBackup,
@@ -268,7 +268,7 @@ impl<'a> Chooser<'a> {
         }
         for Reach { window, .. } in &choice.reaches {
             let is_earlier =
-                |its: &&Reach<'_>| its.window.table_id != window.table_id && its.ending == Some(Ending::Deleted);
+                |reach: &&Reach<'_>| reach.window.table_id != window.table_id && reach.ending == Some(Ending::Deleted);
             if let Some(earlier) = tables[&window.table].iter().rfind(is_earlier) {
                 choice.warnings.push(format!(
                     "the table {} has replaced one that was deleted; for the last state of that one, restore to {}",

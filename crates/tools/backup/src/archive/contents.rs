@@ -116,9 +116,10 @@ impl Archive {
         let contents = self.contents().await?.judged_at(Timestamp::now());
         let unreadable =
             contents.unreadable.iter().map(|(object, corruption)| format!("{} {corruption}", self.inner.url(object)));
-        let damaged = contents.backups.iter().filter_map(|its| Some(format!("{}: {}", its.id, its.problem.as_ref()?)));
+        let damaged =
+            contents.backups.iter().filter_map(|listed| Some(format!("{}: {}", listed.id, listed.problem.as_ref()?)));
         let missing = if contents.windows.is_empty() { Vec::new() } else { self.inner.missing().await? };
-        let missing = missing.iter().map(|its| format!("{} is missing", self.inner.url(&its.object)));
+        let missing = missing.iter().map(|backup| format!("{} is missing", self.inner.url(&backup.object)));
         let warnings = unreadable.chain(damaged).chain(missing).collect();
         let mut periods = Vec::from_iter(contents.windows.iter().flat_map(|window| contents.periods(window)));
         periods
@@ -139,8 +140,12 @@ impl Archive {
         contents.unnumbered = history::number(&mut contents.windows);
         history::end_windows(&mut contents.windows);
         contents.backups = self.inner.list().await?;
-        contents.good =
-            contents.backups.iter().filter(|its| its.state == State::Good).map(|its| its.id.clone()).collect();
+        contents.good = contents
+            .backups
+            .iter()
+            .filter(|listed| listed.state == State::Good)
+            .map(|listed| listed.id.clone())
+            .collect();
         Ok(contents)
     }
 
@@ -303,7 +308,8 @@ impl Contents {
 
     /// For the API's calls.
     pub fn ranges(&self) -> Vec<RestorableRange> {
-        let last_abandoned = self.histories().into_iter().rfind(History::is_abandoned).map_or(0, |its| its.number);
+        let last_abandoned =
+            self.histories().into_iter().rfind(History::is_abandoned).map_or(0, |history| history.number);
         let range = |Reach { window, base, until_us, ending }: Reach<'_>| RestorableRange {
             table: window.table.clone(),
             table_id: window.table_id,

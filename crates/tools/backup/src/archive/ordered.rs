@@ -123,7 +123,11 @@ impl Archive {
         let mut reader = Reader::new(self, ready.segments.clone());
         while let Some((name, segment)) = reader.next().await? {
             let log_segment = segment.map_err(|corruption| self.inner.unusable(&name.object(), corruption, ADVICE))?;
-            let runs = log_segment.windows.iter().filter(|its| its.window.0 == window.id).flat_map(|its| &its.runs);
+            let runs = log_segment
+                .windows
+                .iter()
+                .filter(|segment| segment.window.0 == window.id)
+                .flat_map(|segment| &segment.runs);
             if runs.flat_map(|run| &run.changes).any(|change| (limit_us..=*time_us).contains(&change.time_us)) {
                 return Ok(true);
             } else if log_segment.until_us >= *time_us {

@@ -206,13 +206,13 @@ impl Recovery {
         let RecoveryPlan { time, history, warnings, .. } = &mut self.plan;
         let cluster = &choice.history.cluster;
         if let Some(id) = &options.backup {
-            let Some(named) = summaries.iter().find(|its| its.id == *id) else {
+            let Some(named) = summaries.iter().find(|summary| summary.id == *id) else {
                 refuse!(NoSuchBackup, "the location has no backup {id}: {UNTOUCHED}; see `dynamo backup list`");
             };
             return Ok(Some(named));
         }
         let is_latest = options.time.is_none() && choice.history.segments.end == u64::MAX;
-        match summaries.first().filter(|its| is_latest && its.started > *time) {
+        match summaries.first().filter(|summary| is_latest && summary.started > *time) {
             Some(other @ Summary { id, .. }) if other.identity() != *cluster && options.history.is_none() => refuse!(
                 OtherCluster,
                 "the archive is of the cluster {cluster}, but the cluster {} has made the newer backup {id}: \
@@ -222,19 +222,23 @@ impl Recovery {
             ),
             _ => {}
         }
-        let own = summaries.iter().filter(|its| its.identity() == *cluster);
-        let own = own.filter(|its| is_latest || its.finished <= *time);
-        let mut usable = own.clone().filter(|its| !its.is_best_effort());
-        let chosen = usable.clone().find(|its| its.everything).or_else(|| usable.next()).copied();
+        let own = summaries.iter().filter(|summary| summary.identity() == *cluster);
+        let own = own.filter(|summary| is_latest || summary.finished <= *time);
+        let mut usable = own.clone().filter(|summary| !summary.is_best_effort());
+        let chosen = usable.clone().find(|summary| summary.everything).or_else(|| usable.next()).copied();
         if !options.allow_partial {
-            for newer in own.take_while(|its| Some(**its) != chosen) {
+            for newer in own.take_while(|summary| Some(**summary) != chosen) {
                 check_may_be_skipped(newer, chosen, choice)?;
             }
         }
-        let rollback =
-            contents.histories().into_iter().rfind(|its| its.number < *history && its.ending == Some(Ending::Rollback));
-        let undone = rollback.map(|its| timestamp(contents.until_us_of(its.segments)));
-        if let Some(Summary { id, .. }) = chosen.filter(|its| undone.is_some_and(|undone| its.started <= undone)) {
+        let rollback = contents
+            .histories()
+            .into_iter()
+            .rfind(|other| other.number < *history && other.ending == Some(Ending::Rollback));
+        let undone = rollback.map(|history| timestamp(contents.until_us_of(history.segments)));
+        if let Some(Summary { id, .. }) =
+            chosen.filter(|summary| undone.is_some_and(|undone| summary.started <= undone))
+        {
             warnings.push(format!("the backup {id} is from before a rollback, and may have writes that were undone"));
         }
         Ok(chosen)
@@ -259,14 +263,15 @@ impl Recovery {
             self.archive.outer.check_no_newer_is_missing(backup).await?;
         }
         let is_open = |backup: &Summary, dataset: &DatasetSummary| !is_settled(backup, dataset, contents, choice);
-        let in_backup = backup.iter().flat_map(|its| its.datasets.iter().filter(|dataset| is_open(its, dataset)));
+        let in_backup =
+            backup.iter().flat_map(|summary| summary.datasets.iter().filter(|dataset| is_open(summary, dataset)));
         let others = Vec::from_iter(in_backup.map(DatasetSummary::label));
         // Without a backup of everything, any other one shows what else the cluster may have had.
-        let witnesses = summaries.iter().filter(|_| !backup.is_some_and(|its| its.everything));
-        let witness = witnesses.clone().find(|its| its.everything).or_else(|| witnesses.clone().next());
+        let witnesses = summaries.iter().filter(|_| !backup.is_some_and(|summary| summary.everything));
+        let witness = witnesses.clone().find(|summary| summary.everything).or_else(|| witnesses.clone().next());
         let filled = witness
             .iter()
-            .flat_map(|its| its.datasets.iter().filter(|dataset| dataset.keys > 0 && is_open(its, dataset)))
+            .flat_map(|summary| summary.datasets.iter().filter(|dataset| dataset.keys > 0 && is_open(summary, dataset)))
             .map(DatasetSummary::label);
         let outdated = self.tables_newer_than(backup, choice, options)?;
         let lacking = choice.lacking.iter().chain(outdated).map(|name| Label { name: name.clone(), dynamodb: true });
@@ -276,8 +281,8 @@ impl Recovery {
             let left_out = enumerate(&self.plan.left_out);
             let problem = format!("neither the archive nor a backup of its cluster has the {left_out} at this time");
             if !options.allow_partial {
-                let other =
-                    witness.map(|its| format!("take the rest from another backup with --backup {}, or ", its.id));
+                let other = witness
+                    .map(|summary| format!("take the rest from another backup with --backup {}, or ", summary.id));
                 refuse!(
                     Incomplete,
                     "{problem}: {UNTOUCHED}; {}go on without them with --allow-partial",
@@ -294,8 +299,9 @@ impl Recovery {
         if others.is_empty() {
             return Ok(());
         }
-        let names =
-            |dynamodb| others.iter().filter(|its| its.dynamodb == dynamodb).map(|its| its.name.clone()).collect();
+        let names = |dynamodb| {
+            others.iter().filter(|label| label.dynamodb == dynamodb).map(|label| label.name.clone()).collect()
+        };
         let selection = Selection { buckets: names(false), tables: names(true) };
         let wanted = RestoreOptions { backup: Some(backup.id.clone()), selection, ..restore_options(options) };
         let plan = self.others.insert(self.archive.outer.plan_restore(cluster, &wanted).await?).plan();

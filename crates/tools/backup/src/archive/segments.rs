@@ -66,9 +66,11 @@ impl<'a> Reader<'a> {
                 return Ok(Some((name, log_segment)));
             }
             let mut names = self.archive.list_segments().await?.names;
-            let is_wanted = |its: &LogSegmentName| {
-                let first = self.wanted.get(self.wanted.partition_point(|wanted| wanted.last < its.number));
-                its.last >= name.number && first.is_some_and(|wanted| wanted.number <= its.last)
+            let is_wanted = |log_segment_name: &LogSegmentName| {
+                let first =
+                    self.wanted.get(self.wanted.partition_point(|wanted| wanted.last < log_segment_name.number));
+                log_segment_name.last >= name.number
+                    && first.is_some_and(|wanted| wanted.number <= log_segment_name.last)
             };
             names.retain(is_wanted);
             if !names.first().is_some_and(|first| first.contains(name)) {
@@ -93,8 +95,9 @@ impl Archive {
 
     pub(super) async fn list_segments(&self) -> Result<Listing> {
         let (mut listing, objects) = (Listing::default(), self.inner.location.list(SEGMENTS).await?);
-        let mut found =
-            Vec::from_iter(objects.iter().filter_map(|its| Some((LogSegmentName::parse(&its.name)?, its.bytes))));
+        let mut found = Vec::from_iter(
+            objects.iter().filter_map(|object| Some((LogSegmentName::parse(&object.name)?, object.bytes))),
+        );
         // A bundle comes before the segments that it has.
         found.sort_unstable_by_key(|(name, _)| (name.number, std::cmp::Reverse((name.last, name.bundle.is_some()))));
         let mut bundle: Option<LogSegmentName> = None;
@@ -106,7 +109,7 @@ impl Archive {
             }
             bundle = name.bundle.map(|_| name).or(bundle);
             listing.names.push(name);
-            if name.bundle.map_or(4 * bytes, |its| its.plain_bytes) >= FULL_BYTES {
+            if name.bundle.map_or(4 * bytes, |bundle| bundle.plain_bytes) >= FULL_BYTES {
                 listing.large.insert(name);
             }
         }
@@ -176,7 +179,7 @@ fn groups(contents: &Contents) -> Vec<&[LogSegmentName]> {
     let (borders, names) = (BTreeSet::from_iter(borders), &contents.segments.names);
     let (old_us, newest) = (contents.until_us().saturating_sub(HOUR_US), contents.histories().pop());
     let is_old = |name: &LogSegmentName| {
-        name.until_us < old_us || newest.as_ref().is_some_and(|its| name.last < its.segments.start)
+        name.until_us < old_us || newest.as_ref().is_some_and(|history| name.last < history.segments.start)
     };
     let old = names.iter().take_while(|name| is_old(name)).count().min(names.len().saturating_sub(1));
     let period = |us: u64| if us / DAY_US < old_us / DAY_US { us / DAY_US * DAY_US } else { us / HOUR_US * HOUR_US };
@@ -187,7 +190,7 @@ fn groups(contents: &Contents) -> Vec<&[LogSegmentName]> {
         let is_repeat = name.number <= before.last;
         let leaps = name.until_us > 0
             && (name.first_us().abs_diff(time_us) >= AHEAD_US / 2 || period(name.until_us) != period(time_us));
-        let is_large = [before, name].iter().any(|its| contents.segments.large.contains(its));
+        let is_large = [before, name].iter().any(|name| contents.segments.large.contains(name));
         if !is_repeat
             && (at == old || name.number > before.last + 1 || borders.contains(&name.number) || leaps || is_large)
         {

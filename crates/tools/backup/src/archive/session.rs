@@ -218,7 +218,7 @@ impl<'a> Session<'a> {
     /// Stores a new or changed window.
     async fn save(&mut self, window: RecoveryWindow) -> Result<()> {
         self.worker.archive.write_window(&window).await?;
-        match self.contents.windows.iter_mut().find(|its| its.id == window.id) {
+        match self.contents.windows.iter_mut().find(|recovery_window| recovery_window.id == window.id) {
             Some(known) => *known = window,
             None => self.contents.windows.push(window),
         }
@@ -245,7 +245,7 @@ impl<'a> Session<'a> {
         for table in orders.tables.iter().filter(|table| table.restore.is_none()) {
             let asked_seconds = table.recovery_days.map(|days| u64::from(days) * 24 * 3600);
             let keep_seconds = asked_seconds.or(options.all_tables.then_some(options.keep.as_secs()));
-            let has_order = orders.backups.iter().any(|its| its.table_id == table.id && is_wanted(its));
+            let has_order = orders.backups.iter().any(|backup| backup.table_id == table.id && is_wanted(backup));
             let known = self.live().find(|window| window.table_id == table.id).cloned();
             let mut window = match &known {
                 None if keep_seconds.is_none() && !has_order => continue,
@@ -314,8 +314,10 @@ impl<'a> Session<'a> {
         let lead = history.map(|history| self.contents.uncertainty_of_lead(&history, round.clock_us, round.ahead_us));
         let mut newest = None;
         for mut window in Vec::from_iter(self.live().cloned()) {
-            let (before, begun_us) =
-                (window.uncertainties.clone(), window.bases.first().map_or(round.segment.until_us, |its| its.from_us));
+            let (before, begun_us) = (
+                window.uncertainties.clone(),
+                window.bases.first().map_or(round.segment.until_us, |base| base.from_us),
+            );
             // The partitions report an open uncertainty again, or its end.
             let open = window.uncertainties.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
             let has_ended =
@@ -366,7 +368,7 @@ impl<'a> Session<'a> {
             WindowEnd::Clock => Ending::Clock,
         };
         let (inside, outside): (Vec<_>, Vec<_>) =
-            ended.into_iter().partition(|(window, _)| segment.windows.iter().any(|its| its.window == *window));
+            ended.into_iter().partition(|(window, _)| segment.windows.iter().any(|segment| segment.window == *window));
         for (window, why) in outside {
             self.end(window.0, reason(why)).await?;
         }
@@ -410,7 +412,7 @@ impl<'a> Session<'a> {
             }
             window.bases.retain(|base| {
                 self.contents.good.contains(&base.backup)
-                    || self.contents.backups.iter().any(|its| its.id == base.backup)
+                    || self.contents.backups.iter().any(|listed| listed.id == base.backup)
             });
             window.bases.push(Base { backup: backup.id.clone(), first_segment, positions, from_us });
             self.save(window).await?;
@@ -465,7 +467,9 @@ impl<'a> Session<'a> {
         let (own, last) = (&mut self.contents, found.segments.names.last().map(|name| name.last));
         let newer = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
         own.segments.names.extend(newer.filter(|name| Some(name.number) > last));
-        own.windows.retain(|window| window.end.is_none() || found.windows.iter().any(|its| its.id == window.id));
+        own.windows.retain(|window| {
+            window.end.is_none() || found.windows.iter().any(|recovery_window| recovery_window.id == window.id)
+        });
         (own.backups, own.good, self.are_ranges_new) = (found.backups, found.good, true);
         for window in whole.iter().filter(|window| self.contents.usable_base(window).is_none()) {
             self.tell(format!(
@@ -513,7 +517,7 @@ impl<'a> Session<'a> {
     }
 
     fn has_base(&self, window: u64) -> bool {
-        self.live().any(|its| its.id == window && !its.bases.is_empty())
+        self.live().any(|recovery_window| recovery_window.id == window && !recovery_window.bases.is_empty())
     }
 
     /// The tables that need a backup, each with its window and mark. Those that would need one soon come along.

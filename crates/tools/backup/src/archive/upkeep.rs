@@ -82,8 +82,8 @@ impl Archive {
                         .is_ok()
                         .then(|| Replay::new(TableId(window.id), &base.positions, base.from_us, u64::MAX));
                 }
-                if let (Some(its), Ok(log_segment)) = (replay.as_mut(), &segment)
-                    && let Err(why) = its.take(log_segment)
+                if let (Some(other), Ok(log_segment)) = (replay.as_mut(), &segment)
+                    && let Err(why) = other.take(log_segment)
                 {
                     let why = if why == Break::Rollback { format!(": {}", Ending::Rollback) } else { String::new() };
                     note(&name.object(), format!("does not follow the pieces before it for {}{why}", window.table));

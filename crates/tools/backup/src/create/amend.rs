@@ -58,9 +58,10 @@ impl Repository {
         let object = &self.find(Some(backup)).await?[0].object;
         let Manifest { summary, groups } =
             self.read_manifest(object).await?.map_err(|corruption| self.unusable(object, corruption, advice))?;
-        let is_it = |its: &&DatasetSummary| matches!(its.settings, Settings::DynamoDb { id, .. } if id == table_id);
+        let is_it =
+            |dataset: &&DatasetSummary| matches!(dataset.settings, Settings::DynamoDb { id, .. } if id == table_id);
         let dataset = summary.datasets.iter().find(is_it).cloned();
-        let group = dataset.as_ref().and_then(|dataset| groups.into_iter().find(|its| its.name == dataset.group()));
+        let group = dataset.as_ref().and_then(|dataset| groups.into_iter().find(|group| group.name == dataset.group()));
         let (Some(group), Some(dataset)) = (group, dataset) else {
             return Err(Error::Damaged(format!("{} lacks the table: {advice}", self.url(object))));
         };

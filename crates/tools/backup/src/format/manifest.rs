@@ -86,7 +86,7 @@ impl Header {
 
 impl Manifest {
     pub fn encode(self) -> Bytes {
-        let has_types = self.summary.datasets.iter().any(|its| matches!(its.settings, Settings::Typed { .. }));
+        let has_types = self.summary.datasets.iter().any(|dataset| matches!(dataset.settings, Settings::Typed { .. }));
         let version = if has_types { VERSION_WITH_TYPES } else { VERSION };
         let (body, packed) = Frame::pack(&Body { groups: self.groups });
         let json = serde_json::to_string(&Header { backup: self.summary, body }).expect("a summary is JSON") + "\n";

@@ -52,7 +52,7 @@ impl Repository {
         let is_last = retention::reasons(backups, &no_rule_keeps, Timestamp::now());
         for ((entry, pair), is_last) in catalog.iter().zip(backups.windows(2)).zip(is_last.iter().skip(1)) {
             let (newer, older) = (&pair[0].0, &pair[1].0);
-            let has_receipt = entry.receipt().is_some_and(|receipt| ledger.iter().any(|its| its.name == receipt));
+            let has_receipt = entry.receipt().is_some_and(|receipt| ledger.iter().any(|object| object.name == receipt));
             if newer.sequence.saturating_sub(older.sequence) > 1 && !has_receipt && is_last.is_none() {
                 return Err(Error::Damaged(format!(
                     "{} lacks a backup between {} and {}: nothing was deleted. {IF_MISSING}",

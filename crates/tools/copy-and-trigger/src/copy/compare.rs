@@ -306,7 +306,7 @@ fn judge(table: &TableCopy<'_>, id: u64, sightings: &[Entry]) -> Result<Finding>
         (false, false) => return Ok(Finding::Absent),
         (true, true) if source.hash == target.hash => return Ok(Finding::Equal),
         (true, true) => "has other attributes",
-        _ if [source, target].iter().any(|its| its.has_expired(table.run.host.wall_ms())) => {
+        _ if [source, target].iter().any(|digest| digest.has_expired(table.run.host.wall_ms())) => {
             return Ok(Finding::Expired);
         }
         (true, false) => "is not in the target",

@@ -141,7 +141,7 @@ pub(super) async fn add_next_index(table: &TableCopy<'_>, found: &Definitions) -
     }
     let wanted = Description(to_create(&wanted, &table.target, &mut Vec::new())?);
     let index = wanted.index(name).expect("the source has a missing index");
-    let is_key = |its: &&Value| list(&index["KeySchema"]).any(|key| key["AttributeName"] == its["AttributeName"]);
+    let is_key = |value: &&Value| list(&index["KeySchema"]).any(|key| key["AttributeName"] == value["AttributeName"]);
     let call = json!({
         "TableName": table.target,
         "AttributeDefinitions": Vec::from_iter(list(&wanted.0["AttributeDefinitions"]).filter(is_key)),

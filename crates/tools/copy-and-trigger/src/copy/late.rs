@@ -268,7 +268,9 @@ impl<'a> LateWrites<'a> {
     fn is_as_left(&self, found: Digest, left: Option<&[u8]>) -> Result<bool> {
         let Some(left) = left else { return Ok(true) };
         let left = left.chunks(Digest::BYTES).map(Digest::decode).collect::<Result<Vec<_>>>()?;
-        Ok(left.iter().any(|its| its.hash == found.hash || !found.exists() && its.has_expired(self.run.host.wall_ms())))
+        Ok(left
+            .iter()
+            .any(|digest| digest.hash == found.hash || !found.exists() && digest.has_expired(self.run.host.wall_ms())))
     }
 
     /// Saves and names the suspects whose items differ. Fails if there are any, unless it is to overwrite them.

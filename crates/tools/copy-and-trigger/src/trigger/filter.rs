@@ -128,11 +128,11 @@ impl Pattern {
     fn matches_part(&self, value: Option<&Value>) -> bool {
         match (self, value) {
             (_, Some(Value::Array(elements))) if !elements.is_empty() => {
-                elements.iter().any(|its| self.matches_part(Some(its)))
+                elements.iter().any(|value| self.matches_part(Some(value)))
             }
             (Self::Object { members, alternatives }, _) => {
-                members.iter().all(|(name, its)| its.matches_member(name, value))
-                    && (alternatives.is_empty() || alternatives.iter().any(|its| its.matches_part(value)))
+                members.iter().all(|(name, pattern)| pattern.matches_member(name, value))
+                    && (alternatives.is_empty() || alternatives.iter().any(|pattern| pattern.matches_part(value)))
             }
             (Self::Leaf(tests), _) => {
                 tests.iter().any(|test| test.holds(value.filter(|value| !value.is_object() && !value.is_array())))

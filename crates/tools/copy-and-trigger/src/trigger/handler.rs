@@ -194,7 +194,7 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
         // Lambda would ignore them, and the records would be lost.
         _ if !reports_items => failed("names failed records, which needs ReportBatchItemFailures"),
         _ => {
-            let place = |failure: &Value| events.iter().position(|its| failure["itemIdentifier"] == *its.sequence);
+            let place = |failure: &Value| events.iter().position(|event| failure["itemIdentifier"] == *event.sequence);
             // An unknown one is `None`, which is the lowest.
             match failures.as_array().and_then(|failures| failures.iter().map(place).min()?) {
                 Some(handled) => {

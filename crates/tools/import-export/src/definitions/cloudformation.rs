@@ -190,12 +190,12 @@ impl Template<'_> {
                 }
                 _ => members
                     .iter()
-                    .map(|(key, its)| Ok((key.clone(), self.evaluate(its)?)))
+                    .map(|(key, value)| Ok((key.clone(), self.evaluate(value)?)))
                     .collect::<Result<Map<_, _>, _>>()
                     .map(Value::from),
             },
             Value::Array(elements) => {
-                elements.iter().map(|its| self.evaluate(its)).filter(|its| *its != Ok(Value::Null)).collect()
+                elements.iter().map(|value| self.evaluate(value)).filter(|its| *its != Ok(Value::Null)).collect()
             }
             Value::String(text) => Ok(self.dynamic(text)),
             scalar => Ok(scalar.clone()),

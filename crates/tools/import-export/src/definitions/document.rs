@@ -104,7 +104,7 @@ fn from_yaml(value: Yaml) -> Value {
         Yaml::Sequence(elements) => elements.into_iter().map(from_yaml).collect(),
         Yaml::Mapping(members) => members
             .into_iter()
-            .map(|(name, its)| (text(&from_yaml(name)).unwrap_or_default(), from_yaml(its)))
+            .map(|(name, value)| (text(&from_yaml(name)).unwrap_or_default(), from_yaml(value)))
             .collect(),
         Yaml::Tagged(tagged) => match tagged.tag.to_string().trim_start_matches('!') {
             name @ ("Ref" | "Condition") => json!({ name: from_yaml(tagged.value) }),

@@ -28,7 +28,7 @@ pub fn read(resource: &Value) -> Value {
 pub fn write(table: &TableDefinition, cluster: &str) -> String {
     let mut spec = json!({ "Cluster": cluster });
     let is_field = |name: &str| !["BillingMode", "ProvisionedThroughput", "TableClass"].contains(&name);
-    members(&table.settings).filter(|(name, _)| is_field(name)).for_each(|(name, its)| spec[name] = its.clone());
+    members(&table.settings).filter(|(name, _)| is_field(name)).for_each(|(name, value)| spec[name] = value.clone());
     let indexes = spec.get_mut("GlobalSecondaryIndexes").and_then(Value::as_array_mut).into_iter().flatten();
     indexes.filter_map(Value::as_object_mut).for_each(|index| index.retain(|name, _| !name.ends_with("Throughput")));
     let name = table.name.to_lowercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
@@ -44,8 +44,8 @@ pub fn write(table: &TableDefinition, cluster: &str) -> String {
 fn renamed(value: &Value, first: fn(&char) -> char) -> Value {
     let name = |name: &str| String::from_iter(name.chars().take(1).map(|its| first(&its)).chain(name.chars().skip(1)));
     match value {
-        Value::Object(members) => members.iter().map(|(key, its)| (name(key), renamed(its, first))).collect(),
-        Value::Array(elements) => elements.iter().map(|its| renamed(its, first)).collect(),
+        Value::Object(members) => members.iter().map(|(key, value)| (name(key), renamed(value, first))).collect(),
+        Value::Array(elements) => elements.iter().map(|value| renamed(value, first)).collect(),
         scalar => scalar.clone(),
     }
 }
@@ -54,11 +54,12 @@ fn renamed(value: &Value, first: fn(&char) -> char) -> Value {
 fn block(object: &Value) -> Vec<String> {
     let mut lines = Vec::new();
     for (name, value) in members(object) {
-        let element = |its: &Value| match flow(its) {
+        let element = |other: &Value| match flow(other) {
             Some(line) => vec![format!("- {line}")],
-            None => {
-                (0..).zip(block(its)).map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' })).collect()
-            }
+            None => (0..)
+                .zip(block(other))
+                .map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' }))
+                .collect(),
         };
         let (own, below) = match flow(value).filter(|_| name != "metadata") {
             Some(line) => (format!(" {line}"), Vec::new()),
@@ -84,7 +85,7 @@ fn flow(value: &Value) -> Option<String> {
         Value::Array(elements) if elements.iter().any(Value::is_object) => return None,
         Value::Array(elements) => format!("[{}]", elements.iter().map(flow).collect::<Option<Vec<_>>>()?.join(", ")),
         Value::Object(members) => {
-            let members = members.iter().map(|(name, its)| Some(format!("{name}: {}", flow(its)?)));
+            let members = members.iter().map(|(name, value)| Some(format!("{name}: {}", flow(value)?)));
             format!("{{{}}}", members.collect::<Option<Vec<_>>>()?.join(", "))
         }
         scalar => scalar.to_string(),

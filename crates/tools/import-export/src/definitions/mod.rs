@@ -99,7 +99,7 @@ impl Definitions {
         let added = Vec::from_iter(documents.iter().map(|document| self.add(document, path, references)));
         added.into_iter().collect::<Result<(), _>>().map_err(in_file)?;
         self.notes[notes..].iter_mut().for_each(|note| *note = in_file(std::mem::take(note)));
-        let is_template = documents.iter().any(|its| its.get("Resources").or(its.get("provider")).is_some());
+        let is_template = documents.iter().any(|value| value.get("Resources").or(value.get("provider")).is_some());
         if self.tables.len() == before && !is_template {
             self.others.push(path.to_owned());
         }

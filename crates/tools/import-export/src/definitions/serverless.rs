@@ -31,7 +31,8 @@ pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &Refe
     let stack = text("${self:provider.stackName, '${self:service}-${sls:stage}'}")?;
     let pseudo = json!({ "AWS::StackName": stack, "AWS::Region": text("${aws:region}")? });
     let others = text("${self:custom.additionalStacks, null}")?;
-    for resources in [&service.resolve(&root["resources"])?].into_iter().chain(members(&others).map(|(_, its)| its)) {
+    for resources in [&service.resolve(&root["resources"])?].into_iter().chain(members(&others).map(|(_, value)| value))
+    {
         cloudformation::add(found, &template(resources)?, references, &pseudo)?;
     }
     add_seeds(found, before, &text("${self:custom.serverless-dynamodb, self:custom.dynamodb, null}")?, &service);
@@ -42,8 +43,8 @@ pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &Refe
 fn template(resources: &Value) -> Result<Value, String> {
     let mut template = json!({ "Resources": {} });
     for part in resources.as_array().map_or(std::slice::from_ref(resources), Vec::as_slice) {
-        let whole = [part, &part["Resources"]].into_iter().chain(members(&part["Resources"]).map(|(_, its)| its));
-        for lacking in whole.filter(|its| its.get(MISSING).is_some()) {
+        let whole = [part, &part["Resources"]].into_iter().chain(members(&part["Resources"]).map(|(_, value)| value));
+        for lacking in whole.filter(|value| value.get(MISSING).is_some()) {
             if let Some(file) = lacking[MISSING][1].as_str().filter(|source| source.starts_with("file(")) {
                 return Err(format!("its resources need ${{{file}}}, and that is no part of a YAML or JSON file here"));
             }
@@ -55,7 +56,7 @@ fn template(resources: &Value) -> Result<Value, String> {
     }
     for (name, extension) in members(&template["extensions"].take()) {
         if let Some(Value::Object(properties)) =
-            template["Resources"].get_mut(name).and_then(|its| its.get_mut("Properties"))
+            template["Resources"].get_mut(name).and_then(|value| value.get_mut("Properties"))
         {
             properties.extend(members(&extension["Properties"]).map(|(key, value)| (key.clone(), value.clone())));
         }
@@ -76,7 +77,8 @@ fn add_seeds(found: &mut Definitions, first: usize, plugin: &Value, service: &Se
         let files =
             |source: &Value| Vec::from_iter(list(&source["sources"]).chain(list(&source["rawsources"])).cloned());
         let parts = [group.clone(), group["sources"].clone()].into_iter().chain(sources().flat_map(files));
-        for lacking in parts.filter_map(|its| its.get(MISSING).cloned()).chain((name == MISSING).then(|| group.clone()))
+        for lacking in
+            parts.filter_map(|value| value.get(MISSING).cloned()).chain((name == MISSING).then(|| group.clone()))
         {
             found.notes.push(format!(
                 "some seeds are left out, because {} has no value",
@@ -138,9 +140,9 @@ impl Service<'_> {
     fn resolve(&self, value: &Value) -> Result<Value, String> {
         self.deeper(members(value).map(|(name, _)| name.len()).sum(), || match value {
             Value::String(text) => self.interpolate(text),
-            Value::Array(elements) => elements.iter().map(|its| self.resolve(its)).collect(),
+            Value::Array(elements) => elements.iter().map(|value| self.resolve(value)).collect(),
             Value::Object(members) => {
-                let resolved = members.iter().map(|(name, its)| Ok((name.clone(), self.resolve(its)?)));
+                let resolved = members.iter().map(|(name, value)| Ok((name.clone(), self.resolve(value)?)));
                 resolved.collect::<Result<Map<_, _>, _>>().map(Value::from)
             }
             scalar => Ok(scalar.clone()),
@@ -245,7 +247,7 @@ impl Service<'_> {
     }
 
     fn is_script(&self, source: &str) -> bool {
-        let is_data = |path: &Path| path.extension().is_some_and(|its| its == "yml" || its == "yaml" || its == "json");
+        let is_data = |path: &Path| path.extension().is_some_and(|str| str == "yml" || str == "yaml" || str == "json");
         self.file(source).is_some_and(|(path, _)| path.is_file() && !is_data(&path))
     }
 
@@ -286,7 +288,7 @@ fn parameter_of(source: &str) -> &str {
 }
 
 fn known(value: Value) -> Option<Value> {
-    Some(value).filter(|its| its.get(MISSING).is_none())
+    Some(value).filter(|value| value.get(MISSING).is_none())
 }
 
 fn marker(source: &str) -> Value {

@@ -18,13 +18,13 @@ fn keys(keyed: &Value) -> impl Iterator<Item = (&Value, &str)> {
         let part = &keyed["KeyAttributes"][part];
         let attributes = part.as_array().map_or(std::slice::from_ref(part), Vec::as_slice).iter();
         attributes
-            .filter(|its| its["AttributeName"].as_str().is_some_and(|name| !name.is_empty()))
-            .map(move |its| (its, role))
+            .filter(|value| value["AttributeName"].as_str().is_some_and(|name| !name.is_empty()))
+            .map(move |value| (value, role))
     })
 }
 
 fn key_schema(keyed: &Value) -> Value {
-    keys(keyed).map(|(its, role)| json!({ "AttributeName": its["AttributeName"], "KeyType": role })).collect()
+    keys(keyed).map(|(value, role)| json!({ "AttributeName": value["AttributeName"], "KeyType": role })).collect()
 }
 
 fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
@@ -35,9 +35,9 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
             attributes.push(attribute);
         }
     }
-    let index = |its: &Value| {
-        let projection = its.get("Projection").cloned().unwrap_or(json!({ "ProjectionType": "ALL" }));
-        json!({ "IndexName": its["IndexName"], "KeySchema": key_schema(its), "Projection": projection })
+    let index = |value: &Value| {
+        let projection = value.get("Projection").cloned().unwrap_or(json!({ "ProjectionType": "ALL" }));
+        json!({ "IndexName": value["IndexName"], "KeySchema": key_schema(value), "Projection": projection })
     };
     let settings = json!({
         "TableName": given["TableName"],
@@ -54,7 +54,7 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
         facets.flat_map(|facet| (1..).zip(list(&facet["TableData"])).map(move |its| (&facet["FacetName"], its)));
     for (facet, (number, item)) in items {
         // Workbench saves an empty cell as an empty text, which no key and no number may be.
-        let is_key = |name: &str| attributes.iter().any(|its| its["AttributeName"] == name);
+        let is_key = |name: &str| attributes.iter().any(|value| value["AttributeName"] == name);
         let is_empty =
             |name: &str, value: &Value| value["N"] == "" || is_key(name) && (value["S"] == "" || value["NULL"] == true);
         // It also saves a map that was typed with its type as a map within a map.
@@ -63,8 +63,8 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
             _ => value.clone(),
         };
         let item: Value = members(item)
-            .filter(|(name, its)| !is_empty(name, its))
-            .map(|(name, its)| (name, unwrapped(its)))
+            .filter(|(name, value)| !is_empty(name, value))
+            .map(|(name, value)| (name, unwrapped(value)))
             .collect();
         let line = json!({ "Item": item }).to_string();
         let key =

@@ -227,7 +227,7 @@ impl Folder {
         let folder_of = |state: &State| root.join(manifest::ROOT).join(manifest::export_id(state.started));
         let path = folder_of(state);
         let earlier = checkpoint.load().ok().flatten().map(|saved| folder_of(&saved));
-        if let Some(given_up) = earlier.filter(|its| *its != path && !its.join(manifest::SUMMARY).exists()) {
+        if let Some(given_up) = earlier.filter(|other| *other != path && !other.join(manifest::SUMMARY).exists()) {
             let _ = fs::remove_dir_all(given_up);
         }
         for (number, part) in state.parts.iter().enumerate() {

@@ -63,8 +63,9 @@ impl Declared {
     pub fn of_definition(definition: &str) -> Option<Self> {
         let definition: Value = definition.parse().ok()?;
         let keys = definition["KeySchema"].as_array()?;
-        let pair =
-            |its: &Value| Some((its["AttributeName"].as_str()?.to_owned(), its["AttributeType"].as_str()?.to_owned()));
+        let pair = |value: &Value| {
+            Some((value["AttributeName"].as_str()?.to_owned(), value["AttributeType"].as_str()?.to_owned()))
+        };
         let mut attributes = Vec::from_iter(definition["AttributeDefinitions"].as_array()?.iter().filter_map(pair));
         attributes.sort_by_key(|(name, _)| keys.iter().all(|key| key["AttributeName"] != *name));
         Some(Self { attributes, keys: keys.len(), given: Vec::new(), strips_apostrophes: false })
@@ -181,7 +182,9 @@ impl Style {
     /// The attribute of a column, and the type that the header gives it.
     fn attribute(self, cell: &str, declared: &Declared) -> (String, Option<String>) {
         match self {
-            Self::Own => Column::of_title(cell).map_or((cell.to_owned(), None), |its| (its.name, Some(its.kind))),
+            Self::Own => {
+                Column::of_title(cell).map_or((cell.to_owned(), None), |column| (column.name, Some(column.kind)))
+            }
             Self::Exact => (declared.text_of(cell).to_owned(), None),
             Self::Loose => {
                 let (name, kind) = typed_name(cell);

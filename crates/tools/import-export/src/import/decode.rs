@@ -95,7 +95,8 @@ impl<'a> Decoder<'a> {
             }
             Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
             Ok(Line::Key { data_type: own, .. }) if own != data_type(&self.target.dataset) => {
-                let held = |its: Option<DataType>| its.map_or("plain value".to_owned(), |its| its.to_string());
+                let held =
+                    |its: Option<DataType>| its.map_or("plain value".to_owned(), |data_type| data_type.to_string());
                 let (own, name, other) = (held(own), &self.target.name, held(data_type(&self.target.dataset)));
                 Err(format!("it is a {own}, and the {name} holds {other}s: name a bucket for {own}s with --bucket"))
             }

@@ -150,9 +150,11 @@ fn origin(source: &Source, first: Option<&(RecordPosition, Text)>) -> Result<(Op
 fn wanted(name: &Name, settings: Option<&Dataset>, keys: &[(String, String)]) -> Result<Option<Dataset>, String> {
     match name.clone() {
         Name::Bucket(_) if !keys.is_empty() => Err("--partition-key is for DynamoDB tables: add --table".to_owned()),
-        Name::Bucket(name) => Ok(settings.and_then(Dataset::bucket).map(|its| Bucket { name, ..its.clone() }.into())),
+        Name::Bucket(name) => {
+            Ok(settings.and_then(Dataset::bucket).map(|bucket| Bucket { name, ..bucket.clone() }.into()))
+        }
         Name::Table(name) if keys.is_empty() => {
-            Ok(settings.and_then(Dataset::dynamodb_table).map(|its| DynamoDbTable { name, ..its.clone() }.into()))
+            Ok(settings.and_then(Dataset::dynamodb_table).map(|table| DynamoDbTable { name, ..table.clone() }.into()))
         }
         Name::Table(name) => {
             let definition = portable::with_keys(keys).map_err(|error| error.message().to_owned())?;

@@ -94,7 +94,8 @@ impl<'a> Writer<'a> {
         let batch = mem::take(&mut self.next);
         self.next.lines = batch.lines;
         let overlaps = |earlier: &Batch| batch.keys.keys().any(|key| earlier.keys.contains_key(key));
-        while self.in_flight.len() >= self.import.concurrency || self.in_flight.iter().any(|(its, _)| overlaps(its)) {
+        while self.in_flight.len() >= self.import.concurrency || self.in_flight.iter().any(|(batch, _)| overlaps(batch))
+        {
             self.settle_oldest().await?;
         }
         let rounds = batch.rounds.iter().map(|round| round.iter().map(|(_, entry)| entry.record.clone()).collect());

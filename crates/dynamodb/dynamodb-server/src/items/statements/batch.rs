@@ -44,7 +44,7 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     all([detail.clone().map(drop)].into_iter().chain(checks_of_list(input.statements.as_ref(), "statements")))?;
     let (inputs, detail) = (input.statements.map_or_else(Vec::new, |list| list.0), detail?);
     let statements = Vec::from_iter(inputs.iter().map(StatementInput::parse_alone));
-    let names = Vec::from_iter(statements.iter().map(|its| its.as_ref().ok().map(|its| its.table.clone())));
+    let names = Vec::from_iter(statements.iter().map(|its| its.as_ref().ok().map(|statement| statement.table.clone())));
     let reads = statements.iter().flatten().filter(|statement| statement.is_read()).count();
     let is_mixed = 0 < reads && reads < names.iter().flatten().count();
     ensure!(!is_mixed, "Read and write requests together in the same batch is not supported.");

@@ -40,7 +40,7 @@ impl Single {
                 schema
                     .key_attributes()
                     .zip(&values)
-                    .try_for_each(|(its, value)| keys::check_scalar(its, value.kind))?;
+                    .try_for_each(|(attribute, value)| keys::check_scalar(attribute, value.kind))?;
                 keys::key_document(&values, schema)?
             }
         };

@@ -125,9 +125,9 @@ fn window_with(restorable_ranges: &[(RestorableRange, u64)], export: &Export, no
     if let Some((range, _)) = restorable_ranges.iter().rfind(|(range, _)| has_times(range)) {
         return Ok(range.window);
     }
-    let ranges = restorable_ranges
-        .iter()
-        .map(|(its, _)| format!("{}Z to {}Z", label(its.from_us / 1000), label(its.until_us.unwrap_or(now_us) / 1000)));
+    let ranges = restorable_ranges.iter().map(|(window, _)| {
+        format!("{}Z to {}Z", label(window.from_us / 1000), label(window.until_us.unwrap_or(now_us) / 1000))
+    });
     let advice = match Vec::from_iter(ranges).join(", ") {
         none if none.is_empty() => "wait until DescribeContinuousBackups shows the table's times".to_owned(),
         ranges => format!("the table can be exported from {ranges}"),

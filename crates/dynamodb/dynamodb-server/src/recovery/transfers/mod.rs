@@ -55,8 +55,10 @@ async fn known(backend: &dyn Backend, id: &str) -> Result<Vec<Known>> {
     // In this order, because a record moves from the first list to the second.
     let running = mailbox::list::<Transfer>(backend, Transfer::name_of(id)).await?;
     let settled = mailbox::list::<Settled>(backend, id).await?;
-    let mut all = Vec::from_iter(settled.into_iter().map(|(its, _)| (its.transfer, Some(its.ended_ms))));
-    all.extend(running.into_iter().filter(|(its, _)| its.id.starts_with(id)).map(|(its, _)| (its, None)));
+    let mut all = Vec::from_iter(settled.into_iter().map(|(settled, _)| (settled.transfer, Some(settled.ended_ms))));
+    all.extend(
+        running.into_iter().filter(|(transfer, _)| transfer.id.starts_with(id)).map(|(transfer, _)| (transfer, None)),
+    );
     all.sort_by(|one, other| other.0.id.cmp(&one.0.id));
     all.dedup_by(|next, one| next.0.id == one.0.id);
     Ok(all)
@@ -103,8 +105,8 @@ impl Order {
 
     /// What an earlier attempt of this call has started.
     async fn earlier(&self, backend: &dyn Backend) -> Result<Option<Known>> {
-        let has_token = |(its, ended_ms): &Known| {
-            its.name() == Transfer::name_of(&self.id) && ended_ms.is_none_or(|ms| self.started_ms < ms + TOKEN_MS)
+        let has_token = |(transfer, ended_ms): &Known| {
+            transfer.name() == Transfer::name_of(&self.id) && ended_ms.is_none_or(|ms| self.started_ms < ms + TOKEN_MS)
         };
         match known(backend, "").await?.into_iter().find(has_token) {
             Some((other, _)) if other.parameters != self.parameters => {

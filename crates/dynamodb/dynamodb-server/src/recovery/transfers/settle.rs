@@ -47,7 +47,10 @@ pub async fn all(
 ) -> Result<Vec<Transfer>> {
     for table in tables {
         let is_old = about_now_ms(backend).abs_diff(table.definition.created_ms) > ORPHAN_MS;
-        if is_hidden(&table.definition) && is_old && transfers.iter().all(|(its, _)| its.table_id != table.id.0) {
+        if is_hidden(&table.definition)
+            && is_old
+            && transfers.iter().all(|(transfer, _)| transfer.table_id != table.id.0)
+        {
             end_import(database, backend, &table.name, table.id.0, false).await?;
         }
     }
@@ -103,7 +106,8 @@ async fn end_import(database: &Database, backend: &dyn Backend, name: &str, id: 
     let end = |definition: &mut Definition| {
         if definition.id == id && is_hidden(definition) {
             let failure = Some("its import has failed".to_owned());
-            definition.restore = definition.restore.take().filter(|_| !is_filled).map(|its| Restore { failure, ..its });
+            definition.restore =
+                definition.restore.take().filter(|_| !is_filled).map(|restore| Restore { failure, ..restore });
         }
         Ok(())
     };

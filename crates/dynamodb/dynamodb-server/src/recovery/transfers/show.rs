@@ -58,7 +58,8 @@ pub(super) async fn find(context: &Context<'_>) -> Result<Known> {
         refuse!("Invalid {kind} ARN");
     };
     context.check(Access::Describe, table)?;
-    let is_meant = |(its, _): &Known| its.id == id && its.table == table && its.is_export() == is_export;
+    let is_meant =
+        |(transfer, _): &Known| transfer.id == id && transfer.table == table && transfer.is_export() == is_export;
     let name = if is_export { "ExportNotFoundException" } else { "ImportNotFoundException" };
     known(context.backend, id)
         .await?
@@ -76,11 +77,11 @@ pub(super) async fn list(context: &Context<'_>) -> Result<Json> {
     let only = input.table_arn.as_deref().map(|arn| table_name(Some(arn))).transpose()?;
     let token = |transfer: &Transfer| format!("{:0<TOKEN_DIGITS$}", transfer.id.replace('-', ""));
     let mut all = known(context.backend, "").await?;
-    all.retain(|(its, _)| {
-        its.is_export() == is_export
-            && only.is_none_or(|name| name == its.table)
-            && input.next_token.as_ref().is_none_or(|next| token(its) <= *next)
-            && context.call.rights.allow(Access::Describe, &its.table)
+    all.retain(|(transfer, _)| {
+        transfer.is_export() == is_export
+            && only.is_none_or(|name| name == transfer.table)
+            && input.next_token.as_ref().is_none_or(|next| token(transfer) <= *next)
+            && context.call.rights.allow(Access::Describe, &transfer.table)
     });
     let (name, members) =
         if is_export { ("ExportSummaries", EXPORT_SUMMARY) } else { ("ImportSummaryList", IMPORT_SUMMARY) };

@@ -124,12 +124,12 @@ pub(super) fn hear(table: &mut Definition, shared: &Shared, backend: &dyn Backen
 
 /// Whether a table can take these settings. Its keys and local indexes never change.
 fn fit(wanted: &Definition, table: &Definition) -> bool {
-    let fixed = |its: &Definition| {
-        let indexes = its
+    let fixed = |definition: &Definition| {
+        let indexes = definition
             .indexes
             .iter()
-            .map(|index| (index.name.clone(), types(its, [&index.sort_key]), index.projected.clone()));
-        (its.keys(), Vec::from_iter(indexes))
+            .map(|index| (index.name.clone(), types(definition, [&index.sort_key]), index.projected.clone()));
+        (definition.keys(), Vec::from_iter(indexes))
     };
     fixed(wanted) == fixed(table)
 }

@@ -46,7 +46,8 @@ pub(super) fn split(template: &str) -> Result<Parts> {
 
 /// The definitions of the key attributes of an index, or of the table itself.
 fn attributes_of(keyed: &Json, table: &Json) -> Vec<Json> {
-    let find = |key: &Json| list(&table[ATTRIBUTES]).iter().find(|its| its["AttributeName"] == key["AttributeName"]);
+    let find =
+        |key: &Json| list(&table[ATTRIBUTES]).iter().find(|value| value["AttributeName"] == key["AttributeName"]);
     list(&keyed["KeySchema"]).iter().filter_map(find).cloned().collect()
 }
 
@@ -80,7 +81,7 @@ pub(super) fn join(parts: &Parts, times: &SettingTimes, model: &str) -> Result<D
     }
 
     for (member, key) in [(ATTRIBUTES, "AttributeName"), (INDEXES, "IndexName")] {
-        let place = |entry: &Json| list(&model[member]).iter().position(|its| its[key] == entry[key]);
+        let place = |entry: &Json| list(&model[member]).iter().position(|value| value[key] == entry[key]);
         if let Some(entries) = table[member].as_array_mut() {
             entries.sort_by_key(|entry| place(entry).unwrap_or(usize::MAX));
         }

@@ -232,8 +232,7 @@ fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches
 #[test]
 fn a_transaction_whose_lock_ends_days_later_loses_to_a_write_in_between() {
     in_regions(|[eu, us], _, pass| {
-        let unlocks =
-            |its: &Request| matches!(&its.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        let unlocks = |request: &Request| matches!(&request.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
         eu.state().sabotage = Some((unlocks, Error::NoMajority, false));
         let puts = ["old", "new"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 2)}}));
         eu.ok("TransactWriteItems", json!({"TransactItems": puts}));

@@ -209,7 +209,7 @@ fn a_rejoin_that_loses_its_source_stays_closed_and_keeps_the_former_copy() {
 #[test]
 fn two_rebuilt_regions_do_not_complete_each_other() {
     in_regions(|[eu, us, ap], faults, pass| {
-        let copies = |its: &Request| matches!(its.action, Action::PastLocks(_));
+        let copies = |request: &Request| matches!(request.action, Action::PastLocks(_));
         eu.state().sabotage = Some((copies, Error::NoMajority, false));
         [us, ap].into_iter().for_each(wipe);
         pass(15);
@@ -302,8 +302,7 @@ fn a_rejoin_whose_source_deletes_the_table_names_the_way_out() {
 
 #[test]
 fn an_empty_region_does_not_carry_the_items_of_old_disks_to_a_healthy_one() {
-    let drops_cursor =
-        |its: &Request| matches!(&its.action, Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)));
+    let drops_cursor = |request: &Request| matches!(&request.action, Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)));
     for (has_joined_later, is_in_log) in [(false, false), (true, false), (false, true)] {
         in_regions(|[eu, us, ap], faults, pass| {
             if has_joined_later {

@@ -24,7 +24,7 @@ fn indexes(node: &Node) -> Json {
         .as_array()
         .into_iter()
         .flatten()
-        .map(|its| its["IndexName"].clone())
+        .map(|value| value["IndexName"].clone())
         .collect()
 }
 

@@ -32,10 +32,16 @@ async fn a_job_ends_with_its_program() {
         world.end_beside_a_sidecar(&pod, "Running", 0, json!({"backup": "b1", "keys": 7})).await;
         let has_ended = async || {
             let job = world.api::<Job>().get(&format!("{name}-backup")).await.unwrap();
-            job.status.unwrap().conditions.iter().flatten().any(|its| its.type_ == end && its.status == "True")
+            job.status
+                .unwrap()
+                .conditions
+                .iter()
+                .flatten()
+                .any(|condition| condition.type_ == end && condition.status == "True")
         };
         eventually("the Job ends", has_ended).await;
-        let result = async || world.api::<DynamoBackup>().get(name).await.unwrap().result().and_then(|its| its.keys);
+        let result =
+            async || world.api::<DynamoBackup>().get(name).await.unwrap().result().and_then(|summary| summary.keys);
         eventually("the backup has its result", async || result().await == Some(7)).await;
         eventually("the pod goes", async || !world.has::<Pod>(&pod.name_any()).await).await;
     }

@@ -64,7 +64,8 @@ async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_us
     for lost in ["web", "c-generated-keys"] {
         world.discard::<Secret>(lost).await;
         eventually("the key is in both Secrets again", async || {
-            let mounted = world.api::<Secret>().get_opt("c-generated-keys").await.unwrap().and_then(|its| its.data);
+            let mounted =
+                world.api::<Secret>().get_opt("c-generated-keys").await.unwrap().and_then(|secret| secret.data);
             mounted.unwrap_or_default().len() == 2 && world.key_id().await == first
         })
         .await;

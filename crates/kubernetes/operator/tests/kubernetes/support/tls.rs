@@ -114,13 +114,13 @@ impl Tls {
     pub async fn run(self: Arc<Tls>, client: Client, id: Id) {
         let maps = Api::<ConfigMap>::namespaced(client.clone(), &id.namespace);
         let pods = Api::<Pod>::namespaced(client.clone(), &id.namespace);
-        let its = ListParams::default().labels(&format!("dynamo-k8s.io/cluster={}", id.name));
+        let params = ListParams::default().labels(&format!("dynamo-k8s.io/cluster={}", id.name));
         let secrets = Api::<Secret>::namespaced(client, &id.namespace);
         loop {
             sleep(EVERY).await;
             // If the object is gone, a kubelet leaves the mounted files as they are.
             let Ok(Some(trust)) = maps.get_opt(&format!("{}-trust", id.name)).await else { continue };
-            let Ok(pods) = pods.list(&its).await else { continue };
+            let Ok(pods) = pods.list(&params).await else { continue };
             let version = trust.resource_version();
             let is_called = |pod: &&Pod| pod.annotations().get(ANNOTATION_TRUST) == version.as_ref();
             let called = pods.items.iter().filter(is_called).map(ResourceExt::name_any).collect();

@@ -71,7 +71,7 @@ fn run(apps: &[App], world: &World) -> Vec<Got> {
     let (mut queue, mut got) =
         (FairQueue::new(TIMEOUT_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
     let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
-    let first = apps.iter().enumerate().flat_map(|(app, its)| (0..its.clients).map(move |_| app));
+    let first = apps.iter().enumerate().flat_map(|(app, other)| (0..other.clients).map(move |_| app));
     events.extend((1..).zip(first).map(|(at_us, app)| ((apps[app].begins_us + at_us, 0), Event::Arrives(app))));
     while let Some(((now_us, _), event)) = events.pop_first().filter(|((at_us, _), _)| *at_us < SECONDS * 1_000_000) {
         let (mut begun, mut later, counts) = (Vec::new(), Vec::new(), now_us >= 1_000_000);

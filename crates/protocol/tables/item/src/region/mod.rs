@@ -170,10 +170,10 @@ impl Version {
 
     /// The highest write timestamp wins. In a tie a deletion does, then an expiry, and then the higher bytes.
     pub fn beats(&self, other: &Version) -> bool {
-        let [own, others] = [self, other].map(|its| {
-            let expired_us = its.is_expiry().then_some(its.write_timestamp.kept_us);
-            let is_deletion = its.value.is_none() && expired_us.is_none();
-            (its.write_timestamp.us, is_deletion, expired_us, &its.value)
+        let [own, others] = [self, other].map(|version| {
+            let expired_us = version.is_expiry().then_some(version.write_timestamp.kept_us);
+            let is_deletion = version.value.is_none() && expired_us.is_none();
+            (version.write_timestamp.us, is_deletion, expired_us, &version.value)
         });
         own > others
     }

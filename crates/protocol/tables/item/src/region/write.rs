@@ -98,11 +98,16 @@ fn round<D: Draft>(draft: &mut D, table: TableId, request: &Round) -> Result<Rou
     let is_closed = found.is_closed || request.closes;
     let fence = Fence { closed_us, low_watermark_us, forgotten_us, is_closed, ..found };
     for cursor in &mut state.cursors.list {
-        if request.links.iter().any(|its| its.link == cursor.consumer && its.is_copied) {
+        if request.links.iter().any(|progress| progress.link == cursor.consumer && progress.is_copied) {
             cursor.copying = Copying::Ended(found.noted);
         }
     }
-    advance(draft, table.log(), &mut state, &Vec::from_iter(request.links.iter().map(|its| (its.link, its.position))))?;
+    advance(
+        draft,
+        table.log(),
+        &mut state,
+        &Vec::from_iter(request.links.iter().map(|progress| (progress.link, progress.position))),
+    )?;
     if stored != Some(fence) {
         store(draft, table.fence(), &FENCE, &fence)?;
     }
@@ -121,7 +126,7 @@ fn begin_generation(state: &mut LogState, request: &Round) {
     let last = state.highest_position();
     let position = |link| state.cursor(link).map_or(last, |cursor| cursor.position);
     let cursor = |link| Cursor { consumer: link, position: position(link), copying: Copying::After(None) };
-    let links = Vec::from_iter(request.links.iter().map(|its| cursor(its.link)));
+    let links = Vec::from_iter(request.links.iter().map(|progress| cursor(progress.link)));
     state.cursors.list.retain(|cursor| !cursor.consumer.is(Reader::Link));
     state.cursors.list.extend(links);
     (state.head.last, state.head.is_on) = (last, state.cursors.is_new || !state.cursors.list.is_empty());

@@ -28,7 +28,7 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
     let (before, time_us) = (state.last, state.time_us.max(draft.clock().late_us));
     let (mut chunk, mut bytes, mut last_us) = (Chunk { time_us, records: Vec::new() }, 0, state.time_us);
     for Shipment { index, from, position, put, .. } in shipments {
-        let (_, record) = put.as_ref().filter(|(its, _)| *index == stream && its == key).ok_or(Error::Invalid)?;
+        let (_, record) = put.as_ref().filter(|(other, _)| *index == stream && other == key).ok_or(Error::Invalid)?;
         match state.sources.binary_search_by_key(from, |(partition, _)| *partition) {
             Ok(at) if *position <= state.sources[at].1 => continue,
             Ok(at) => state.sources[at].1 = *position,

@@ -47,7 +47,7 @@ fn lock<D: Draft>(
     intents: &[Intent],
     evaluate: Evaluate,
 ) -> Result<Response, D::Failure> {
-    let held = intents.iter().map(|its| lock_on(draft, its.table, &its.key)).collect::<Result<Vec<_>, _>>()?;
+    let held = intents.iter().map(|intent| lock_on(draft, intent.table, &intent.key)).collect::<Result<Vec<_>, _>>()?;
     // Only an attempt that has all of them may have asked before. With some of them it is being unlocked.
     let own =
         |lock: &Option<Locked>| lock.as_ref().filter(|lock| lock.attempt.id == attempt.id).map(|lock| lock.number);

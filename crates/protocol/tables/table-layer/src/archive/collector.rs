@@ -41,7 +41,7 @@ impl LogSegment {
     #[must_use]
     pub fn join(mut self, next: LogSegment) -> LogSegment {
         for WindowSegment { window, positions, runs } in next.windows {
-            let Some(own) = self.windows.iter_mut().find(|its| its.window == window) else {
+            let Some(own) = self.windows.iter_mut().find(|segment| segment.window == window) else {
                 self.windows.push(WindowSegment { window, positions, runs });
                 continue;
             };
@@ -162,7 +162,7 @@ impl Collector {
         let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
         let (reached, (runs, final_logs, deleted_us, broken)) = (vec![None; self.partitions], Default::default());
         // A request names a table only once, and the new window takes the old one's cursors away.
-        self.leaving.retain(|(_, its)| *its != table);
+        self.leaving.retain(|(_, id)| *id != table);
         let (rounds, unsettled_us) = (0, Some(u64::MAX));
         let followed =
             Followed { table, losses, steps, reached, runs, final_logs, deleted_us, broken, rounds, unsettled_us };
@@ -182,8 +182,8 @@ impl Collector {
     /// The next request to a partition.
     pub fn request(&self, partition: u16) -> Collect {
         let at = usize::from(partition);
-        let followed = self.windows.iter().map(|(window, its)| {
-            (WindowRequest { table: its.table, window: *window, step: its.steps[at] }, its.reached[at])
+        let followed = self.windows.iter().map(|(window, followed)| {
+            (WindowRequest { table: followed.table, window: *window, step: followed.steps[at] }, followed.reached[at])
         });
         let leaving =
             self.leaving.iter().map(|&(window, table)| (WindowRequest { table, window, step: CursorStep::End }, None));
@@ -229,11 +229,11 @@ impl Collector {
 
     /// A segment in the middle of a round.
     pub fn take_segment(&mut self) -> LogSegment {
-        let whole = self.windows.iter_mut().filter(|(_, its)| its.broken.is_none());
-        let windows = whole.map(|(window, its)| WindowSegment {
+        let whole = self.windows.iter_mut().filter(|(_, followed)| followed.broken.is_none());
+        let windows = whole.map(|(window, followed)| WindowSegment {
             window: *window,
-            positions: its.reached.iter().flatten().sum(),
-            runs: std::mem::take(&mut its.runs),
+            positions: followed.reached.iter().flatten().sum(),
+            runs: std::mem::take(&mut followed.runs),
         });
         self.bytes = 0;
         LogSegment { until_us: 0, windows: windows.collect() }
@@ -245,16 +245,19 @@ impl Collector {
         let segment =
             LogSegment { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_segment() };
         let mut ended = Vec::new();
-        for (window, its) in &mut self.windows {
-            let is_final = std::mem::take(&mut its.final_logs) == self.partitions;
+        for (window, followed) in &mut self.windows {
+            let is_final = std::mem::take(&mut followed.final_logs) == self.partitions;
             // A restore goes no further than the window's last segment, and a lock in any table holds that back.
-            let is_over = is_final && its.deleted_us.is_some_and(|deleted_us| deleted_us <= segment.until_us);
-            its.deleted_us = is_final.then(|| its.deleted_us.unwrap_or(self.clock_us));
-            its.rounds += 1;
-            let unsettled_us = its.unsettled_us.map(|us| if its.rounds == 2 { self.clock_us } else { us });
-            its.unsettled_us = unsettled_us.filter(|us| segment.until_us < *us);
-            ended.extend(self.fork.or(its.broken).or(is_over.then_some(WindowEnd::Deleted)).map(|why| (*window, why)));
-            its.steps
+            let is_over = is_final && followed.deleted_us.is_some_and(|deleted_us| deleted_us <= segment.until_us);
+            followed.deleted_us = is_final.then(|| followed.deleted_us.unwrap_or(self.clock_us));
+            followed.rounds += 1;
+            let unsettled_us = followed.unsettled_us.map(|us| if followed.rounds == 2 { self.clock_us } else { us });
+            followed.unsettled_us = unsettled_us.filter(|us| segment.until_us < *us);
+            ended.extend(
+                self.fork.or(followed.broken).or(is_over.then_some(WindowEnd::Deleted)).map(|why| (*window, why)),
+            );
+            followed
+                .steps
                 .iter_mut()
                 .filter(|step| **step == CursorStep::Begin)
                 .for_each(|step| *step = CursorStep::Confirm(0));
@@ -285,6 +288,6 @@ impl Collector {
     /// Between two rounds: where the next segment goes on. `None` until all locks from before the window have ended.
     /// The rest of such a commit may be in a backup, under a time that a clock has lost by being set back.
     pub fn mark(&self, window: TableId) -> Option<Mark> {
-        self.windows.get(&window).filter(|its| its.unsettled_us.is_none())?.reached.iter().copied().collect()
+        self.windows.get(&window).filter(|followed| followed.unsettled_us.is_none())?.reached.iter().copied().collect()
     }
 }

@@ -54,7 +54,8 @@ impl Replay {
     /// # Errors
     /// The segment does not follow those before it.
     pub fn take<'a>(&mut self, segment: &'a LogSegment) -> Result<Vec<&'a Archived>, Break> {
-        let Some(own) = segment.windows.iter().find(|its| its.window == self.window && !self.is_complete) else {
+        let Some(own) = segment.windows.iter().find(|segment| segment.window == self.window && !self.is_complete)
+        else {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();

@@ -33,9 +33,9 @@ pub async fn catch_up_shard<S: TableSchema>(
     (stream, shard, state): (&Stream, &Shard, &ShardState),
     wait_ms: u64,
 ) {
-    let Some(consumer) = table.definition.consumers().find(|its| its.id == stream.table()) else { return };
+    let Some(consumer) = table.definition.consumers().find(|consumer| consumer.id == stream.table()) else { return };
     // The definition chooses the target, and another shard may lack the entries that this one has.
-    if table.definition.streams[consumer.index].open_shards().any(|its| its.id == shard.id) {
+    if table.definition.streams[consumer.index].open_shards().any(|other| other.id == shard.id) {
         catch_up(backend, table, consumer, (shard.sources.clone(), &state.sources), wait_ms).await;
     }
 }

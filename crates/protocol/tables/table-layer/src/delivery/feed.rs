@@ -88,7 +88,9 @@ impl<S> Feed<S> {
     }
 
     pub fn wants_turn(&self, down: &BTreeSet<Target>) -> bool {
-        self.is_unsure || self.is_outdated || self.sending.as_ref().is_none_or(|its| its.start(down) < self.last)
+        self.is_unsure
+            || self.is_outdated
+            || self.sending.as_ref().is_none_or(|sending| sending.start(down) < self.last)
     }
 
     pub fn end_turn(&mut self, sending: Sending<S>) {

@@ -112,7 +112,7 @@ impl<S: TableSchema> Delivery<S> {
     pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
         let (state, mut reports) = (self.state.lock(), BTreeMap::new());
         for feed in state.feeds.values() {
-            let Some(sending) = feed.sending.as_ref().filter(|its| !its.consumers.is_empty()) else { continue };
+            let Some(sending) = feed.sending.as_ref().filter(|sending| !sending.consumers.is_empty()) else { continue };
             let table = &sending.table.name;
             let report = reports.entry(table).or_insert_with(|| TaskReport::new(TaskKind::Delivery, table.clone()));
             let (left, lag_ms) = feed.backlog(now_ms);

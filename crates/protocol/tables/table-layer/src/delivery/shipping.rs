@@ -178,7 +178,8 @@ impl<'a, S: TableSchema> Backlog<'a, S> {
 
 /// Delivers each acknowledged change to a stream. It may use the disks' reserve, because a table's deletion waits.
 pub(crate) async fn drain<S: TableSchema>(backend: &dyn Backend, table: &Table<S>, stream: &Stream) -> Result<()> {
-    let consumer = table.definition.consumers().find(|its| its.id == stream.table()).expect("it takes changes");
+    let consumer =
+        table.definition.consumers().find(|consumer| consumer.id == stream.table()).expect("it takes changes");
     let logs = stream::iter(0..backend.partitions().get()).map(|from| drain_log(backend, table, consumer, from as u16));
     logs.buffer_unordered(DRAINS_IN_FLIGHT).boxed().try_collect().await
 }

@@ -52,8 +52,12 @@ impl<S: TableSchema> Work<'_, S> {
     }
 
     fn review(&self, pass: u64) -> Vec<Trim<S>> {
-        let led: BTreeSet<_> =
-            self.backend.leaderships().iter().map(|its| (its.partition, its.chosen.ballot)).collect();
+        let led: BTreeSet<_> = self
+            .backend
+            .leaderships()
+            .iter()
+            .map(|leadership| (leadership.partition, leadership.chosen.ballot))
+            .collect();
         let tables = self.catalog.pick(|_| true).into_iter();
         let versions: BTreeMap<_, _> = tables.map(|table| (table.id, table.version)).collect();
         let mut trims = Vec::new();
@@ -87,7 +91,8 @@ impl<S: TableSchema> Work<'_, S> {
         let mut stored = log.change(LogAction::Advance(positions.clone())).await?;
         // A definition had the index before the log had its cursor. So an index that is missing now is gone for ever.
         if !strangers.is_empty()
-            && let Some(newest) = self.catalog.read(self.backend, &table.name).await?.filter(|its| its.id == table.id)
+            && let Some(newest) =
+                self.catalog.read(self.backend, &table.name).await?.filter(|other| other.id == table.id)
         {
             let is_gone = |id: &TableId| newest.definition.consumers().all(|consumer| consumer.id != *id);
             stored = log.change(LogAction::Unsubscribe(strangers.iter().copied().filter(is_gone).collect())).await?;

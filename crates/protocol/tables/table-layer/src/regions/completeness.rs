@@ -45,7 +45,7 @@ impl Completeness {
     pub fn of(global: &Global, peer: Option<&Peer>, losses: u64, now_ms: u64) -> Self {
         let progress = peer.and_then(|peer| peer.tables.get(&global.membership.id));
         // A new generation may follow a loss, and a new loss is about to begin one.
-        let progress = progress.filter(|its| its.generation == global.membership.generation().hash);
+        let progress = progress.filter(|progress| progress.generation == global.membership.generation().hash);
         let Some(progress) = progress.filter(|_| losses <= global.losses) else { return Self::Unknown };
         let Some(watermark) = progress.watermark else { return Self::Unknown };
         let Some(until_ms) = watermark.believed_us(now_ms * 1000).map(|us| us / 1000) else { return Self::Unknown };

@@ -135,7 +135,10 @@ impl Membership {
 
     /// The regions that have not left.
     pub fn present(&self) -> impl Iterator<Item = (&str, Member)> {
-        self.members.iter().filter(|(_, its)| its.stage != Stage::Left).map(|(name, its)| (name.as_str(), *its))
+        self.members
+            .iter()
+            .filter(|(_, member)| member.stage != Stage::Left)
+            .map(|(name, member)| (name.as_str(), *member))
     }
 
     /// The stage of a region. One that never joined counts as one that has left.
@@ -234,9 +237,10 @@ impl Global {
     pub fn has_forgotten_member(&self, region: &str, theirs: &Membership) -> bool {
         let incarnation = |name: &str| self.membership.members.get(name).map(|member| member.incarnation);
         let is_counted =
-            theirs.present().any(|(name, its)| name == self.region && Some(its.incarnation) == incarnation(name));
-        let has_stranger =
-            theirs.present().any(|(name, its)| its.stage == Stage::Open && Some(its.incarnation) > incarnation(name));
+            theirs.present().any(|(name, member)| name == self.region && Some(member.incarnation) == incarnation(name));
+        let has_stranger = theirs
+            .present()
+            .any(|(name, member)| member.stage == Stage::Open && Some(member.incarnation) > incarnation(name));
         self.listens_to(region, theirs) && is_counted && has_stranger
     }
 
@@ -282,8 +286,9 @@ impl Global {
                 }
             }
             Event::Gone(region, incarnation, why) => {
-                let is_meant =
-                    |its: &Member| its.incarnation == *incarnation && !matches!(its.stage, Stage::Open | Stage::Left);
+                let is_meant = |member: &Member| {
+                    member.incarnation == *incarnation && !matches!(member.stage, Stage::Open | Stage::Left)
+                };
                 if self.membership.members.get(region).is_some_and(is_meant) {
                     self.membership.advance(region, Stage::Left);
                     self.failures.extend(why.clone().map(|why| (region.clone(), why)));

@@ -56,7 +56,7 @@ impl Heads {
         let has_news = {
             let State { count, logs } = &mut *self.state.lock();
             count.0 = if count.0 == 0 { backend.random() | 1 } else { count.0 };
-            *logs = tables.iter().map(|its| (its.log(), logs.remove(&its.log()).unwrap_or_default())).collect();
+            *logs = tables.iter().map(|id| (id.log(), logs.remove(&id.log()).unwrap_or_default())).collect();
             *count != since
         };
         if !has_news {

@@ -66,7 +66,7 @@ pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<
             return None;
         }
         let led = match backend.leadership(wanted.partition) {
-            Some(its) => run(backend, Way::Leading(backend, its.chosen.ballot), wanted).await.ok(),
+            Some(leadership) => run(backend, Way::Leading(backend, leadership.chosen.ballot), wanted).await.ok(),
             None => None,
         };
         // This node may lead no more, and then it lacks the last entries.

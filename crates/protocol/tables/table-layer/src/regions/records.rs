@@ -214,7 +214,7 @@ impl Site {
     /// Whether another replicator reaches all regions that this one does, and one more. So two that each lack another
     /// link do not take turns.
     fn is_outdone_by(&self, other: &Site, now_ms: u64) -> bool {
-        let other_reaches = |link: &&LinkReport| other.link(&link.region).is_some_and(|its| its.works(now_ms));
+        let other_reaches = |link: &&LinkReport| other.link(&link.region).is_some_and(|report| report.works(now_ms));
         let (dead, alive): (Vec<_>, Vec<_>) = self.links.iter().partition(|link| link.is_dead(now_ms));
         dead.iter().any(other_reaches) && alive.iter().all(other_reaches)
     }
@@ -253,7 +253,7 @@ impl Peer {
         let both = membership.members.iter().filter(|(region, _)| *region == own || **region == self.region);
         for (region, member) in both.filter(|(_, member)| member.stage > Stage::Open) {
             let departure = Departure { id: membership.id, region: region.clone(), member: *member, own_incarnation };
-            match self.departures.iter_mut().find(|its| its.id == departure.id && its.region == *region) {
+            match self.departures.iter_mut().find(|other| other.id == departure.id && other.region == *region) {
                 Some(known) => {
                     known.member = known.member.max(*member);
                     known.own_incarnation = known.own_incarnation.max(own_incarnation);
@@ -268,25 +268,25 @@ impl Peer {
     /// person has added this region again: the peer may never hear that it was removed.
     pub fn is_outdated(&self, membership: &Membership, own: &str) -> bool {
         let mut departures = self.departures.iter().filter(|departure| departure.id == membership.id);
-        departures.any(|its| {
-            membership.members.get(&its.region) < Some(&its.member)
-                && membership.incarnation_of(own) <= its.own_incarnation
+        departures.any(|departure| {
+            membership.members.get(&departure.region) < Some(&departure.member)
+                && membership.incarnation_of(own) <= departure.own_incarnation
         })
     }
 
     /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.
     pub fn delivered_us(&self, under: (u64, u64), to: &str) -> u64 {
-        self.progress(under).and_then(|its| its.delivered_us.get(to)).copied().unwrap_or(0)
+        self.progress(under).and_then(|progress| progress.delivered_us.get(to)).copied().unwrap_or(0)
     }
 
     /// Its report for a table, if that is of this generation.
     pub fn progress(&self, (id, generation): (u64, u64)) -> Option<&Progress> {
-        self.tables.get(&id).filter(|its| its.generation == generation)
+        self.tables.get(&id).filter(|progress| progress.generation == generation)
     }
 
     /// Whether it has had the whole table under this generation.
     pub fn is_filled(&self, under: (u64, u64)) -> bool {
-        self.progress(under).is_some_and(|its| !its.is_partial)
+        self.progress(under).is_some_and(|progress| !progress.is_partial)
     }
 }
 

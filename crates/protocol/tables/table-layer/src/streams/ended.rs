@@ -89,7 +89,7 @@ pub async fn find<S: TableSchema>(
     is_newest: bool,
 ) -> Result<Option<Readable>> {
     let inside = |table: &Table<S>| {
-        let stream = table.definition.streams.iter().find(|its| its.created_ms == created_ms)?;
+        let stream = table.definition.streams.iter().find(|stream| stream.created_ms == created_ms)?;
         Some(Readable::of(table, stream.clone()))
     };
     let cached = catalog.cached(name, backend.now_ms()).filter(|_| !is_newest).and_then(|table| inside(&table));

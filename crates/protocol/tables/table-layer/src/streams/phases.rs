@@ -42,7 +42,7 @@ pub fn settle<'a, S: TableSchema>(
         for _ in 0..STEPS_MAX {
             let losses = backend.losses();
             // The newest first, so that a stream that can't end does not keep its successor from beginning.
-            let Some(stream) = table.definition.streams.iter().rfind(|its| !its.is_settled(losses)) else {
+            let Some(stream) = table.definition.streams.iter().rfind(|stream| !stream.is_settled(losses)) else {
                 return Ok(Some(table));
             };
             let step = PhaseStep { catalog, backend, table: &table, stream };
@@ -73,7 +73,10 @@ impl<S: TableSchema> PhaseStep<'_, S> {
 
     async fn reach(&self, phase: Phase) -> Newest<S> {
         let raise = |streams: &mut Vec<Stream>| {
-            streams.iter_mut().filter(|its| its.id == self.stream.id).for_each(|its| its.phase = its.phase.max(phase));
+            streams
+                .iter_mut()
+                .filter(|stream| stream.id == self.stream.id)
+                .for_each(|stream| stream.phase = stream.phase.max(phase));
         };
         self.catalog.change_streams(self.backend, self.table, &raise).await
     }
@@ -93,8 +96,8 @@ impl<S: TableSchema> PhaseStep<'_, S> {
             return self.reach(Phase::Closing).await;
         };
         // The definition may be outdated, or the task that has closed a shard may have stopped halfway.
-        let newest = catalog.read(backend, &table.name).await?.filter(|its| its.id == table.id);
-        if newest.as_ref().is_none_or(|its| its.version != table.version) {
+        let newest = catalog.read(backend, &table.name).await?.filter(|other| other.id == table.id);
+        if newest.as_ref().is_none_or(|other| other.version != table.version) {
             return Ok(newest);
         }
         for shard in stream.open_shards().filter(|_| error == Error::ShardClosed.into()).collect::<Vec<_>>() {
@@ -110,12 +113,13 @@ impl<S: TableSchema> PhaseStep<'_, S> {
         for shard in &mut ended.shards {
             if shard.end.is_none() {
                 let state = shards::change(self.backend, self.stream.table(), shard, ShardAction::Close).await?;
-                shard.end = Some(ShardEnd { last: state.map_or(0, |its| its.last), at_ms: late_now_ms(self.backend) });
+                shard.end =
+                    Some(ShardEnd { last: state.map_or(0, |state| state.last), at_ms: late_now_ms(self.backend) });
             }
         }
         // In this order, so that a reader always finds the stream in one of the two places.
         ended::add(self.backend, self.table, ended).await?;
-        let remove = |streams: &mut Vec<Stream>| streams.retain(|its| its.id != self.stream.id);
+        let remove = |streams: &mut Vec<Stream>| streams.retain(|stream| stream.id != self.stream.id);
         self.catalog.change_streams(self.backend, self.table, &remove).await
     }
 
@@ -127,7 +131,8 @@ impl<S: TableSchema> PhaseStep<'_, S> {
         }
         let successor = prepare(self.backend, self.stream.view).await?;
         let replace = |streams: &mut Vec<Stream>| {
-            if let Some(old) = streams.last_mut().filter(|its| its.id == self.stream.id && its.phase <= Phase::Enabled)
+            if let Some(old) =
+                streams.last_mut().filter(|stream| stream.id == self.stream.id && stream.phase <= Phase::Enabled)
             {
                 old.phase = Phase::Closing;
                 let created_ms = successor.created_ms.max(old.created_ms + 1);

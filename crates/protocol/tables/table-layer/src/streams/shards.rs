@@ -162,12 +162,12 @@ pub(crate) async fn roll_over<S: TableSchema>(
     }
     let ends = Vec::from_iter(parents.iter().zip(&states).map(|(parent, state)| (parent.id, state.last)));
     let edit = |streams: &mut Vec<Stream>| {
-        let own = streams.iter_mut().filter(|its| its.id == stream.id && its.phase < Phase::Closing);
+        let own = streams.iter_mut().filter(|other| other.id == stream.id && other.phase < Phase::Closing);
         own.for_each(|stream| publish(stream, &ends, &children, now_ms));
     };
     let Some(newest) = catalog.change_streams(backend, table, &edit).await? else { return Ok(None) };
     for child in &children {
-        if !newest.definition.streams.iter().flat_map(|its| &its.shards).any(|its| its.id == child.id) {
+        if !newest.definition.streams.iter().flat_map(|stream| &stream.shards).any(|shard| shard.id == child.id) {
             // It will never be listed. A failure leaves only its state, until the stream goes.
             change(backend, stream.table(), child, ShardAction::Close).await.ok();
             change(backend, stream.table(), child, ShardAction::Remove).await.ok();

@@ -39,7 +39,7 @@ impl<S: TableSchema> Task<S> for ArchiveAge {
             let state = mailbox::get::<ArchiverState>(context.backend, "").await?.map(|(state, _)| state);
             let is_asked_for = || !context.catalog.pick(|table| table.definition.recovery_days.is_some()).is_empty();
             let until_ms =
-                state.and_then(|its| its.until_us.map(|us| us / 1000).or(is_asked_for().then_some(its.seen_ms)));
+                state.and_then(|state| state.until_us.map(|us| us / 1000).or(is_asked_for().then_some(state.seen_ms)));
             let now_ms = about_now_ms(context.backend);
             let until_ms = until_ms.unwrap_or(now_ms);
             (self.behind_ms, self.ahead_ms) = (now_ms.saturating_sub(until_ms), until_ms.saturating_sub(now_ms));

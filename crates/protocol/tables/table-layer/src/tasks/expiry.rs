@@ -60,7 +60,10 @@ impl Expiry {
             return Ok(rest);
         }
         let tables = context.catalog.pick(|table| table.id == context.table);
-        if tables.iter().filter_map(|table| table.definition.stream()).any(|its| blocks_deletions(context.backend, its))
+        if tables
+            .iter()
+            .filter_map(|table| table.definition.stream())
+            .any(|stream| blocks_deletions(context.backend, stream))
         {
             return Ok(rest);
         }

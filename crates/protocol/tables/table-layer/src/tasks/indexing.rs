@@ -116,7 +116,8 @@ impl<S: TableSchema> Upkeep<S> {
     }
 
     pub fn is_needed(definition: &Definition, losses: u64) -> bool {
-        let is_unsettled = definition.global_indexes.iter().any(|its| its.filling.is_some() || its.losses < losses);
+        let is_unsettled =
+            definition.global_indexes.iter().any(|index| index.filling.is_some() || index.losses < losses);
         !definition.deleting && (is_unsettled || !definition.retired.is_empty())
     }
 

@@ -128,9 +128,9 @@ impl TaskReport {
     pub fn add(&mut self, progress: Option<Progress>, problem: Option<&DatabaseError>) {
         self.tasks += 1;
         self.problem = self.problem.take().or_else(|| problem.cloned());
-        if let Some(its) = progress {
+        if let Some(other) = progress {
             let sum = self.progress.get_or_insert_default();
-            (sum.left, sum.backlog) = (sum.left + its.left, sum.backlog + its.backlog);
+            (sum.left, sum.backlog) = (sum.left + other.left, sum.backlog + other.backlog);
         }
     }
 }
@@ -275,7 +275,9 @@ impl<S: TableSchema> Schedule<S> {
     ) -> Option<Begun<'a, S>> {
         loop {
             let id = self.pop_due(backend.now_ms())?;
-            let Some(leadership) = backend.leadership(id.partition).filter(|its| its.chosen.ballot == id.ballot) else {
+            let Some(leadership) =
+                backend.leadership(id.partition).filter(|leadership| leadership.chosen.ballot == id.ballot)
+            else {
                 self.slots.remove(&id);
                 continue;
             };

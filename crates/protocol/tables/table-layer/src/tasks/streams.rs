@@ -61,7 +61,8 @@ impl<S: TableSchema> Shards<S> {
         if stream.shards.iter().filter_map(|shard| shard.end.as_ref()).any(is_ahead) {
             // Wrong clocks have closed it. Its records would stay until that time.
             let set_back = |streams: &mut Vec<Stream>| {
-                let ends = streams.iter_mut().flat_map(|its| &mut its.shards).filter_map(|its| its.end.as_mut());
+                let ends =
+                    streams.iter_mut().flat_map(|stream| &mut stream.shards).filter_map(|shard| shard.end.as_mut());
                 ends.filter(|end| is_ahead(end)).for_each(|end| end.at_ms = clock.late_us / 1000);
             };
             context.catalog.change_streams(context.backend, &table, &set_back).await?;
@@ -116,7 +117,7 @@ impl<S: TableSchema> Shards<S> {
         } else if shard.end.is_some_and(|end| is_old(end.at_ms)) {
             shards::change(backend, stream.table(), shard, ShardAction::Remove).await?;
             let forget = |streams: &mut Vec<Stream>| {
-                streams.iter_mut().for_each(|stream| stream.shards.retain(|its| its.id != shard.id));
+                streams.iter_mut().for_each(|stream| stream.shards.retain(|other| other.id != shard.id));
             };
             context.catalog.change_streams(backend, &self.table, &forget).await?;
             return Ok(Some(Step::default()));
@@ -160,7 +161,7 @@ async fn due_to_close<'a, S: TableSchema>(
         return Ok(None);
     }
     for other in &open {
-        if shards::state(context.backend, stream, other).await?.is_none_or(|its| its.last > 0 || its.is_closed) {
+        if shards::state(context.backend, stream, other).await?.is_none_or(|state| state.last > 0 || state.is_closed) {
             return Ok(None);
         }
     }

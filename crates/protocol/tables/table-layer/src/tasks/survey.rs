@@ -47,8 +47,8 @@ pub(super) struct Wanted<S> {
 pub(super) async fn census(backend: &dyn TaskBackend, last: Census) -> Census {
     let (mut last, mut census) = (last.into_iter().peekable(), Census::new());
     for leadership in backend.leaderships() {
-        while last.next_if(|(its, _)| its.partition < leadership.partition).is_some() {}
-        if let Some(same) = last.next_if(|(its, _)| *its == leadership) {
+        while last.next_if(|(other, _)| other.partition < leadership.partition).is_some() {}
+        if let Some(same) = last.next_if(|(other, _)| *other == leadership) {
             census.push(same);
             continue;
         }
@@ -93,8 +93,8 @@ pub(super) fn wanted<S: TableSchema>(
                 (Some(table), _) if counts.contains_key(&table) => {
                     want(TaskKind::Purge, table, None, Box::<Purge>::default());
                 }
-                (Some(table), _) if table.companions().any(|its| counts.contains_key(&its)) => {
-                    for companion in table.companions().filter(|its| counts.contains_key(its)) {
+                (Some(table), _) if table.companions().any(|id| counts.contains_key(&id)) => {
+                    for companion in table.companions().filter(|id| counts.contains_key(id)) {
                         want(TaskKind::Purge, companion, None, Box::new(Purge::of_companion(table, companion)));
                     }
                 }
@@ -108,7 +108,7 @@ pub(super) fn wanted<S: TableSchema>(
                 _ if *id == TableId::RECOVERY => want(TaskKind::Archive, *id, None, Box::<ArchiveAge>::default()),
                 _ if id.is_log() && counts[id].items > log::EMPTY_RECORDS => {
                     let is_read =
-                        |table: &&TableId| [TableId::CLOCKS, table.fence()].iter().any(|its| counts.contains_key(its));
+                        |table: &&TableId| [TableId::CLOCKS, table.fence()].iter().any(|id| counts.contains_key(id));
                     let Some(table) = owners.get(id).filter(is_read) else { continue };
                     let is_too_large = largest_log == Some(*id);
                     want(
@@ -153,7 +153,9 @@ pub(super) fn wanted<S: TableSchema>(
             want(TaskKind::Upkeep, table.id, version(table), Box::new(Upkeep::new(table.clone())));
         }
         // One at a time, like the deletions.
-        if let Some(table) = alive().find(|table| table.definition.streams.iter().any(|its| !its.is_settled(losses))) {
+        if let Some(table) =
+            alive().find(|table| table.definition.streams.iter().any(|stream| !stream.is_settled(losses)))
+        {
             want(TaskKind::StreamSwitch, table.id, version(table), Box::new(Switch(table.clone())));
         }
     }

@@ -107,7 +107,7 @@ impl Forget {
                 horizon_ms = horizon_ms.max(began_ms + 11 * tenth_ms);
             }
         }
-        let bytes = decisions.len() * DELETION_BYTES + records.iter().map(|(_, its)| its.value.len()).sum::<usize>();
+        let bytes = decisions.len() * DELETION_BYTES + records.iter().map(|(_, item)| item.value.len()).sum::<usize>();
         if !decisions.is_empty() {
             let step = transaction::Step::Forget { decisions, horizon_ms };
             context.request(context.table, Action::Transact(Box::new(step))).await?;

@@ -46,7 +46,7 @@ impl Group {
     fn taken(&self) -> Vec<Locked> {
         self.findings
             .iter()
-            .filter_map(|its| if let Finding::Taken(lock) = its { Some(lock.clone()) } else { None })
+            .filter_map(|finding| if let Finding::Taken(lock) = finding { Some(lock.clone()) } else { None })
             .collect()
     }
 

@@ -281,11 +281,11 @@ impl Replica {
     fn give_up(&mut self, node: &mut Node) {
         let Some(election) = self.campaign.election.take() else { return };
         self.campaign.fail(node);
-        let could_win = |(_, its): &&(NodeId, Status)| {
-            its.complete > self.durable.0.complete
-                && self.group.is_quorum(|replica| election.vote(replica, its.complete))
+        let could_win = |(_, status): &&(NodeId, Status)| {
+            status.complete > self.durable.0.complete
+                && self.group.is_quorum(|replica| election.vote(replica, status.complete))
         };
-        let merit = |(replica, its): &&(NodeId, Status)| (node.health(*replica) == Health::Ready, its.complete);
+        let merit = |(replica, status): &&(NodeId, Status)| (node.health(*replica) == Health::Ready, status.complete);
         if let Some((best, _)) = election.votes.iter().filter(could_win).max_by_key(merit) {
             self.ask_to_take_over(*best, node);
             node.observe(self.partition, Event::Referred);

@@ -52,7 +52,7 @@ impl Leader {
     pub fn successor(&self, unfit: bool, node: &Node) -> Option<NodeId> {
         let mut replicas = self.group.present().take_while(|replica| unfit || *replica != node.me());
         replicas.find(|replica| {
-            self.other(*replica).is_some_and(|its| its.in_sync) && node.health(*replica) == Health::Ready
+            self.other(*replica).is_some_and(|progress| progress.in_sync) && node.health(*replica) == Health::Ready
         })
     }
 
@@ -64,11 +64,12 @@ impl Leader {
     }
 
     fn can_move(&self, node: &Node) -> bool {
-        self.group.next_replicas_have(|next| next == node.me() || self.other(next).is_some_and(|its| its.in_sync))
+        self.group
+            .next_replicas_have(|next| next == node.me() || self.other(next).is_some_and(|progress| progress.in_sync))
     }
 
     fn has_moved(&self, round: u64, node: &Node) -> bool {
-        let answered = |next| self.other(next).is_none_or(|its| its.confirmed.0 >= round);
+        let answered = |next| self.other(next).is_none_or(|progress| progress.confirmed.0 >= round);
         self.group.next_replicas_have(|next| answered(next) && self.has_last_write(next, node))
     }
 
@@ -156,8 +157,9 @@ impl Replica {
                 node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Seal { ballot: leader.ballot });
             }
             Some(Ending::Sealing { durable_here: true })
-                if leader
-                    .has_quorum(node, |its| if let Seal::Done { voter } = its.seal { Some(voter) } else { None }) =>
+                if leader.has_quorum(node, |progress| {
+                    if let Seal::Done { voter } = progress.seal { Some(voter) } else { None }
+                }) =>
             {
                 self.handed_over = Some(self.group.epoch);
                 self.resign(node);

@@ -177,7 +177,9 @@ impl Leader {
         let (ballot, chosen, round) = (self.ballot, self.chosen, self.round);
         let urgent = !self.has_majority(|other| other.in_sync);
         for at in 0..self.others.len() {
-            let confirmed = |round| self.has_quorum(node, |its| (its.confirmed.0 >= round).then_some(its.confirmed.1));
+            let confirmed = |round| {
+                self.has_quorum(node, |progress| (progress.confirmed.0 >= round).then_some(progress.confirmed.1))
+            };
             let may_follow = match self.others[at].stream {
                 // An emptied disk may have sealed already. It must not get a vote without that promise.
                 _ if matches!(self.ending, Some(Ending::Sealing { .. })) => None,
@@ -185,7 +187,7 @@ impl Leader {
                 Stream::Wanted { blank: Some((nonce, round)) } if confirmed(round) => Some(Some(nonce)),
                 _ => None,
             };
-            let asked = |its: &Progress| its.in_sync && its.probed >= round;
+            let asked = |progress: &Progress| progress.in_sync && progress.probed >= round;
             let enough = self.is_calm() && self.has_majority(asked);
             let other = &mut self.others[at];
             if node.peers.is_down(other.node) {

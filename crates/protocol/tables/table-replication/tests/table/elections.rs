@@ -134,8 +134,9 @@ fn the_request_of_a_task_is_served_only_under_its_ballot() {
     cluster.nodes[0].paused = true;
     cluster.run_until(|cluster| cluster.nodes[1].tables.leadership(0).is_some());
     cluster.nodes[0].paused = false;
-    cluster
-        .run_until(|cluster| cluster.nodes[0].tables.leadership(0).is_some_and(|its| its.chosen.ballot > first.ballot));
+    cluster.run_until(|cluster| {
+        cluster.nodes[0].tables.leadership(0).is_some_and(|leadership| leadership.chosen.ballot > first.ballot)
+    });
     assert_eq!(cluster.request_as_leader(0, first.ballot, put("x", "late")), Err(Error::NotReady));
     assert_eq!(cluster.get(0).unwrap(), "first");
 }

@@ -55,7 +55,8 @@ impl<'a, 'b> StoreDraft<'a, 'b> {
     /// Adds the changes to the batch, and returns them in key order.
     pub fn commit(self) -> Vec<Change> {
         let mut changes = Vec::with_capacity(self.opened.len());
-        for (storage_key, Opened { stored, changed_to }) in self.opened.into_iter().filter(|(_, its)| its.is_changed())
+        for (storage_key, Opened { stored, changed_to }) in
+            self.opened.into_iter().filter(|(_, opened)| opened.is_changed())
         {
             let record = changed_to.flatten().map(|item| item.to_record());
             let change =

@@ -171,7 +171,7 @@ impl TaskBackend for SimBackend {
     }
 
     fn leadership(&self, partition: u16) -> Option<Leadership> {
-        self.0.lock().leaderships.iter().copied().find(|its| its.partition == partition)
+        self.0.lock().leaderships.iter().copied().find(|leadership| leadership.partition == partition)
     }
 
     fn log_bytes_max(&self) -> u64 {

@@ -163,7 +163,7 @@ impl Tamper {
 
     pub fn result(&mut self, known_bad: Option<KnownBad>, number: u64, result: &mut Result<Response, Error>) {
         if let Some(KnownBad::Regions(variant)) =
-            known_bad.filter(|its| matches!(its, KnownBad::Regions(_)) && self.watched.remove(&number))
+            known_bad.filter(|bad| matches!(bad, KnownBad::Regions(_)) && self.watched.remove(&number))
         {
             match result {
                 Ok(Response::Item(Some(record))) => falsify_write_timestamp(variant, record),

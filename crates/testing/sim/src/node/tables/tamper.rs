@@ -45,7 +45,8 @@ impl Tamper {
     pub fn report(&mut self, maintenance: &mut Maintenance) {
         if self.variant == Some(BadTable::NoHandover) {
             self.changing = maintenance.ring_config().change().is_some();
-            let all: Vec<u16> = maintenance.ring_config().ring().partitions().iter().map(|its| its.0).collect();
+            let all: Vec<u16> =
+                maintenance.ring_config().ring().partitions().iter().map(|partition| partition.0).collect();
             let report = TableReport { caught_up: all.clone(), handed_over: all.clone(), sealed: false };
             maintenance.on_tables(report, all.into_iter().collect());
         }
@@ -107,10 +108,9 @@ impl Tamper {
             (Some(BadTable::TreesMissItems), _, ReplicationResponse::Outline { leaves, .. }) => *leaves = None,
             (Some(BadTable::HistoryUnchecked), _, ReplicationResponse::History(page)) => {
                 // The sums are right, and the key is not.
-                page.transitions
-                    .iter_mut()
-                    .take(1)
-                    .for_each(|its| its.storage_key = [&its.storage_key[..], b"?"].concat().into());
+                page.transitions.iter_mut().take(1).for_each(|transition| {
+                    transition.storage_key = [&transition.storage_key[..], b"?"].concat().into()
+                });
             }
             (
                 Some(BadTable::CopiesFromTheFuture),

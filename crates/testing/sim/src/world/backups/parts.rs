@@ -49,7 +49,8 @@ pub(super) fn keys(plan: &PlannedBackup, shape: &Shape) -> impl Iterator<Item = 
 
 impl Backup {
     pub fn new(id: u64, base: Option<Vec<Part>>, kernel: &Kernel) -> Self {
-        let whole = kernel.shape.ring.partitions().iter().map(|its| Part { partition: its.0, ..Part::default() });
+        let whole =
+            kernel.shape.ring.partitions().iter().map(|partition| Part { partition: partition.0, ..Part::default() });
         let unread = base.map_or_else(|| whole.collect(), VecDeque::from);
         let (parts, degraded, partial) = Default::default();
         Self { id, parts, began_us: kernel.now, unread, degraded, partial }
@@ -68,7 +69,8 @@ impl Backup {
         let bucket = |at: &u8| Bucket { name: shape.buckets[usize::from(*at)].name.clone(), ..Bucket::default() };
         let table = plan.buckets.is_empty().then(|| Bucket::table(TABLE));
         let datasets: Vec<Dataset> = plan.buckets.iter().map(bucket).chain(table).map(Dataset::from).collect();
-        let known = records.iter().map(|its| fingerprint(datasets[its.dataset as usize].name(), its.digest)).collect();
+        let known =
+            records.iter().map(|record| fingerprint(datasets[record.dataset as usize].name(), record.digest)).collect();
         let coverage = match plan.coverage {
             CoveragePlan::Acknowledged => Coverage::Unspecified,
             CoveragePlan::AllNodes => Coverage::AllNodes,

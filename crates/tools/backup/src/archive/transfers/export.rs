@@ -86,7 +86,7 @@ impl Plan {
         Ok(Some(Self {
             export,
             changes,
-            running: orders.transfers.iter().flatten().map(|its| its.id.clone()).collect(),
+            running: orders.transfers.iter().flatten().map(|transfer| transfer.id.clone()).collect(),
         }))
     }
 

@@ -73,7 +73,7 @@ impl<'a> Files<'a> {
             ..Checkpoint::default()
         };
         let stored = stored.and_then(|stored| serde_json::from_slice::<Checkpoint>(&stored).ok());
-        let written = stored.filter(|its| its.source == new.source).unwrap_or(new);
+        let written = stored.filter(|checkpoint| checkpoint.source == new.source).unwrap_or(new);
         let form = Form::new(&source.window.definition, export.has_old_images);
         Ok(Self {
             job,

@@ -89,13 +89,13 @@ impl<'a> Transfers<'a> {
     }
 
     pub fn are_idle(&self) -> bool {
-        self.followed.values().all(|its| its.attempt.is_empty())
+        self.followed.values().all(|followed| followed.attempt.is_empty())
     }
 
     /// The states that the cluster does not have yet.
     pub fn states(&mut self) -> Vec<(String, TransferState)> {
-        self.followed.values_mut().for_each(|its| its.reap(self.archiver));
-        let states = self.followed.values().map(|its| (&its.order, its.state.lock().clone()));
+        self.followed.values_mut().for_each(|followed| followed.reap(self.archiver));
+        let states = self.followed.values().map(|followed| (&followed.order, followed.state.lock().clone()));
         states.filter(|(order, state)| order.state != *state).map(|(order, state)| (order.id.clone(), state)).collect()
     }
 
@@ -111,32 +111,32 @@ impl<'a> Transfers<'a> {
             };
             self.followed.entry(order.id.clone()).or_insert_with(new).order.state = order.state.clone();
         }
-        let running = self.followed.values().filter(|its| !its.attempt.is_empty());
-        let mut busy = Vec::from_iter(running.map(|its| its.order.is_export()));
-        for its in self.followed.values_mut() {
-            if busy.contains(&its.order.is_export())
-                || its.state.lock().outcome.is_some()
-                || Instant::now() < its.not_before
+        let running = self.followed.values().filter(|followed| !followed.attempt.is_empty());
+        let mut busy = Vec::from_iter(running.map(|followed| followed.order.is_export()));
+        for followed in self.followed.values_mut() {
+            if busy.contains(&followed.order.is_export())
+                || followed.state.lock().outcome.is_some()
+                || Instant::now() < followed.not_before
             {
                 continue;
             }
             let job = Job {
-                order: its.order.clone(),
-                state: its.state.clone(),
+                order: followed.order.clone(),
+                state: followed.state.clone(),
                 archive: self.archive.clone(),
                 cluster: self.archiver.cluster.clone(),
                 s3: self.archiver.options.s3.clone(),
             };
-            match its.order.work.clone() {
+            match followed.order.work.clone() {
                 Work::Export(export) => {
-                    let Some(plan) = export::Plan::find(contents, orders, its.order.table_id, export).transpose()
+                    let Some(plan) = export::Plan::find(contents, orders, followed.order.table_id, export).transpose()
                     else {
                         continue;
                     };
-                    its.attempt.spawn(async move { Box::pin(plan?.run(&job)).await });
+                    followed.attempt.spawn(async move { Box::pin(plan?.run(&job)).await });
                 }
                 Work::Import(import) => {
-                    let Some(table) = orders.tables.iter().find(|table| table.id == its.order.table_id) else {
+                    let Some(table) = orders.tables.iter().find(|table| table.id == followed.order.table_id) else {
                         continue;
                     };
                     let table = DynamoDbTable {
@@ -145,10 +145,10 @@ impl<'a> Transfers<'a> {
                         definition: table.template.clone(),
                         ..DynamoDbTable::default()
                     };
-                    its.attempt.spawn(import::run(job, import, table));
+                    followed.attempt.spawn(import::run(job, import, table));
                 }
             }
-            busy.push(its.order.is_export());
+            busy.push(followed.order.is_export());
         }
     }
 }

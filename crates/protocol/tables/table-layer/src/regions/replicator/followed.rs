@@ -61,7 +61,8 @@ impl Followed {
     pub fn new(table: Surveyed, partitions: u32, now_ms: u64) -> Self {
         let flow =
             |link: TableId| Flow { link: link.0, parts: vec![Sent::default(); partitions as usize], ..Flow::default() };
-        let flows = table.global.others().map(|(region, its)| (region.to_owned(), flow(its.link(region)))).collect();
+        let flows =
+            table.global.others().map(|(region, member)| (region.to_owned(), flow(member.link(region)))).collect();
         let generation = table.global.membership.generation();
         let parts = vec![Part::default(); partitions as usize];
         Self {

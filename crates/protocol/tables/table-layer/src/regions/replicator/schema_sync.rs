@@ -66,8 +66,10 @@ impl Replicator<'_> {
             links.entry(region.clone()).or_insert(LinkReport { region: region.clone(), problem, ..Default::default() });
         }
         for (region, link) in &mut links {
-            let checked =
-                |its: FlowReport| FlowReport { check: state.checks.get(&(region.clone(), its.id)).cloned(), ..its };
+            let checked = |report: FlowReport| FlowReport {
+                check: state.checks.get(&(region.clone(), report.id)).cloned(),
+                ..report
+            };
             link.tables = state
                 .tables
                 .values()
@@ -125,9 +127,9 @@ impl Replicator<'_> {
             state.tables.insert(id, followed);
         }
         let mut known = std::mem::take(&mut state.relays);
-        state
-            .relays
-            .extend(survey.relays.into_iter().map(|its| (its.number, known.remove(&its.number).unwrap_or(Some(its)))));
+        state.relays.extend(
+            survey.relays.into_iter().map(|relay| (relay.number, known.remove(&relay.number).unwrap_or(Some(relay)))),
+        );
     }
 
     /// Tells a region this one's tables, and learns whether the link works.
@@ -166,7 +168,7 @@ impl Replicator<'_> {
             .tables
             .iter()
             .filter(|_| has_tables)
-            .filter_map(|(id, its)| Some((*id, its.shared_with(region, round_ms)?)));
+            .filter_map(|(id, followed)| Some((*id, followed.shared_with(region, round_ms)?)));
         let (ids, tables) = shared.unzip();
         let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
@@ -210,7 +212,8 @@ impl Replicator<'_> {
     /// Passes the API's calls on to a region, each at most once.
     pub(super) async fn relay(&self, region: &str) {
         loop {
-            let next = self.state.lock().relays.values_mut().find_map(|its| its.take_if(|its| its.region == region));
+            let next =
+                self.state.lock().relays.values_mut().find_map(|its| its.take_if(|relay| relay.region == region));
             let Some(relay) = next else {
                 self.idle().await;
                 continue;
@@ -239,7 +242,8 @@ impl State {
                 link.id = link.id.or(id);
                 link.heard_ms = link.heard_ms.max(heard_ms);
             }
-            self.checks.extend(tables.into_iter().filter_map(|its| Some(((region.clone(), its.id), its.check?))));
+            self.checks
+                .extend(tables.into_iter().filter_map(|report| Some(((region.clone(), report.id), report.check?))));
         }
     }
 }

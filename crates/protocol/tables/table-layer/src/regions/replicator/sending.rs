@@ -124,7 +124,7 @@ impl Replicator<'_> {
         let now_ms = self.around.now_ms();
         let state = self.state.lock();
         let mut due = Vec::new();
-        for (id, table) in state.tables.iter().filter(|(_, its)| its.may_send_to(region, &state.peers)) {
+        for (id, table) in state.tables.iter().filter(|(_, followed)| followed.may_send_to(region, &state.peers)) {
             let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
             let parts = (0..).zip(table.parts.iter().zip(&flow.parts)).skip(lane).step_by(LANES);
             for (partition, (part, sent)) in
@@ -168,9 +168,9 @@ impl Replicator<'_> {
                 let Some(table) = self.with(*id, |table| table.name()).filter(|_| bytes < MESSAGE_BYTES) else {
                     continue;
                 };
-                let fits = |its: &&Version| {
+                let fits = |version: &&Version| {
                     let before = bytes;
-                    bytes += its.bytes();
+                    bytes += version.bytes();
                     before < MESSAGE_BYTES
                 };
                 let count = versions.iter().take_while(fits).count();
@@ -221,7 +221,7 @@ impl Replicator<'_> {
             match page {
                 Err(why) => self.note(id, region, Some(format!("this region can't read its copy: {why}"))),
                 Ok((versions, is_end)) => {
-                    let last = versions.last().filter(|_| !is_end).map(|its| its.key.clone());
+                    let last = versions.last().filter(|_| !is_end).map(|version| version.key.clone());
                     let count = versions.len();
                     if count == 0 {
                         self.note(id, region, None);
@@ -249,7 +249,7 @@ impl Replicator<'_> {
         let now_ms = self.around.now_ms();
         let mut state = self.state.lock();
         let mut due = Vec::new();
-        for (id, table) in state.tables.iter().filter(|(_, its)| its.may_copy_to(region, &state.peers)) {
+        for (id, table) in state.tables.iter().filter(|(_, followed)| followed.may_copy_to(region, &state.peers)) {
             let Some(flow) = table.flows.get(region).filter(|flow| flow.is_ready(now_ms)) else { continue };
             let mut parts = (0..=u16::MAX).zip(&flow.parts);
             let next = parts.find(|(at, sent)| matches!(sent.copy, CopyState::Due(..)) && table.may_send(*at));

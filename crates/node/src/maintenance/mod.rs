@@ -421,7 +421,7 @@ fn publish_upkeep(node: &Arc<LocalNode>, membership: &Membership, maintenance: &
     membership.set_strained(is_strained);
     metrics::gauge!("dynamo_store_strained").set(u8::from(is_strained));
     // The operator restarts the next node only when no home is behind.
-    membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(tables.behind) as u32);
+    membership.set_upkeep(maintenance.surrendered() as u32, maintenance.refilling().max(tables.lagging) as u32);
 }
 
 /// The view for requests under a ring configuration. It also has links to the nodes that know a newer one, because no

@@ -63,6 +63,8 @@ pub struct Summary {
     pub transferable: usize,
     /// Its home partitions in which it has not caught up since its start or since it missed writes.
     pub behind: usize,
+    /// Of these, the ones that it tells its peers about: it has never been caught up, or not for some seconds.
+    pub lagging: usize,
     /// Those that it is still copying as their future home.
     pub arriving: usize,
     /// An estimate of the bytes that it has still to compare or copy to catch up, unless a history spares that.

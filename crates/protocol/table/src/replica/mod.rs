@@ -38,6 +38,8 @@ use crate::{
 
 /// How long a home relies on a leader that sends nothing about this partition.
 const TRUST_US: u64 = 3_000_000;
+/// A follower can miss a write at each change of its leader. It counts as lagging only if catching up takes this long.
+const CATCH_UP_GRACE_US: u64 = 2_000_000;
 
 enum Role {
     Idle,
@@ -63,6 +65,8 @@ pub(crate) struct Replica {
     session: u64,
     /// Whether the replica has caught up since its start, and since it last missed writes.
     caught_up: bool,
+    /// The last tick at which it was caught up. `None`: it has not been since its start.
+    caught_up_at: Option<u64>,
     /// The leaves in which records are damaged.
     damaged: BTreeSet<u32>,
     /// The ballot of the leader for which this replica has sealed.
@@ -96,6 +100,7 @@ impl Replica {
             readable: None,
             session: 0,
             caught_up: false,
+            caught_up_at: None,
             damaged: BTreeSet::new(),
             sealed_for: None,
             handed_over: None,
@@ -120,6 +125,7 @@ impl Replica {
         }
         if !self.homes.keeps(node.me()) {
             (self.readable, self.caught_up, self.session) = (None, false, node.fresh());
+            self.caught_up_at = None;
         }
     }
 
@@ -343,6 +349,9 @@ impl Replica {
     }
 
     pub fn on_time(&mut self, node: &mut Node) {
+        if self.caught_up {
+            self.caught_up_at = Some(node.now);
+        }
         // A leader that was down may have restarted, and leads no more then.
         self.trusted = self.trusted.filter(|(leader, _)| !node.peers.is_down(*leader));
         self.drop_orphaned_answer(node);
@@ -389,6 +398,10 @@ impl Replica {
         }
     }
 
+    fn is_lagging(&self, node: &Node) -> bool {
+        !self.caught_up && self.caught_up_at.is_none_or(|at| node.now >= at + CATCH_UP_GRACE_US)
+    }
+
     pub fn summarize(&self, summary: &mut Summary, node: &Node) {
         if let Role::Leader(leader) = &self.role {
             summary.led.push(self.partition);
@@ -401,6 +414,7 @@ impl Replica {
         summary.untidy += usize::from(self.is_untidy(node));
         if self.homes.is_present(node.me()) {
             summary.behind += usize::from(!self.caught_up);
+            summary.lagging += usize::from(self.is_lagging(node));
             summary.leaderless += usize::from(self.leader(node).is_none());
             summary.short_of_disks +=
                 usize::from(self.homes.present().any(|home| node.health(home) == Health::ReadOnly));

@@ -22,6 +22,28 @@ pub fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
 }
 
 #[test]
+fn a_follower_lags_after_its_start_and_when_catching_up_lasts() {
+    let summary = |cluster: &Cluster| cluster.nodes[2].tables.summary();
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[0].lacks_history = true;
+    cluster.run(500);
+    let unused_partitions = summary(&cluster).behind;
+    miss(&mut cluster, [put("x", "missed")]);
+    cluster.hold = |message| matches!(message.answer, Some(Answer::Difference { .. }));
+    cluster.run_until(Cluster::is_holding);
+    assert_eq!(summary(&cluster).behind, unused_partitions + 1);
+    assert_eq!(summary(&cluster).lagging, unused_partitions);
+    cluster.run(2_500);
+    assert_eq!(summary(&cluster).lagging, unused_partitions + 1);
+    cluster.hold = |_| false;
+    cluster.run_until(|cluster| summary(cluster).lagging == unused_partitions);
+
+    cluster.restart(2);
+    cluster.run_until(|cluster| summary(cluster).behind > 0);
+    assert_eq!(summary(&cluster).lagging, unused_partitions + 1);
+}
+
+#[test]
 fn a_comparison_does_not_undo_the_writes_that_overtook_it() {
     [false, true].into_iter().for_each(overtake_a_comparison);
 }

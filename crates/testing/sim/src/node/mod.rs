@@ -492,8 +492,8 @@ impl Node {
 
     /// How many partitions the node has surrendered but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        let behind = self.tables.machine.summary().behind;
-        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling().max(behind))
+        let lagging = self.tables.machine.summary().lagging;
+        (self.maintenance.machine.surrendered(), self.maintenance.machine.refilling().max(lagging))
     }
 
     /// The partitions for whose tables this home knows no leader.

@@ -77,7 +77,8 @@ fn features_writes_to_etcd_and_to_tables() {
         TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");
     }
     let folders = [tools::search_path(), vec![tools::cache("dynamo-kind/bin")]].concat();
-    let (mut command, files) = (bench("features --rounds 1 --seconds 1 --etcd"), tempfile::tempdir().unwrap());
+    let mut command = bench("features --rounds 1 --seconds 1 --etcd");
+    let files = tempfile::tempdir().unwrap();
     command.env("ETCD_BIN", tools::find("etcd", &folders, "benchmarks")).env("PEERS_DIR", files.path());
     let rows = like_published("features", command.env("DYNAMO_PEERS", "docs/bench/peers"));
     assert!(rows[..7].iter().all(|row| positive(&row["us_per_item"])), "{rows:?}");

@@ -94,7 +94,8 @@ fn opentofu(dir: &Path, endpoint: &str) -> impl Fn(&str) -> String {
 
 #[test]
 fn opentofu_applies_the_example_and_then_plans_nothing() {
-    let (cluster, dir) = (cluster(3, &[]), tempfile::tempdir().unwrap());
+    let cluster = cluster(3, &[]);
+    let dir = tempfile::tempdir().unwrap();
     let endpoint = &endpoints(&cluster)[0];
     let tofu = opentofu(dir.path(), endpoint);
     tofu("fmt -check -diff");

@@ -62,7 +62,9 @@ type Methods = Vec<(&'static str, Vec<u8>)>;
 
 /// All methods on the client port and on the peer port, each with a valid message.
 fn methods() -> (Methods, Methods) {
-    let (bucket, key, value) = ("default".to_owned(), Bytes::from("rubbish"), Bytes::from("v"));
+    let bucket = "default".to_owned();
+    let key = Bytes::from("rubbish");
+    let value = Bytes::from("v");
     let get = v1::GetRequest { bucket: bucket.clone(), key: key.clone(), ..Default::default() };
     let put = v1::PutRequest { bucket: bucket.clone(), key: key.clone(), value: value.clone(), ..Default::default() };
     let session = v1::session_request::Request::Put(put.clone());

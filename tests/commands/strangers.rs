@@ -122,7 +122,8 @@ async fn asked_for_another(endpoint: &str) -> [(&'static str, Status); 6] {
         request
     }
     let channel = Endpoint::from_shared(format!("http://{endpoint}")).unwrap().connect().await.unwrap();
-    let (mut kv, mut admin) = (KvClient::new(channel.clone()), AdminClient::new(channel.clone()));
+    let mut kv = KvClient::new(channel.clone());
+    let mut admin = AdminClient::new(channel.clone());
     let mut ring = RingAdminClient::new(channel);
     let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
     let bucket = Some(Bucket { name: "b".into(), ..Bucket::default() });

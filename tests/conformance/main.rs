@@ -41,7 +41,8 @@ fn the_tests_of_guregu_dynamo_pass_except_for_the_listed_ones() {
         run(go.arg(folder.join("tests")).env("CGO_ENABLED", "0").current_dir(source.trim())).map(drop)
     });
     // One node, for the same reason as with moto.
-    let (cluster, script) = (cluster(1, &[]), repository("tests/conformance/run_guregu.py"));
+    let cluster = cluster(1, &[]);
+    let script = repository("tests/conformance/run_guregu.py");
     print!("{}", ok(client(python, &endpoints(&cluster)[0]).arg(script).arg(folder.join("tests"))));
 }
 
@@ -56,7 +57,8 @@ fn random_requests_get_the_same_answers_as_from_dynoxide() {
         run(cargo.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0").current_dir(folder))?;
         fs::remove_dir_all(folder.join("target")).map_err(|error| error.to_string())
     });
-    let (cluster, script) = (cluster(3, &[]), repository("tests/conformance/compare.py"));
+    let cluster = cluster(3, &[]);
+    let script = repository("tests/conformance/compare.py");
     let seeds = env::var("DYNAMO_TEST_SEEDS").unwrap_or_else(|_| "1 2 3 4 5 6 7 8".into());
     let mut compare = client(python, &endpoints(&cluster)[0]);
     print!("{}", ok(compare.arg(script).arg(folder.join("bin/dynoxide")).args(seeds.split_whitespace())));

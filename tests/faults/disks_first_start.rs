@@ -29,7 +29,9 @@ impl Alone {
 
     fn node(&self) -> Command {
         fs::create_dir_all(&self.dir).unwrap();
-        let (client, peer, http) = (self.address(0), self.address(1000), self.address(2000));
+        let client = self.address(0);
+        let peer = self.address(1000);
+        let http = self.address(2000);
         let config = format!(
             "cluster: {{name: alone, replication: 1, partitions: 8, \
              members: [{{name: a, zone: z, address: \"{peer}\"}}]}}\n\
@@ -80,7 +82,8 @@ impl Alone {
 fn files(data: &Path, folder: &Path, into: &mut BTreeSet<(PathBuf, u64, Vec<u8>)>) {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry.unwrap().path();
-        let (name, mut begin) = (path.strip_prefix(data).unwrap().to_owned(), vec![]);
+        let name = path.strip_prefix(data).unwrap().to_owned();
+        let mut begin = vec![];
         if path.is_dir() {
             files(data, &path, into);
         } else if path.extension().is_some_and(|extension| extension == "jnl") {

@@ -72,10 +72,13 @@ fn hints_for_who_is_down_are_not_waited_for_and_time_is_no_failure() {
 fn each_node_is_handed_over_and_restarted_in_turn_and_no_write_is_refused() {
     let nodes = Nodes::start(4);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let written = Arc::new(AtomicUsize::new(0));
     let writers: Vec<_> = (0..4)
         .map(|writer| {
-            let (config, stop, written) = (Config::new(nodes.endpoints()), stop.clone(), written.clone());
+            let config = Config::new(nodes.endpoints());
+            let stop = stop.clone();
+            let written = written.clone();
             runtime.spawn(async move {
                 let client = Client::connect(config).await.expect("the nodes are up");
                 let mut failed = Vec::new();

@@ -105,7 +105,8 @@ fn two_lost_disks_of_three_are_reported_until_a_person_accepts_that_and_one_is_n
     ALL.iter().for_each(|name| nodes.kill(name));
     nodes.start_all();
     assert_eq!(until_reported(&nodes, &["node-1", "node-2"]), loss);
-    let (shown, id) = (nodes.ok(&["status"]), loss["id"].as_str().unwrap());
+    let shown = nodes.ok(&["status"]);
+    let id = loss["id"].as_str().unwrap();
     assert!(shown.contains(&format!("POSSIBLE LOSS {id}")) && shown.contains("dynamo accept-loss"), "{shown}");
     assert!(nodes.ok(&["ring", "status"]).contains(&format!("POSSIBLE LOSS {id}")));
     assert_eq!(http::gauge(&nodes.http_address("node-3"), "dynamo_possible_loss_partitions"), 64);
@@ -140,7 +141,8 @@ fn nodes_that_know_when_their_cluster_was_founded_report_the_loss_of_all_disks()
 
 #[test]
 fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joins_again() {
-    let (nodes, four) = (start(), ["node-1", "node-2", "node-3", "node-4"]);
+    let nodes = start();
+    let four = ["node-1", "node-2", "node-3", "node-4"];
     nodes.add("node-4", &zone(3));
     nodes.kill("node-3");
     nodes.until("node-4 joins", || nodes.run(&["node", "join", "node-4", "--yes"]).status.success());
@@ -175,7 +177,8 @@ fn a_node_whose_join_is_forgotten_reports_its_writes_and_keeps_its_store_and_joi
 /// Only node-1 has 100 acknowledged items of each table, and it is down. The others serve, node-2 on an old copy.
 fn roll_back() -> Nodes {
     let nodes = start();
-    let (data, old) = (nodes.data_dir("node-2"), nodes.data_dir("node-2").with_file_name("old"));
+    let data = nodes.data_dir("node-2");
+    let old = nodes.data_dir("node-2").with_file_name("old");
     nodes.kill("node-3");
     nodes.kill("node-2");
     copy_folder(&data, &old);

@@ -54,7 +54,8 @@ fn a_disk_that_is_put_back_to_an_old_copy_says_so_and_goes_on_as_a_new_one() {
     cluster.ok(&["bucket", "create", "strict", "--strict", "-r", "2", "-w", "2"]);
     put_all(&cluster, 0..20, "old");
     cluster.kill("node-2");
-    let (data, kept) = (node_dir(&cluster, "node-2").join("data"), cluster.dir().join("copy"));
+    let data = node_dir(&cluster, "node-2").join("data");
+    let kept = cluster.dir().join("copy");
     copy(&data, &kept);
     let before = incarnation(&cluster, "node-2");
     cluster.restart("node-2");
@@ -97,7 +98,8 @@ fn a_disk_that_is_put_back_to_before_what_was_collected_does_not_bring_it_back()
     let collected = || names().map(|node| gauge(&cluster, node, "dynamo_tombstones_collected_total")).sum::<u64>();
     put_all(&cluster, 0..30, "here");
     cluster.kill("node-2");
-    let (data, kept) = (node_dir(&cluster, "node-2").join("data"), cluster.dir().join("copy"));
+    let data = node_dir(&cluster, "node-2").join("data");
+    let kept = cluster.dir().join("copy");
     copy(&data, &kept);
     cluster.restart("node-2");
     cluster.until("it is whole again", || is_whole(&cluster, "node-2"));
@@ -133,7 +135,8 @@ fn a_copy_that_is_started_beside_the_original_is_refused() {
     let cluster = Cluster::start(3, &["--zones", "3"]);
     cluster.ok(&["put", "k", "v"]);
     cluster.kill("node-2");
-    let (ours, theirs) = (node_dir(&cluster, "node-2"), cluster.dir().join("copy"));
+    let ours = node_dir(&cluster, "node-2");
+    let theirs = cluster.dir().join("copy");
     copy(&ours.join("data"), &theirs);
     let before = incarnation(&cluster, "node-2");
     cluster.restart("node-2");

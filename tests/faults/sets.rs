@@ -63,7 +63,8 @@ async fn write(client: Client, bucket: &'static str, writer: usize, going: Arc<G
         if going.stop.load(Ordering::Relaxed) {
             break;
         }
-        let (set, element) = (random.random_range(0..SETS), format!("{writer}-{number}"));
+        let set = random.random_range(0..SETS);
+        let element = format!("{writer}-{number}");
         if add(&client, bucket, set, &element).await.is_ok() {
             acknowledged[set].insert(element);
             going.taken.fetch_add(1, Ordering::Relaxed);

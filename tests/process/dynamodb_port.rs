@@ -117,7 +117,8 @@ fn count(cluster: &Cluster) -> Value {
 #[test]
 fn one_connection_serves_many_requests_also_after_errors() {
     let cluster = cluster(1, &[]);
-    let (mut connection, mut last_id) = (Connection::to(&cluster, 0), String::new());
+    let mut connection = Connection::to(&cluster, 0);
+    let mut last_id = String::new();
     for (request, status, says) in [
         (HEALTH.to_owned(), 200, "healthy"),
         (HEALTH.replace("/ ", "/other "), 404, "UnknownOperationException"),
@@ -220,7 +221,8 @@ fn a_client_that_stalls_in_its_body_or_reads_no_answers_is_disconnected() {
     table_and_batch(&cluster);
     let item = json!({ "p": { "N": "1" }, "v": { "S": "x".repeat(400_000) } });
     call(&cluster, "PutItem", &json!({ "TableName": "things", "Item": item }));
-    let (mut deaf, scan) = (Connection::to(&cluster, 0), request("Scan", &json!({ "TableName": "things" })));
+    let mut deaf = Connection::to(&cluster, 0);
+    let scan = request("Scan", &json!({ "TableName": "things" }));
     let error = std::iter::repeat_with(|| deaf.send(&scan)).find_map(Result::err).unwrap();
     assert_ne!(error.kind(), ErrorKind::WouldBlock);
 }
@@ -228,7 +230,8 @@ fn a_client_that_stalls_in_its_body_or_reads_no_answers_is_disconnected() {
 #[test]
 fn an_old_connection_ends_with_an_answer_and_never_while_it_is_idle() {
     let cluster = cluster(1, &["--set=dynamodb.max_age_ms=200"]);
-    let (mut idle, list) = (Connection::to(&cluster, 0), request("ListTables", &json!({})));
+    let mut idle = Connection::to(&cluster, 0);
+    let list = request("ListTables", &json!({}));
     // By the end of the second of these, the idle one has its age too.
     for _ in 0..2 {
         let mut busy = Connection::to(&cluster, 0);
@@ -294,7 +297,8 @@ fn a_local_cluster_avoids_a_taken_port_unless_it_was_asked_for() {
     cluster.crash_and_start_as(Path::new(dynamo()));
     assert_eq!(address(&cluster, 0), usual);
 
-    let (dir, port) = (tempfile::tempdir().unwrap(), ten_ports().to_string());
+    let dir = tempfile::tempdir().unwrap();
+    let port = ten_ports().to_string();
     let flags = ["--nodes=1", "--port", &port, "--dynamodb-port", &usual[10..], "--dir", dir.path().to_str().unwrap()];
     let refused = cluster.run(&[&["local"], &flags[..]].concat());
     assert!(String::from_utf8_lossy(&refused.stderr).contains("can't listen on"), "{refused:?}");

@@ -39,7 +39,8 @@ impl One {
 
     /// As [`One::start`], with another command that runs `dynamo` and takes its arguments.
     pub fn start_by(mut dynamo: Command, log: impl Into<Stdio>, flags: &[&str]) -> Self {
-        let (port, dir) = (ten_ports(), tempfile::tempdir().unwrap());
+        let port = ten_ports();
+        let dir = tempfile::tempdir().unwrap();
         let [client, peer, http] = [port, port + 1000, port + 2000].map(|port| format!("127.0.0.1:{port}"));
         let config = json!({
             "cluster": { "name": "one", "replication": 1, "members": [
@@ -212,7 +213,8 @@ fn a_local_cluster_goes_on_when_nothing_reads_what_it_says() {
     for output in [gone, full, unread] {
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().join("c");
-        let (at, port) = (at.to_str().unwrap(), ten_ports().to_string());
+        let at = at.to_str().unwrap();
+        let port = ten_ports().to_string();
         let mut cluster = with_default_signals(dynamo())
             .args(["local", "--nodes", "1", "--port", &port, "--dir", at])
             .stdin(Stdio::null())

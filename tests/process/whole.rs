@@ -14,7 +14,8 @@ use serde_json::json;
 #[test]
 fn transactions_reach_index_stream_and_restore_once_although_a_node_is_killed_and_another_joins() {
     let settings = json!({ "dynamodb": patient_settings()["dynamodb"], "gossip": { "interval_ms": 200 } });
-    let (files, nodes) = (tempfile::tempdir().unwrap(), Nodes::start_with(3, &settings));
+    let files = tempfile::tempdir().unwrap();
+    let nodes = Nodes::start_with(3, &settings);
     let caller = Caller { program: dynamo().as_ref(), endpoints: nodes.endpoints(), dir: files.path().to_owned() };
     let api = Api::of_nodes(&nodes);
     tables::create(&nodes);

@@ -13,7 +13,8 @@ use crate::site::{Items, Site, items, take_turn};
 
 /// Returns the parameter that names the backup.
 fn order(site: &Site, archiver: &mut Running, table: &str) -> Value {
-    let (request, mut made) = (json!({ "TableName": table, "BackupName": "before" }), Err(String::new()));
+    let request = json!({ "TableName": table, "BackupName": "before" });
+    let mut made = Err(String::new());
     archiver.until("the archiver has reported", || {
         made = site.api().try_call(0, "CreateBackup", &request);
         made.is_ok()
@@ -36,7 +37,8 @@ fn restore(site: &Site, archiver: &mut Running, backup: &Value) -> (Items, Value
 
 #[test]
 fn a_backup_before_a_deletion_has_the_items_with_recovery_and_without() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let site = Site::start("ours", 1);
     site.create("orders");
     site.put("orders", &items(0..40));
     let mut archiver = site.archiver("");
@@ -54,7 +56,8 @@ fn a_backup_before_a_deletion_has_the_items_with_recovery_and_without() {
     site.put("orders", &expected.clone().into_iter().filter(|(_, number)| *number == 1).collect());
     drop(archiver);
     let (before, made) = (Timestamp::now(), site.call("CreateBackup", "orders", json!({ "BackupName": "before" })));
-    let (after, backup) = (Timestamp::now(), json!({ "BackupArn": made["BackupDetails"]["BackupArn"] }));
+    let after = Timestamp::now();
+    let backup = json!({ "BackupArn": made["BackupDetails"]["BackupArn"] });
     site.delete("orders", &expected);
     let mut archiver = site.archiver("");
     let (found, description) = restore(&site, &mut archiver, &backup);
@@ -81,10 +84,13 @@ fn a_backup_before_a_deletion_has_the_items_with_recovery_and_without() {
 
 #[test]
 fn backups_during_transfers_have_whole_transactions() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let site = Site::start("ours", 1);
     site.create("bank");
     site.put("bank", &items(0..20));
-    let (mut archiver, is_over, api) = (site.archiver("--all-tables"), AtomicBool::new(false), site.api());
+    let mut archiver = site.archiver("--all-tables");
+    let is_over = AtomicBool::new(false);
+    let api = site.api();
     site.archived(&mut archiver);
     let add = |account: u64, amount: i64| {
         json!({ "Update": {

@@ -69,7 +69,8 @@ fn create_streamed(site: &Site) {
 
 #[test]
 fn one_clock_that_is_a_year_ahead_expires_no_item_and_shows_in_status_and_metrics() {
-    let (_turn, site) = (take_turn(), site());
+    let _turn = take_turn();
+    let site = site();
     site.create("sessions");
     site.call(
         "UpdateTimeToLive",
@@ -103,7 +104,8 @@ fn one_clock_that_is_a_year_ahead_expires_no_item_and_shows_in_status_and_metric
 
 #[test]
 fn a_short_jump_of_most_clocks_changes_neither_the_stream_nor_later_restores() {
-    let (_turn, site) = (take_turn(), site());
+    let _turn = take_turn();
+    let site = site();
     create_streamed(&site);
     let mut archiver = site.archiver("--all-tables");
     site.put("orders", &items(0..20));
@@ -128,7 +130,8 @@ fn a_short_jump_of_most_clocks_changes_neither_the_stream_nor_later_restores() {
 
 #[test]
 fn logs_that_wrong_clocks_have_put_ahead_are_set_back_and_their_times_are_refused() {
-    let (_turn, site) = (take_turn(), site());
+    let _turn = take_turn();
+    let site = site();
     create_streamed(&site);
     let mut archiver = site.archiver("--all-tables");
     site.put("orders", &items(0..20));
@@ -177,7 +180,8 @@ fn logs_that_wrong_clocks_have_put_ahead_are_set_back_and_their_times_are_refuse
 
 #[test]
 fn a_minority_of_the_nodes_dates_its_writes_rightly() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 5));
+    let _turn = take_turn();
+    let site = Site::start("ours", 5);
     site.create("orders");
     site.put("orders", &items(0..30));
     let mut archiver = site.archiver("--all-tables");

@@ -10,7 +10,8 @@ use crate::site::{Site, items, take_turn};
 
 #[test]
 fn a_restore_of_a_restored_cluster_has_its_writes_and_nothing_of_the_abandoned_one() {
-    let (_turn, first) = (take_turn(), Site::start("first", 1));
+    let _turn = take_turn();
+    let first = Site::start("first", 1);
     first.create("orders");
     first.put("orders", &items(["good"]));
     first.user().ok("put greeting hello");
@@ -59,7 +60,8 @@ fn a_restore_of_a_restored_cluster_has_its_writes_and_nothing_of_the_abandoned_o
 
 #[test]
 fn a_cluster_that_has_lost_all_disks_is_another_one_for_its_backups_and_its_archive() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 3));
+    let _turn = take_turn();
+    let site = Site::start("ours", 3);
     let user = site.user();
     let id_of = |line: &str| user.json(line)["cluster_id"].as_str().unwrap().to_owned();
     user.ok("put greeting hello");
@@ -96,7 +98,8 @@ fn a_cluster_that_has_lost_all_disks_is_another_one_for_its_backups_and_its_arch
 
 #[test]
 fn only_an_archive_or_only_a_backup_keeps_another_cluster_out_of_its_location() {
-    let (_turn, first) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let first = Site::start("ours", 1);
     first.create("orders");
     first.put("orders", &items(["old"]));
     first.archived(&mut first.archiver("--all-tables"));
@@ -115,7 +118,8 @@ fn set_recovery(site: &Site, table: &str, is_on: bool) {
 
 #[test]
 fn a_deleted_table_in_the_archive_does_not_hide_a_later_one_in_the_backup() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let site = Site::start("ours", 1);
     let mut archiver = site.archiver("");
     for table in ["again", "gone", "orders"] {
         site.create(table);
@@ -143,7 +147,8 @@ fn a_deleted_table_in_the_archive_does_not_hide_a_later_one_in_the_backup() {
 
 #[test]
 fn a_table_whose_recovery_has_ended_after_the_backup_does_not_fall_back_to_that() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let site = Site::start("ours", 1);
     let mut archiver = site.archiver("");
     for table in ["ended", "orders"] {
         site.create(table);
@@ -170,8 +175,10 @@ fn a_table_whose_recovery_has_ended_after_the_backup_does_not_fall_back_to_that(
 
 #[test]
 fn a_rollback_of_all_disks_begins_a_new_history() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 3));
-    let (names, copy) = (site.nodes.names(), |name: &String| site.user().path(name));
+    let _turn = take_turn();
+    let site = Site::start("ours", 3);
+    let names = site.nodes.names();
+    let copy = |name: &String| site.user().path(name);
     site.create("orders");
     site.put("orders", &items(0..30));
     let mut archiver = site.archiver("--all-tables");
@@ -206,7 +213,8 @@ fn a_rollback_of_all_disks_begins_a_new_history() {
 
 #[test]
 fn without_a_time_only_a_new_cluster_gets_the_newer_archive_and_a_restore_names_the_better_choice() {
-    let (_turn, site) = (take_turn(), Site::start("ours", 1));
+    let _turn = take_turn();
+    let site = Site::start("ours", 1);
     let user = site.user();
     user.start("backup restore --from b --if-any").ends(2, "b");
     fs::create_dir(user.path("b")).unwrap();

@@ -66,9 +66,12 @@ impl Life {
     fn write(&mut self) {
         let api = self.site.api();
         for node in 0..25 {
-            let (table, key, number) = (self.any_table(), self.below(40).to_string(), self.below(1000) as i64);
+            let table = self.any_table();
+            let key = self.below(40).to_string();
+            let number = self.below(1000) as i64;
             let put = |key: &str| json!({ "TableName": table, "Item": item(key, number) });
-            let (kind, items) = (self.below(4), &mut self.model.tables.get_mut(&table).unwrap().0);
+            let kind = self.below(4);
+            let items = &mut self.model.tables.get_mut(&table).unwrap().0;
             if kind == 0 {
                 api.call(node, "DeleteItem", &json!({ "TableName": table, "Key": { "k": { "S": key } } }));
                 items.remove(&key);
@@ -144,7 +147,8 @@ impl Life {
         self.site.kill_all();
         let site = self.site.beside(&name, 3);
         site.user().ok(&format!("backup restore --from b --verify --at {at}"));
-        (self.archiver, self.model) = (site.archiver(ARCHIVER), model);
+        self.archiver = site.archiver(ARCHIVER);
+        self.model = model;
         self.site = site;
         // A restored table has the last indexes of its source.
         for (table, (_, has_index)) in &mut self.model.tables {
@@ -160,7 +164,8 @@ impl Life {
             Step::ReplaceAllMembers => self.change_ring(3, members.len()),
             Step::GrowOrShrink => self.change_ring(usize::from(members.len() == 3), usize::from(members.len() > 3)),
             Step::LoseDisk => {
-                let (name, nodes) = (&members[self.below(members.len())], &self.site.nodes);
+                let name = &members[self.below(members.len())];
+                let nodes = &self.site.nodes;
                 nodes.kill(name);
                 nodes.wipe(name);
                 nodes.restart(name);
@@ -230,8 +235,11 @@ impl Life {
 fn a_data_set_outlives_its_nodes_its_disks_and_its_clusters() {
     use Step::*;
     let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
-    let (_turn, site, seed) = (take_turn(), Site::start("first", 3), number("DYNAMO_SEED", 1));
-    let (archiver, chance) = (site.archiver(ARCHIVER), Chance(seed));
+    let _turn = take_turn();
+    let site = Site::start("first", 3);
+    let seed = number("DYNAMO_SEED", 1);
+    let archiver = site.archiver(ARCHIVER);
+    let chance = Chance(seed);
     let mut life = Life { site, archiver, model: Model::default(), marks: Vec::new(), chance, counter: 0 };
     life.take(AddTable);
     life.write();

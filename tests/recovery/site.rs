@@ -137,9 +137,12 @@ impl Site {
 
     /// Waits until each table of the cluster can be restored to a second that has not begun yet, and returns that.
     pub fn archived(&self, archiver: &mut Running) -> Timestamp {
-        let (asked, tables, mut found) = (Timestamp::now(), self.tables(), None);
+        let asked = Timestamp::now();
+        let tables = self.tables();
+        let mut found = None;
         archiver.until("the archive has the present", || {
-            let (periods, now) = (self.periods(), Timestamp::now());
+            let periods = self.periods();
+            let now = Timestamp::now();
             let until = |table: &String| {
                 let open = periods.iter().rfind(|period| period["table"] == **table && period["ending"].is_null())?;
                 Some(time(&open["until"]))

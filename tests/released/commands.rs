@@ -24,9 +24,11 @@ fn commands(help: &str) -> Vec<String> {
 #[test]
 fn every_command_and_flag_of_the_release_is_there() {
     let old = released::program();
-    let (mut to_see, mut seen) = (vec![Vec::new()], 0);
+    let mut to_see = vec![Vec::new()];
+    let mut seen = 0;
     while let Some(command) = to_see.pop() {
-        let (before, now) = (help(&old, &command), help(Path::new(dynamo()), &command));
+        let before = help(&old, &command);
+        let now = help(Path::new(dynamo()), &command);
         let gone: Vec<String> = flags(&before).difference(&flags(&now)).cloned().collect();
         assert!(gone.is_empty(), "dynamo {}: {gone:?} are gone", command.join(" "));
         to_see.extend(commands(&before).into_iter().map(|name| [&command[..], &[name]].concat()));
@@ -113,7 +115,8 @@ const LINES: &[(&str, i32)] = &[
 
 #[test]
 fn commands_and_nodes_of_the_release_and_of_this_build_understand_each_other() {
-    let (old, new) = (&*released::program(), Path::new(dynamo()));
+    let old = &*released::program();
+    let new = Path::new(dynamo());
     let start = |program| Nodes::start_as(program, 4, &patient_settings(), None);
     let lines = Vec::from_iter(LINES.iter().map(|(line, code)| Transcript::new(line, *code)));
     // The release with itself gives the expected answers.

@@ -119,7 +119,8 @@ impl Load {
             (bucket, runtime.spawn(work))
         };
         let clients = ["default", STRICT, "default", STRICT].into_iter().enumerate().map(client).collect();
-        let (its_api, told) = (api.clone(), going.clone());
+        let its_api = api.clone();
+        let told = going.clone();
         let items = std::thread::spawn(move || write_and_read_items(&its_api, &told));
         Self { runtime, going, clients, counters: Counters::start(nodes, TIMEOUT), api, items }
     }

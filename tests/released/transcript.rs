@@ -71,7 +71,8 @@ impl Transcript {
 
     /// `$DIR` in an argument stands for `dir`.
     fn repeat(&self, nodes: &Nodes, program: &Path, dir: &Path) -> Self {
-        let (args, code) = (&self.args, self.code);
+        let args = &self.args;
+        let code = self.code;
         let placed: Vec<String> = args.iter().map(|arg| arg.replace("$DIR", dir.to_str().unwrap())).collect();
         let ended = nodes.run_program(program, None, &placed.iter().map(String::as_str).collect::<Vec<_>>());
         assert_eq!(ended.status.code(), Some(code), "{args:?}: {}", text(&ended));
@@ -80,7 +81,9 @@ impl Transcript {
     }
 
     fn has_all_of(&self, earlier: &Self) {
-        let (args, old, new) = (&self.args, &earlier.output, &self.output);
+        let args = &self.args;
+        let old = &earlier.output;
+        let new = &self.output;
         let mut lacks = Vec::new();
         missing(old, new, "", &mut lacks);
         assert!(lacks.is_empty(), "{args:?}: {lacks:?} of {old}: {new}");
@@ -93,7 +96,8 @@ impl Transcript {
 
 /// Runs commands again, on four new nodes. Each must end as before, and print all that it has printed before.
 pub fn repeat(nodes: &Nodes, program: &Path, earlier: &[Transcript]) -> Vec<Transcript> {
-    let (dir, mut all) = (tempfile::tempdir().unwrap(), Vec::new());
+    let dir = tempfile::tempdir().unwrap();
+    let mut all = Vec::new();
     let first_with_table = earlier.iter().position(|transcript| transcript.args.iter().any(|arg| arg == tables::TABLE));
     for (number, before) in earlier.iter().enumerate() {
         if Some(number) == first_with_table {

@@ -81,17 +81,22 @@ fn repeating(mut round: impl FnMut(usize) + Send, work: impl FnOnce(&dyn Fn())) 
 
 #[test]
 fn nodes_are_upgraded_one_by_one_and_taken_back_under_load_and_nothing_fails_or_is_lost() {
-    let (old, new) = (&*released::program(), Path::new(dynamo()));
-    let (files, nodes) = (tempfile::tempdir().unwrap(), Nodes::start_as(old, 4, &patient_settings(), None));
+    let old = &*released::program();
+    let new = Path::new(dynamo());
+    let files = tempfile::tempdir().unwrap();
+    let nodes = Nodes::start_as(old, 4, &patient_settings(), None);
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
-    let (release, build, api) = (caller(old), caller(new), Api::of_nodes(&nodes));
+    let release = caller(old);
+    let build = caller(new);
+    let api = Api::of_nodes(&nodes);
     tables::create(&nodes);
     sample::write(&release, &api);
     release.insist("bucket create maps --mode map");
     let archiver = ledger::create(&nodes, &api, &release);
     release.ok("backup create --to backups --id before");
 
-    let (load, mut group) = (Load::start(&nodes, api.clone()), Group::new(0));
+    let load = Load::start(&nodes, api.clone());
+    let mut group = Group::new(0);
     let round = |number: usize| {
         while !group.transact(&api) {}
         release.ok(&format!("put released-{number} {number}"));
@@ -168,7 +173,8 @@ fn check_copies(build: &Caller, api: &Api) {
 
 /// Kills two nodes while node-2 coordinates a transaction of each group.
 fn abandon_transactions(nodes: &Nodes, api: &Api, groups: &mut [Group]) {
-    let (commits, enough) = (&AtomicUsize::new(0), 2 * groups.len());
+    let commits = &AtomicUsize::new(0);
+    let enough = 2 * groups.len();
     thread::scope(|scope| {
         for group in groups {
             scope.spawn(move || {
@@ -184,9 +190,11 @@ fn abandon_transactions(nodes: &Nodes, api: &Api, groups: &mut [Group]) {
 
 #[test]
 fn transactions_that_stay_open_through_an_upgrade_or_the_way_back_end_whole() {
-    let (old, new) = (&*released::program(), Path::new(dynamo()));
+    let old = &*released::program();
+    let new = Path::new(dynamo());
     let settings = json!({ "dynamodb": patient_settings()["dynamodb"] });
-    let (files, nodes) = (tempfile::tempdir().unwrap(), Nodes::start_as(old, 4, &settings, None));
+    let files = tempfile::tempdir().unwrap();
+    let nodes = Nodes::start_as(old, 4, &settings, None);
     let caller = |program| Caller { program, endpoints: nodes.endpoints(), dir: files.path().to_owned() };
     let api = Api::of_nodes(&nodes);
     tables::create(&nodes);

@@ -113,11 +113,13 @@ fn a_server_is_trusted_if_its_own_certificate_is_given() {
     // As `openssl req -x509` makes it.
     let self_signed = |hosts: &[&str], until| {
         let mut params = CertificateParams::new(Vec::from_iter(hosts.iter().map(|host| host.to_string()))).unwrap();
-        (params.is_ca, params.not_after) = (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(until, 1, 1));
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(until, 1, 1);
         let key = KeyPair::generate().unwrap();
         (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
     };
-    let (user, list) = (User::new(), format!("{LIST} --s3-ca given.pem"));
+    let user = User::new();
+    let list = format!("{LIST} --s3-ca given.pem");
     let other = self_signed(&["127.0.0.1"], 4000).0;
     for (hosts, until, says) in [
         (&["127.0.0.1"][..], 4000, "holds no backups"),
@@ -137,7 +139,8 @@ fn a_server_is_trusted_if_its_own_certificate_is_given() {
 #[test]
 fn a_bucket_may_demand_checksums_encryption_and_its_name_in_the_host_and_keep_versions() {
     let server = Server::start();
-    let (proxy, cluster) = (Proxy::start(&server), small_cluster());
+    let proxy = Proxy::start(&server);
+    let cluster = small_cluster();
     server.create_locked_bucket("vault");
     // As an HTTP proxy it gets the requests for `vault.localhost`, so that name needs no resolver.
     let user = User::new().at(&cluster).with_s3(&server.url.replace("127.0.0.1", "localhost"));
@@ -167,13 +170,15 @@ fn a_bucket_may_demand_checksums_encryption_and_its_name_in_the_host_and_keep_ve
 
 #[test]
 fn backup_and_restore_each_need_their_role_and_no_more() {
-    let (pki, user) = (Pki::new(3, &Authority::new("ours")), User::new());
+    let pki = Pki::new(3, &Authority::new("ours"));
+    let user = User::new();
     for role in ["client", "backup", "restore"] {
         user.write(&format!("tokens/{role}"), format!("{role}-token-0123456789"));
     }
     let settings = pki.settings(&json!({ "client_auth": "token", "tokens_dir": user.path("tokens") }));
     let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
-    let (create, restore) = ("backup create --to", "backup restore --bucket default --as copy --verify --from");
+    let create = "backup create --to";
+    let restore = "backup restore --bucket default --as copy --verify --from";
     nodes.ok(&["put", "key", "value"]);
     let folder = user.path("backups");
     for (role, line, code) in

@@ -48,7 +48,8 @@ fn a_signal_releases_the_lock_and_half_a_backup_is_not_restored() {
 #[test]
 fn with_too_few_nodes_there_is_no_backup_unless_a_partial_one_is_asked_for() {
     let cluster = Cluster::start(3, &["--partitions", "8"]);
-    let (user, create) = (User::new().at(&cluster), "backup create --to backups --id rescue");
+    let user = User::new().at(&cluster);
+    let create = "backup create --to backups --id rescue";
     user.ok("put key value -w 3");
     cluster.kill("node-3");
     user.start(&format!("{create} --all-nodes --patience 1s")).ends(3, "");

@@ -26,7 +26,8 @@ pub struct Scene {
 impl Scene {
     pub fn start() -> Self {
         let server = Server::start();
-        let (proxy, cluster) = (Proxy::start(&server), small_cluster());
+        let proxy = Proxy::start(&server);
+        let cluster = small_cluster();
         fill(&cluster, KEYS);
         Self { user: User::new().at(&cluster).with_s3(&proxy.url), server, proxy, _cluster: cluster }
     }
@@ -70,7 +71,8 @@ fn backup_and_restore_get_through_503_slow_answers_and_lost_answers() {
     let scene = Scene::start();
     // The 404 is a gateway's. It must not be taken for a missing object.
     let faults = [Fate::Answer(503, "SlowDown"), Fate::Slow, Fate::Cut, Fate::Answer(502, ""), Fate::Pass];
-    let (mut faults, mut gateway) = (faults.into_iter().cycle(), Some(Fate::Answer(404, "")));
+    let mut faults = faults.into_iter().cycle();
+    let mut gateway = Some(Fate::Answer(404, ""));
     let mut refusals = vec![
         Fate::Answer(400, "BadDigest"),
         Fate::Answer(400, "KMS.ThrottlingException"),

@@ -74,7 +74,8 @@ fn every_acknowledged_record_survives_kills_and_reaches_a_cluster_of_another_sha
     user.ok("load late.jsonl --key-field id");
 
     let written = thread::scope(|scope| {
-        let ((writing, stop), cluster) = (mpsc::channel(), &cluster);
+        let (writing, stop) = mpsc::channel();
+        let cluster = &cluster;
         let writer = scope.spawn(move || write_until(&stop, cluster));
         back_up_among_kills(&user, cluster, &proxy, &server);
         drop(writing);

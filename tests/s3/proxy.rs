@@ -135,7 +135,8 @@ impl Shared {
     }
 
     fn forward(&self, head: &str, body: &[u8]) -> io::Result<Vec<u8>> {
-        let (mut server, mut response) = (TcpStream::connect(&self.server)?, Vec::new());
+        let mut server = TcpStream::connect(&self.server)?;
+        let mut response = Vec::new();
         let head = (self.adapter.request)(head);
         // The server may answer a refused upload early, and then reset the connection.
         let _ = server.write_all(&[head.trim_end().as_bytes(), b"\r\nconnection: close\r\n\r\n", body].concat());
@@ -145,7 +146,8 @@ impl Shared {
 }
 
 fn read_request(client: &TcpStream) -> io::Result<(String, Vec<u8>)> {
-    let (mut client, mut head) = (BufReader::new(client), String::new());
+    let mut client = BufReader::new(client);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         if client.read_line(&mut head)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

@@ -137,7 +137,8 @@ fn replicas_take_turns_to_give_back_the_space_of_a_deleted_table() {
 
 #[test]
 fn replicas_take_turns_under_tls_to_give_back_the_space_of_a_deleted_bucket() {
-    let (pki, mut settings) = (Pki::new(3, &Authority::new("ours")), settings());
+    let pki = Pki::new(3, &Authority::new("ours"));
+    let mut settings = settings();
     settings["tls"] = pki.settings(&json!({}))["tls"].take();
     let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
     let run = |line: &str| nodes.until(line, || nodes.run(&line.split(' ').collect::<Vec<_>>()).status.success());

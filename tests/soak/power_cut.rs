@@ -34,7 +34,10 @@ async fn write(cluster: &Cluster, records: Arc<[Bytes]>, stop: Arc<AtomicBool>, 
     config.timeout = Duration::from_secs(2);
     let client = Client::connect(config).await.unwrap();
     let writers = (0..32).map(|writer| {
-        let (client, stop, records, count) = (client.clone(), stop.clone(), records.clone(), count.clone());
+        let client = client.clone();
+        let stop = stop.clone();
+        let records = records.clone();
+        let count = count.clone();
         tokio::spawn(async move {
             let mut acknowledged = Vec::new();
             for number in (writer..records.len()).step_by(32) {
@@ -77,7 +80,8 @@ fn nothing_acknowledged_is_lost(durability: &str) {
     let cluster = Cluster::start(5, &["--zones", "3", "--durability", durability]);
     let nodes = ["node-1", "node-2", "node-3", "node-4", "node-5"];
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let (stop, count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    let stop = Arc::new(AtomicBool::new(false));
+    let count = Arc::new(AtomicUsize::new(0));
     let acknowledged = runtime.block_on(async {
         let writing = write(&cluster, records.clone(), stop.clone(), count.clone());
         let cutting = async {
@@ -95,7 +99,8 @@ fn nothing_acknowledged_is_lost(durability: &str) {
     assert!(acknowledged.len() < records.len(), "all was written before the nodes were killed");
     nodes.iter().for_each(|node| cluster.restart(node));
     let missing = runtime.block_on(missing(&cluster, &records, &acknowledged));
-    let (lost, of) = (missing.len(), acknowledged.len());
+    let lost = missing.len();
+    let of = acknowledged.len();
     println!("{durability}: {of} writes were acknowledged before all nodes were killed");
     assert!(missing.is_empty(), "{lost} of {of} acknowledged writes are lost: {missing:?}");
 }

@@ -182,7 +182,8 @@ impl Soak {
     /// Puts new items, and overwrites old ones in this share of the writes. Returns whether the cluster has taken them.
     fn put(&mut self, overwrites: u64) -> bool {
         let table = self.chance.index(self.tables.len());
-        let (count, is_small) = (self.tables[table].items.len() as u64, self.chance.percent(self.tables[table].small));
+        let count = self.tables[table].items.len() as u64;
+        let is_small = self.chance.percent(self.tables[table].small);
         let first = if self.chance.percent(overwrites) { self.chance.below(count + 1) } else { count };
         let (items, least, more) = if is_small { (25, 500, 3_000) } else { (3, 5_000, 200_000) };
         let content = |key| (key, Some(Content(self.chance.draw(), least + self.chance.index(more))));
@@ -212,7 +213,8 @@ impl Soak {
     }
 
     fn check(&self, Table { name, items, .. }: &Table) {
-        let (mut found, mut scan) = (BTreeMap::new(), json!({ "TableName": name, "ConsistentRead": true }));
+        let mut found = BTreeMap::new();
+        let mut scan = json!({ "TableName": name, "ConsistentRead": true });
         loop {
             let mut page = self.call("Scan", &scan);
             let with_key = |item: &Value| (item["k"]["N"].as_str().unwrap().parse::<u64>().unwrap(), item.clone());

@@ -195,7 +195,8 @@ impl Tls {
                 nodes' certificate authorities";
             return if shows { Err(Failure::usage(why)) } else { Ok(None) };
         };
-        let (token, server_name) = (self.token_file.clone(), self.tls_server_name.clone());
+        let token = self.token_file.clone();
+        let server_name = self.tls_server_name.clone();
         Ok(Some(CallerFiles { trust, certificate, token, server_name }))
     }
 }
@@ -319,7 +320,8 @@ impl Endpoint {
             return Err(failure);
         };
         let Some(endpoint) = port.endpoint else {
-            let (api, fate) = (port.url.authority(), "nothing was read or written");
+            let api = port.url.authority();
+            let fate = "nothing was read or written";
             return Err(match self.is_given() {
                 true => Failure::usage(format!(
                     "{api} is a DynamoDB API, and this command needs the clients' port, usually {LOCAL_PORT}: {fate}. \

@@ -64,7 +64,8 @@ fn milliseconds(text: &str) -> Option<f64> {
     if text == "0" {
         return Some(0.0);
     }
-    let (mut rest, mut sum) = (text, 0.0);
+    let mut rest = text;
+    let mut sum = 0.0;
     loop {
         let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let (unit, ms) = UNITS_MS.iter().find(|(unit, _)| tail.starts_with(unit))?;

@@ -283,7 +283,9 @@ impl Tries {
         };
         if !goes_on {
             // This error is final, and is reported without the earlier ones.
-            (self.count, self.opinion, self.last) = (1, None, Some(failed.error));
+            self.count = 1;
+            self.opinion = None;
+            self.last = Some(failed.error);
         } else if matches!(failed.next, Next::OneOther | Next::SecondOpinion) {
             self.opinion = Some(failed.error);
         } else {

@@ -42,7 +42,8 @@ impl Client {
     pub async fn connect(config: Config) -> Result<Self, Error> {
         let nodes = Nodes::new(config.connection_timeout(), config.caller()?);
         let until = config.deadline();
-        let (mut errors, mut silent) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut silent = Vec::new();
         for endpoint in &config.endpoints {
             let began = Instant::now();
             match learn(&nodes, endpoint, config.connect_timeout).await {
@@ -157,7 +158,8 @@ impl Client {
         key: impl Into<Bytes>,
         mut merge: impl FnMut(Vec<Bytes>) -> Bytes,
     ) -> Result<Written, Error> {
-        let (key, until) = (key.into(), self.shared.deadline());
+        let key = key.into();
+        let until = self.shared.deadline();
         let mut round = 1;
         loop {
             let Found { values, context } = self.get_until(bucket, key.clone(), None, until).await?;

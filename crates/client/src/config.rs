@@ -42,7 +42,8 @@ pub struct Config {
 impl Config {
     /// The defaults: requests go to a home replica, with 10 s for a request and 2 s for a connection.
     pub fn new(endpoints: Vec<String>) -> Self {
-        let (timeout, connect_timeout) = (Duration::from_secs(10), Duration::from_secs(2));
+        let timeout = Duration::from_secs(10);
+        let connect_timeout = Duration::from_secs(2);
         Self { endpoints, routing: Routing::Coordinator, timeout, connect_timeout, tls: None, wants_tls: false }
     }
 

@@ -34,7 +34,8 @@ pub(crate) async fn ask(
     request: Request,
     timeout: Timeouts,
 ) -> Result<Response, Failed> {
-    let (kind, bytes) = (Kind::of(&request), bytes_of(&request));
+    let kind = Kind::of(&request);
+    let bytes = bytes_of(&request);
     if bytes > REQUEST_BYTES {
         return Err(Failed::refused(too_large(bytes, "no node takes more than 64 MiB")));
     }

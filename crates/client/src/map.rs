@@ -54,7 +54,8 @@ impl Map {
     /// behind. Addresses that the newer map lacks are kept.
     pub(crate) fn followed_by(&self, mut newer: Self) -> Result<Self, Error> {
         if newer.ring.epoch() < self.ring.epoch() {
-            let (theirs, ours) = (newer.ring.epoch(), self.ring.epoch());
+            let theirs = newer.ring.epoch();
+            let ours = self.ring.epoch();
             return Err(Error::new(Code::NotReady, format!("the node has ring {theirs}, and ours is {ours}")));
         }
         for (member, address) in newer.ring.members().iter().zip(&mut newer.addresses) {
@@ -213,7 +214,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_map_that_lacks_addresses_is_old_sooner_than_a_complete_one() {
-        let (complete, incomplete) = (map("shop", ["a:1", "b:1"]), map("shop", ["a:1", ""]));
+        let complete = map("shop", ["a:1", "b:1"]);
+        let incomplete = map("shop", ["a:1", ""]);
         assert!(!complete.is_old() && !incomplete.is_old());
         tokio::time::advance(AGE_INCOMPLETE * 2).await;
         assert!(!complete.is_old() && incomplete.is_old());

@@ -178,7 +178,8 @@ impl Nodes {
 
     /// Connects in a task of its own. Otherwise callers with a short timeout would start again each time.
     fn connecting(&self, address: &str) -> Connecting {
-        let (nodes, address) = (self.clone(), address.to_owned());
+        let nodes = self.clone();
+        let address = address.to_owned();
         let task = tokio::spawn(async move {
             // Read before the session is opened: if the credentials change meanwhile, the session counts as old.
             let shown = nodes.shown();

@@ -72,7 +72,9 @@ impl Service<Uri> for Dial {
 
     fn call(&mut self, _: Uri) -> Self::Future {
         let is_first = self.connection.0.fetch_add(1, Ordering::Relaxed) == 0;
-        let (host, port, caller) = (self.host.clone(), self.port, self.caller.clone());
+        let host = self.host.clone();
+        let port = self.port;
+        let caller = self.caller.clone();
         Box::pin(async move {
             if !is_first {
                 return Err(io::Error::other(Ended));

@@ -258,7 +258,10 @@ mod tests {
     #[test]
     fn a_caller_that_leaves_before_its_request_is_sent_takes_it_along() {
         let pending = Pending::new();
-        let (first, second, third, last) = (enter(&pending), enter(&pending), enter(&pending), enter(&pending));
+        let first = enter(&pending);
+        let second = enter(&pending);
+        let third = enter(&pending);
+        let last = enter(&pending);
         assert!(second.take_back());
         drop(third);
         // This request reuses the slot of a removed one.

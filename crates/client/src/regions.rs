@@ -111,7 +111,8 @@ impl RegionLink {
     /// # Errors
     /// The region can't be reached, or refuses.
     pub async fn call(&self, body: Bytes) -> Result<Bytes, Error> {
-        let ((failures, open), credentials) = (self.state.lock().clone(), self.connector.credentials());
+        let (failures, open) = self.state.lock().clone();
+        let credentials = self.connector.credentials();
         let address = &self.endpoints[failures % self.endpoints.len()];
         let call = async {
             let channel = match open.filter(|(_, number)| *number == credentials) {

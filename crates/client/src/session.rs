@@ -53,7 +53,8 @@ impl Session {
     where
         T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let (pending, liveness) = (Arc::new(Pending::new()), Arc::new(Liveness::new()));
+        let pending = Arc::new(Pending::new());
+        let liveness = Arc::new(Liveness::new());
         let responses = Responses { pending: pending.clone(), liveness: liveness.clone() };
         let exchange = Exchange::new(opened, LIMITS, responses, Requests(pending.clone()));
         let run = {
@@ -128,7 +129,8 @@ impl Session {
 
     async fn wait(&self, mut waiting: Waiting<'_>, kind: Kind, timeout: Timeouts) -> Result<RequestOutcome, Failed> {
         loop {
-            let (heard, look) = (self.liveness.count(), Instant::now() + timeout.silence);
+            let heard = self.liveness.count();
+            let look = Instant::now() + timeout.silence;
             if let Ok(outcome) = timeout_at(look.min(timeout.to_answer), &mut waiting.outcome).await {
                 return Ok(outcome.expect(GIVEN));
             }

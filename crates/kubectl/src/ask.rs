@@ -151,7 +151,8 @@ pub async fn resume(target: &Target) -> Result<(), Failure> {
 }
 
 pub async fn hibernate(target: &Target, sure: &Sure) -> Result<(), Failure> {
-    let (name, called) = (&target.name, &target.called);
+    let name = &target.name;
+    let called = &target.called;
     if target.cluster.spec.maintenance.hibernate {
         return say(&format!("{name} is set to hibernate already: `{called} wake` ends that"));
     }

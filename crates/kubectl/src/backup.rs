@@ -83,7 +83,8 @@ impl Backup {
     fn resource(&self, cluster: &str, schedules: Vec<DynamoBackupSchedule>) -> Result<DynamoBackup, Failure> {
         let mut backup = DynamoBackup::new("", DynamoBackupSpec { cluster: cluster.to_owned(), ..Default::default() });
         if let Some((url, credentials_secret_name)) = self.to.clone().zip(self.s3_secret.clone()) {
-            let (endpoint, region) = (self.s3_endpoint.clone(), self.s3_region.clone());
+            let endpoint = self.s3_endpoint.clone();
+            let region = self.s3_region.clone();
             let s3 = S3Location { url, endpoint, region, credentials_secret_name, ..S3Location::default() };
             backup.spec.destination = Location { s3: Some(s3), ..Location::default() };
         } else {
@@ -144,7 +145,8 @@ fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> 
     for schedule in schedules {
         let conditions = schedule.status.iter().flat_map(|status| &status.conditions);
         for bad in conditions.filter(|condition| condition.status == "False" || condition.reason == PAUSED) {
-            let (kind, name) = (&bad.type_, schedule.name_any());
+            let kind = &bad.type_;
+            let name = schedule.name_any();
             problems.push(format!("{kind} of schedule {name} is {}: {}", bad.status, bad.message));
         }
     }
@@ -163,7 +165,8 @@ fn problems_of(schedules: &[DynamoBackupSchedule], backups: &[DynamoBackup]) -> 
 }
 
 fn schedule_text(schedule: &DynamoBackupSchedule) -> String {
-    let (name, spec) = (schedule.name_any(), &schedule.spec);
+    let name = schedule.name_any();
+    let spec = &schedule.spec;
     let conditions = schedule.status.iter().flat_map(|status| status.conditions.clone());
     let rows = conditions
         .map(|condition| vec![condition.type_, condition.status, condition.reason, condition.message])
@@ -184,7 +187,8 @@ fn progress(backup: &DynamoBackup) -> &str {
 
 /// Waits until the backup has ended, and prints each change of its progress.
 async fn wait(backups: &Api<DynamoBackup>, name: &str) -> Result<DynamoBackup, Failure> {
-    let (mut printed, mut failed) = (String::new(), 0);
+    let mut printed = String::new();
+    let mut failed = 0;
     loop {
         tokio::time::sleep(POLL).await;
         match backups.get_opt(name).await {
@@ -244,7 +248,8 @@ mod tests {
     }
 
     fn schedule(name: &str) -> DynamoBackupSchedule {
-        let (destination, retention) = (json!({ "volume": { "claimName": name } }), json!({ "keepLast": 1 }));
+        let destination = json!({ "volume": { "claimName": name } });
+        let retention = json!({ "keepLast": 1 });
         let spec =
             json!({ "cluster": "shop", "schedule": "@daily", "destination": destination, "retention": retention });
         DynamoBackupSchedule::new(name, serde_json::from_value(spec).unwrap())

@@ -18,7 +18,8 @@ pub fn answer(words: &[OsString]) -> String {
     root.build();
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let (last, before) = words.split_last().map_or(("", &[][..]), |(last, before)| (last.as_str(), before));
-    let (mut command, mut takes_value) = (&root, None);
+    let mut command = &root;
+    let mut takes_value = None;
     for word in before {
         if takes_value.take().is_some() {
             continue;

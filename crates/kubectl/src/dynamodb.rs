@@ -31,8 +31,8 @@ pub async fn prepare(target: &Target, child: &mut Command) -> Result<Option<Forw
         child.env("DYNAMO_DYNAMODB_SERVER_NAME", target.service_host());
     }
     if !is_set("AWS_ACCESS_KEY_ID") {
-        let (secrets, name) =
-            (Api::<Secret>::namespaced(target.client.clone(), &target.namespace), names::admin_key(&target.name));
+        let secrets = Api::<Secret>::namespaced(target.client.clone(), &target.namespace);
+        let name = names::admin_key(&target.name);
         let data = secrets.get(&name).await.ok().and_then(|secret| secret.data).unwrap_or_default();
         let found = ACCESS_KEY.map(|(variable, key)| Some((variable, str::from_utf8(&data.get(key)?.0).ok()?)));
         if found.contains(&None) {

@@ -41,7 +41,8 @@ impl Drop for Forwarded {
 
 /// Begins to forward `port` of this machine to the port `to` of the nodes.
 pub async fn begin(target: &Target, port: u16, to: u16) -> Result<Forwarded, Failure> {
-    let (pods, cluster) = (target.pods(), target.name.clone());
+    let pods = target.pods();
+    let cluster = target.name.clone();
     // If no pod is ready, say so at once.
     let found = ready(&pods, &cluster).await?;
     if found.is_empty() {
@@ -56,7 +57,8 @@ pub async fn begin(target: &Target, port: u16, to: u16) -> Result<Forwarded, Fai
     let port = listener.local_addr()?.port();
     let accepting = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (pods, cluster) = (pods.clone(), cluster.clone());
+            let pods = pods.clone();
+            let cluster = cluster.clone();
             tokio::spawn(async move {
                 if let Err(error) = connection(&pods, &cluster, to, stream).await {
                     dynamo_output::errln!("note: a forwarded connection failed: {error}");
@@ -101,7 +103,9 @@ where
     T: Send + 'static,
     F: Future<Output = anyhow::Result<T>> + Send + 'static,
 {
-    let (mut pods, mut attempts, mut last) = (pods.into_iter(), JoinSet::new(), anyhow!("no pod is ready"));
+    let mut pods = pods.into_iter();
+    let mut attempts = JoinSet::new();
+    let mut last = anyhow!("no pod is ready");
     loop {
         if let Some(pod) = pods.next() {
             let attempt = timeout(TIMEOUT, open(pod.clone()));

@@ -14,10 +14,12 @@ use serde_json::json;
 use crate::{backup, declared, failure::Failure, freshness, target::Target};
 
 pub async fn status(target: &Target, as_json: bool) -> Result<(), Failure> {
-    let (cluster, status) = (&target.cluster, known(&target.cluster)?);
+    let cluster = &target.cluster;
+    let status = known(&target.cluster)?;
     let stale = freshness::why_old(target).await;
     if as_json {
-        let (name, namespace) = (cluster.name_any(), cluster.namespace());
+        let name = cluster.name_any();
+        let namespace = cluster.namespace();
         return document(&json!({ "name": name, "namespace": namespace, "status": status, "stale": stale }));
     }
     print(&(warning(target, stale.as_deref()) + &status_text(cluster, &status)))
@@ -156,7 +158,8 @@ fn plan_text(steps: &[PlannedStep]) -> String {
 }
 
 fn why_text(status: &DynamoClusterStatus, waits: &[PlannedStep]) -> String {
-    let (mut text, mut is_described) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_described = false;
     // Two conditions and a step have the long sentence about a loss.
     let mut once = |why: &String| match &status.possible_loss {
         Some(loss) if why.contains(&loss.message) && std::mem::replace(&mut is_described, true) => {

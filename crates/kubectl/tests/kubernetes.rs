@@ -23,14 +23,16 @@ const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
 /// Applies an object and its status. It tries again, because a new kind is served a moment later.
 async fn apply(client: &Client, version: &str, kind: &str, mut object: Value) {
-    (object["apiVersion"], object["kind"]) = (json!(version), json!(kind));
+    object["apiVersion"] = json!(version);
+    object["kind"] = json!(kind);
     let (group, version) = version.rsplit_once('/').unwrap_or(("", version));
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
     let api: Api<DynamicObject> = match object["metadata"]["namespace"].as_str() {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
         None => Api::all_with(client.clone(), &resource),
     };
-    let (name, params) = (object["metadata"]["name"].as_str().unwrap(), PatchParams::apply("test").force());
+    let name = object["metadata"]["name"].as_str().unwrap();
+    let params = PatchParams::apply("test").force();
     let applied = async {
         while let Err(error) = api.patch(name, &params, &Patch::Apply(&object)).await {
             assert!(matches!(&error, kube::Error::Api(status) if status.code == 404), "{kind}: {error}");
@@ -103,7 +105,8 @@ async fn plugin(user: &Path, line: &str) -> (String, String) {
 async fn the_plugin_says_when_the_status_is_old_and_when_a_backup_has_failed() {
     let plane = ControlPlane::start(Controllers::None).await;
     let client = plane.admin();
-    let (admin, nina) = (plane.kubeconfig(ADMIN, Some("system:masters")), plane.kubeconfig("nina", None));
+    let admin = plane.kubeconfig(ADMIN, Some("system:masters"));
+    let nina = plane.kubeconfig("nina", None);
     prepare(&client).await;
     let (out, _) = plugin(&admin, "why").await;
     assert!(out.starts_with("warning: the status is old: no operator works"), "{out}");
@@ -161,7 +164,8 @@ async fn names_failed_backups(client: &Client, user: &Path) {
 #[tokio::test]
 async fn the_plugin_lists_tables_and_keys_and_names_those_that_need_a_person() {
     let plane = ControlPlane::start(Controllers::None).await;
-    let (client, nina) = (plane.admin(), plane.kubeconfig("nina", None));
+    let client = plane.admin();
+    let nina = plane.kubeconfig("nina", None);
     prepare(&client).await;
     let spec = json!({"cluster": "shop", "keySchema": [{"attributeName": "id", "keyType": "HASH"}],
         "attributeDefinitions": [{"attributeName": "id", "attributeType": "S"}]});

@@ -106,7 +106,8 @@ pub async fn run(
             }
             () = tokio::time::sleep(Duration::from_micros(TICK_US)) => {}
         }
-        let (host, pace) = (&mut NodeHost::new(&node), &inbox.pace);
+        let host = &mut NodeHost::new(&node);
+        let pace = &inbox.pace;
         pace.moved.fetch_add(handoff.take_sent_bytes(), Ordering::Relaxed);
         pace.wanted.store(handoff.active(host) > 0, Ordering::Relaxed);
         handoff.set_share(pace.rate.load(Ordering::Relaxed), host);

@@ -6,7 +6,8 @@ use super::{Shell, line, numbered, records};
 
 #[test]
 fn a_pipe_copies_buckets_of_each_mode_into_a_cluster_of_another_shape() {
-    let (from, to) = (Shell::new(4, "16"), Shell::new(3, "8"));
+    let from = Shell::new(4, "16");
+    let to = Shell::new(3, "8");
     let odd = [
         line("empty", ""),
         line("line\r\nend \"\\\0", "Zoë\u{2028}\u{feff}😀\r"),

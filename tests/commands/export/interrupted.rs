@@ -17,7 +17,8 @@ const FULL: &str = "trap '' XFSZ; ulimit -f 1000;";
 
 #[test]
 fn an_export_resumes_unless_its_file_has_changed_and_overwrites_nothing() {
-    let (shell, file) = (Shell::new(1, "16"), numbered(1000, 4096));
+    let shell = Shell::new(1, "16");
+    let file = numbered(1000, 4096);
     shell.write("in", &file);
     shell.ok("dynamo bucket create b --mode last-write-wins && dynamo import in --bucket b");
     let export = |more: &str| format!("dynamo export --bucket b {more}");

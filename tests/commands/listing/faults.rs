@@ -22,7 +22,8 @@ impl Paused {
     fn start(nodes: &Nodes, bucket: &str) -> Self {
         let mut list = command(nodes, &format!("list --bucket {bucket} --patience 10m"));
         let mut paused = Self { child: list.stderr(Stdio::inherit()).spawn().unwrap(), printed: String::new() };
-        let (pid, out) = (paused.child.id(), paused.child.stdout.as_mut().unwrap());
+        let pid = paused.child.id();
+        let out = paused.child.stdout.as_mut().unwrap();
         in_time(pid, || out.take(1).read_to_string(&mut paused.printed).unwrap());
         kill_process(Pid::from_child(&paused.child), Signal::STOP).unwrap();
         paused

@@ -13,7 +13,8 @@ fn keys_of_any_bytes_are_listed_and_deleted_by_prefix_in_every_mode() {
     nothing_is_deleted_without_a_prefix_and_a_yes(&nodes);
     for mode in MODES {
         create(&nodes, mode, mode);
-        let (doomed, kept) = (fill(&nodes, mode, "a:", 100), fill(&nodes, mode, "ba:", 50));
+        let doomed = fill(&nodes, mode, "a:", 100);
+        let kept = fill(&nodes, mode, "ba:", 50);
         ok(&nodes, &format!("put a:0000 sibling --bucket {mode}"));
         assert_eq!(sorted(&ok(&nodes, &format!("list --bucket {mode} --prefix a:"))), doomed);
         let summary = nodes.json(&["delete", "--prefix", "a:", "--bucket", mode, "--yes"]);

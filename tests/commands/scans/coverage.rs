@@ -23,7 +23,8 @@ const HOUR_MS: u64 = 3_600_000;
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_that_only_fallbacks_hold_are_in_a_scan() {
     let nodes = Nodes::start_with(5, &json!({ "handoff": { "bytes_per_s": 1024, "window": 1 } }));
-    let (client, default) = (connect(&nodes).await, bucket("default"));
+    let client = connect(&nodes).await;
+    let default = bucket("default");
     let replicas: Vec<String> = client.ring().walk(Partition(0)).take(3).map(|home| home.name.clone()).collect();
     replicas.iter().for_each(|home| nodes.kill(home));
     let written = in_first_partition(&client, 40, 100_000);
@@ -45,7 +46,8 @@ async fn a_replica_that_missed_writes_and_deletes_scans_the_newest_state() {
         "background": { "compare_ms": HOUR_MS },
     });
     let nodes = Nodes::start_with(3, &settings);
-    let (records, default) = (connect(&nodes).await.records(), bucket("default"));
+    let records = connect(&nodes).await.records();
+    let default = bucket("default");
     store(&records, &default, &numbered(200, "old")).await;
     nodes.kill("node-1");
     let mut newest = numbered(300, "new");
@@ -60,8 +62,10 @@ async fn a_replica_that_missed_writes_and_deletes_scans_the_newest_state() {
 #[tokio::test(flavor = "multi_thread")]
 async fn with_too_many_nodes_down_a_scan_waits_or_is_refused_and_best_effort_says_partial() {
     let nodes = Nodes::start(3);
-    let (client, default) = (connect(&nodes).await, bucket("default"));
-    let (patient, records) = (client.records(), impatient(&client));
+    let client = connect(&nodes).await;
+    let default = bucket("default");
+    let patient = client.records();
+    let records = impatient(&client);
     let written = in_first_partition(&client, 5, 10);
     store(&patient, &default, &written).await;
     let page = |coverage: Coverage| ScanRequest { coverage: coverage.into(), ..first_page(&default) };
@@ -82,7 +86,8 @@ async fn with_too_many_nodes_down_a_scan_waits_or_is_refused_and_best_effort_say
     assert!(patient.describe(Coverage::BestEffort).await.unwrap().partial);
 
     let waits = Arc::new(Notify::new());
-    let (tell, request) = (waits.clone(), first_page(&default));
+    let tell = waits.clone();
+    let request = first_page(&default);
     let endless = patient.with_patience(Duration::MAX).on_wait(move |_| tell.notify_one());
     let scanned = tokio::spawn(async move { endless.scan(request).await });
     waits.notified().await;

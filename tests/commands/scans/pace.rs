@@ -18,10 +18,13 @@ const GETS: &str = r#"dynamo_request_seconds_count{operation="get"}"#;
 #[tokio::test(flavor = "multi_thread")]
 async fn scans_yield_to_the_clients_of_tables_but_not_to_themselves_or_to_stores() {
     let nodes = Nodes::start(3);
-    let (client, table) = (connect_to(&nodes, "node-1").await, Dataset::from(Bucket::table("table")));
-    let (records, http) = (client.records(), nodes.http_address("node-1"));
+    let client = connect_to(&nodes, "node-1").await;
+    let table = Dataset::from(Bucket::table("table"));
+    let records = client.records();
+    let http = nodes.http_address("node-1");
     records.create(table.clone()).await.unwrap();
-    let (batch, gets) = (in_first_partition(&client, 20, 1000), gauge(&http, GETS));
+    let batch = in_first_partition(&client, 20, 1000);
+    let gets = gauge(&http, GETS);
     for _ in 0..100 {
         store(&records, &table, &batch).await;
         records.scan(first_page(&table)).await.unwrap();

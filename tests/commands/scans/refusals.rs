@@ -96,7 +96,8 @@ async fn bad_cursors(nodes: &Nodes) {
 
 async fn bad_questions(nodes: &Nodes) {
     let status = connect(nodes).await.status().await.unwrap();
-    let (asked, other) = (status.nodes[0].id.as_str(), status.nodes[1].id.as_str());
+    let asked = status.nodes[0].id.as_str();
+    let other = status.nodes[1].id.as_str();
     let mut peer = ScanPeerClient::new(endpoint(&nodes.peer_address("node-1")).connect_lazy());
     for (cluster, target, says) in
         [("theirs", asked, "belongs to cluster"), ("ours", other, "looks for"), ("ours", asked, "can't be read")]

@@ -89,7 +89,8 @@ async fn a_dynamodb_table_needs_no_port(records: &Records) {
 #[tokio::test(flavor = "multi_thread")]
 async fn many_records_and_siblings_beyond_the_size_of_a_message_get_through_both_ways() {
     let nodes = Nodes::start_with(4, &json!({ "limits": { "message_bytes": 2 << 20 } }));
-    let (records, default) = (connect(&nodes).await.records(), bucket("default"));
+    let records = connect(&nodes).await.records();
+    let default = bucket("default");
     let mut written = numbered(5000, "v");
     written[7].values = (0..6).map(|byte| Bytes::from(vec![byte; 1 << 20])).collect();
     store(&records, &default, &written).await;

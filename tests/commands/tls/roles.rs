@@ -33,7 +33,8 @@ async fn connect(nodes: &Nodes, caller: CallerFiles) -> Client {
 /// Makes each call, and returns those that succeed. The others must name the role that they need.
 async fn allowed(nodes: &Nodes, caller: CallerFiles) -> String {
     let client = connect(nodes, caller).await;
-    let (records, default) = (client.records(), bucket("default"));
+    let records = client.records();
+    let default = bucket("default");
     let made = Bucket { name: "made".to_owned(), ..Bucket::default() };
     let calls: [(&str, &str, Option<Error>); 8] = [
         ("get", "reads", client.get("", "k", None).await.err()),

@@ -52,7 +52,8 @@ pub fn until_said(nodes: &Nodes, what: &str, holds: impl Fn(&Said) -> bool) {
 
 #[test]
 fn certificates_and_their_authority_are_replaced_under_load_and_nothing_fails() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let pki = Pki::new(3, &old);
     let nodes = Nodes::start_for(3, &pki.settings(&json!({})), Some(pki.caller("boss")));
     let before: BTreeSet<String> = all_say(&nodes).into_values().map(|said| said.certificate).collect();

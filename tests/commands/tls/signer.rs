@@ -45,7 +45,8 @@ impl Signer {
             let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (acceptor, authority) = (acceptor.clone(), authority.clone());
+                let acceptor = acceptor.clone();
+                let authority = authority.clone();
                 tokio::spawn(async move {
                     let Ok(mut stream) = acceptor.accept(stream).await else { return };
                     let request = read(&mut stream).await;
@@ -67,7 +68,8 @@ impl Signer {
 
 /// Reads a whole request. The body ends like a PEM file.
 async fn read(stream: &mut (impl AsyncReadExt + Unpin)) -> String {
-    let (mut request, mut buffer) = (String::new(), [0; 4096]);
+    let mut request = String::new();
+    let mut buffer = [0; 4096];
     while !request.contains("-----END CERTIFICATE REQUEST-----") {
         let read = stream.read(&mut buffer).await.unwrap();
         assert!(read > 0, "{request}");
@@ -78,7 +80,9 @@ async fn read(stream: &mut (impl AsyncReadExt + Unpin)) -> String {
 
 #[test]
 fn nodes_make_their_keys_restart_without_the_signer_and_follow_it_to_another_authority() {
-    let (own, old, new) = (Authority::new("signer"), Authority::new("old"), Arc::new(Authority::new("new")));
+    let own = Authority::new("signer");
+    let old = Authority::new("old");
+    let new = Arc::new(Authority::new("new"));
     let old = Arc::new(old);
     let pki = Pki::new(0, &old);
     let port = dynamo_test_support::ports::reserve().port();

@@ -93,7 +93,8 @@ fn nodes_are_killed_at_random_while_the_ring_changes() {
     let load = Load::begin(&nodes);
     nodes.add("node-6", &zone(6));
     nodes.add("node-7", &zone(7));
-    let (spared, stop) = (Spared::default(), AtomicBool::new(false));
+    let spared = Spared::default();
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let killing = scope.spawn(|| kill_and_restart(&nodes, &spared, &stop, &mut StdRng::seed_from_u64(seed)));
         let changing = scope.spawn(|| {

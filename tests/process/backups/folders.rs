@@ -86,7 +86,8 @@ fn verify_names_the_keys_of_a_damaged_or_missing_part_and_the_next_backup_is_who
 
 #[test]
 fn what_is_no_backup_or_a_newer_one_or_another_clusters_is_refused() {
-    let (cluster, other) = (small_cluster(), small_cluster());
+    let cluster = small_cluster();
+    let other = small_cluster();
     let user = User::new().at(&cluster);
     let commands = ["create --to", "list", "verify", "prune", "restore --from"];
     user.write("photos/cat.jpg", "not a backup");

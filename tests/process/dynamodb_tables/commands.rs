@@ -58,7 +58,8 @@ fn a_table_is_created_used_changed_restored_and_deleted() {
         user.json("table describe Orders")["Table"]["PointInTimeRecoverySpecification"]["LatestRestorableDateTime"]
             .as_f64()
     };
-    let (whole, written) = (items(user, "Orders"), std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64());
+    let whole = items(user, "Orders");
+    let written = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
     until("the archive has both items", || latest().is_some_and(|latest| latest > written));
     let before = latest().unwrap();
     user.ok("delete --table Orders ann 1");
@@ -207,7 +208,8 @@ fn at_the_prompt(user: &User, turns: &[(&str, &str)]) {
         .unwrap();
     let mut terminal = File::from(terminal);
     for (awaited, typed) in turns.iter().chain(&[("sql> ", "quit\r")]) {
-        let (mut shown, mut byte) = (Vec::new(), [0]);
+        let mut shown = Vec::new();
+        let mut byte = [0];
         while !shown.ends_with(awaited.as_bytes()) {
             terminal
                 .read_exact(&mut byte)

@@ -71,7 +71,9 @@ impl Knocker {
         );
         headers
             .extend(put.cluster.map(|name| (http::HeaderName::from_static(CLUSTER_METADATA), name.parse().unwrap())));
-        let (bucket, key, value) = (put.dataset.to_owned(), put.key.to_owned(), "v".repeat(put.bytes));
+        let bucket = put.dataset.to_owned();
+        let key = put.key.to_owned();
+        let value = "v".repeat(put.bytes);
         let message = PutRequest { bucket, key: key.into(), value: value.clone().into(), ..PutRequest::default() };
         let refusal = match listener {
             Listener::Grpc => self.grpc(headers, message).await.err().map(named),
@@ -95,8 +97,10 @@ impl Knocker {
     }
 
     fn signed(&self, who: Option<&str>, operation: &str, parameters: &Value) -> reqwest::RequestBuilder {
-        let (body, target) = (parameters.to_string(), format!("DynamoDB_20120810.{operation}"));
-        let (id, now) = (who.unwrap_or_default(), UNIX_EPOCH.elapsed().unwrap());
+        let body = parameters.to_string();
+        let target = format!("DynamoDB_20120810.{operation}");
+        let id = who.unwrap_or_default();
+        let now = UNIX_EPOCH.elapsed().unwrap();
         let headers = Secret::new(secret(id)).sign(id, &self.dynamodb, &target, body.as_bytes(), now);
         let headers = headers.into_iter().filter(|(name, _)| who.is_some() || *name != "authorization");
         let request = self.http.post(format!("https://{}/", self.dynamodb)).body(body);

@@ -43,7 +43,8 @@ fn both_regions_take_writes_through_a_cut_and_a_crash_and_one_is_filled_again_af
     let written = thread::scope(|scope| {
         let writes =
             || (0..).take_while(|_| !is_added.load(Ordering::Relaxed)).map(|v| put(&eu, &format!("new-{v}"), v));
-        let (writer, adding) = (scope.spawn(move || writes().count()), eu.start("region add us --table Orders"));
+        let writer = scope.spawn(move || writes().count());
+        let adding = eu.start("region add us --table Orders");
         let added = scope.spawn(|| adding.ends(0, "")).join();
         is_added.store(true, Ordering::Relaxed);
         assert_eq!(added.unwrap().trim(), "us serves Orders");

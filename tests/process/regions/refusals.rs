@@ -34,7 +34,8 @@ impl Region {
             "listen": "$DYNAMODB", "keys_dir": pki.mount("keys", &[("all", keys)]),
             "certificate_file": pki.path("api/certificate"), "key_file": pki.path("api/key"),
         });
-        let (nodes, file) = (Nodes::start_for(1, &settings, Some(pki.caller("boss"))), |name| pki.path(name));
+        let nodes = Nodes::start_for(1, &settings, Some(pki.caller("boss")));
+        let file = |name| pki.path(name);
         let admin =
             [("DYNAMO_TLS_CA", "trust"), ("DYNAMO_TLS_CERT", "boss/certificate"), ("DYNAMO_TLS_KEY", "boss/key")]
                 .into_iter()

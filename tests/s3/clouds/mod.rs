@@ -87,7 +87,8 @@ fn write_google_key(user: &User, id: &str) {
 
 #[test]
 fn azure_with_an_account_key() {
-    let (mut store, user) = (azure(), azure_user());
+    let mut store = azure();
+    let user = azure_user();
     archive_and_recover(&store, &user, "--azure-credentials keys");
     store.url = "https://account.blob.localhost/backups/a+b";
     get_through_faults(&store, &user, "--azure-credentials keys");
@@ -222,7 +223,9 @@ fn google_with_an_external_account() {
 
 #[test]
 fn azure_says_what_is_wrong_and_takes_a_new_key_midway() {
-    let (store, user, cluster) = (azure(), azure_user(), small_cluster());
+    let store = azure();
+    let user = azure_user();
+    let cluster = small_cluster();
     let user = user.at(&cluster);
     let list = |url: &str| format!("backup list {url} {} --azure-credentials keys", store.flags);
     user.refused(&format!("backup list {} {}", store.url, store.flags), "no credentials for Azure");
@@ -274,7 +277,8 @@ fn a_secret_in_place_of_its_file_is_not_shown() {
 
 #[test]
 fn google_with_the_key_of_a_service_account() {
-    let (mut store, user) = (gcs(), User::new());
+    let mut store = gcs();
+    let user = User::new();
     write_google_key(&user, "first");
     archive_and_recover(&store, &user.with("GOOGLE_APPLICATION_CREDENTIALS", "key.json"), "");
     store.url = "gs://backups/a+b";
@@ -297,7 +301,8 @@ fn google_asks_the_metadata_server_only_when_told_to() {
 
 #[test]
 fn google_says_what_is_wrong_and_takes_a_new_key_midway() {
-    let (store, cluster) = (gcs(), small_cluster());
+    let store = gcs();
+    let cluster = small_cluster();
     let user = User::new().at(&cluster);
     let create = format!("backup create --to {} {} --gcs-credentials key.json", store.url, store.flags);
     user.write("key.json", r#"{"type": "authorized_user"}"#);

@@ -24,7 +24,10 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 
 /// The calls of one connection.
 fn calls() -> Vec<u8> {
-    let (data, headers, end_stream, end_headers) = (0, 1, 1, 4);
+    let data = 0;
+    let headers = 1;
+    let end_stream = 1;
+    let end_headers = 4;
     let literal = |(name, value): (&str, &str)| {
         [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
     };
@@ -44,7 +47,8 @@ fn calls() -> Vec<u8> {
 
 /// Returns when the node has sent its settings. Its window is too small before that.
 async fn open(address: &str) -> TcpStream {
-    let (mut socket, settings) = (TcpStream::connect(address).await.unwrap(), 4);
+    let mut socket = TcpStream::connect(address).await.unwrap();
+    let settings = 4;
     socket.write_all(&[&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(settings, 0, 0, &[])].concat()).await.unwrap();
     socket.read_u8().await.unwrap();
     socket
@@ -52,7 +56,8 @@ async fn open(address: &str) -> TcpStream {
 
 /// Sends all calls, and reads no response. The node may close any connection.
 pub async fn send(address: &str) {
-    let (calls, mut sockets) = (calls(), Vec::new());
+    let calls = calls();
+    let mut sockets = Vec::new();
     for _ in 0..CONNECTIONS {
         sockets.push(open(address).await);
     }

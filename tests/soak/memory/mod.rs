@@ -83,7 +83,8 @@ impl Limited {
             "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}],
             "StreamSpecification": {"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"},
         });
-        let (listeners, table) = (&self.listeners(0, false), &table.to_string());
+        let listeners = &self.listeners(0, false);
+        let table = &table.to_string();
         self.runtime.block_on(async {
             served("CreateTable", || listeners.dynamodb("CreateTable", table)).await;
             for key in WIDE_KEYS {
@@ -94,7 +95,9 @@ impl Limited {
             let too_large = Vec::from_iter((0..4).flat_map(noise));
             assert_eq!(listeners.http("PUT", "default", WIDE_KEYS[0], &too_large).await, Err("TOO_MANY_SIBLINGS"));
             let put = async |number: usize| {
-                let (listeners, key, value) = (self.listeners(number, false), number.to_string(), noise(number));
+                let listeners = self.listeners(number, false);
+                let key = number.to_string();
+                let value = noise(number);
                 served("a value", || listeners.http("PUT", "last", &key, &value)).await;
                 served("a value in a table", || listeners.http("PUT", "table", &key, &value)).await;
                 if number < ITEMS {
@@ -110,14 +113,17 @@ impl Limited {
     /// Sends all these requests at once, most of them to one node. Another node may hang meanwhile, so that it misses
     /// writes and needs repairs.
     fn round(&self, kinds: &[(Kind, usize)], chance: &mut Chance) {
-        let (target, mut clients) = (chance.index(NODES), JoinSet::new());
+        let target = chance.index(NODES);
+        let mut clients = JoinSet::new();
         let hanging = chance.percent(25).then(|| self.nodes.names()[(target + 1) % NODES].clone());
         hanging.iter().for_each(|name| self.nodes.signal(name, Signal::STOP));
         for &(kind, count) in kinds {
-            let (slow_percent, elsewhere_percent) = (chance.below(3) * 50, chance.below(2) * 50);
+            let slow_percent = chance.below(3) * 50;
+            let elsewhere_percent = chance.below(2) * 50;
             for _ in 0..count {
                 let node = if chance.percent(elsewhere_percent) { chance.index(NODES) } else { target };
-                let (listeners, number) = (self.listeners(node, chance.percent(slow_percent)), chance.index(1 << 20));
+                let listeners = self.listeners(node, chance.percent(slow_percent));
+                let number = chance.index(1 << 20);
                 let client = async move { (kind, tokio::time::timeout(TIMEOUT, kind.send(&listeners, number)).await) };
                 clients.spawn_on(client, self.runtime.handle());
             }
@@ -146,7 +152,8 @@ fn no_mix_of_valid_requests_kills_a_node_with_1_gib() {
     let limited = Limited::start();
     let seed = dynamo_test_support::chance::seed();
     limited.fill();
-    let (mut chance, until) = (Chance(seed), Instant::now() + Duration::from_secs(number_in("DYNAMO_TEST_SECONDS")));
+    let mut chance = Chance(seed);
+    let until = Instant::now() + Duration::from_secs(number_in("DYNAMO_TEST_SECONDS"));
     loop {
         let mut kinds = KINDS;
         kinds.sort_by_cached_key(|_| chance.draw());

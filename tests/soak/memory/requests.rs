@@ -113,7 +113,8 @@ fn get(bucket: &str, key: impl ToString) -> GetRequest {
 
 /// A put to the bucket `last` or `table`, which keep no siblings.
 fn put(number: usize) -> PutRequest {
-    let (bucket, key) = (["last", "table"][number % 2].into(), (number / 2 % KEYS).to_string().into());
+    let bucket = ["last", "table"][number % 2].into();
+    let key = (number / 2 % KEYS).to_string().into();
     PutRequest { bucket, key, value: noise(number), ..PutRequest::default() }
 }
 
@@ -126,7 +127,8 @@ fn any_of<'a>(failures: impl Iterator<Item = Option<&'a dynamo_wire::v1::Failure
 impl Kind {
     /// Sends one request. `number` chooses its keys.
     pub async fn send(self, listeners: &Listeners, number: usize) -> Reply {
-        let (wide, spread) = (WIDE_KEYS[number % 2], move |at: usize| (number + at) % KEYS);
+        let wide = WIDE_KEYS[number % 2];
+        let spread = move |at: usize| (number + at) % KEYS;
         let kv = |channel| KvClient::new(channel).max_decoding_message_size(usize::MAX);
         let records = |channel| RecordsClient::new(channel).max_decoding_message_size(usize::MAX);
         match self {
@@ -192,7 +194,8 @@ impl Kind {
 
     fn call_of_api(self, number: usize) -> (&'static str, String) {
         let on = |number: usize, mut parameters: Value| {
-            (parameters["TableName"], parameters["Key"]) = ("things".into(), key(number));
+            parameters["TableName"] = "things".into();
+            parameters["Key"] = key(number);
             parameters
         };
         let update = json!({"UpdateExpression": "ADD n :n", "ExpressionAttributeValues": {":n": {"N": "1"}}});

@@ -66,7 +66,8 @@ impl Table {
     }
 
     fn signed(&self, operation: &str, fields: &str) -> SignedCall {
-        let (target, body) = (format!("DynamoDB_20120810.{operation}"), format!(r#"{{"TableName":"table",{fields}}}"#));
+        let target = format!("DynamoDB_20120810.{operation}");
+        let body = format!(r#"{{"TableName":"table",{fields}}}"#);
         let headers = self.secret.sign("key", "host", &target, body.as_bytes(), Duration::from_micros(START_US));
         let request = http::Request::post("/").header(&INVOCATION_HEADER, "call").header(&ATTEMPT_HEADER, "attempt=1");
         let request = request.header("user-agent", "aws-sdk-go-v2/1");

@@ -91,7 +91,8 @@ impl Replicas {
     pub fn wait(&mut self, us: u64) {
         for _ in 0..us.div_ceil(TICK_US) {
             self.now += TICK_US;
-            let (now, fitness) = (self.now, Fitness { serving: true, writable: true, exhausted: false });
+            let now = self.now;
+            let fitness = Fitness { serving: true, writable: true, exhausted: false };
             for Replica { tables, maintenance, .. } in &mut self.replicas {
                 tables.set_wall_clock(ClockReading { wall_us: START_US + now, uptime_us: now }, now);
                 tables.exchange(maintenance, fitness, now);
@@ -127,7 +128,8 @@ impl Replicas {
         let (Replica { id, core, tables, .. }, now, replicas) = (&mut self.replicas[at], self.now, u64::from(REPLICAS));
         match effect {
             Effect::Request { to, call, request } => {
-                let (from, peer_request) = (*id, ReplicationRequest::decode(request.encode()).expect("just encoded"));
+                let from = *id;
+                let peer_request = ReplicationRequest::decode(request.encode()).expect("just encoded");
                 let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
                 asked.tables.on_request(from, call * replicas + at as u64, peer_request, now);
             }

@@ -5,10 +5,12 @@ use dynamo_bench_micro::{api::Table, parts::*, request::Cluster};
 
 #[test]
 fn what_is_measured_does_what_it_says() {
-    let (ring, wanted) = (ring(), key(7));
+    let ring = ring();
+    let wanted = key(7);
     let (partition, replicas) = look_up(&ring, &wanted);
     assert_eq!((replicas.len(), partition), (3, record_key(&wanted).partition()));
-    let (mine, theirs) = (siblings(3, 2), siblings(2, 5));
+    let mine = siblings(3, 2);
+    let theirs = siblings(2, 5);
     assert_eq!((mine.siblings().len(), theirs.siblings().len()), (3, 2));
     assert_eq!(merge(&mine, &theirs).siblings().len(), 3, "two have gone on, the third has not");
     assert_eq!(&context(&contexts(), &wanted, mine.causality()), mine.causality());

@@ -70,7 +70,8 @@ pub fn throughput(path: &Path, rows: &[Row]) -> Result<()> {
     let (mut stores, mut plots): (Vec<String>, Vec<(String, Vec<Curve>)>) = Default::default();
     for median in medians(rows) {
         let row = &median.row;
-        let (name, title) = (row.label().to_string(), format!("{} B, {} % reads", row.value_bytes, row.read_percent));
+        let name = row.label().to_string();
+        let title = format!("{} B, {} % reads", row.value_bytes, row.read_percent);
         let colour = place(&mut stores, |store| *store == name, || name.clone());
         let plot = place(&mut plots, |plot| plot.0 == title, || (title.clone(), Vec::new()));
         let curves = &mut plots[plot].1;
@@ -203,7 +204,8 @@ fn decades(values: impl Iterator<Item = f64>) -> Range<f64> {
     if values.is_empty() {
         return 0.1..10.0;
     }
-    let (from, to) = (10f64.powf(least.log10().floor()), 10f64.powf(most.log10().ceil()));
+    let from = 10f64.powf(least.log10().floor());
+    let to = 10f64.powf(most.log10().ceil());
     if from < to { from..to } else { from..to * 10.0 }
 }
 

@@ -52,7 +52,8 @@ impl Usage {
         let mean = |one: f64, two: f64, (of_one, of_two): (f64, f64)| {
             (one * of_one + two * of_two) / (of_one + of_two).max(f64::MIN_POSITIVE)
         };
-        let (operations, seconds) = ((own.0, others.0), (own.1, others.1));
+        let operations = (own.0, others.0);
+        let seconds = (own.1, others.1);
         Self {
             server_us_per_op: mean(self.server_us_per_op, other.server_us_per_op, operations),
             client_us_per_op: mean(self.client_us_per_op, other.client_us_per_op, operations),
@@ -80,7 +81,8 @@ impl Snapshot {
     /// What was used since an earlier snapshot, over this many operations.
     pub fn since(&self, earlier: &Self, operations: u64) -> Usage {
         let wall = (self.at - earlier.at).as_secs_f64().max(f64::MIN_POSITIVE);
-        let (servers, own) = (self.servers - earlier.servers, self.own - earlier.own);
+        let servers = self.servers - earlier.servers;
+        let own = self.own - earlier.own;
         let share = |seconds: f64| 100.0 * seconds / wall / self.cores.max(1.0);
         let per_operation = |seconds: f64| seconds * 1e6 / operations.max(1) as f64;
         Usage {

@@ -100,7 +100,8 @@ fn a_store_that_keeps_nothing_is_found_out() {
 
 #[test]
 fn nobody_else_is_taken_for_a_node() {
-    let (out, port) = (tempfile::tempdir().unwrap(), ten_ports());
+    let out = tempfile::tempdir().unwrap();
+    let port = ten_ports();
     let _other = std::net::TcpListener::bind(("127.0.0.2", port)).unwrap();
     let output = bench_at(port, "compare", out.path(), &["--cells", "256:50:4"]);
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));

@@ -95,7 +95,8 @@ impl Bench {
         read_percent: u32,
     ) -> Self {
         let phase = AtomicU8::new(WARMING);
-        let (rate, due) = (None, AtomicU64::new(0));
+        let rate = None;
+        let due = AtomicU64::new(0);
         Self { store, keys, key_size, values, chooser, read_percent, rate, due, phase }
     }
 
@@ -111,7 +112,9 @@ impl Bench {
         let next = Arc::new(AtomicUsize::new(0));
         let mut workers = JoinSet::new();
         for number in 0..concurrency {
-            let (bench, next, done) = (self.clone(), next.clone(), done.clone());
+            let bench = self.clone();
+            let next = next.clone();
+            let done = done.clone();
             workers.spawn(async move {
                 let mut random = SmallRng::seed_from_u64(number as u64);
                 loop {

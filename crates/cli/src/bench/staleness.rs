@@ -66,16 +66,19 @@ impl Staleness {
     /// Makes trials for `duration` with each pair of R and W, and then deletes its keys.
     pub async fn run(&self, quorums: Vec<(u32, u32)>, workers: usize, duration: Duration) -> Vec<Tally> {
         let tallies = Vec::from_iter(quorums.into_iter().map(Tally::new).map(RefCell::new));
-        let (run, began) = (rand::random::<u32>(), Instant::now());
+        let run = rand::random::<u32>();
+        let began = Instant::now();
         let work = async |worker: usize| {
             let name = |place| format!("staleness/{run:08x}/{worker}/{place}").into();
             let mut keys: [_; KEYS_PER_WORKER] =
                 std::array::from_fn(|place| OwnKey { key: name(place), number: 0, context: Some(Bytes::new()) });
             for turn in (worker..).take_while(|_| began.elapsed() < duration) {
-                let (tally, delay) = (&tallies[turn % tallies.len()], turn / tallies.len() % DELAYS_MS.len());
+                let tally = &tallies[turn % tallies.len()];
+                let delay = turn / tallies.len() % DELAYS_MS.len();
                 if let Err(error) = self.trial(&mut keys[random_range(0..KEYS_PER_WORKER)], delay, tally).await {
                     let mut tally = tally.borrow_mut();
-                    (tally.errors, tally.example) = (tally.errors + 1, Some(error));
+                    tally.errors += 1;
+                    tally.example = Some(error);
                 }
             }
             join_all(keys.iter().filter(|own| own.number > 0).map(|own| self.delete(own))).await
@@ -87,9 +90,12 @@ impl Staleness {
     }
 
     async fn trial(&self, own: &mut OwnKey, delay: usize, tally: &RefCell<Tally>) -> Result<(), Error> {
-        let (nodes, r, w) = (self.clients.len(), tally.borrow().r, tally.borrow().w);
+        let nodes = self.clients.len();
+        let r = tally.borrow().r;
+        let w = tally.borrow().w;
         let first = random_range(0..nodes);
-        let (writer, reader) = (&self.clients[first], &self.clients[(first + random_range(1..nodes)) % nodes]);
+        let writer = &self.clients[first];
+        let reader = &self.clients[(first + random_range(1..nodes)) % nodes];
         let context = match own.context.take() {
             Some(context) => context,
             None => writer.get(&self.bucket, own.key.clone(), None).await?.context,

@@ -94,7 +94,8 @@ mod tests {
         let told = text(&proof);
         assert!(told.contains("must not") && told.contains("17 hints for others") && told.contains("- 17 hints wait"));
         assert!(!told.contains("may be"));
-        (proof.complete, proof.hints) = (true, 0);
+        proof.complete = true;
+        proof.hints = 0;
         assert!(text(&proof).contains("may be switched off"));
         assert_eq!(document(&proof)["complete"], true);
     }

@@ -123,7 +123,8 @@ fn sums(plan: &PlanResponse) -> String {
 
 /// The estimated time. It is a range, because clients' requests have priority over moving data.
 fn expected_time(plan: &PlanResponse) -> String {
-    let (least, most) = (time_for_people(plan.seconds), time_for_people(plan.seconds_at_most));
+    let least = time_for_people(plan.seconds);
+    let most = time_for_people(plan.seconds_at_most);
     if plan.seconds_at_most <= plan.seconds || least == most {
         return format!("about {least}");
     }

@@ -92,7 +92,9 @@ impl Tracker {
     fn under_way(&mut self, now: Duration, change: &RingChange) -> UnderWay {
         self.was_cancelled = change.cancelled;
         if change.steps_done != self.step {
-            (self.step, self.before_step, self.in_step) = (change.steps_done, self.before_step + self.in_step, 0);
+            self.step = change.steps_done;
+            self.before_step += self.in_step;
+            self.in_step = 0;
         }
         // A node that receives data may have been restarted, and then counts from 0.
         self.in_step = self.in_step.max(change.bytes_moved);

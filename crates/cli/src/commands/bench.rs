@@ -144,14 +144,16 @@ impl Command {
         if self.staleness {
             return self.measure_staleness().await;
         }
-        let (keys, key_size) = (self.keys as usize, usize::from(self.key_size));
+        let keys = self.keys as usize;
+        let key_size = usize::from(self.key_size);
         if key_size < key_size_min(keys) {
             return Err(Failure::usage(format!(
                 "--key-size {key_size} is too small for {keys} keys: at least {}",
                 key_size_min(keys)
             )));
         }
-        let (values, chooser) = (Values::new(self.value_size as usize), Chooser::new(self.distribution, keys));
+        let values = Values::new(self.value_size as usize);
+        let chooser = Chooser::new(self.distribution, keys);
         let mut bench = Bench::new(self.store().await?, (keys, key_size), values, chooser, self.read_percent);
         bench.rate = self.rate;
         let bench = Arc::new(bench);
@@ -171,14 +173,17 @@ impl Command {
     }
 
     async fn measure_staleness(&self) -> Result<(), Failure> {
-        let (client, bucket) = (self.endpoint.cluster.connect().await?, self.bucket.bucket.clone());
+        let client = self.endpoint.cluster.connect().await?;
+        let bucket = self.bucket.bucket.clone();
         // A table always writes to a majority, and reads from one replica or consistently.
-        let (n, is_table) = (client.ring().replicas() as u32, client.describe_bucket(&bucket).await?.is_table());
+        let n = client.ring().replicas() as u32;
+        let is_table = client.describe_bucket(&bucket).await?.is_table();
         let (reads, writes) = if is_table { (1..=n.min(2), n / 2 + 1..=n / 2 + 1) } else { (1..=n, 1..=n) };
         if self.r > Some(n) || self.w > Some(*writes.end()) {
             return Err(Failure::usage(format!("this bucket allows an R up to {n}, and a W up to {}", writes.end())));
         }
-        let (reads, writes) = (self.r.map_or(reads, |r| r..=r), self.w.map_or(writes, |w| w..=w));
+        let reads = self.r.map_or(reads, |r| r..=r);
+        let writes = self.w.map_or(writes, |w| w..=w);
         let quorums = reads.flat_map(|r| writes.clone().map(move |w| (r, w))).collect();
         let bench = Staleness {
             clients: self.client_for_each_node(&client).await?,

@@ -150,7 +150,8 @@ fn print(buckets: &[v1::BucketState]) -> Result<(), Failure> {
     let row = |state: &v1::BucketState| {
         let bucket = state.bucket.as_ref()?;
         let state = if state.deleting { "deleting" } else { "live" };
-        let (r, w) = (chosen(bucket.r), chosen(bucket.w));
+        let r = chosen(bucket.r);
+        let w = chosen(bucket.w);
         let cells = [bucket.name.clone(), bucket.mode_name().into(), r, w, quorum(bucket.strict), state.into()];
         Some(cells[..header.len()].to_vec())
     };

@@ -45,7 +45,8 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
+        let client = self.endpoint.connect().await?;
+        let progress = Progress::default();
         let state = self.timeout.repeat(&progress, || client.plan_bucket_deletion(&self.name)).await?;
         let deletion = Deletion { name: &self.name, state, client, timeout: self.timeout, progress };
         let found = deletion.confirm(self.yes).await?;

@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn concurrent_carts_merge_to_their_union_in_any_order() {
-        let (a, b) = (cart(&["book", "pen"]), cart(&["apple", "book"]));
+        let a = cart(&["book", "pen"]);
+        let b = cart(&["apple", "book"]);
         let merged = merge(&[a.clone(), b.clone()]).unwrap();
         assert_eq!(merged.iter().collect::<Vec<_>>(), ["apple", "book", "pen"]);
         assert_eq!(merged, merge(&[b, a]).unwrap());

@@ -16,7 +16,8 @@ pub fn version_to_json(version: Option<&Version>) -> Value {
 
 /// Prints the result of a conditional put or delete. Fails if the condition did not hold.
 pub fn report(result: &Conditional, bucket: &str, key: &[u8], format: args::Output) -> Result<(), Failure> {
-    let (version, shown) = (result.version.as_ref(), args::shown(key));
+    let version = result.version.as_ref();
+    let shown = args::shown(key);
     let printed = match version {
         _ if format.json() => output::document(&json!({
             "key": output::bytes_to_json(key),

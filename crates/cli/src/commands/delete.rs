@@ -86,7 +86,8 @@ impl Command {
             let values = self.key.iter().chain(&self.sort_key).map(OsString::as_os_str);
             return Item::new(&self.endpoint, table, values, self.output).await?.delete().await;
         }
-        let (endpoint, bucket) = (self.endpoint.clone(), self.bucket.bucket.clone());
+        let endpoint = self.endpoint.clone();
+        let bucket = self.bucket.bucket.clone();
         items::or_table(self.delete().await, &endpoint, &bucket, "delete --table TABLE KEY").await
     }
 

@@ -35,7 +35,8 @@ impl Flags {
         format: args::Output,
     ) -> Result<(), Failure> {
         refuse_empty(bucket, &prefix, endpoint)?;
-        let (client, progress) = (endpoint.connect().await?, Progress::default());
+        let client = endpoint.connect().await?;
+        let progress = Progress::default();
         let settings = self.timeout.repeat(&progress, || client.describe_bucket(bucket)).await?;
         let mut keys = Keys::of(settings, &client, self.timeout, &progress).await?;
         keys.prefix = prefix.clone();
@@ -61,7 +62,8 @@ impl Flags {
             left = recount.keys;
         }
         if format.json() {
-            let (prefix, deleted) = (output::bytes_to_json(&prefix), keys.deleted());
+            let prefix = output::bytes_to_json(&prefix);
+            let deleted = keys.deleted();
             return output::document(
                 &json!({ "bucket": bucket, "prefix": prefix, "found": count.keys, "deleted": deleted, "left": left }),
             );

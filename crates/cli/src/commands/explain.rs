@@ -26,18 +26,21 @@ fn role(explanation: &Explanation, event: &TimelineEvent) -> Option<&'static str
 
 fn text(explanation: &Explanation) -> String {
     let row = |event: &TimelineEvent| {
-        let (ms, role) = (format!("{:.2}", event.at_us as f64 / 1000.0), role(explanation, event).unwrap_or_default());
+        let ms = format!("{:.2}", event.at_us as f64 / 1000.0);
+        let role = role(explanation, event).unwrap_or_default();
         vec![ms, event.node.clone(), role.to_owned(), event.note.clone()]
     };
     let Explanation { node, partition, homes: replicas, events, .. } = explanation;
     let mut table = output::table(&["MS", "NODE", "AS", "EVENT"], &["MS"], events.iter().map(row).collect());
-    let (replica_nodes, table) = (replicas.join(", "), output::trimmed(table.force_no_tty()));
+    let replica_nodes = replicas.join(", ");
+    let table = output::trimmed(table.force_no_tty());
     format!("The request went to {node}. Partition {partition} has the homes {replica_nodes}.\n{table}")
 }
 
 fn document(explanation: &Explanation) -> Value {
     let event = |event: &TimelineEvent| {
-        let (node, role) = (Some(&event.node).filter(|name| !name.is_empty()), role(explanation, event));
+        let node = Some(&event.node).filter(|name| !name.is_empty());
+        let role = role(explanation, event);
         json!({ "at_us": event.at_us, "kind": event.kind, "node": node, "role": role, "note": event.note })
     };
     let Explanation { node, partition, homes: replicas, events, .. } = explanation;

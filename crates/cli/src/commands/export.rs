@@ -118,7 +118,8 @@ fn summary(name: &Name, Exported { counts, resumed_keys, path }: &Exported, seco
         });
         return document.to_string();
     }
-    let (keys, bytes) = (counted(counts.keys, "key"), output::bytes_for_people(counts.bytes));
+    let keys = counted(counts.keys, "key");
+    let bytes = output::bytes_for_people(counts.bytes);
     let to = path.map(|path| format!(" to {path}")).unwrap_or_default();
     let siblings = match counts.keys_with_siblings {
         0 => String::new(),

@@ -90,7 +90,8 @@ fn warnings(missing: &[MissingNode]) -> Vec<String> {
 }
 
 fn print(report: &HotKeysResponse) -> Result<(), Failure> {
-    let (seconds, nodes) = (seconds(report), counted(report.counted.len() as u64, "node"));
+    let seconds = seconds(report);
+    let nodes = counted(report.counted.len() as u64, "node");
     output::line(format!("Counted for {seconds} s from {}, on {nodes}.", began(report)))?;
     warnings(&report.missing).into_iter().try_for_each(output::line)?;
     if report.rankings.iter().all(|ranking| ranking.total == 0) {

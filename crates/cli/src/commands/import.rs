@@ -188,7 +188,8 @@ fn document(Imported { name, created, counts, resumed_keys, ended }: &Imported, 
 }
 
 fn sentence(Imported { name, created, counts, .. }: &Imported, import: &Import, seconds: f64) -> String {
-    let (keys, bytes) = (counted(counts.keys, "key"), output::bytes_for_people(counts.bytes));
+    let keys = counted(counts.keys, "key");
+    let bytes = output::bytes_for_people(counts.bytes);
     let mut sentence = match (import.dry_run, if *created { "new " } else { "" }) {
         (true, _) => format!("would import {keys} ({bytes}) into the {name}"),
         (false, new) => format!("imported {keys} ({bytes}) into the {new}{name} in {seconds:.1} s"),

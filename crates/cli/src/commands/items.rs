@@ -53,7 +53,8 @@ impl Item {
     /// `json` has the attributes, also those of the key that were not given apart.
     pub async fn put(&self, json: Vec<u8>, is_typed: bool, if_absent: bool) -> Result<(), Failure> {
         let bad = |why: String| Failure::usage(format!("nothing was written: {why}"));
-        let (names, json) = (self.table.key_names(), dynamo_text::decode(json).map_err(|why| bad(why.to_string()))?);
+        let names = self.table.key_names();
+        let json = dynamo_text::decode(json).map_err(|why| bad(why.to_string()))?;
         if self.values.len() > names.len() {
             return description::whole_key(&self.table, &self.values).map(drop);
         }

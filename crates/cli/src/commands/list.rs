@@ -54,14 +54,15 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (endpoint, bucket) =
-            (ApiEndpoint { dynamodb_endpoint: None, cluster: self.endpoint.clone() }, self.bucket.clone());
+        let endpoint = ApiEndpoint { dynamodb_endpoint: None, cluster: self.endpoint.clone() };
+        let bucket = self.bucket.clone();
         super::items::or_table(self.list().await, &endpoint, &bucket, "sql 'SELECT * FROM \"TABLE\"'").await
     }
 
     async fn list(self) -> Result<(), Failure> {
         let prefix = args::key_bytes(self.prefix.as_deref().unwrap_or_default(), self.key_base64)?;
-        let (client, progress) = (self.endpoint.connect().await?, Progress::default());
+        let client = self.endpoint.connect().await?;
+        let progress = Progress::default();
         if self.count || is_redirected_to_file() {
             progress.stage("listing");
         }

@@ -127,7 +127,8 @@ impl Command {
         let bucket = &self.bucket.bucket;
         let added = self.endpoint.cluster.connect().await?.add(bucket, key.clone(), amount).await?;
         if self.output.json() {
-            let (key, version) = (output::bytes_to_json(&key), added.version.to_string());
+            let key = output::bytes_to_json(&key);
+            let version = added.version.to_string();
             return output::document(
                 &json!({ "key": key, "bucket": bucket, "value": added.value, "version": version }),
             );

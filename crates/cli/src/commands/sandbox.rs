@@ -80,7 +80,8 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (parent, seeds) = (parent_id(), self.seeds.read()?);
+        let parent = parent_id();
+        let seeds = self.seeds.read()?;
         let mut signals = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
         let dir = tempfile::Builder::new().prefix("dynamo-sandbox-").tempdir();
         let dir = dir.map_err(|error| Failure::file("nothing was started: set TMPDIR to a writable folder", &error))?;
@@ -88,8 +89,9 @@ impl Command {
         let (public_socket, public) = listen("--port", SocketAddr::new(self.host, self.port)).await?;
         let twin = balancer::twin(public).await;
         let any = async || listen("sandbox", (Ipv4Addr::LOCALHOST, 0).into()).await;
-        let ((client_socket, client), (peer_socket, peer), (http_socket, http)) =
-            (any().await?, any().await?, any().await?);
+        let (client_socket, client) = any().await?;
+        let (peer_socket, peer) = any().await?;
+        let (http_socket, http) = any().await?;
         // With seeds, the connections of applications wait at the public port until all is loaded.
         let ((api_socket, api), front) =
             if seeds.is_some() { (any().await?, Some(public_socket)) } else { ((public_socket, public), None) };
@@ -180,8 +182,8 @@ impl Command {
 
     /// The sandbox goes on if this can't be written.
     fn announce(&self, api: SocketAddr, client: SocketAddr, console: Option<String>) {
-        let (url, others) =
-            (url_of(api), if api.ip().is_unspecified() { " and at this machine's other addresses" } else { "" });
+        let url = url_of(api);
+        let others = if api.ip().is_unspecified() { " and at this machine's other addresses" } else { "" };
         let _ = match self.output {
             Format::Json => output::document(&json!({"dynamodb": url, "endpoint": client, "console": console})),
             Format::Text => output::line(format!(

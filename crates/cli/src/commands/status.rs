@@ -40,7 +40,8 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let (config, client) = self.endpoint.reach(Routing::Coordinator).await?;
         let mut status = client.status().await?;
-        let (live, ring) = (freshen(&mut status, &config).await, client.ring());
+        let live = freshen(&mut status, &config).await;
+        let ring = client.ring();
         let lacking = without_majority(&ring, &status);
         if self.output.json() {
             let mut document = document(&status, &live);
@@ -106,7 +107,8 @@ async fn freshen(status: &mut v1::StatusResponse, config: &Config) -> BTreeSet<S
         let Ok(Some(own)) = response else { continue };
         let Some(node) = status.nodes.iter_mut().find(|node| node.id == own.id) else { continue };
         live.insert(own.id.clone());
-        let (state, last_heard_ms) = (std::mem::take(&mut node.state), node.last_heard_ms);
+        let state = std::mem::take(&mut node.state);
+        let last_heard_ms = node.last_heard_ms;
         *node = v1::NodeStatus { state, last_heard_ms, ..own };
     }
     live
@@ -143,7 +145,8 @@ fn row(node: &v1::NodeStatus, live: bool) -> Vec<String> {
 
 /// `None` while a node's clock agrees with the others.
 fn clock_line(node: &v1::NodeStatus) -> Option<String> {
-    let (seconds, side) = (node.clock_skew_s.unsigned_abs(), if node.clock_skew_s > 0 { "ahead of" } else { "behind" });
+    let seconds = node.clock_skew_s.unsigned_abs();
+    let side = if node.clock_skew_s > 0 { "ahead of" } else { "behind" };
     (seconds >= 2).then(|| {
         format!(
             "The clock of {} is {:#} {side} the cluster's time. Correct it, see \
@@ -156,7 +159,8 @@ fn clock_line(node: &v1::NodeStatus) -> Option<String> {
 
 /// What a node's compaction does. `None` while it has nothing to do.
 fn compaction_line(node: &v1::NodeStatus) -> Option<String> {
-    let (compaction, bytes) = (node.compaction.as_ref()?, output::bytes_for_people);
+    let compaction = node.compaction.as_ref()?;
+    let bytes = output::bytes_for_people;
     let does = match compaction.phase.as_str() {
         "running" => format!("compacts its files ({} %)", compaction.percent),
         "waiting" if compaction.waits_for.is_empty() => "waits for its turn to compact its files".to_owned(),
@@ -259,7 +263,8 @@ mod tests {
         let node = v1::NodeStatus { name: "n1".into(), disk_free_bytes: 1024, ..Default::default() };
         assert_eq!(compaction_line(&node), None);
         let line = |phase: &str, waits_for: &str, reclaimable_bytes| {
-            let (phase, waits_for) = (phase.to_owned(), waits_for.to_owned());
+            let phase = phase.to_owned();
+            let waits_for = waits_for.to_owned();
             let compaction = v1::Compaction {
                 phase,
                 waits_for,

@@ -72,7 +72,8 @@ async fn addresses(
 
 /// The lists, and the nodes that have sent none, each with the reason.
 async fn ask(client: &Client, addresses: Vec<(String, String)>) -> (Vec<ListTasksResponse>, Vec<(String, String)>) {
-    let (mut lists, mut silent) = (Vec::new(), Vec::new());
+    let mut lists = Vec::new();
+    let mut silent = Vec::new();
     let (unheard, addresses): (Vec<_>, Vec<_>) = addresses.into_iter().partition(|(_, address)| address.is_empty());
     silent.extend(unheard.into_iter().map(|(name, _)| (name, "no node knows its address; start it".to_owned())));
     let ask = async |(name, address): (String, String)| (name, client.tasks(&address).await);

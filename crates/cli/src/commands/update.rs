@@ -88,7 +88,8 @@ impl Changes {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (key, context) = (self.key.bytes()?, args::context(self.context.as_deref())?);
+        let key = self.key.bytes()?;
+        let context = args::context(self.context.as_deref())?;
         let update = Update::of(&self.bucket, key.clone()).context(context.into()).quorums(self.r, self.w);
         let update = self.changes.added_to(update)?;
         let client = self.endpoint.connect().await?;

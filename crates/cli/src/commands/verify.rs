@@ -66,7 +66,8 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let name = input::name(&self.file);
         let unreadable = |error| Failure::usage(format!("can't read {name}: {error}"));
-        let (file, key_field) = (self.file, self.key_field.clone());
+        let file = self.file;
+        let key_field = self.key_field.clone();
         let indexed = tokio::task::spawn_blocking(move || index(&file, &key_field)).await;
         let (input, last) = indexed.expect("indexing does not panic").map_err(unreadable)?;
         let bytes = input.metadata().map_err(unreadable)?.len();
@@ -103,7 +104,8 @@ fn index(file: &Path, key_field: &str) -> io::Result<(File, HashMap<u128, u64>)>
             kept
         }
     };
-    let (mut last, mut number) = (HashMap::new(), 0);
+    let mut last = HashMap::new();
+    let mut number = 0;
     keyed::read(Input::new(input.try_clone()?, None), key_field, |item| {
         if let Item::Record(record) = item {
             number += 1;

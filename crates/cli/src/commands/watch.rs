@@ -167,7 +167,8 @@ impl Command {
         printed: &mut Bookmark,
         position: &mut Position,
     ) -> Result<(), Failure> {
-        let (mut pace, mut has_begun) = (Pace::default(), false);
+        let mut pace = Pace::default();
+        let mut has_begun = false;
         loop {
             match follower.next_step() {
                 NextStep::Call(operation, parameters) => {

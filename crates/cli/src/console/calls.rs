@@ -192,7 +192,8 @@ impl Console {
     }
 
     async fn client(&self) -> Result<Client, Failure> {
-        let (config, mut known) = (self.source.config()?, self.client.lock().await);
+        let config = self.source.config()?;
+        let mut known = self.client.lock().await;
         match &*known {
             Some((endpoints, client)) if *endpoints == config.endpoints => Ok(client.clone()),
             _ => Ok(known.insert((config.endpoints.clone(), Client::connect(config).await?)).1.clone()),
@@ -242,12 +243,14 @@ fn load(NodeLoad { name, requests, clock_ms, hints, traffic }: &NodeLoad) -> Val
 
 async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> Result<Value, Failure> {
     let mut listing = client.records().list_keys(bucket, prefix.into()).behind(cursor);
-    let (began, mut keys) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut keys = Vec::new();
     loop {
         let page = listing.next().await?.unwrap_or_default();
         keys.extend(page.keys.iter().map(|key| bytes_to_json(key)));
         if page.cursor.is_empty() || keys.len() >= LISTED_KEYS || began.elapsed() >= LISTING_TIME {
-            let (cursor, done) = (text::encode(&page.cursor), page.partitions_done);
+            let cursor = text::encode(&page.cursor);
+            let done = page.partitions_done;
             return Ok(json!({ "keys": keys, "cursor": cursor, "done": done, "partitions": page.partitions }));
         }
     }
@@ -257,7 +260,8 @@ async fn keys(client: &Client, bucket: &str, prefix: String, cursor: Bytes) -> R
 async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure> {
     let (found, ring, status) =
         tokio::join!(typed::read(client, bucket, &key, None), present_ring(client), client.status());
-    let (ring, nodes) = (ring?, status?.nodes);
+    let ring = ring?;
+    let nodes = status?.nodes;
     let partition = ring.partitions().partition_of(Position::of(&key));
     let replicas = Value::from_iter(ring.walk(partition).take(ring.replicas()).map(|home| {
         let state = nodes.iter().find(|node| node.name == home.name).map_or("unknown", |node| &node.state);
@@ -268,7 +272,8 @@ async fn get(client: &Client, bucket: &str, key: Bytes) -> Result<Value, Failure
         Ok(Content::Typed(fetched)) => dynamo_json::fetched(&key, bucket, &fetched),
         Err(error) => json!({ "values": [], "problem": error.to_string() }),
     };
-    (document["partition"], document["homes"]) = (partition.0.into(), replicas);
+    document["partition"] = partition.0.into();
+    document["homes"] = replicas;
     Ok(document)
 }
 

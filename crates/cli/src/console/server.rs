@@ -87,7 +87,8 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(taken)?;
     let token = format!("{:032x}", rand::random::<u128>());
     let url = format!("http://{}/#token={token}", listener.local_addr().map_err(taken)?);
-    let (tokens, (calls, queue)) = (Tokens::parse(&token).expect("it is long enough"), mpsc::channel(CALLS_MAX));
+    let tokens = Tokens::parse(&token).expect("it is long enough");
+    let (calls, queue) = mpsc::channel(CALLS_MAX);
     let server = Arc::new(Server { calls, may_write: source.may_write(), tokens });
     tokio::spawn(axum::serve(listener, Router::new().fallback(respond).with_state(server)).into_future());
     Ok((url, answer_all(Console::new(source), queue)))

@@ -24,7 +24,8 @@ pub async fn run(layout: &Layout, endpoints: Vec<String>) -> Infallible {
 }
 
 async fn archive(layout: &Layout, endpoints: Vec<String>) -> Result<(), Error> {
-    let (folder, config) = (layout.dir().join("backups"), Config { tls: layout.caller(), ..Config::new(endpoints) });
+    let folder = layout.dir().join("backups");
+    let config = Config { tls: layout.caller(), ..Config::new(endpoints) };
     let options = ArchiveOptions {
         // Users try a restore right after their writes.
         every: Duration::from_secs(2),

@@ -186,7 +186,8 @@ pub async fn ask_any(layout: &Layout, request: &Request) -> Result<Reply, Failur
         Err(_) => layout.control_socket(),
     };
     let not_running = |_| {
-        let (dynamo, dir) = (hints::program(), layout.to_copy());
+        let dynamo = hints::program();
+        let dir = layout.to_copy();
         Failure::usage(format!("no cluster is running in {dir}. Start it with `{dynamo} local --dir {dir}`"))
     };
     let stream = UnixStream::connect(&socket).await.map_err(not_running)?;
@@ -210,7 +211,8 @@ mod tests {
     use super::*;
 
     fn row() -> Row {
-        let (id, zone) = ("node-2".into(), "zone-b".into());
+        let id = "node-2".into();
+        let zone = "zone-b".into();
         Row {
             id,
             zone,

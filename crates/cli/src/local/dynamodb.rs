@@ -56,7 +56,8 @@ impl Endpoint {
     pub fn of(node_yaml: &str) -> Option<Self> {
         let config: Value = serde_yaml::from_str(node_yaml).ok()?;
         let section = &config["dynamodb"];
-        let (tls, own_certificate) = (config["tls"]["mode"] == "tls", !section["certificate_file"].is_null());
+        let tls = config["tls"]["mode"] == "tls";
+        let own_certificate = !section["certificate_file"].is_null();
         let scheme = if tls || own_certificate { "https" } else { "http" };
         let url = format!("{scheme}://{}", section["listen"].as_str()?);
         let keys_dir = section["keys_dir"].as_str().map(PathBuf::from);

@@ -290,7 +290,8 @@ mod tests {
     fn a_file_with_the_secret_is_for_its_owner_alone() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
-        let (secret, public) = (dir.path().join("cluster.yaml"), dir.path().join("cluster.json"));
+        let secret = dir.path().join("cluster.yaml");
+        let public = dir.path().join("cluster.json");
         write_atomically(&secret, b"x", Readers::Owner).unwrap();
         write_atomically(&public, b"x", Readers::All).unwrap();
         let mode = |path| fs::metadata(path).unwrap().permissions().mode() & 0o777;

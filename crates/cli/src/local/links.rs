@@ -46,7 +46,8 @@ pub fn faults(dir: &Path) -> BTreeMap<String, Fault> {
 
 /// Replaces them.
 pub fn set_faults(dir: &Path, faults: &BTreeMap<String, Fault>) -> Result<(), Failure> {
-    let (path, json) = (faults_file(dir), serde_json::to_vec(faults).expect("plain data can be written"));
+    let path = faults_file(dir);
+    let json = serde_json::to_vec(faults).expect("plain data can be written");
     write_atomically(&path, &json, Readers::All)
         .map_err(|error| Failure::file(format!("can't write {}", path.display()), &error))
 }
@@ -77,7 +78,8 @@ impl LocalLink {
         let dir = &self.ends[1].1;
         let running = Layout::existing(dir).ok().and_then(|layout| Some((control::running(&layout).ok()?, layout)));
         let (rows, layout) = running.ok_or_else(|| format!("no cluster is running in {}: start it", dir.display()))?;
-        let (endpoints, mut open) = (Vec::from_iter(rows.into_iter().map(|row| row.endpoint)), self.open.lock());
+        let endpoints = Vec::from_iter(rows.into_iter().map(|row| row.endpoint));
+        let mut open = self.open.lock();
         if let Some((_, link)) = open.as_ref().filter(|(known, _)| *known == endpoints) {
             return Ok(link.clone());
         }

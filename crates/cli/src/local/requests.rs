@@ -77,7 +77,8 @@ impl Supervisor {
             return tell(reply, Reply::Refused(format!("{id} is not running")));
         }
         node.process.signal(Signal::KILL);
-        let (killed, mut process) = (node.row(), node.process.clone());
+        let killed = node.row();
+        let mut process = node.process.clone();
         tokio::spawn(async move {
             process.wait().await;
             tell(reply, Reply::Done(killed));
@@ -104,7 +105,8 @@ impl Supervisor {
             let same =
                 zone.is_none_or(|zone| zone == joining.zone) && weight.is_none_or(|weight| weight == joining.weight);
             if !same {
-                let (dynamo, dir) = (hints::program(), self.layout.to_copy());
+                let dynamo = hints::program();
+                let dir = self.layout.to_copy();
                 return tell(
                     reply,
                     Reply::Refused(format!(
@@ -133,7 +135,9 @@ impl Supervisor {
     /// Answers once a node is ready. The node is in the settings already, and is started if it does not run.
     fn go_on_with(&mut self, id: &str, reply: ReplySender) {
         if let Some(node) = self.node(id).filter(|node| node.process.is_running()) {
-            let (row, plan, mut process) = (node.row(), node.plan.clone(), node.process.clone());
+            let row = node.row();
+            let plan = node.plan.clone();
+            let mut process = node.process.clone();
             tokio::spawn(async move {
                 let ended = process.ready(&plan).await;
                 tell(
@@ -156,7 +160,8 @@ impl Supervisor {
             None => self.stop_one(id, Then::Replace, reply),
             Some(replacing) if replacing.id == id => self.go_on_with(id, reply),
             Some(Replacing { id: other, .. }) => {
-                let (dynamo, dir) = (hints::program(), self.layout.to_copy());
+                let dynamo = hints::program();
+                let dir = self.layout.to_copy();
                 let refusal = format!(
                     "{other} is being filled anew: with two empty disks at once, data could be lost. Finish that \
                      first, with\n  \
@@ -172,7 +177,8 @@ impl Supervisor {
         if let Err(failure) = self.launch(plan.clone()) {
             return tell(reply, Reply::Failed(failure.message().to_owned()));
         }
-        let (mut process, sender) = (self.known(&id).process.clone(), self.sender.clone());
+        let mut process = self.known(&id).process.clone();
+        let sender = self.sender.clone();
         tokio::spawn(async move {
             let ended = process.ready(&plan).await;
             let _ = sender.send(Event::Started { id, ended, reply }).await;
@@ -209,7 +215,8 @@ impl Supervisor {
         if self.settings.joining().is_none_or(|added| id_of(added.number) != id) {
             return String::new();
         }
-        let (dynamo, dir) = (hints::program(), self.layout.to_copy());
+        let dynamo = hints::program();
+        let dir = self.layout.to_copy();
         format!("\nIt has not joined, and can be taken away with\n  {dynamo} local remove-node {id} --dir {dir}")
     }
 
@@ -220,7 +227,9 @@ impl Supervisor {
             return tell(reply, Reply::Refused(format!("{id} is being stopped by another command")));
         }
         node.stopping = true;
-        let (id, mut process, sender) = (id.to_owned(), node.process.clone(), self.sender.clone());
+        let id = id.to_owned();
+        let mut process = node.process.clone();
+        let sender = self.sender.clone();
         tokio::spawn(async move {
             process.signal(Signal::TERM);
             if timeout(STOP_WITHIN, process.wait()).await.is_err() {

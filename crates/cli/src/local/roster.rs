@@ -148,7 +148,8 @@ impl Settings {
         let left = self.left.iter().map(|left| (id_of(left.number), &left.kept));
         let replaced = self.replacing.iter().map(|replacing| (replacing.id.clone(), &replacing.kept));
         for (id, kept) in left.chain(replaced) {
-            let (from, to) = (layout.node_dir(&id), layout.node_dir(kept));
+            let from = layout.node_dir(&id);
+            let to = layout.node_dir(kept);
             if to.exists() {
                 continue;
             }
@@ -195,7 +196,8 @@ mod tests {
         let taken = 7405;
         let one = settings.with_added(None, 1, |port| port != taken).unwrap();
         let two = one.with_added(Some("attic".into()), 3, |port| port != taken).unwrap();
-        let (first, second) = (&two.added[0], &two.added[1]);
+        let first = &two.added[0];
+        let second = &two.added[1];
         assert_eq!((first.number, first.zone.as_str(), first.port), (6, "zone-c", 7406));
         assert_eq!((second.number, second.zone.as_str(), second.weight, second.port), (7, "attic", 3, 7407));
         let again = two.without("node-7", "x".into()).with_added(None, 1, |_| true).unwrap();

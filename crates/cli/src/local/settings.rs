@@ -418,7 +418,8 @@ mod tests {
 
     #[test]
     fn no_two_clusters_have_one_name_and_one_without_a_name_keeps_the_first() {
-        let (one, other) = (Settings::make(&GivenFlags::default()), Settings::make(&GivenFlags::default()));
+        let one = Settings::make(&GivenFlags::default());
+        let other = Settings::make(&GivenFlags::default());
         assert_ne!(one.name, other.name);
         let dir = tempfile::tempdir().unwrap();
         let old = "nodes: 3\nzones: 3\nreplication: 3\npartitions: 256\nport: 7400\nsecret: abc\n";
@@ -460,7 +461,8 @@ mod tests {
     #[test]
     fn the_nodes_file_holds_all_members_and_what_was_set() {
         let dir = tempfile::tempdir().unwrap();
-        let (layout, settings) = (layout(&dir), Settings::make(&GivenFlags::default()));
+        let layout = layout(&dir);
+        let settings = Settings::make(&GivenFlags::default());
         let plan = &settings.founders(&layout)[1];
         let document =
             written(&layout, &settings, plan, &["limits.key_bytes=100", "storage.durability=interval"]).unwrap();

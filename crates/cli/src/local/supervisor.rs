@@ -155,7 +155,8 @@ impl Supervisor {
         spinner.enable_steady_tick(Duration::from_millis(100));
         let mut waiting = JoinSet::new();
         for Node { plan, process, .. } in &self.nodes {
-            let (plan, mut process) = (plan.clone(), process.clone());
+            let plan = plan.clone();
+            let mut process = process.clone();
             waiting.spawn(async move {
                 let ended = process.ready(&plan).await;
                 (plan.id, ended)
@@ -186,7 +187,8 @@ impl Supervisor {
         if let Some(node) = self.node(id) {
             node.process.signal(Signal::KILL);
         }
-        let (dynamo, dir) = (hints::program(), self.layout.to_copy());
+        let dynamo = hints::program();
+        let dir = self.layout.to_copy();
         dynamo_output::errln!("{id} is missing: {}", failure.message());
         if self.settings.joining().is_some_and(|added| id_of(added.number) == id) {
             return dynamo_output::errln!(
@@ -240,7 +242,8 @@ impl Supervisor {
 
     /// Sends an event when the node's present process ends.
     pub(super) fn watch(&self, node: &Node) {
-        let (id, mut process) = (node.plan.id.clone(), node.process.clone());
+        let id = node.plan.id.clone();
+        let mut process = node.process.clone();
         let sender = self.sender.clone();
         tokio::spawn(async move {
             let how = process.wait().await;
@@ -259,7 +262,8 @@ impl Supervisor {
     fn on_end(&mut self, id: &str, pid: u32, how: &str) {
         let is_news = self.node(id).is_some_and(|node| node.process.pid == pid && !node.stopping);
         if is_news {
-            let (dynamo, dir) = (hints::program(), self.layout.to_copy());
+            let dynamo = hints::program();
+            let dir = self.layout.to_copy();
             dynamo_output::errln!(
                 "{id} (pid {pid}) has ended: {how}. Bring it back with\n  {dynamo} local restart-node {id} --dir {dir}"
             );

@@ -47,7 +47,8 @@ pub fn key_of(record: &[u8], path: &str) -> Result<Bytes, Problem> {
     if !record.trim_start_matches(BLANK).starts_with('{') {
         return Err(Problem::NotAnObject(begin(record)));
     }
-    let (mut object, mut rest) = (record, path);
+    let mut object = record;
+    let mut rest = path;
     loop {
         match find(&fields(object)?, rest) {
             Found::Field(value) => return key(value, path),

@@ -48,7 +48,8 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
     let told = progress.clone();
     let reader = tokio::task::spawn_blocking(move || {
         let position = input.position();
-        let (mut records, mut bad) = (0usize, 0usize);
+        let mut records = 0usize;
+        let mut bad = 0usize;
         keyed::read(input, &key_field, |item| {
             told.position(position.get());
             match item {

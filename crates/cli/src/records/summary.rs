@@ -262,7 +262,9 @@ impl Summary {
             1 => ", 1 key has siblings".to_owned(),
             many => format!(", {many} keys have siblings"),
         };
-        let (records, failures, seconds) = (self.records, self.failures, self.seconds);
+        let records = self.records;
+        let failures = self.failures;
+        let seconds = self.seconds;
         format!("{records} records {verb}, {failures} failures, {seconds:.1} s, {rate:.0} records/s{siblings}")
     }
 

@@ -100,7 +100,8 @@ impl Api {
         }
         // For a forwarded port, the URL gets the name that the certificate has.
         let name = variable("DYNAMO_DYNAMODB_SERVER_NAME").or_else(|| tls?.server_name.clone()).filter(|_| !is_plain);
-        let (mut urls, mut addresses) = (Vec::from_iter(urls.iter().map(|url| (url.clone(), url.clone()))), Vec::new());
+        let mut urls = Vec::from_iter(urls.iter().map(|url| (url.clone(), url.clone())));
+        let mut addresses = Vec::new();
         for (_, url) in urls.iter_mut().filter(|_| name.is_some()) {
             let address = url.host_str().and_then(|host| host.trim_matches(['[', ']']).parse::<IpAddr>().ok());
             addresses

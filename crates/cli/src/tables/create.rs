@@ -46,7 +46,8 @@ pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Com
             comparison.missing.push(table);
             continue;
         };
-        let (name, wanted) = (&table.name, Description(table.settings.clone()));
+        let name = &table.name;
+        let wanted = Description(table.settings.clone());
         let [own, other] = [&found, &wanted].map(|table| table.key_of(&table.0));
         if own != other {
             return Err(Failure::usage(format!(
@@ -64,7 +65,8 @@ pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Com
 
 /// Creates a table with all its settings.
 pub async fn create(api: &Api, table: &TableDefinition) -> Result<(), Failure> {
-    let (name, mut settings) = (&table.name, table.settings.as_object().cloned().unwrap_or_default());
+    let name = &table.name;
+    let mut settings = table.settings.as_object().cloned().unwrap_or_default();
     let [ttl, recovery] = ["TimeToLiveSpecification", "PointInTimeRecoverySpecification"]
         .map(|key| settings.remove(key).map(|value| json!({ "TableName": name, key: value })));
     api.call(Operation::CreateTable, &settings.into()).await?;

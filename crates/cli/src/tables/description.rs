@@ -9,7 +9,8 @@ use crate::failure::Failure;
 
 /// The names of all tables that the access key may see.
 pub async fn names(api: &Api) -> Result<Vec<String>, CallError> {
-    let (mut names, mut after) = (Vec::new(), Value::Null);
+    let mut names = Vec::new();
+    let mut after = Value::Null;
     loop {
         let mut page = api.call(Operation::ListTables, &json!({ "ExclusiveStartTableName": after })).await?;
         names.extend(list(&page["TableNames"]).map(|name| text(name).to_owned()));

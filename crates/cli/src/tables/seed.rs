@@ -81,7 +81,8 @@ impl Seeds {
         was_seeded: bool,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let (api, records) = (Api::new(urls, config.tls.as_ref())?, Client::connect(config).await?.records());
+        let api = Api::new(urls, config.tls.as_ref())?;
+        let records = Client::connect(config).await?.records();
         let create::Comparison { missing: new, differences } = create::compare(&api, &self.definitions.tables).await?;
         // A seed is only the first state of a cluster, which has to start again after its tables were changed.
         for difference in differences {

@@ -220,9 +220,11 @@ impl State {
 
     fn progress(&mut self) -> ProgressResponse {
         let change = if self.ahead.is_empty() { None } else { Some(self.ahead.remove(0)) };
-        let (version, epoch) = (self.version, self.epoch);
+        let version = self.version;
+        let epoch = self.epoch;
         if change.is_some() && self.ahead.is_empty() {
-            (self.version, self.epoch) = (version + 1, epoch + 1);
+            self.version = version + 1;
+            self.epoch = epoch + 1;
             if !change.as_ref().is_some_and(|change| change.cancelled) {
                 self.members = self.members_after.clone();
             }
@@ -243,9 +245,12 @@ impl State {
 
     /// Puts the members into the node's status and its description of the ring.
     fn show(&self, node: &Node) {
-        let (mut founders, mut members, mut nodes) = (Vec::new(), Vec::new(), Vec::new());
+        let mut founders = Vec::new();
+        let mut members = Vec::new();
+        let mut nodes = Vec::new();
         for &name in &self.members {
-            let (id, zone) = (NodeId::initial("fake", name), format!("zone of {name}"));
+            let id = NodeId::initial("fake", name);
+            let zone = format!("zone of {name}");
             let state = if self.down.contains(&name) { "down" } else { "up" };
             founders.push(Member { id, name: name.into(), zone, weight: 1 });
             members.push(RingMember { name: name.into(), state: state.into(), ..RingMember::default() });

@@ -29,13 +29,15 @@ struct Local {
 impl Local {
     /// `find` is the supervisor's response about the node in question.
     fn start(find: &'static str) -> Self {
-        let (fake, dir) = (fake(), tempfile::tempdir().unwrap());
+        let fake = fake();
+        let dir = tempfile::tempdir().unwrap();
         let row = |id: &str| json!({"id": id, "zone": "zone-a", "pid": 7, "endpoint": fake.address, "dir": "d"});
         let file = json!({"endpoint": fake.address, "nodes": [row("node-1"), row("node-4")]});
         std::fs::write(dir.path().join("cluster.json"), file.to_string()).unwrap();
         let listener = UnixListener::bind(dir.path().join("control.sock")).unwrap();
         let asked: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (heard, row) = (asked.clone(), row("node-4"));
+        let heard = asked.clone();
+        let row = row("node-4");
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let mut line = String::new();

@@ -134,7 +134,8 @@ impl Client {
         extra_time: Duration,
         call: impl FnOnce(InsightClient<NodeChannel>) -> F,
     ) -> Result<T, Error> {
-        let (shared, mut last) = (&self.shared, nobody());
+        let shared = &self.shared;
+        let mut last = nobody();
         for address in shared.nodes_for(key.map(|key| self.ring().partitions().partition_of(Position::of(key)))) {
             let node = match shared.nodes.channel(&address).await {
                 Ok(channel) => InsightClient::new(channel).max_decoding_message_size(RESPONSE_BYTES),

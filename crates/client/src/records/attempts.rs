@@ -113,7 +113,8 @@ impl Attempts {
 
     /// Renews the patience.
     pub(super) fn progressed(&mut self) {
-        (self.failing_since, self.pause) = (None, PAUSE_MIN);
+        self.failing_since = None;
+        self.pause = PAUSE_MIN;
         self.refusals.clear();
     }
 
@@ -164,7 +165,8 @@ impl Attempts {
     }
 
     async fn channel(&self) -> Result<NodeChannel, Error> {
-        let (nodes, address) = (&self.records.client.shared.nodes, &self.address);
+        let nodes = &self.records.client.shared.nodes;
+        let address = &self.address;
         let cell = self.records.channels.lock().entry(address.clone()).or_default().clone();
         let open = || async {
             let opened = timeout(nodes.connector.timeout, nodes.channel(address)).await;

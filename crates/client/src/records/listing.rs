@@ -47,7 +47,8 @@ impl Listing {
             match attempts.answer(stream.message()).await.and_then(|page| page.ok_or_else(cut_short)) {
                 Ok(page) => {
                     attempts.progressed();
-                    (request.cursor, self.ended) = (page.cursor.clone(), page.cursor.is_empty());
+                    request.cursor = page.cursor.clone();
+                    self.ended = page.cursor.is_empty();
                     self.stream = Some(stream);
                     return Ok(Some(page));
                 }

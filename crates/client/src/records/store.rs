@@ -61,7 +61,8 @@ impl Records {
         let _turn = self.batches.acquire().await;
         let Batch { partition, records, mut places, bytes } = batch;
         let mut request = StoreRequest { dataset: Some(dataset.clone()), records, keep_existing };
-        let (mut attempts, mut done) = (Attempts::new(self, Some(partition)), Results::new());
+        let mut attempts = Attempts::new(self, Some(partition));
+        let mut done = Results::new();
         loop {
             let response = attempts.call(&request, |mut node, request| async move { node.store(request).await }).await;
             let results = match response {
@@ -95,7 +96,8 @@ impl Records {
 }
 
 fn split(ring: &Ring, records: Vec<Record>) -> Vec<Batch> {
-    let (mut full, mut open) = (Vec::new(), BTreeMap::new());
+    let mut full = Vec::new();
+    let mut open = BTreeMap::new();
     for (place, record) in records.into_iter().enumerate() {
         let partition = ring.partitions().partition_of(Position::of(&record.key));
         let empty = || Batch { partition, records: Vec::new(), places: Vec::new(), bytes: 0 };

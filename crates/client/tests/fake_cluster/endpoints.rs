@@ -48,7 +48,8 @@ async fn refused(endpoint: &str) -> Error {
 
 async fn refused_within(endpoint: &str, connect_timeout: Duration) -> Error {
     let mut config = Config::parse(endpoint).unwrap();
-    (config.connect_timeout, config.timeout) = (connect_timeout, 2 * connect_timeout);
+    config.connect_timeout = connect_timeout;
+    config.timeout = 2 * connect_timeout;
     let error = tokio::time::timeout(3 * LONG, Client::connect(config)).await.unwrap().map(|_| ()).unwrap_err();
     assert!(error.message.contains(endpoint) && error.message.contains("nothing was read or written"), "{error}");
     error
@@ -91,7 +92,9 @@ async fn the_only_way_may_be_slower_than_a_connection_is_waited_for() {
     })
     .await;
     let mut config = Config::parse(&address).unwrap();
-    (config.connect_timeout, config.timeout, config.routing) = (Duration::from_millis(500), LONG, Routing::Server);
+    config.connect_timeout = Duration::from_millis(500);
+    config.timeout = LONG;
+    config.routing = Routing::Server;
     let client = Client::connect(config).await.unwrap();
     put(&client, "k").await.unwrap();
     assert_eq!(client.describe_ring().await.unwrap().members.len(), 1);
@@ -105,7 +108,8 @@ async fn a_late_refusal_is_not_reported_as_silence() {
     })
     .await;
     let mut config = Config::parse(&address).unwrap();
-    (config.connect_timeout, config.timeout) = (Duration::from_millis(500), LONG);
+    config.connect_timeout = Duration::from_millis(500);
+    config.timeout = LONG;
     let error = Client::connect(config).await.map(|_| ()).unwrap_err();
     assert_eq!(error.code, Code::BadEndpoint, "{error}");
 }

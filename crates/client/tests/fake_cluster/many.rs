@@ -45,7 +45,8 @@ async fn not_all_of_very_many_are_under_way_at_once() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client().await;
     let most = Arc::new(AtomicUsize::new(0));
-    let (seen, asking) = (most.clone(), client.clone());
+    let seen = most.clone();
+    let asking = client.clone();
     cluster.all_do(move |request: &Request| {
         seen.fetch_max(asking.in_flight(), Ordering::Relaxed);
         Reply::Late(Duration::from_millis(1), normal(request))

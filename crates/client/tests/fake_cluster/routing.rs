@@ -115,7 +115,8 @@ async fn a_replica_that_dies_under_a_client_is_replaced_and_gets_its_requests_ag
 
     cluster.nodes[2].come_back();
     asked_until("the home is asked", || get(&client, &key), || cluster.nodes[2].asked() > 1).await;
-    let (replica, others) = (cluster.nodes[2].asked(), cluster.asked());
+    let replica = cluster.nodes[2].asked();
+    let others = cluster.asked();
     put(&client, &key).await.unwrap();
     assert_eq!((cluster.nodes[2].asked(), cluster.asked()), (replica + 1, others + 1));
 }

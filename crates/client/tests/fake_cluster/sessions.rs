@@ -50,7 +50,8 @@ async fn a_thousand_requests_that_find_no_connection_make_one_attempt_and_hear_o
     let before = (accepted(0), accepted(1));
     let mut asking = JoinSet::new();
     for _ in 0..1000 {
-        let (client, key) = (client.clone(), key.clone());
+        let client = client.clone();
+        let key = key.clone();
         asking.spawn(async move { put(&client, &key).await.unwrap() });
     }
     asking.join_all().await;
@@ -118,7 +119,8 @@ async fn reads_under_way_survive_rubbish_on_the_wire() {
     cluster.nodes[0].does(|_| Reply::Never);
     let mut asking = JoinSet::new();
     for _ in 0..50 {
-        let (client, key) = (client.clone(), key.clone());
+        let client = client.clone();
+        let key = key.clone();
         asking.spawn(async move { get(&client, &key).await.unwrap().values });
     }
     until("all were sent", || cluster.nodes[0].asked() == 50).await;

@@ -81,7 +81,8 @@ async fn of_the_writes_of_a_broken_session_those_go_elsewhere_that_were_not_sent
     let mut config = cluster.config();
     config.routing = dynamo_client::Routing::Server;
     let client = Client::connect(config).await.unwrap();
-    let (deaf, other) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let deaf = &cluster.nodes[0];
+    let other = &cluster.nodes[1];
     deaf.state.reads.send_replace(false);
     let puts = start_puts(&client, 500);
     until("all wait", || client.in_flight() == 500).await;
@@ -89,7 +90,8 @@ async fn of_the_writes_of_a_broken_session_those_go_elsewhere_that_were_not_sent
     tokio::time::sleep(Duration::from_millis(100)).await;
     deaf.die().await;
 
-    let (mut done, mut unclear) = (BTreeSet::new(), 0);
+    let mut done = BTreeSet::new();
+    let mut unclear = 0;
     for put in puts {
         match put.await.unwrap() {
             Ok(key) => assert!(done.insert(Bytes::from(key))),
@@ -111,7 +113,8 @@ async fn a_write_that_went_elsewhere_because_its_node_takes_nothing_is_never_sen
     config.routing = dynamo_client::Routing::Server;
     config.timeout = Duration::from_secs(4);
     let client = Client::connect(config).await.unwrap();
-    let (deaf, other) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let deaf = &cluster.nodes[0];
+    let other = &cluster.nodes[1];
     deaf.state.reads.send_replace(false);
     let puts = start_puts(&client, 500);
     until("the other is asked", || other.asked() > 0).await;

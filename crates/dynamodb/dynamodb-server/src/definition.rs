@@ -34,7 +34,8 @@ impl TableSchema for Schema {
     }
 
     fn index_entry(&self, index: usize, value: &Bytes) -> Option<(Key, Bytes)> {
-        let (index, item) = (&self.globals[index], Document::open(value.clone()).ok()?);
+        let index = &self.globals[index];
+        let item = Document::open(value.clone()).ok()?;
         Some((index.entry_key(self, &item)?, index.project(&item).bytes().clone()))
     }
 
@@ -57,7 +58,8 @@ fn attribute(definition: &Definition, name: &str) -> Option<KeyAttribute> {
 fn index(definition: &Definition, index: &IndexDefinition) -> Option<Index> {
     let keys = [&definition.partition_key, &index.sort_key].into_iter().chain(&definition.sort_key);
     let shown = index.projected.as_ref().map(|others| keys.chain(others).map(String::as_bytes));
-    let (name, projection) = (index.name.clone().into(), shown.map(Projection::of_attributes));
+    let name = index.name.clone().into();
+    let projection = shown.map(Projection::of_attributes);
     Some(Index { name, sort: attribute(definition, &index.sort_key)?, projection })
 }
 
@@ -66,6 +68,7 @@ fn global(definition: &Definition, index: &GlobalIndexDefinition) -> Option<Glob
     let shown = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
     let projection = shown.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
     let attributes = |names: &[String]| names.iter().map(|name| attribute(definition, name)).collect::<Option<_>>();
-    let (partition, sort) = (attributes(&index.partition_key)?, attributes(&index.sort_key)?);
+    let partition = attributes(&index.partition_key)?;
+    let sort = attributes(&index.sort_key)?;
     Some(GlobalIndex { name: index.name.clone().into(), partition, sort, projection })
 }

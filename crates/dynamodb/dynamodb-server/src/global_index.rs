@@ -36,7 +36,8 @@ fn parts<'a>(
     item: &Document,
     bytes_max: usize,
 ) -> Option<Vec<u8>> {
-    let (mut out, mut bytes) = (Vec::with_capacity(64), 0);
+    let mut out = Vec::with_capacity(64);
+    let mut bytes = 0;
     for KeyAttribute { name, kind } in attributes {
         let value = item.root().get(name).filter(|value| value.kind == *kind && !value.payload.is_empty())?;
         bytes += value.payload.len();

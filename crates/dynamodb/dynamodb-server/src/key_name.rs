@@ -54,7 +54,9 @@ impl KeySpace {
 
 /// Undoes [`push_part`](crate::global_index::push_part).
 fn parts(key: &[u8]) -> Vec<Vec<u8>> {
-    let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), key.iter());
+    let mut parts = Vec::new();
+    let mut part = Vec::new();
+    let mut bytes = key.iter();
     while let Some(&byte) = bytes.next() {
         if byte == 0 && bytes.next() == Some(&0) { parts.push(std::mem::take(&mut part)) } else { part.push(byte) }
     }

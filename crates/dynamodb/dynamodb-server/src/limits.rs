@@ -84,7 +84,8 @@ fn stored(billing: &Billing, direction: Direction, setting: TableLimits) -> Opti
 impl Context<'_> {
     /// Reserves the units of all these needs, or of none. Call it before their first request.
     pub fn take(&self, needs: &[Need<'_>]) -> Result<()> {
-        let (mut demands, mut subjects) = (Vec::new(), Vec::new());
+        let mut demands = Vec::new();
+        let mut subjects = Vec::new();
         for (meter, need) in self.call.meter.iter().flat_map(|meter| needs.iter().map(move |need| (meter, need))) {
             let &Need { table, global, direction, demand } = need;
             let indexes = table.definition.global_indexes.iter().enumerate();
@@ -119,7 +120,8 @@ impl Context<'_> {
 
     #[cold]
     fn exceeded(&self, kind: LimitKind, need: &Need<'_>, index: Option<&str>, units: u64) -> ApiError {
-        let (table, direction) = (&need.table.name, format!("{:?}", need.direction));
+        let table = &need.table.name;
+        let direction = format!("{:?}", need.direction);
         let subject =
             index.map_or_else(|| format!("the table {table}"), |index| format!("the index {index} of {table}"));
         let (reason, limit) = match kind {

@@ -160,7 +160,9 @@ impl Program {
         if version != VERSION {
             // Only units depend on what an index projects, and that list may be long.
             let needed = |index: &GlobalIndex| {
-                let (name, partition, sort) = (index.name.clone(), index.partition.clone(), index.sort.clone());
+                let name = index.name.clone();
+                let partition = index.partition.clone();
+                let sort = index.sort.clone();
                 GlobalIndex {
                     name,
                     partition,
@@ -219,7 +221,8 @@ impl Program {
             Decision::Keep | Decision::Refuse => old.clone(),
             Decision::Delete => None,
         };
-        let (mut units, both) = (Vec::new(), [old.as_ref(), new.as_ref()]);
+        let mut units = Vec::new();
+        let both = [old.as_ref(), new.as_ref()];
         if self.wanted.units {
             units.push(write_units(old.as_ref()).max(write_units(new.as_ref())).max(1));
             units.extend(self.indexes.iter().map(|index| {
@@ -260,7 +263,8 @@ fn write_units(item: Option<&Document>) -> u32 {
 
 /// From the old and the new entry, each with its place. An entry that moves counts as a deletion and an insertion.
 fn index_units<Place: PartialEq>([old, new]: [Option<(Place, Document)>; 2]) -> u32 {
-    let ((old_place, old), (new_place, new)) = (old.unzip(), new.unzip());
+    let (old_place, old) = old.unzip();
+    let (new_place, new) = new.unzip();
     match (write_units(old.as_ref()), write_units(new.as_ref())) {
         _ if old == new => 0,
         (before, after) if old_place == new_place => before.max(after),

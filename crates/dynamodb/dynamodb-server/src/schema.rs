@@ -91,11 +91,14 @@ impl KeyAttribute {
 
     /// Checks the attribute's value as a key of the named index.
     pub fn check_in_index(&self, index: &[u8], value: Value<'_>, source: ItemSource) -> Result<()> {
-        let (expected, actual) = (self.kind, value.kind);
+        let expected = self.kind;
+        let actual = value.kind;
         if actual == expected && !value.payload.is_empty() {
             return Ok(());
         }
-        let (name, index, empty) = (text(&self.name), text(index), self.cannot_be_empty());
+        let name = text(&self.name);
+        let index = text(index);
+        let empty = self.cannot_be_empty();
         match source {
             _ if actual != expected => {
                 let types = format!("Expected: {expected} Actual: {actual}");

@@ -318,7 +318,8 @@ fn from_rfc_2822(date: &str) -> Option<String> {
 }
 
 fn basic_format(date: OffsetDateTime) -> String {
-    let ((year, month, day), (hour, minute, second)) = (date.to_calendar_date(), date.to_hms());
+    let (year, month, day) = date.to_calendar_date();
+    let (hour, minute, second) = date.to_hms();
     format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month))
 }
 

@@ -205,7 +205,8 @@ pub struct Clash {
 
 impl fmt::Display for Clash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ((kind, name), other) = (&self.object, &self.other);
+        let (kind, name) = &self.object;
+        let other = &self.other;
         write!(
             f,
             "the {kind} {name} is that of the DynamoCluster {other}, too: name this cluster or its zone otherwise"
@@ -311,7 +312,8 @@ mod tests {
 
     #[test]
     fn what_a_zone_may_be_called_makes_names_that_kubernetes_takes() {
-        let (long, capitals) = ("z".repeat(63), "Z".repeat(63));
+        let long = "z".repeat(63);
+        let capitals = "Z".repeat(63);
         let zones = ["a", "eu-west-1a", "EU_West.1", "eu_west.1", "é", "-", "_", &long[..], &capitals[..], "0"];
         for zone in zones {
             let safe = dns_safe(zone);

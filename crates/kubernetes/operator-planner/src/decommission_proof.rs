@@ -58,7 +58,8 @@ pub fn clear(wanted: &Wanted, observed: &Observed, pod: &PodId) -> Result<Cleare
     }
     match observed.proofs.get(pod) {
         Some(proof) if proof.complete => {
-            let (incarnation, kept) = (proof.incarnation, wanted.storage.on_scale_down == Reclaim::Retain);
+            let incarnation = proof.incarnation;
+            let kept = wanted.storage.on_scale_down == Reclaim::Retain;
             cleared(if ring.is_gone(pod, incarnation) { Mark::Left { incarnation, kept } } else { Mark::NeverJoined })
         }
         Some(proof) => Err(Why::NoReceipt { pod: pod.clone(), missing: proof.missing.clone() }),

@@ -51,7 +51,9 @@ pub fn free(observed: &Observed, shape: &Shape, plan: &mut Plan) {
     for (set, view) in observed.sets.iter().filter(|(set, _)| observed.stranded.contains(*set)) {
         let founded = founders.zones.contains_key(&view.zone) && is_member(set);
         if founded && shape.zone(set).is_none() && !plan.touches(set) {
-            let (set, uid, version) = (set.clone(), view.uid.clone(), view.version.clone());
+            let set = set.clone();
+            let uid = view.uid.clone();
+            let version = view.version.clone();
             plan.act(Action::DeleteSet { set, uid, version, orphan: false });
         }
     }

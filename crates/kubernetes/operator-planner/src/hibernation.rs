@@ -26,7 +26,8 @@ const DRAIN_S: u64 = 120;
 
 /// Whether the nodes have to refuse the calls of clients now, because the archiver is about to make its last round.
 pub fn suspends_api(wanted: &Wanted, observed: &Observed) -> bool {
-    let (asked, slot) = (&wanted.maintenance, observed.slot.current.as_ref());
+    let asked = &wanted.maintenance;
+    let slot = observed.slot.current.as_ref();
     let goes_on = asked.hibernate && !asked.paused && !asked.plan_only;
     goes_on && observed.archiver != Archiver::None && slot.is_some_and(|slot| slot.work == Work::Hibernate)
 }

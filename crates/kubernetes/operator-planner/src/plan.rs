@@ -66,7 +66,8 @@ pub fn plan(wanted: &Wanted, observed: &Observed, memory: &Memory) -> Plan {
 /// Moves the actions that `spec.maintenance` forbids to [`Plan::withheld`]. The disruption budget is still updated: a
 /// person who asks only for a plan does not ask to allow evictions that would do harm.
 fn withhold(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
-    let (plan_only, paused) = (wanted.maintenance.plan_only, wanted.maintenance.paused);
+    let plan_only = wanted.maintenance.plan_only;
+    let paused = wanted.maintenance.paused;
     if !plan_only && !paused {
         return;
     }
@@ -74,7 +75,8 @@ fn withhold(wanted: &Wanted, observed: &Observed, plan: &mut Plan) {
     let (withheld, actions) = std::mem::take(&mut plan.actions)
         .into_iter()
         .partition(|action| (plan_only && !protects(action)) || action.disrupts());
-    (plan.withheld, plan.actions) = (withheld, actions);
+    plan.withheld = withheld;
+    plan.actions = actions;
     plan.wait(if plan_only { Why::PlanOnly } else { Why::Paused });
 }
 

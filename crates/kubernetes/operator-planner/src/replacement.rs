@@ -44,7 +44,9 @@ pub fn is_lost(wanted: &Wanted, observed: &Observed, memory: &Memory, pod: &PodI
     if gone_s >= wanted.replace_after_s {
         return Ok(true);
     }
-    let (pod, host, left_s) = (pod.clone(), host.clone(), wanted.replace_after_s - gone_s);
+    let pod = pod.clone();
+    let host = host.clone();
+    let left_s = wanted.replace_after_s - gone_s;
     Err(Why::MachineGone { pod, host, left_s })
 }
 
@@ -148,7 +150,8 @@ pub fn act(
         return;
     }
     if !claim.deleting {
-        let (uid, version) = (claim.uid.clone(), claim.version.clone());
+        let uid = claim.uid.clone();
+        let version = claim.version.clone();
         plan.act(Action::DeleteClaim { pod: pod.clone(), uid, version, cleared: Cleared::given_up(pod), under });
     }
     if let Some(view) = observed.pods.get(pod).filter(|pod| !pod.deleting) {

@@ -85,7 +85,9 @@ fn without_last_copies<'a>(
 /// one that was just created again would otherwise be deleted over and over.
 fn forget_old_revisions((set, view): (&String, &SetView), plan: &mut Plan) {
     if view.seen && !plan.touches(set) {
-        let (set, uid, version) = (set.clone(), view.uid.clone(), view.version.clone());
+        let set = set.clone();
+        let uid = view.uid.clone();
+        let version = view.version.clone();
         plan.act(Action::DeleteSet { set, uid, version, orphan: true });
     }
 }
@@ -94,7 +96,8 @@ fn forget_old_revisions((set, view): (&String, &SetView), plan: &mut Plan) {
 /// the first pod that serves. If `rolled`, each pod comes back from the present template wherever it is, so all
 /// broken pods may restart.
 fn broken<'a>(observed: &Observed, outdated: &[&'a PodId], rolled: bool) -> Vec<&'a PodId> {
-    let (all, first_well) = (outdated.iter().copied(), outdated.iter().position(|pod| !is_broken(observed, pod)));
+    let all = outdated.iter().copied();
+    let first_well = outdated.iter().position(|pod| !is_broken(observed, pod));
     match (rolled, first_well) {
         (true, _) => all.filter(|pod| is_broken(observed, pod)).collect(),
         (false, well) => all.take(well.unwrap_or(outdated.len())).collect(),
@@ -207,7 +210,8 @@ fn largest(ring: &RingView, absent: &BTreeSet<PodId>, outdated: &[Vec<&PodId>]) 
     }
     let mut best = BTreeSet::new();
     for start in 0..outdated.len() {
-        let (mut away, mut chosen) = (absent.clone(), BTreeSet::new());
+        let mut away = absent.clone();
+        let mut chosen = BTreeSet::new();
         for zone in outdated[start..].iter().chain(&outdated[..start]) {
             for pod in zone {
                 away.insert((*pod).clone());
@@ -270,7 +274,8 @@ pub fn act((wanted, observed, memory): (&Wanted, &Observed, &Memory), slot: &Dis
             continue;
         }
         if view.partition > lowest && !view.rolled {
-            let (set, version) = (set.clone(), view.version.clone());
+            let set = set.clone();
+            let version = view.version.clone();
             plan.act(Action::LowerPartition { set, to: lowest, version, under: slot.id });
             continue;
         }

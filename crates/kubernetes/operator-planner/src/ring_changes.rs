@@ -51,7 +51,8 @@ impl Needs<'_> {
     fn is_to_be_cancelled(&self, change: &ChangeView) -> bool {
         let joins = change.joins.iter().filter(|pod| !self.shape.wants(pod)).count();
         let leaves = change.leaves.iter().filter(|pod| self.shape.wants(pod)).count();
-        let (unwanted, all) = (joins + leaves, change.joins.len() + change.leaves.len());
+        let unwanted = joins + leaves;
+        let all = change.joins.len() + change.leaves.len();
         !change.cancelled && unwanted > 0 && (unwanted == all || !change.blocked_by.is_empty())
     }
 
@@ -81,7 +82,8 @@ impl Needs<'_> {
 
     /// The nodes that can join now. `None`: they wait for other new nodes.
     fn joins(&self, plan: &mut Plan) -> Option<Vec<Edit>> {
-        let (mut joins, mut awaited) = (Vec::new(), Vec::new());
+        let mut joins = Vec::new();
+        let mut awaited = Vec::new();
         for zone in &self.shape.zones {
             for pod in (0..zone.count).map(|ordinal| PodId::new(&zone.set, ordinal)) {
                 if self.ring.members.contains_key(&pod) {
@@ -119,7 +121,8 @@ impl Needs<'_> {
 
     fn unmark(&self, pod: &PodId, plan: &mut Plan) {
         if let Some(claim) = self.observed.claims.get(pod).filter(|claim| claim.mark.is_some() && !claim.deleting) {
-            let (pod, version) = (pod.clone(), claim.version.clone());
+            let pod = pod.clone();
+            let version = claim.version.clone();
             plan.act(Action::MarkClaim { pod, version, mark: None, under: None });
         }
     }

@@ -22,7 +22,8 @@ pub fn overfilled(shape: &Shape, ring: &RingView, n: u32, staying: &[&PodId]) ->
     let shares = shares(shape, staying, copy_bytes, replicas(staying.len()));
     let is_overfilled = |pod: &&PodId| {
         let (Some(node), Some(share)) = (ring.nodes.get(*pod), shares.get(pod.set.as_str())) else { return false };
-        let (has, size) = (u128::from(node.data_bytes), u128::from(node.data_bytes) + u128::from(node.free_bytes));
+        let has = u128::from(node.data_bytes);
+        let size = u128::from(node.data_bytes) + u128::from(node.free_bytes);
         // A size of 0 was not reported.
         size > 0 && *share > has && share * 100 > size * u128::from(FULL_PERCENT)
     };
@@ -38,12 +39,13 @@ fn shares<'a>(shape: &'a Shape, staying: &[&PodId], copy_bytes: u128, replicas: 
     let most_copies = |zone: &Zone| if has_enough_zones { 1 } else { count(zone) };
     // The zones that reach their limit come first, and the others share what these can't take.
     zones.sort_by_key(|zone| std::cmp::Reverse(weight(zone) / most_copies(zone)));
-    let (mut bytes_left, mut weight_left) =
-        (copy_bytes * replicas, zones.iter().map(|zone| weight(zone)).sum::<u128>());
+    let mut bytes_left = copy_bytes * replicas;
+    let mut weight_left = zones.iter().map(|zone| weight(zone)).sum::<u128>();
     let mut shares = BTreeMap::new();
     for zone in zones {
         let bytes = (bytes_left * weight(zone) / weight_left).min(copy_bytes * most_copies(zone));
-        (bytes_left, weight_left) = (bytes_left - bytes, weight_left - weight(zone));
+        bytes_left -= bytes;
+        weight_left = weight_left - weight(zone);
         shares.insert(zone.set.as_str(), bytes / count(zone));
     }
     shares

@@ -113,7 +113,9 @@ pub fn act(
         if is_unmarked(shape, pod, claim) {
             mark(claim, &cleared, slot.id, plan);
         } else if is_deletable(wanted, shape, pod, claim) {
-            let (pod, uid, version) = (pod.clone(), claim.uid.clone(), claim.version.clone());
+            let pod = pod.clone();
+            let uid = claim.uid.clone();
+            let version = claim.version.clone();
             plan.act(Action::DeleteClaim { pod, uid, version, cleared, under: slot.id });
         }
     }
@@ -129,13 +131,15 @@ fn shrink(observed: &Observed, (set, view): (&String, &SetView), cleared: Vec<Cl
         }
     }
     if marked && !plan.touches(set) {
-        let (set, version) = (set.clone(), view.version.clone());
+        let set = set.clone();
+        let version = view.version.clone();
         plan.act(Action::ShrinkSet { set, to: lowest, version, cleared, under });
     }
 }
 
 fn mark(claim: &ClaimView, cleared: &Cleared, under: u64, plan: &mut Plan) {
-    let (pod, version) = (cleared.pod().clone(), claim.version.clone());
+    let pod = cleared.pod().clone();
+    let version = claim.version.clone();
     plan.act(Action::MarkClaim { pod, version, mark: Some(cleared.mark()), under: Some(under) });
 }
 

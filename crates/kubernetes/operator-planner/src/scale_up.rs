@@ -121,7 +121,9 @@ fn create(wanted: &Wanted, observed: &Observed, shape: &Shape, set: &str, plan: 
 
 /// The action that gives a StatefulSet the wanted template, if it has another one.
 fn template(wanted: &Wanted, (name, view): (&String, &SetView)) -> Option<Action> {
-    let (set, template, version) = (name.clone(), wanted.template.clone(), view.version.clone());
+    let set = name.clone();
+    let template = wanted.template.clone();
+    let version = view.version.clone();
     (view.template != wanted.template).then_some(Action::SetTemplate { set, template, version })
 }
 
@@ -159,7 +161,8 @@ fn reachable(observed: &Observed, shape: &Shape, (set, view): (&String, &SetView
         // Somebody may have scaled the StatefulSet by hand, without regard to the ring.
         return view.replicas.max(with_disks(observed, set));
     }
-    let (least, target) = (floor(observed, set), shape.count(set));
+    let least = floor(observed, set);
+    let target = shape.count(set);
     let mut to = view.replicas.max(least);
     let shrinks = |work: &Work| matches!(work, Work::Shrink { pods } if pods.iter().any(|pod| pod.set == *set));
     if target > to && observed.slot.current.as_ref().is_some_and(|slot| shrinks(&slot.work)) {

@@ -230,7 +230,9 @@ pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
             None => Next::Make(Change::Create),
         };
     };
-    let (wanted, has, is_own) = (&declared.wanted, &found.definition, owner == Some(&declared.name));
+    let wanted = &declared.wanted;
+    let has = &found.definition;
+    let is_own = owner == Some(&declared.name);
     let split = found.split.clone().map(|why| Hold::Split { why });
     if found.status != "ACTIVE" {
         return Next::Wait(split.unwrap_or(Hold::Updating { status: found.status.clone() }));

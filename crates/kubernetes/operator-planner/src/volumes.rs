@@ -30,7 +30,9 @@ pub fn plan(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan
         }
         plan.wait(Why::VolumesGrow { pods: small.iter().map(|(pod, _)| (*pod).clone()).collect() });
         for (pod, claim) in small {
-            let (to_bytes, pod, version) = (size(pod), pod.clone(), claim.version.clone());
+            let to_bytes = size(pod);
+            let pod = pod.clone();
+            let version = claim.version.clone();
             plan.act(Action::GrowClaim { pod, version, to_bytes });
         }
         return;
@@ -50,7 +52,9 @@ fn remake(wanted: &Wanted, observed: &Observed, shape: &Shape, plan: &mut Plan) 
         if !quiet {
             plan.wait(Why::GrowthWaitsForRollout { set: set.clone() });
         } else if !plan.touches(set) {
-            let (set, uid, version) = (set.clone(), view.uid.clone(), view.version.clone());
+            let set = set.clone();
+            let uid = view.uid.clone();
+            let version = view.version.clone();
             plan.act(Action::DeleteSet { set, uid, version, orphan: true });
         }
     }

@@ -132,16 +132,14 @@ impl fmt::Display for Why {
                 name it in spec.zones to have nodes there"
             ),
             Why::VolumesElsewhere { pods } => {
-                let (runs, its, moves) = (
-                    said_of(pods.len(), "runs", "run"),
-                    said_of(
-                        pods.len(),
-                        "its volume \
+                let runs = said_of(pods.len(), "runs", "run");
+                let its = said_of(
+                    pods.len(),
+                    "its volume \
                     is",
-                        "their volumes are",
-                    ),
-                    said_of(pods.len(), "it", "each of them"),
+                    "their volumes are",
                 );
+                let moves = said_of(pods.len(), "it", "each of them");
                 write!(
                     f,
                     "{} {runs} outside of the zone, since {its} there: `kubectl dynamo replace` gives {moves} an \
@@ -262,7 +260,8 @@ impl fmt::Display for Why {
                 said_of(pods.len(), "it", "them")
             ),
             Why::UpdatedNotReady { pods } => {
-                let (were, are) = (said_of(pods.len(), "was", "were"), said_of(pods.len(), "is", "are"));
+                let were = said_of(pods.len(), "was", "were");
+                let are = said_of(pods.len(), "is", "are");
                 write!(
                     f,
                     "{} {were} restarted for the present template and {are} not ready: no other node is \

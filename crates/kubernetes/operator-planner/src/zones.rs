@@ -89,7 +89,8 @@ pub fn decide(wanted: &Wanted, observed: &Observed, plan: &mut Plan) -> Option<S
         plan.act(Action::RecordZones(names));
     }
     let share = |at: usize| {
-        let (at, zones) = (at as u32, named.len() as u32);
+        let at = at as u32;
+        let zones = named.len() as u32;
         wanted.replicas / zones + u32::from(at < wanted.replicas % zones)
     };
     let zone = |(at, zone): (usize, &ZoneWanted)| Zone {
@@ -154,7 +155,8 @@ fn tell(wanted: &Wanted, observed: &Observed, names: &[String], plan: &mut Plan)
     if observed.hosts.is_none() {
         return;
     }
-    let (there, open) = (of_hosts(observed, |_| true), of_hosts(observed, is_open));
+    let there = of_hosts(observed, |_| true);
+    let open = of_hosts(observed, is_open);
     // If a zone's only machine is cordoned while its pods keep running, nothing is missing yet.
     let runs = |zone: &str| observed.pods_of(&set_of(&wanted.cluster, zone)).any(|(_, pod)| pod.host.is_some());
     for zone in names.iter().filter(|name| !open.contains(*name)) {

@@ -297,7 +297,8 @@ impl Watches {
     /// Watches a kind whose objects each belong to the cluster that their label names.
     fn parts<K: Kind + Resource<Scope = NamespaceResourceScope>>(&mut self, slim: bool) -> Cache<K> {
         self.keep(LABEL_CLUSTER, slim, |object: &K| {
-            let (cluster, namespace) = (object.labels().get(LABEL_CLUSTER)?, object.meta().namespace.as_ref()?);
+            let cluster = object.labels().get(LABEL_CLUSTER)?;
+            let namespace = object.meta().namespace.as_ref()?;
             Some(ObjectRef::new(cluster).within(namespace))
         })
     }

@@ -58,7 +58,8 @@ pub struct Context {
 impl Context {
     /// Creates the context of an operator that starts.
     pub fn new(client: Client, caches: Caches, settings: Settings, clock: Clock) -> Context {
-        let (release, rings) = (settings.release(), NodeConnector::new(settings.node_port));
+        let release = settings.release();
+        let rings = NodeConnector::new(settings.node_port);
         let memories = Memories::default();
         let service_monitors = AtomicBool::new(false);
         let serving = Serving::new(client.clone(), &settings.namespace, &settings.signer_host());

@@ -396,7 +396,8 @@ mod tests {
             quorum: 1,
             ..RingView::default()
         };
-        let (uid, template) = (String::new(), String::new());
+        let uid = String::new();
+        let template = String::new();
         let view = PodView { uid, host: None, ready: true, template, deleting: false };
         let mut observed = Observed { ring: Some(ring), pods: [(pod.clone(), view)].into(), ..Observed::default() };
         assert!(is_well(&observed, &Plan::default()));

@@ -55,7 +55,8 @@ mod tests {
     #[test]
     fn who_restarts_a_statefulset_is_told_what_to_use_for_some_minutes() {
         let restarted = json!({"f:metadata": {"f:annotations": {format!("f:{RESTARTED}"): {}}}});
-        let (name, mut edited) = ("c-a".to_owned(), Edited::default());
+        let name = "c-a".to_owned();
+        let mut edited = Edited::default();
         let ours = set("dynamo-operator", &json!({}));
         assert_eq!(edited.reconcile([(&name, &ours)].into_iter(), 1), []);
         let theirs = set("kubectl-rollout", &restarted);

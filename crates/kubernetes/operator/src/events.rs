@@ -193,7 +193,8 @@ fn turned(
     fails: &str,
     bad: bool,
 ) -> Option<Notice> {
-    let (former, now) = (before.condition(kind)?, after.condition(kind)?);
+    let former = before.condition(kind)?;
+    let now = after.condition(kind)?;
     let is = now.status == "True";
     if former.status == now.status && !(bad && is && former.reason != now.reason) {
         return None;
@@ -203,7 +204,8 @@ fn turned(
 }
 
 fn ring(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
-    let (former, now) = (before.ring.as_ref()?, after.ring.as_ref()?);
+    let former = before.ring.as_ref()?;
+    let now = after.ring.as_ref()?;
     let ended = former.change.as_ref().filter(|_| now.change.is_none());
     if let Some(change) = ended {
         let note = if change.cancelled { "was taken back" } else { "is done" };
@@ -281,7 +283,8 @@ fn waits(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Vec<Notic
 }
 
 fn certificates(before: &DynamoClusterStatus, after: &DynamoClusterStatus) -> Option<Notice> {
-    let (former, now) = (before.tls.as_ref()?.phase, after.tls.as_ref()?.phase);
+    let former = before.tls.as_ref()?.phase;
+    let now = after.tls.as_ref()?.phase;
     let ended = former != RotationPhase::Settled && now == RotationPhase::Settled;
     ended.then(|| Notice::normal("CertificateAuthority", "all nodes trust the new certificate authority alone"))
 }
@@ -327,7 +330,8 @@ impl Recorder {
     async fn send_one(&self, object: &impl Kind, notice: &Notice) -> Result<(), kube::Error> {
         let namespace = object.namespace().unwrap_or_default();
         let events: Api<Event> = Api::namespaced(self.client.clone(), &namespace);
-        let (key, now) = ((object.uid().unwrap_or_default(), notice.clone()), Timestamp::now());
+        let key = (object.uid().unwrap_or_default(), notice.clone());
+        let now = Timestamp::now();
         let former = self.sent.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
         let recent = former.filter(|former| now.duration_since(former.at).unsigned_abs() < SERIES);
         let mut repeated = None;

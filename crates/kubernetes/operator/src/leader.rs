@@ -48,7 +48,9 @@ impl Leadership {
     /// The Lease of this name. `identity` is this replica's name.
     pub fn new(client: Client, namespace: &str, name: &str, identity: &str) -> Leadership {
         let api = Api::namespaced(client, namespace);
-        let (name, identity, written) = (name.to_owned(), identity.to_owned(), Mutex::default());
+        let name = name.to_owned();
+        let identity = identity.to_owned();
+        let written = Mutex::default();
         Leadership { api, name, identity, lasts: LASTS, written }
     }
 

@@ -111,7 +111,8 @@ async fn record_founding(
 
 /// Writes the time, unless the cluster has one.
 async fn record(context: &Context, cluster: &DynamoCluster, seen: &Seen, founded_ms: u64) -> Result<(), kube::Error> {
-    let ((namespace, resource), key) = (id_of(cluster), founded_key(&seen.name));
+    let (namespace, resource) = id_of(cluster);
+    let key = founded_key(&seen.name);
     let before = context.caches.config_maps.get(&namespace, &names::founded(&resource));
     let is_recorded = before.as_ref().and_then(|map| map.data.as_ref()).is_some_and(|data| data.contains_key(&key));
     let Some(founders) = seen.objects.founders.as_ref().filter(|_| !is_recorded) else { return Ok(()) };

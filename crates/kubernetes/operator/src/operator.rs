@@ -97,8 +97,8 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
 /// can't be opened.
 async fn ports(client: Client, settings: Settings) -> anyhow::Result<()> {
     let handle = metrics::install()?;
-    let (serving, health) =
-        (Serving::new(client.clone(), &settings.namespace, &settings.signer_host()), Health::default());
+    let serving = Serving::new(client.clone(), &settings.namespace, &settings.signer_host());
+    let health = Health::default();
     let ready = async {
         loop {
             health.set_ready(serving.is_ready());

@@ -27,7 +27,8 @@ pub(crate) async fn reconcile(
     seen: &Seen,
     regions: Option<&RegionStatus>,
 ) -> (Option<String>, Option<ReportedError>) {
-    let (before, asked) = (cluster.status.as_ref().and_then(|status| status.region.clone()), &cluster.spec.maintenance);
+    let before = cluster.status.as_ref().and_then(|status| status.region.clone());
+    let asked = &cluster.spec.maintenance;
     let wanted = cluster.spec.region.as_ref();
     if asked.pause || asked.plan_only || (wanted.is_none() && before.is_none()) {
         return (before, None);

@@ -62,7 +62,8 @@ pub async fn looked(
     let wall_s = context.clock.now_s();
     let classes = context.caches.classes.all();
     let mut pod_problems = status::refused_pods::refused_pods(context, cluster, &seen.observed).await;
-    let (pods, claims) = (&seen.objects.pods, &seen.objects.claims);
+    let pods = &seen.objects.pods;
+    let claims = &seen.objects.claims;
     pod_problems.extend(status::pod_problems::pod_problems(cluster, pods, claims, classes.as_ref(), wall_s));
     let mut status = status::status(&StatusInputs {
         cluster,

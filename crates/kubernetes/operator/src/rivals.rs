@@ -155,10 +155,12 @@ mod tests {
 
     #[test]
     fn one_that_comes_later_steps_back_and_the_first_tells_of_it() {
-        let (mut cluster, mut first, mut second) =
-            (Cluster { signed: None, now_s: 1 }, Rivals::default(), Rivals::default());
+        let mut cluster = Cluster { signed: None, now_s: 1 };
+        let mut first = Rivals::default();
+        let mut second = Rivals::default();
         assert_eq!(cluster.reconcile("a/x", &mut first), Verdict::Reconciles(None));
-        let (mut changes, mut stepped_back) = (0, 0);
+        let mut changes = 0;
+        let mut stepped_back = 0;
         for _ in 0..3600 {
             cluster.now_s += 1;
             let before = cluster.signed.clone();
@@ -174,10 +176,12 @@ mod tests {
     #[test]
     fn the_first_reports_another_whose_claim_it_has_overwritten_unseen() {
         let mut cluster = Cluster { signed: None, now_s: 1 };
-        let (mut first, mut second) = (Rivals::default(), Rivals::default());
+        let mut first = Rivals::default();
+        let mut second = Rivals::default();
         cluster.reconcile("a/x", &mut first);
         cluster.reconcile("b/x", &mut second);
-        (cluster.signed, cluster.now_s) = (Some("a/x".to_owned()), 1 + STALE_S);
+        cluster.signed = Some("a/x".to_owned());
+        cluster.now_s = 1 + STALE_S;
         cluster.reconcile("b/x", &mut second);
         assert_eq!(cluster.reconcile("a/x", &mut first), Verdict::Reconciles(Some("b/x".to_owned())));
     }
@@ -188,7 +192,8 @@ mod tests {
         let mut rivals = Rivals::default();
         let mut waited = 0;
         while !reconciles(&cluster.reconcile("a/x", &mut rivals)) {
-            (cluster.now_s, waited) = (cluster.now_s + 1, waited + 1);
+            cluster.now_s += 1;
+            waited += 1;
         }
         assert_eq!(waited, CLAIM_S);
         // The next process of the same installation begins at once.
@@ -198,7 +203,8 @@ mod tests {
     #[test]
     fn of_two_that_begin_at_once_one_goes_on() {
         let mut cluster = Cluster { signed: None, now_s: 1 };
-        let (mut first, mut second) = (Rivals::default(), Rivals::default());
+        let mut first = Rivals::default();
+        let mut second = Rivals::default();
         for rivals in [&mut first, &mut second] {
             assert_eq!(rivals.reconcile_once("either", Signed::Not, 1), Verdict::Reconciles(None));
         }

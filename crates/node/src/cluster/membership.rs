@@ -240,7 +240,8 @@ impl Membership {
 
     /// Reports what the links observed since the last check: a response, or silence while requests are waiting.
     fn look_at_links(self: &Arc<Self>) {
-        let (now, timeout) = (self.node.clock.now_us(), self.node.requests.settings.replica_us);
+        let now = self.node.clock.now_us();
+        let timeout = self.node.requests.settings.replica_us;
         for peer in self.node.cluster.view().peers() {
             let Some(links) = &peer.links else { continue };
             if links.foreground.silent_us(now) > timeout {

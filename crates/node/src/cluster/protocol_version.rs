@@ -85,7 +85,8 @@ pub fn mismatch(newcomer: &NodeInfo, member: &NodeInfo) -> Option<String> {
         return None;
     }
     let spoken = |info: &NodeInfo| Versions::said(info.protocol_lowest, info.protocol);
-    let (theirs, ours) = (spoken(newcomer), spoken(member));
+    let theirs = spoken(newcomer);
+    let ours = spoken(member);
     if ours.with(theirs).is_some() {
         return None;
     }
@@ -143,7 +144,8 @@ mod tests {
     fn an_upgrade_step_by_step_never_splits_the_cluster() {
         // Each release knows its own version and that of the release before.
         for version in 2..50 {
-            let (old, new) = (spoken(version - 1, version), spoken(version, version + 1));
+            let old = spoken(version - 1, version);
+            let new = spoken(version, version + 1);
             assert_eq!(old.with(new), Some(version));
         }
     }

@@ -43,7 +43,8 @@ impl RingMark {
 
     /// Compares a peer's value with this node's ring. Returns the epoch if the rings differ in it.
     pub fn contradicted_by(&self, text: &str) -> Option<u64> {
-        let (ours, theirs) = (**self.0.load(), Mark::parse(text)?);
+        let ours = **self.0.load();
+        let theirs = Mark::parse(text)?;
         (ours.epoch == theirs.epoch && ours.digest != theirs.digest).then_some(ours.epoch)
     }
 }

@@ -167,7 +167,8 @@ impl Cluster {
     /// Starts with a first view. The links share the mark.
     pub fn new(name: String, me: NodeId, view: View, mark: Arc<RingMark>) -> Self {
         mark.set(view.ring());
-        let (view, in_doubt) = (ArcSwap::from_pointee(view), AtomicBool::new(true));
+        let view = ArcSwap::from_pointee(view);
+        let in_doubt = AtomicBool::new(true);
         Self { name, me, view, mark, whole: ArcSwap::default(), in_doubt }
     }
 

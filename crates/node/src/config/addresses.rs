@@ -45,7 +45,8 @@ impl Config {
     /// This node as a member, whether `cluster.members` lists it or not. The section `node` fills in what the list
     /// lacks. The addresses are the advertised ones. The client address is empty if no host is known.
     pub fn this_node(&self) -> MemberConfig {
-        let (mut this, node) = (self.as_configured(), &self.node);
+        let mut this = self.as_configured();
+        let node = &self.node;
         let founder = self.me().map_or("", |me| &me.address);
         let peers =
             [&this.address, founder, &this.client_address, node.advertise_client.as_deref().unwrap_or_default()];
@@ -87,7 +88,8 @@ impl Config {
 
     /// One sentence for the log about each wildcard address, with what is advertised instead.
     pub fn addresses_replaced(&self) -> Vec<String> {
-        let (given, told) = (self.as_configured(), self.this_node());
+        let given = self.as_configured();
+        let told = self.this_node();
         let mut said = Vec::new();
         if given.client_address != told.client_address {
             let instead = match told.client_address.as_str() {
@@ -129,9 +131,11 @@ mod tests {
 
     fn founder(address: &str, client_address: &str) -> Config {
         let mut config = Config::default();
-        let (address, client_address) = (address.to_owned(), client_address.to_owned());
+        let address = address.to_owned();
+        let client_address = client_address.to_owned();
         let me = MemberConfig { name: "a".into(), zone: "z".into(), address, client_address, weight: 1 };
-        (config.node.name, config.cluster.members) = ("a".into(), vec![me]);
+        config.node.name = "a".into();
+        config.cluster.members = vec![me];
         config
     }
 
@@ -145,7 +149,8 @@ mod tests {
             ("0.0.0.0:7400", Some("0.0.0.0:7402"), "10.0.0.5:7402"),
             ("0.0.0.0:7400", Some("a.example:7400"), "a.example:7400"),
         ] {
-            (config.node.client_listen, config.node.advertise_client) = (listen.into(), advertised.map(str::to_owned));
+            config.node.client_listen = listen.into();
+            config.node.advertise_client = advertised.map(str::to_owned);
             assert_eq!(config.this_node().client_address, told);
             let replaced = is_wildcard(advertised.unwrap_or(listen));
             assert_eq!(config.addresses_replaced().len(), usize::from(replaced), "{listen} {advertised:?}");

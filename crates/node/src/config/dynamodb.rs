@@ -145,7 +145,8 @@ impl DynamoDbConfig {
                 "none checks no access keys, but dynamodb.keys_dir is given: say keys here, or leave that out",
             ),
         }
-        let (certificate, key) = (self.certificate_file.is_some(), self.key_file.is_some());
+        let certificate = self.certificate_file.is_some();
+        let key = self.key_file.is_some();
         found.demand(key || !certificate, "dynamodb.key_file", "give the key of dynamodb.certificate_file");
         found.demand(certificate || !key, "dynamodb.certificate_file", "give the certificate of dynamodb.key_file");
         for origin in &self.allowed_origins {

@@ -21,7 +21,8 @@ impl Config {
     /// Expands a leading `~` in paths to the home folder, as a shell does. An existing folder named `~` takes
     /// precedence, because earlier versions created one. Returns a sentence for the log about each such path.
     pub fn expand_home(&mut self, home: Option<&Path>) -> Vec<String> {
-        let (tls, dynamodb) = (&mut self.tls, &mut self.dynamodb);
+        let tls = &mut self.tls;
+        let dynamodb = &mut self.dynamodb;
         let optional = [
             ("tls.certificate_file", &mut tls.certificate_file),
             ("tls.key_file", &mut tls.key_file),

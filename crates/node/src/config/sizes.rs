@@ -128,7 +128,8 @@ mod tests {
     #[test]
     fn what_was_set_is_not_touched() {
         let mut config = Config::default();
-        (config.storage.cache_mib, config.runtime.threads) = (7, 3);
+        config.storage.cache_mib = 7;
+        config.runtime.threads = 3;
         let taken = config.fit(&Machine::default());
         assert_eq!((config.storage.cache_mib, config.runtime.threads, taken.len()), (7, 3, 4));
     }

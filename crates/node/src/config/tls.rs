@@ -158,13 +158,15 @@ mod tests {
 
     fn with_files(tls: &mut TlsConfig) {
         tls.trust_file = Some("/t".into());
-        (tls.certificate_file, tls.key_file) = (Some("/c".into()), Some("/k".into()));
+        tls.certificate_file = Some("/c".into());
+        tls.key_file = Some("/k".into());
     }
 
     fn with_signer(tls: &mut TlsConfig) {
         tls.trust_file = Some("/t".into());
         tls.signer_url = Some("https://signer:1/sign".into());
-        (tls.signer_trust_file, tls.signer_token_file) = (Some("/s".into()), Some("/n".into()));
+        tls.signer_trust_file = Some("/s".into());
+        tls.signer_token_file = Some("/n".into());
     }
 
     #[test]
@@ -194,7 +196,8 @@ mod tests {
         ] {
             let with_tokens = problems(|tls| {
                 with_files(tls);
-                (tls.client_auth, tls.tokens_dir) = (auth, Some("/tokens".into()));
+                tls.client_auth = auth;
+                tls.tokens_dir = Some("/tokens".into());
             });
             assert_eq!(with_tokens, wrong, "{auth:?}");
         }

@@ -295,7 +295,8 @@ impl TaskBackend for Background<'_> {
 
     /// A tenth of the disk, and no more than is still free. The node leads only one in N of the logs that it stores.
     fn log_bytes_max(&self) -> u64 {
-        let (counters, replicas) = (self.0.node.store.counters(), self.0.node.cluster.view().ring().n());
+        let counters = self.0.node.store.counters();
+        let replicas = self.0.node.cluster.view().ring().n();
         let room = counters.disk_free().saturating_sub(counters.disk_reserved());
         ((counters.disk_free() + counters.bytes()) / 10).min(room) / u64::from(replicas)
     }

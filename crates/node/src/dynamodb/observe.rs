@@ -57,7 +57,8 @@ impl ApiMetrics {
         // Dashboards find each metric before the first call.
         let _ = none.operation(NONE);
         none.errors("InternalServerError").increment(0);
-        let (failing, reserved) = (gauge!("dynamo_tasks_failing"), gauge!("dynamo_dynamodb_reserved_bytes"));
+        let failing = gauge!("dynamo_tasks_failing");
+        let reserved = gauge!("dynamo_dynamodb_reserved_bytes");
         describe_gauge!("dynamo_dynamodb_archive_ahead_seconds", "How far its time is ahead of the cluster's clocks");
         let archive_ahead = gauge!("dynamo_dynamodb_archive_ahead_seconds");
         let archive_age = gauge!("dynamo_dynamodb_archive_age_seconds");
@@ -80,7 +81,8 @@ impl ApiMetrics {
 
     /// A batch counts once for each of its tables.
     pub fn answered(&self, operation: Option<&'static str>, outcome: &CallOutcome, took: Duration) {
-        let (operation, error) = (operation.unwrap_or(NONE), outcome.result.as_ref().err().map(|error| error.name()));
+        let operation = operation.unwrap_or(NONE);
+        let error = outcome.result.as_ref().err().map(|error| error.name());
         if outcome.tables.is_empty() {
             self.none.answered(operation, error, took);
         }
@@ -109,7 +111,8 @@ impl ApiMetrics {
         // A table that is not listed was deleted, or has no such task.
         for series in self.tables.read().values().chain([&self.other]) {
             let sum = |is_expiry| sums.get(&(series.table.clone(), is_expiry)).copied().unwrap_or_default();
-            let ((expired, _), (entries, lag_ms)) = (sum(true), sum(false));
+            let (expired, _) = sum(true);
+            let (entries, lag_ms) = sum(false);
             series.backlog.set(expired as f64);
             series.index_backlog.set(entries as f64);
             series.index_lag.set(lag_ms as f64 / 1000.0);
@@ -199,7 +202,8 @@ mod tests {
     #[test]
     fn tables_beyond_the_limit_share_one_label_until_others_are_deleted() {
         let recorder = PrometheusBuilder::new().build_recorder();
-        let (kind, progress) = (TaskKind::Expiry, Some(Progress { backlog: 1, ..Progress::default() }));
+        let kind = TaskKind::Expiry;
+        let progress = Some(Progress { backlog: 1, ..Progress::default() });
         let task = |number| TaskReport { progress, ..TaskReport::new(kind, format!("table-{number}").into()) };
         let tasks: Vec<_> = (0..TABLES_MAX + 7).map(task).collect();
         let metrics = metrics::with_local_recorder(&recorder, ApiMetrics::new);

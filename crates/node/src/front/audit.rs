@@ -111,8 +111,8 @@ impl Audit {
     pub fn note(&self, now_us: u64, entry: &Entry<'_>) {
         let Some(node) = &self.node else { return };
         let &Entry { event, principal, operation, dataset, result, .. } = entry;
-        let (caller, host) =
-            (&**principal.caller.name(), principal.from.map(|from| from.ip().to_string()).unwrap_or_default());
+        let caller = &**principal.caller.name();
+        let host = principal.from.map(|from| from.ip().to_string()).unwrap_or_default();
         let admit = |at: usize, words: &[&str]| self.repeats[at].lock().admit(now_us, words);
         let skipped = match event {
             Event::Data => Some(0),

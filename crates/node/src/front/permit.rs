@@ -54,7 +54,8 @@ impl Notes {
 impl Permit {
     pub(super) fn new(node: &Arc<LocalNode>, principal: &Arc<Principal>, intent: &Intent<'_>) -> Self {
         let (&Intent { operation, kind, cost, .. }, admitted_us) = (intent, node.clock.now_us());
-        let (dataset, event) = (intent.dataset.as_bytes().into(), (kind == Kind::Change).then_some(Event::Change));
+        let dataset = intent.dataset.as_bytes().into();
+        let event = (kind == Kind::Change).then_some(Event::Change);
         let notes = Mutex::new(Notes { dataset, began_us: admitted_us, cost, event, ..Notes::default() });
         Self(Arc::new(Admitted {
             node: node.clone(),
@@ -110,7 +111,8 @@ impl Permit {
     /// Says what a change is about, for the audit log. It must have no value of an item, and no secret.
     pub fn note_change(&self, detail: String) {
         let mut notes = self.0.notes.lock();
-        (notes.event, notes.detail) = (Some(Event::Change), detail);
+        notes.event = Some(Event::Change);
+        notes.detail = detail;
     }
 
     /// The call has found nothing to change, so the audit log leaves it out.
@@ -130,7 +132,9 @@ impl Permit {
 
     /// A call of the DynamoDB API has run, with so many requests to partitions.
     pub fn note_outcome(&self, CallOutcome { result, tables, report }: &CallOutcome, requests: usize) {
-        let (front, caller, mut notes) = (&self.0.node.front, &self.0.principal.caller, self.0.notes.lock());
+        let front = &self.0.node.front;
+        let caller = &self.0.principal.caller;
+        let mut notes = self.0.notes.lock();
         // The listener's preview of the name could be misled.
         match (&report.denied, &report.managed[..], &tables[..]) {
             (Some(table), ..) => notes.dataset = table.as_bytes().into(),
@@ -166,10 +170,12 @@ impl Permit {
     }
 
     pub(super) fn note_refusal(&self, refusal: &Refusal) {
-        let (node, mut notes) = (&self.0.node, self.0.notes.lock());
+        let node = &self.0.node;
+        let mut notes = self.0.notes.lock();
         if matches!(refusal, Refusal::Overloaded) {
             // Only a name that exists gets a label.
-            let (name, now_ms) = (notes.dataset(), node.clock.now_us() / 1000);
+            let name = notes.dataset();
+            let now_ms = node.clock.now_us() / 1000;
             let exists = node.buckets.get(name).is_ok() || node.tables.database.catalog.cached(name, now_ms).is_some();
             node.front.usage.throttled(&self.0.principal.caller, if exists { name } else { "(none)" }, "overload");
         }
@@ -180,7 +186,8 @@ impl Permit {
     /// For a call over HTTP: when its headers arrived, and what its client knows it by.
     pub(super) fn note_arrival(&self, began_us: u64, ids: RequestIds) {
         let mut notes = self.0.notes.lock();
-        (notes.began_us, notes.ids) = (began_us, Some(ids));
+        notes.began_us = began_us;
+        notes.ids = Some(ids);
     }
 
     /// Whether the call has taken long so far.
@@ -199,9 +206,11 @@ impl Permit {
     }
 
     fn with_limits<T>(&self, change: impl FnOnce(&mut dynamo_admission::Limits, u64) -> T) -> T {
-        let (front, now_us) = (&self.0.node.front, self.0.node.clock.now_us());
+        let front = &self.0.node.front;
+        let now_us = self.0.node.clock.now_us();
         let mut limits = front.limits.lock();
-        let (was_urgent, result) = (limits.is_urgent(), change(&mut limits, now_us));
+        let was_urgent = limits.is_urgent();
+        let result = change(&mut limits, now_us);
         if limits.is_urgent() && !was_urgent {
             front.has_news.notify_one();
         }
@@ -227,24 +236,32 @@ impl Meter for Permit {
 
 impl Drop for Admitted {
     fn drop(&mut self) {
-        let (node, principal, operation, notes) = (&self.node, &*self.principal, self.operation, self.notes.get_mut());
-        let (now_us, (seat, waited_us)) = (node.clock.now_us(), notes.seat.take().unzip());
+        let node = &self.node;
+        let principal = &*self.principal;
+        let operation = self.operation;
+        let notes = self.notes.get_mut();
+        let now_us = node.clock.now_us();
+        let (seat, waited_us) = notes.seat.take().unzip();
         seat.into_iter().for_each(|seat| node.front.queue.finish(now_us, seat, notes.cost));
         // Other calls wait by design, so only their requests can be slow.
         let is_timed = principal.listener == ListenerKind::DynamoDb || self.kind.is_data();
-        let (part, ids) = (notes.slow.as_deref(), notes.ids.as_ref());
+        let part = notes.slow.as_deref();
+        let ids = notes.ids.as_ref();
         let took_us = if is_timed { now_us.saturating_sub(notes.began_us) } else { 0 };
         if self.kind.is_data() && notes.began_us != u64::MAX {
             node.metrics.traffic.ended(took_us);
         }
         let took_us = took_us.max(part.map_or(0, |part| part.took_us));
         if took_us >= node.requests.settings.slow_us {
-            let (caller, dataset, waited_us) = (principal.caller.name(), notes.dataset(), waited_us.unwrap_or(0));
+            let caller = principal.caller.name();
+            let dataset = notes.dataset();
+            let waited_us = waited_us.unwrap_or(0);
             node.front.slow_log.note(node, &SlowCall { operation, caller, dataset, took_us, waited_us, part, ids });
         }
         if let Some(event) = notes.event {
-            let (dataset, detail, result) =
-                (notes.dataset(), &notes.detail, notes.result.as_deref().unwrap_or("unknown"));
+            let dataset = notes.dataset();
+            let detail = &notes.detail;
+            let result = notes.result.as_deref().unwrap_or("unknown");
             let request_id = ids.and_then(|ids| ids.request.to_str().ok());
             node.front.audit.note(now_us, &Entry { event, principal, operation, dataset, detail, result, request_id });
         }

@@ -63,8 +63,8 @@ impl Queue {
     pub fn new(config: &Config, memory: &NodeMemory) -> Self {
         let timeout_us = config.timeouts.request_ms * 10 * TIMEOUT_PERCENT;
         let [http, dynamodb] = [config.limits.http_memory_mib, config.dynamodb.memory_mib].map(Budget::for_bodies);
-        let ((decided, inbox), (wake, asked_until_us, memory_wait_us)) =
-            (mpsc::unbounded_channel(), Default::default());
+        let (decided, inbox) = mpsc::unbounded_channel();
+        let (wake, asked_until_us, memory_wait_us) = Default::default();
         Self {
             queue: Mutex::new(FairQueue::new(timeout_us, config.limits.inflight.div_ceil(2))),
             room_bytes: [memory.for_calls_bytes(), http, dynamodb],
@@ -81,7 +81,8 @@ impl Queue {
         if intent.cost == Cost::NONE {
             return None;
         }
-        let (principal, now_us) = (permit.principal(), permit.admitted_us());
+        let principal = permit.principal();
+        let now_us = permit.admitted_us();
         let room_bytes = match principal.listener {
             ListenerKind::Grpc => self.room_bytes[0],
             ListenerKind::Http => self.room_bytes[1],
@@ -90,7 +91,8 @@ impl Queue {
         };
         let mut claim = Claim::new(&principal.caller, intent, room_bytes);
         let mut queue = self.queue.lock();
-        let (was_pressed, seat) = (queue.is_pressed(now_us), queue.try_begin(now_us, &mut claim));
+        let was_pressed = queue.is_pressed(now_us);
+        let seat = queue.try_begin(now_us, &mut claim);
         if !was_pressed && (seat.is_none() || queue.is_pressed(now_us)) {
             self.wake.notify_one();
             permit.node().front.has_news.notify_one();
@@ -179,7 +181,9 @@ pub async fn run_queue(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
 
 /// The delay is the time that a probe takes through the store's queues, and back through the queue of the runtime.
 async fn tick(node: &Arc<LocalNode>) {
-    let (queue, mut probe, mut sent_us) = (&node.front.queue, None, 0);
+    let queue = &node.front.queue;
+    let mut probe = None;
+    let mut sent_us = 0;
     loop {
         let now_us = node.clock.now_us();
         let is_needed = queue.queue.lock().is_pressed(now_us) || now_us < queue.asked_until_us.load(Ordering::Relaxed);
@@ -189,7 +193,8 @@ async fn tick(node: &Arc<LocalNode>) {
             probe = None;
             queue.wake.notified().await;
         }
-        let (mut pause, mut delay_us) = (std::pin::pin!(sleep(Duration::from_micros(TICK_US))), None);
+        let mut pause = std::pin::pin!(sleep(Duration::from_micros(TICK_US)));
+        let mut delay_us = None;
         if probe.is_none() {
             let (sent, back) = oneshot::channel::<()>();
             sent_us = node.clock.now_us();
@@ -197,13 +202,14 @@ async fn tick(node: &Arc<LocalNode>) {
         }
         let is_full = probe.is_none();
         tokio::select! {
-            biased;
-            Some(_) = OptionFuture::from(probe.as_mut()) => {
-                (probe, delay_us) = (None, Some(node.clock.now_us() - sent_us));
-                pause.await;
-            }
-            () = &mut pause => {}
-        }
+                    biased;
+                    Some(_) = OptionFuture::from(probe.as_mut()) => {
+                        probe = None;
+        delay_us = Some(node.clock.now_us() - sent_us);
+                        pause.await;
+                    }
+                    () = &mut pause => {}
+                }
         let now_us = node.clock.now_us();
         let delay_us = if is_full { ASKED_US } else { delay_us.unwrap_or(now_us - sent_us) };
         let mut fair_queue = queue.queue.lock();

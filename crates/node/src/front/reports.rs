@@ -53,9 +53,13 @@ pub async fn run(node: Arc<LocalNode>, peers: PeerCalls, mut stop: watch::Receiv
 }
 
 async fn send_rounds(node: &Arc<LocalNode>, peers: &Arc<PeerCalls>) {
-    let (front, mut calls, mut busy, mut first) = (&node.front, JoinSet::new(), HashSet::new(), 0);
+    let front = &node.front;
+    let mut calls = JoinSet::new();
+    let mut busy = HashSet::new();
+    let mut first = 0;
     loop {
-        let (began, spent) = (Instant::now(), front.limits.lock().report(node.clock.now_us()));
+        let began = Instant::now();
+        let spent = front.limits.lock().report(node.clock.now_us());
         let report = own_report(node, spent);
         if !report.is_pressed && report.limits.is_empty() {
             front.has_news.notified().await;
@@ -93,8 +97,10 @@ async fn exchange(node: Arc<LocalNode>, peers: Arc<PeerCalls>, peer: NodeId, rep
 }
 
 fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
-    let (now_us, queue) = (node.clock.now_us(), node.front.queue.queue.lock());
-    let (is_pressed, Pressure { delay_us, flows }) = (queue.is_pressed(now_us), queue.report());
+    let now_us = node.clock.now_us();
+    let queue = node.front.queue.queue.lock();
+    let is_pressed = queue.is_pressed(now_us);
+    let Pressure { delay_us, flows } = queue.report();
     drop(queue);
     let spending = |Spending { limit, since_us, is_new, spent, balance }| DoorSpending {
         limit: limit.id.0,
@@ -110,7 +116,8 @@ fn own_report(node: &LocalNode, spent: Vec<Spending>) -> DoorReport {
 }
 
 fn take(node: &LocalNode, from: NodeId, DoorReport { is_pressed, delay_us, flows, limits }: DoorReport) {
-    let (front, now_us) = (&node.front, node.clock.now_us());
+    let front = &node.front;
+    let now_us = node.clock.now_us();
     if is_pressed {
         front.queue.note_asked(now_us);
     }

@@ -84,7 +84,9 @@ impl SlowLog {
         let late = part.iter().filter(|part| part.took_us >= took_us / 4).flat_map(|part| &part.late);
         let mut late = Vec::from_iter(late.map(|id| maintenance::name(&node.cluster.view().config, *id)));
         late.sort();
-        let (partition, took_ms, late) = (part.map(|part| part.partition), took_us / 1000, late.join(","));
+        let partition = part.map(|part| part.partition);
+        let took_ms = took_us / 1000;
+        let late = late.join(",");
         let waited_ms = waited_us / 1000;
         tracing::info!(
             target: "dynamo_node::slow",
@@ -119,7 +121,8 @@ mod tests {
 
     #[test]
     fn only_a_well_formed_trace_id_is_taken() {
-        let (w3c, root) = ("0123456789abcdef0123456789abcdef", "1-01234567-0123456789abcdef01234567");
+        let w3c = "0123456789abcdef0123456789abcdef";
+        let root = "1-01234567-0123456789abcdef01234567";
         for (name, value, expected) in [
             ("traceparent", format!("00-{w3c}-0123456789abcdef-01"), Some(w3c)),
             ("traceparent", format!("00-{w3c}"), None),

@@ -64,7 +64,8 @@ impl UsageMetrics {
         );
         describe_gauge!("dynamo_door_waiting_calls", "Calls that wait for their turn");
         describe_gauge!("dynamo_door_delay_seconds", "The delay in the node's queues. It is measured only under load");
-        let (waiting, delay) = (gauge!("dynamo_door_waiting_calls"), gauge!("dynamo_door_delay_seconds"));
+        let waiting = gauge!("dynamo_door_waiting_calls");
+        let delay = gauge!("dynamo_door_delay_seconds");
         Self { pairs: RwLock::default(), other: Series::new(OTHER, OTHER, SeriesGroup::default()), waiting, delay }
     }
 
@@ -84,8 +85,8 @@ impl UsageMetrics {
 
     pub fn used(&self, caller: &Caller, usage: &Usage) {
         self.with(caller, &usage.table, |series| {
-            let ((halves, units), more) =
-                (&series.units[usize::from(usage.direction == Direction::Write)], usage.halves.into());
+            let (halves, units) = &series.units[usize::from(usage.direction == Direction::Write)];
+            let more = usage.halves.into();
             let before = halves.fetch_add(more, Ordering::Relaxed);
             units.increment((before % 2 + more) / 2);
         });

@@ -119,7 +119,8 @@ impl Sampler {
     /// Moves a batch into the sketches of each sample.
     #[cold]
     fn empty(&self, batch: &mut Batch) {
-        let (mut samples, mut keys) = (self.samples.lock(), &batch.keys[..]);
+        let mut samples = self.samples.lock();
+        let mut keys = &batch.keys[..];
         for (dataset, length, usage) in batch.usages.drain(..) {
             let key = keys.split_off(..length).expect("each usage has its key");
             let amounts = match usage {
@@ -231,7 +232,8 @@ mod tests {
 
     #[test]
     fn a_sample_has_exactly_the_requests_of_its_time_from_all_threads() {
-        let (sampler, bucket) = (Sampler::default(), BucketSettings::default_bucket());
+        let sampler = Sampler::default();
+        let bucket = BucketSettings::default_bucket();
         let read =
             |key: &str, times| (0..times).for_each(|_| sampler.count_in_bucket(&bucket, key.as_ref(), Usage::Read));
         let reads = |running: Running| {

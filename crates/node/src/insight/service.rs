@@ -76,8 +76,10 @@ impl InsightService {
     async fn load_of(&self, id: NodeId) -> Result<NodeLoad, Status> {
         let node = &self.node;
         if id == node.cluster.me {
-            let (requests, hints) = (node.metrics.requests(), node.store.counters().hints());
-            let (clock_ms, traffic) = (node.clock.now_us() / 1000, Some(node.metrics.traffic.report()));
+            let requests = node.metrics.requests();
+            let hints = node.store.counters().hints();
+            let clock_ms = node.clock.now_us() / 1000;
+            let traffic = Some(node.metrics.traffic.report());
             return Ok(NodeLoad { name: self.name(id), requests, clock_ms, hints, traffic });
         }
         let call = async { self.peer(id)?.own_load(self.peers.request(id, LoadRequest {})?).await };
@@ -103,7 +105,8 @@ impl InsightService {
             }
             Err(refused) => explanation::Result::Failure(failure(refused)),
         });
-        let (node, replicas) = (self.name(self.node.cluster.me), replica_nodes(view.ring(), partition));
+        let node = self.name(self.node.cluster.me);
+        let replicas = replica_nodes(view.ring(), partition);
         Response::new(Explanation { result, node, partition, homes: replicas, events })
     }
 }
@@ -143,8 +146,8 @@ impl Insight for InsightService {
             HotKeysResponse { began_ms: Clock::wall_ms(), duration_ms: request.duration_ms, ..Default::default() };
         let mut nodes = Vec::from_iter(self.nodes().into_iter().map(|(id, _)| (self.name(id), id)));
         nodes.sort();
-        let (samples, mut rankings) =
-            (join_all(nodes.iter().map(|its| self.sample_of(its.1, &request))).await, Vec::new());
+        let samples = join_all(nodes.iter().map(|its| self.sample_of(its.1, &request))).await;
+        let mut rankings = Vec::new();
         for ((name, id), sample) in nodes.into_iter().zip(samples) {
             match sample {
                 Ok(sample) => {
@@ -160,7 +163,8 @@ impl Insight for InsightService {
             merge(measure, rankings.iter().filter(|ranking| ranking.measure == measure), request.top as usize)
         };
         report.rankings = MEASURES.map(merged).into();
-        let (view, rights) = (self.node.cluster.view(), &permit.principal().caller.rights);
+        let view = self.node.cluster.view();
+        let rights = &permit.principal().caller.rights;
         let reads_tables = rights.have(Right::Backup) && self.node.front.check_tables().is_ok();
         for key in report.rankings.iter_mut().flat_map(|ranking| &mut ranking.keys) {
             key.homes = replica_nodes(view.ring(), key.partition);

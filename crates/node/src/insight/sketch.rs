@@ -62,7 +62,8 @@ impl Sketch {
 /// The `top` keys of several nodes together. A node that does not list a key adds its floor to that key's error.
 pub fn merge<'a>(measure: &str, rankings: impl Iterator<Item = &'a Ranking> + Clone, top: usize) -> Ranking {
     let floors: u64 = rankings.clone().map(|ranking| ranking.others_at_most).sum();
-    let (mut sums, mut total) = (BTreeMap::new(), 0);
+    let mut sums = BTreeMap::new();
+    let mut total = 0;
     for ranking in rankings {
         total += ranking.total;
         for key in &ranking.keys {

@@ -67,7 +67,8 @@ pub async fn open_store(
         ..StoreSettings::default()
     };
     let minting = Minting { node: id.0, incarnation };
-    let (engine, dir) = (storage.engine, config.node.data_dir.clone());
+    let engine = storage.engine;
+    let dir = config.node.data_dir.clone();
     tracing::info!(target: "dynamo_node::server", "opening the store, which may take a minute after a crash");
     let opened = tokio::task::spawn_blocking(move || match engine {
         EngineKind::Fjall => LocalStore::open(DataDir::take(at)?, settings, minting),

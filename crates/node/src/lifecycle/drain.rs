@@ -60,7 +60,8 @@ impl Drain {
                 quiet_since = Instant::now();
             }
         }
-        let (hints, requests) = (self.node.store.counters().hints(), self.node.in_flight());
+        let hints = self.node.store.counters().hints();
+        let requests = self.node.in_flight();
         tracing::info!(target: "dynamo_node::handover", hints, requests, "handed over: waiting to be told to stop");
         format!(
             "handed over: {hints} hints are held still, for nodes that are down, and {requests} requests are in \

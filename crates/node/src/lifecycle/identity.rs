@@ -239,7 +239,8 @@ pub fn open(dir: &Path, cluster: &str, name: &str, id: NodeId, now_ms: u64) -> R
             if holds_data(dir).map_err(failed)? {
                 return Err(IdentityError::Missing { dir: dir.display().to_string() });
             }
-            let (cluster, name) = (cluster.to_owned(), name.to_owned());
+            let cluster = cluster.to_owned();
+            let name = name.to_owned();
             Identity { format: FORMAT, cluster, name, id: id.to_string(), incarnation: now_ms, boot: 0 }
         }
         Err(error) => return Err(failed(error)),
@@ -378,7 +379,8 @@ mod tests {
     fn a_crash_while_a_disk_is_emptied_never_leaves_a_new_incarnation_with_an_old_store() {
         let dir = tempfile::tempdir().unwrap();
         let again = || open(dir.path(), "c", "a", NodeId::initial("c", "a"), 7).unwrap();
-        let (store, aside) = (dir.path().join(STORE), dir.path().join(DISCARDED));
+        let store = dir.path().join(STORE);
+        let aside = dir.path().join(DISCARDED);
         drop(again());
         fs::create_dir_all(&store).unwrap();
         // The store had been moved away, and half of it was deleted.
@@ -426,7 +428,8 @@ mod tests {
             let id = NodeId::initial("c", "a");
             format!("{{format: 1, cluster: c, name: a, id: {id}, incarnation: {incarnation}, generation: {boot}}}")
         };
-        let (last, sum) = (whole(7, u64::MAX), whole(u64::MAX, 7));
+        let last = whole(7, u64::MAX);
+        let sum = whole(u64::MAX, 7);
         for damage in [
             &b"format: 1\nclus"[..],
             b"format: 1\nname: \xff\xfe",

@@ -157,7 +157,8 @@ pub async fn serve(
     drain_hook: Drain,
     mut stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
-    let (readiness, drain_hook) = (drain_hook.readiness.clone(), Arc::new(drain_hook));
+    let readiness = drain_hook.readiness.clone();
+    let drain_hook = Arc::new(drain_hook);
     let ask = move |ConnectInfo(ends): ConnectInfo<Ends>, RawQuery(query): RawQuery, headers: HeaderMap| {
         prestop(drain_hook, ends, query, headers)
     };
@@ -199,7 +200,8 @@ mod tests {
 
     #[tokio::test]
     async fn balancers_that_ask_over_grpc_and_over_http_are_told_the_same() {
-        let (serving, not) = (ServingStatus::Serving as i32, ServingStatus::NotServing as i32);
+        let serving = ServingStatus::Serving as i32;
+        let not = ServingStatus::NotServing as i32;
         let (readiness, _) = Readiness::starting().await;
         assert_eq!((readiness.is_starting().await, told(&readiness).await), (true, ("starting\n", not)));
         readiness.ready().await;

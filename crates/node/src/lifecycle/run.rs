@@ -120,7 +120,8 @@ pub async fn run_on(config: Config, sockets: Sockets, mut stop: watch::Receiver<
     let start = started(&config, &directory.identity, &found);
     let metrics = Metrics::install();
     let tls = secured.as_ref().map(|(tls, _)| tls.clone());
-    let (founded_ms, wall_ms) = (config.cluster.founded_ms, Clock::wall_ms());
+    let founded_ms = config.cluster.founded_ms;
+    let wall_ms = Clock::wall_ms();
     let replaces = founded_ms != 0 && start.incarnation > founded_ms;
     let start = Start { started: start, temporary_incarnation, born, empty: found.new, replaces, wall_ms };
     let mut node = Assembly::assemble(&config, &me, (id, &directory.identity), store.clone(), start, tls)?;
@@ -232,8 +233,10 @@ impl Assembly {
         let clock = Clock::new();
         let connect_timeout = Duration::from_millis(config.timeouts.connect_ms);
         let first = RingConfig::first(config.first_ring()?);
-        let (name, mark) = (config.cluster.name.clone(), Arc::new(RingMark::default()));
-        let (cluster, ring) = (name.clone(), mark.clone());
+        let name = config.cluster.name.clone();
+        let mark = Arc::new(RingMark::default());
+        let cluster = name.clone();
+        let ring = mark.clone();
         let zone_delay = Duration::from_millis(config.runtime.zone_delay_ms);
         let stream = StreamIdentity { cluster, node: id, ring, connect_timeout, zone_delay, tls: tls.clone() };
         let memory = Arc::new(NodeMemory::new(&config.limits));
@@ -325,7 +328,8 @@ impl Assembly {
             (config.background.rate_min_bytes_per_s, config.background.rate_max_bytes_per_s),
             config.cluster.founding_name().to_owned(),
         );
-        let (mut verdict, status) = (maintenance.verdict(), maintenance.status());
+        let mut verdict = maintenance.verdict();
+        let status = maintenance.status();
         tasks.spawn(maintenance.run(end.clone()));
         tasks.spawn(requests::run_ticker(node.clone(), end.clone()));
         tasks.spawn(front::run_queue(node.clone(), end.clone()));
@@ -363,7 +367,8 @@ impl Assembly {
         let mut servers = JoinSet::new();
         let (readiness, health) = Readiness::starting().await;
         let readiness = Arc::new(readiness);
-        let (sessions, links) = (GracefulClose::default(), GracefulClose::default());
+        let sessions = GracefulClose::default();
+        let links = GracefulClose::default();
         let clients = Clients {
             files,
             limits: config.limits.clone(),

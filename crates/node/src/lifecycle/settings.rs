@@ -12,7 +12,8 @@ use crate::{
 };
 
 pub fn request_settings(config: &Config) -> dynamo_bucket_requests::Settings {
-    let (limits, timeouts) = (&config.limits, &config.timeouts);
+    let limits = &config.limits;
+    let timeouts = &config.timeouts;
     dynamo_bucket_requests::Settings {
         key_bytes: limits.key_bytes,
         value_bytes: limits.value_bytes,

@@ -64,7 +64,8 @@ impl StartupPeers<'_> {
     /// Waits until a node with an empty disk goes by the cluster's ring. Under the first ring it would look for keys
     /// on nodes that have left, and would report that it has nothing to fetch.
     pub async fn learn_ring(&self, status: &ArcSwap<MaintenanceStatus>, verdict: &watch::Receiver<Verdict>) {
-        let (me, began) = (self.node.cluster.me, Instant::now());
+        let me = self.node.cluster.me;
+        let began = Instant::now();
         let is_founder = self.node.cluster.view().ring().member(me).is_some();
         let has_answer = self.has_answer();
         let mut remind_at = began + self.timeout;

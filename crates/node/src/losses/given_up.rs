@@ -145,7 +145,9 @@ fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<
         tables.extend(entries.filter_map(|(_, key, entry)| portable::table_in(&key, &entry)));
         Ok(())
     })?;
-    let (folder, mut exports, mut done) = (&node.losses.folder, BTreeMap::new(), Vec::new());
+    let folder = &node.losses.folder;
+    let mut exports = BTreeMap::new();
+    let mut done = Vec::new();
     fs::create_dir_all(folder)?;
     for_each_page(node, |items| {
         for QuarantinedItem { meta_key, found } in items {
@@ -161,7 +163,8 @@ fn save(node: &LocalNode, mut tables: Vec<PortableTable>) -> anyhow::Result<Vec<
         exports.values_mut().try_for_each(Export::flush)
     })?;
     for export in exports.into_values() {
-        let (items, file) = (export.items, export.finish(folder)?);
+        let items = export.items;
+        let file = export.finish(folder)?;
         let what = "this node had to give up items that may have been acknowledged: they are saved for `dynamo import`";
         tracing::error!(target: "dynamo_node::losses", items, file = %file.display(), "{what}");
     }
@@ -181,7 +184,8 @@ fn settings(node: &LocalNode, id: TableId, tables: &[PortableTable]) -> Option<(
         let definition: Value = definition.parse().ok()?;
         (format!("table-{name:.200}"), json!({ "table": { "name": name, "definition": definition } }))
     };
-    (header["format"], header["cluster"]) = (json!(1), json!(*node.cluster.name));
+    header["format"] = json!(1);
+    header["cluster"] = json!(*node.cluster.name);
     Some((name, json!({ "export": header })))
 }
 

@@ -100,11 +100,14 @@ impl NodeLosses {
 
     /// Takes over what maintenance knows now.
     pub fn update(&self, maintenance: &Maintenance, membership: &Membership) {
-        let (open, config) = (maintenance.possible_loss(), maintenance.ring_config());
+        let open = maintenance.possible_loss();
+        let config = maintenance.ring_config();
         let nodes = open.map_or_else(Vec::new, |loss| names(loss, config, membership));
         let mut known = self.known.lock();
-        (known.spread, known.trusts_all) = (maintenance.losses_are_spread(), maintenance.doubted().next().is_none());
-        (known.accepted, known.extent) = (maintenance.accepted_losses(), maintenance.extent_of_losses());
+        known.spread = maintenance.losses_are_spread();
+        known.trusts_all = maintenance.doubted().next().is_none();
+        known.accepted = maintenance.accepted_losses();
+        known.extent = maintenance.extent_of_losses();
         if known.open.as_ref().map(|(loss, shown)| (loss, &shown.nodes)) == open.zip(Some(&nodes)) {
             return;
         }
@@ -166,7 +169,8 @@ fn shown(loss: &PossibleLoss, nodes: Vec<String>, config: &RingConfig) -> v1::Po
 impl Losses for NodeService {
     /// Waits a moment until the other nodes know. The user's next call may go to one of them.
     async fn accept(&self, request: Request<AcceptLossRequest>) -> Result<Response<AcceptLossResponse>, Status> {
-        let ((permit, AcceptLossRequest { id }), (reply, done)) = (admitted(request), oneshot::channel());
+        let (permit, AcceptLossRequest { id }) = admitted(request);
+        let (reply, done) = oneshot::channel();
         permit.note_change(format!("loss {id}"));
         self.node.maintenance.send(MaintenanceEvent::Asked(AdminRequest::AcceptLoss { id, reply }));
         match done.await {

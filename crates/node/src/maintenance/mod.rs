@@ -124,7 +124,8 @@ pub struct MaintenanceTask {
 /// # Errors
 /// The state can't be used.
 pub fn open(node: &LocalNode, config: &Config, first: &RingConfig, start: &Start) -> anyhow::Result<Maintenance> {
-    let (store, background) = (&node.store, &config.background);
+    let store = &node.store;
+    let background = &config.background;
     let disk = OnDisk::read(first, |read| store.read_now(read), |partition| store.fence(partition))
         .context("the ring configuration on this disk can't be read")?;
     let limits = Limits {
@@ -231,7 +232,8 @@ impl MaintenanceTask {
                 Fared::Silent => self.maintenance.on_foreground(None, now),
                 Fared::P99(us) => self.maintenance.on_foreground(Some(us), now),
             }
-            let (slices, stalest) = (self.maintenance.slices(now), self.maintenance.stalest_us(now));
+            let slices = self.maintenance.slices(now);
+            let stalest = self.maintenance.stalest_us(now);
             self.node.metrics.background(&slices, stalest, self.maintenance.scrubbing());
         }
         let status = self.publish();
@@ -279,7 +281,8 @@ impl MaintenanceTask {
             MaintenanceEvent::Version(of, version) => {
                 self.maintenance.on_version(of, version);
                 if version > self.maintenance.version() && self.node.cluster.view().peer(of).is_none() {
-                    let (version, ring_config) = (self.maintenance.version(), self.maintenance.ring_config());
+                    let version = self.maintenance.version();
+                    let ring_config = self.maintenance.ring_config();
                     self.node.cluster.adopt(view(&self.network, &self.membership, version, ring_config));
                 }
             }

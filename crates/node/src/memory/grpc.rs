@@ -77,7 +77,8 @@ fn counted_message(
     reserved: Arc<OnceLock<Reservation>>,
     timeout: Duration,
 ) -> Body {
-    let (chunks, prefix) = (body.into_data_stream(), [0; PREFIX_BYTES]);
+    let chunks = body.into_data_stream();
+    let prefix = [0; PREFIX_BYTES];
     Body::from_stream(stream::try_unfold(
         Arriving { chunks, memory, reserved, timeout, prefix, arrived: 0 },
         Arriving::next,
@@ -153,7 +154,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_counts_until_it_is_read() {
-        let (memory, message) = (of_16_mib(), Bytes::from_iter((0..251).cycle().take(1 << 20)));
+        let memory = of_16_mib();
+        let message = Bytes::from_iter((0..251).cycle().take(1 << 20));
         let response = counted_response(message.clone().into(), &memory.records, TIMEOUT);
         assert_eq!(memory.reserved_bytes(), 1 << 20);
         assert!(response.collect().await.unwrap().to_bytes() == message);

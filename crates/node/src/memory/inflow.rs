@@ -30,7 +30,8 @@ pub struct Inflow {
 
 impl Inflow {
     pub fn of_session(memory: &NodeMemory) -> Self {
-        let (pool, small) = (memory.sessions.clone(), memory.small.clone());
+        let pool = memory.sessions.clone();
+        let small = memory.small.clone();
         Self { pool, small, uncounted_bytes: UNCOUNTED_BYTES, timeout: Duration::MAX, waiting: None, reserved: None }
     }
 

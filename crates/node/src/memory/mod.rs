@@ -52,7 +52,8 @@ impl NodeMemory {
         let sixteenth = (mib as usize) << 16;
         let [sessions, calls, records, replies, from_peers, small] =
             [2, 3, 6, 3, 1, 1].map(|sixteenths| Pool::new(sixteenths * sixteenth));
-        let (link_bytes, known) = (3 * sixteenth, KnownSizes::new());
+        let link_bytes = 3 * sixteenth;
+        let known = KnownSizes::new();
         Self { sessions, calls, records, replies, from_peers, small, link_bytes, known }
     }
 
@@ -130,7 +131,8 @@ mod tests {
 
     #[test]
     fn a_reply_counts_with_its_copy_until_it_is_dropped() {
-        let (memory, mut first) = (of_16_mib(), Bytes::from(vec![0; 1 << 20]));
+        let memory = of_16_mib();
+        let mut first = Bytes::from(vec![0; 1 << 20]);
         let mut second = first.clone();
         assert!(memory.hold_reply(&mut first) && !memory.hold_reply(&mut second));
         assert_eq!(memory.reserved_bytes(), 2 << 20);

@@ -25,7 +25,8 @@ impl<B: hyper::body::Body<Data = Bytes> + Unpin> Body<B> {
 
     pub async fn read(&mut self, pool: &Pool) -> Result<(Bytes, Reservation), Overrun> {
         let most = self.incoming.size_hint().upper().unwrap_or(u64::MAX).min(self.bytes_max as u64) as usize;
-        let (mut bytes, mut reservation) = (Vec::new(), Reservation::default());
+        let mut bytes = Vec::new();
+        let mut reservation = Reservation::default();
         while let Some(chunk) = self.next_chunk().await? {
             let length = bytes.len() + chunk.len();
             if length > most {

@@ -165,7 +165,8 @@ mod tests {
     #[test]
     fn a_pool_in_debt_grants_nothing_until_the_debt_is_covered() {
         let pool = Pool::new(100 << 10);
-        let (first, debt) = (pool.try_reserve(60 << 10), pool.owe(70 << 10));
+        let first = pool.try_reserve(60 << 10);
+        let debt = pool.owe(70 << 10);
         assert!(pool.try_reserve(1).is_none());
         drop(first);
         assert_eq!(pool.reserved_bytes(), 70 << 10);
@@ -175,7 +176,9 @@ mod tests {
 
     #[tokio::test]
     async fn bodies_that_fill_their_pool_hold_up_no_call() {
-        let (budget, mut first, mut second) = (Budget::new(1 << 20), Reservation::default(), Reservation::default());
+        let budget = Budget::new(1 << 20);
+        let mut first = Reservation::default();
+        let mut second = Reservation::default();
         budget.bodies.grow(&mut first, 100 << 10).unwrap();
         budget.bodies.grow(&mut first, 16 << 20).unwrap();
         assert_eq!(budget.bodies.grow(&mut second, 100 << 10), Err(Overrun::Memory));

@@ -66,7 +66,8 @@ fn is_silence(status: &Status) -> bool {
 
 /// The innermost error of the operating system among the causes.
 fn io_error(status: &Status) -> Option<&io::Error> {
-    let (mut next, mut found) = (status.source(), None);
+    let mut next = status.source();
+    let mut found = None;
     while let Some(error) = next {
         let io = error.downcast_ref::<io::Error>();
         found = io.or(found);

@@ -234,7 +234,8 @@ fn is_of_the_connection(error: &io::Error) -> bool {
 }
 
 fn admit(stream: TcpStream, limit: &Arc<ConnectionLimit>) -> Option<Connection> {
-    let (permit, tls_peer) = (limit.take()?, TlsPeer { names: None, address: stream.peer_addr().ok() });
+    let permit = limit.take()?;
+    let tls_peer = TlsPeer { names: None, address: stream.peer_addr().ok() };
     Some(Connection { ahead: Bytes::new(), stream: Socket::Plain(stream), tls_peer, permit })
 }
 

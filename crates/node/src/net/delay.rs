@@ -16,7 +16,8 @@ const CHUNKS: usize = 4096;
 /// The same connection, on which each byte takes this much longer in either direction.
 pub fn delayed(socket: impl AsyncRead + AsyncWrite + Send + 'static, delay: Duration) -> DuplexStream {
     let (near, far) = duplex(CHUNK_BYTES);
-    let ((from_node, to_node), (from_peer, to_peer)) = (split(far), split(socket));
+    let (from_node, to_node) = split(far);
+    let (from_peer, to_peer) = split(socket);
     tokio::spawn(pass_on(from_node, to_peer, delay));
     tokio::spawn(pass_on(from_peer, to_node, delay));
     near

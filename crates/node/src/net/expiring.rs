@@ -50,7 +50,8 @@ pub fn body_of_frames(
         _memory: M,
     }
     let unread = Arc::new(Mutex::new(Some(Unread { frames: frames.boxed(), was_read: false, _memory: memory })));
-    let (watched, mut timer) = (Arc::downgrade(&unread), JoinSet::new());
+    let watched = Arc::downgrade(&unread);
+    let mut timer = JoinSet::new();
     timer.spawn(async move {
         let (ClientTimeout::InAll(time) | ClientTimeout::ForEach(time)) = timeout;
         loop {

@@ -175,7 +175,8 @@ impl Link {
         events: Arc<dyn LinkEvents>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let (mut pause, mut refused) = (RECONNECT_MIN, String::new());
+        let mut pause = RECONNECT_MIN;
+        let mut refused = String::new();
         let mut retired = self.retired.subscribe();
         while !*stop.borrow() && !*retired.borrow() {
             let outcome = tokio::select! {
@@ -202,7 +203,8 @@ impl Link {
 
     /// Logs why a peer refuses the stream, but only when the reason changes.
     fn note(&self, status: &Status, refused: &mut String) {
-        let (peer, class) = (self.peer, self.class);
+        let peer = self.peer;
+        let class = self.class;
         // If the peer has refused this node's own certificate, that shows only when the first response is read.
         let why = match (status.code(), dynamo_tls::refusal(status)) {
             (_, Some(why)) => why,

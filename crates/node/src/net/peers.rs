@@ -40,7 +40,8 @@ impl Network {
         memory: Arc<NodeMemory>,
         runtime: Handle,
     ) -> Arc<Self> {
-        let (end, events) = (watch::Sender::new(false), OnceLock::new());
+        let end = watch::Sender::new(false);
+        let events = OnceLock::new();
         let peers = Mutex::new(BTreeMap::from([(me, Arc::new(Peer::new(me, None)))]));
         Arc::new(Self { me, stream, clock, memory, runtime, end, events, peers })
     }

@@ -14,7 +14,8 @@ impl NodeRecords {
     /// The archiver does not yield to clients, because their writes make its work. Nor does it count as one.
     pub(super) async fn archive(&self, permit: &Permit, request: ArchiveRequest) -> Result<ArchiveResponse, Refused> {
         self.check_serving()?;
-        let (database, backend) = (self.dynamodb.database(), &self.dynamodb.background());
+        let database = self.dynamodb.database();
+        let backend = &self.dynamodb.background();
         let unknown = || invalid("this node does not know the archiver's call", "use the same release for both");
         let mut clock = Bytes::new();
         let response = match request.call.ok_or_else(unknown)? {

@@ -165,7 +165,8 @@ impl NodeRecords {
     /// they could have created a bucket and acknowledged writes to it among themselves.
     async fn merge_members_buckets(&self, coverage: Coverage) -> Result<(), Refused> {
         let view = Arc::clone(&self.node.cluster.view());
-        let (ring, members) = (view.ring(), view.ring().members());
+        let ring = view.ring();
+        let members = view.ring().members();
         let answered = join_all(members.iter().map(|member| self.learn_buckets_from(member.id))).await;
         let silent = members.iter().zip(answered).filter(|(_, answered)| !answered);
         let mut silent: Vec<&str> = silent.map(|(member, _)| member.name.as_str()).collect();
@@ -200,7 +201,8 @@ fn settings_of(bucket: Bucket, n: u8) -> Result<BucketSettings, Refused> {
     if bucket.data_type().is_none() {
         BucketMode::try_from(bucket.mode).map_err(|_| unknown_kind())?;
     }
-    let (r, w) = (bucket.r.min(n.into()), bucket.w.min(n.into()));
+    let r = bucket.r.min(n.into());
+    let w = bucket.w.min(n.into());
     BucketSettings::from_wire(&Bucket { r, w, ..bucket }, n)
 }
 

@@ -85,7 +85,8 @@ impl NodeRecords {
     }
 
     async fn delete(&self, permit: &Permit, bucket: &BucketSettings, partitions_done: &mut u32) -> Result<(), Refused> {
-        let (name, generation) = (&*bucket.name, bucket.generation);
+        let name = &*bucket.name;
+        let generation = bucket.generation;
         // The client may have left before all members refused the bucket's writes.
         self.membership
             .change_buckets(permit, BucketChange::BeginDeletion { name: name.to_owned(), generation })
@@ -122,7 +123,8 @@ impl NodeRecords {
             let page = self.page(permit, request.clone()).await?;
             // A record without values deletes what its context covers.
             for records in page.records.chunks(super::store::RECORDS_MAX) {
-                let (dataset, records) = (request.datasets.first().cloned(), records.to_vec());
+                let dataset = request.datasets.first().cloned();
+                let records = records.to_vec();
                 let stored = self.store(permit, StoreRequest { dataset, records, keep_existing: false }).await?;
                 if let Some(failure) = stored.results.into_iter().find_map(|result| result.failure) {
                     return Err(Refused::new(ErrorCode::NotReady, failure.message));

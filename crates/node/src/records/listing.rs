@@ -56,7 +56,9 @@ impl Listing {
     /// Reads the page in a task. The stream is not polled while its client pauses, and a page that stood still would
     /// keep its places from all other scans.
     async fn page(&self) -> Result<ScanResponse, Refused> {
-        let (records, permit, request) = (self.records.clone(), self.permit.clone(), self.request.clone());
+        let records = self.records.clone();
+        let permit = self.permit.clone();
+        let request = self.request.clone();
         let mut task = JoinSet::new();
         task.spawn(async move { records.page(&permit, request).await });
         task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(Refused::lost()))

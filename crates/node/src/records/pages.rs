@@ -88,7 +88,8 @@ impl NodeRecords {
         mut reserved_bytes: usize,
     ) -> Result<Result<ScanResponse, Outgrown>, Refused> {
         let mut scan = BucketScan::new(request, Limits::default(), &NodeHost::new(&self.node))?;
-        let (mut responses, mut answered_bytes) = (Vec::new(), 0);
+        let mut responses = Vec::new();
+        let mut answered_bytes = 0;
         loop {
             let step = scan.step(responses, &mut self.surveys.lock(), &NodeHost::new(&self.node));
             responses = match step {
@@ -104,7 +105,8 @@ impl NodeRecords {
             if needed > reserved_bytes {
                 drop(memory);
                 let Some(more) = self.node.memory.for_request(needed) else { return Ok(Err(Outgrown(needed))) };
-                (memory, reserved_bytes) = (more, needed);
+                memory = more;
+                reserved_bytes = needed;
             }
         }
     }

@@ -137,7 +137,8 @@ impl NodeRecords {
     }
 
     fn in_order(&self, to: &Target, records: Vec<Record>) -> Result<Vec<Placed>, Refused> {
-        let (node, partitions) = (NodeHost::new(&self.node), self.node.cluster.view().ring().partitions());
+        let node = NodeHost::new(&self.node);
+        let partitions = self.node.cluster.view().ring().partitions();
         let bucket = if let Target::Bucket(_, name) = to { Some(self.node.buckets.get(name)?) } else { None };
         let place = |(number, record): (usize, Record)| {
             let stored_as = bucket.as_ref().and_then(|bucket| place_of(bucket, &record.key, &node));

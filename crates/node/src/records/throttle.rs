@@ -51,7 +51,8 @@ struct Allowance {
 impl Throttle {
     /// Starts with the full reserve.
     pub fn new(config: &BackgroundConfig) -> Self {
-        let (now, reserve) = (Instant::now(), config.rate_min_bytes_per_s as f64 * RESERVE_S);
+        let now = Instant::now();
+        let reserve = config.rate_min_bytes_per_s as f64 * RESERVE_S;
         let allowance = Allowance {
             bytes: reserve,
             reserve,
@@ -74,7 +75,8 @@ impl Throttle {
         let (before, rose) = allowance.requests;
         if requests > before {
             let last_but_one = if requests > before + 1 { now } else { rose };
-            (allowance.requests, allowance.clients_until) = ((requests, now), last_but_one + QUIET);
+            allowance.requests = (requests, now);
+            allowance.clients_until = last_but_one + QUIET;
         }
         if allowance.moved > 0 || allowance.yields(now) && allowance.bytes <= 0.0 {
             allowance.share = share(take(&mut allowance.moved));

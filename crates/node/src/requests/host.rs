@@ -166,7 +166,8 @@ impl Host for NodeHost<'_> {
         if let Some(Reply::State(state)) = &mut reply.reply
             && !self.node.memory.hold_reply(&mut state.set)
         {
-            let (reason, message) = (Reason::Overloaded.into(), Refused::no_memory().message);
+            let reason = Reason::Overloaded.into();
+            let message = Refused::no_memory().message;
             reply.reply = Some(Reply::Refusal(ReplicaRefusal { reason, message, epoch: 0 }));
         }
         permit.send(reply);

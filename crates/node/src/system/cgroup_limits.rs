@@ -83,7 +83,8 @@ fn processor_limit(line: &str, groups: &Path) -> Option<usize> {
     } else if controllers.split(',').any(|controller| controller == "cpu") {
         let mount = [groups.join(controllers), groups.join("cpu")].into_iter().find(|mount| mount.is_dir())?;
         let of = |group: PathBuf| {
-            let (quota, period) = (group.join("cpu.cfs_quota_us"), group.join("cpu.cfs_period_us"));
+            let quota = group.join("cpu.cfs_quota_us");
+            let period = group.join("cpu.cfs_period_us");
             self::quota(&format!("{} {}", fs::read_to_string(quota).ok()?.trim(), fs::read_to_string(period).ok()?))
         };
         each(&mount, path).filter_map(of).collect()
@@ -127,7 +128,8 @@ mod tests {
     /// A machine with 8 processors and 16 GiB, and these files in `sys`.
     fn machine(own: &str, files: &[(&str, &str)]) -> Machine {
         let dir = tempfile::tempdir().unwrap();
-        let (proc, groups) = (dir.path().join("proc"), dir.path().join("sys"));
+        let proc = dir.path().join("proc");
+        let groups = dir.path().join("sys");
         let mut all = vec![
             (proc.join("self/cgroup"), own),
             (proc.join("meminfo"), "MemTotal:       16777216 kB\nMemFree: 1 kB\n"),

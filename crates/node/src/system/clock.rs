@@ -37,7 +37,8 @@ impl Clock {
     pub fn read(&self) -> (ClockReading, u64) {
         loop {
             // In this order the wall clock errs only to the future, so no write is dated before it began.
-            let (now, uptime) = (self.now_us(), clock_gettime(UPTIME));
+            let now = self.now_us();
+            let uptime = clock_gettime(UPTIME);
             let uptime_us = uptime.tv_sec as u64 * 1_000_000 + uptime.tv_nsec as u64 / 1000;
             let reading = ClockReading { wall_us: wall_us(), uptime_us };
             if self.now_us().saturating_sub(now) < 1000 {

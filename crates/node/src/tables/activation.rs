@@ -33,7 +33,8 @@ pub async fn activate(node: &Arc<LocalNode>, membership: &Membership, feature: F
     }
     feature.switch_on_patiently(node, membership).await?;
     // The first elections need all replicas. The caller waits for them, because it may stop a node next.
-    let (partitions, until) = (node.cluster.view().ring().partitions(), Instant::now() + TIMEOUT);
+    let partitions = node.cluster.view().ring().partitions();
+    let until = Instant::now() + TIMEOUT;
     for partition in partitions.iter() {
         let count =
             Request { partition: partition.0, table: TableId::CATALOG, consistent: true, action: Action::Count };

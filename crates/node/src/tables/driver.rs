@@ -49,7 +49,8 @@ enum Later {
 pub(super) fn drive(node: &Arc<LocalNode>, step: impl FnOnce(&mut Driver, u64)) {
     let mut later = SmallVec::<[Later; 2]>::new();
     let mut driver = node.tables.driver.lock();
-    let (now, tick_us) = (node.clock.now_us(), driver.machine.tick_us());
+    let now = node.clock.now_us();
+    let tick_us = driver.machine.tick_us();
     step(&mut driver, now);
     while let Some(effect) = driver.machine.next_effect() {
         later.extend(driver.carry_out(effect, node, now));

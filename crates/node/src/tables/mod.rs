@@ -63,7 +63,8 @@ impl NodeTables {
     pub fn new(mut machine: Tables, clock: Clock) -> Self {
         let (reading, read_at) = clock.read();
         machine.set_wall_clock(reading, read_at);
-        let (driver, metrics) = (Mutex::new(Driver::new(machine)), TableMetrics::new());
+        let driver = Mutex::new(Driver::new(machine));
+        let metrics = TableMetrics::new();
         let (serving, clock_skew_s) = Default::default();
         Self { driver, serving, clock_skew_s, hurry: Notify::new(), metrics, database: Arc::default() }
     }
@@ -151,7 +152,8 @@ async fn result_of(node: &Arc<LocalNode>, request: Request, sender: Sender) -> R
 }
 
 fn start(node: &Arc<LocalNode>, request: Request, sender: Sender, reply: Reply) {
-    let (write, partition) = (request.is_write(), request.partition);
+    let write = request.is_write();
+    let partition = request.partition;
     let (measured, leader) = if let Sender::Task(leader) = sender { (false, leader) } else { (true, None) };
     let sampled = (measured && node.sampler.is_on()).then(|| node.sampler.count_request(&request)).flatten();
     drive(node, |driver, now| {

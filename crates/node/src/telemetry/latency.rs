@@ -173,7 +173,8 @@ impl Foreground {
     /// Reports the foreground, if there is enough data for what the caller waits for. A report starts a new interval.
     pub fn look(&self, watch: Watch, now_us: u64) -> Fared {
         let lasted = now_us.saturating_sub(self.began_us.load(Ordering::Relaxed));
-        let (total, long) = (self.counts.total(), lasted >= Self::STRETCH_US);
+        let total = self.counts.total();
+        let long = lasted >= Self::STRETCH_US;
         // In a full interval, this many requests may be slower than the percentile. If there are more already, the
         // percentile is certain to be above the limit.
         let harmed = |us| self.counts.above(us) > Self::ENOUGH / 100;
@@ -243,7 +244,8 @@ mod tests {
 
     #[test]
     fn many_requests_are_told_each_second_and_few_once_there_are_enough() {
-        let (foreground, mut now) = (Foreground::default(), 0);
+        let foreground = Foreground::default();
+        let mut now = 0;
         let slow = |fared: Fared, us: u64| matches!(fared, Fared::P99(p99) if p99 >= us && p99 <= us * 17 / 16);
         assert!(slow(second(&foreground, &mut now, 1_000, 8_000), 8_000));
         // A new interval starts after each report.
@@ -256,7 +258,8 @@ mod tests {
 
     #[test]
     fn few_requests_still_count_and_next_to_none_do_not() {
-        let (foreground, mut now) = (Foreground::default(), 0);
+        let foreground = Foreground::default();
+        let mut now = 0;
         let told: Vec<Fared> = (0..20).map(|_| second(&foreground, &mut now, 3, 0)).collect();
         let known = told.iter().filter(|fared| matches!(fared, Fared::P99(_))).count();
         assert_eq!((known, told.contains(&Fared::Silent)), (2, false), "{told:?}");
@@ -281,7 +284,8 @@ mod tests {
 
     #[test]
     fn silence_is_told_soon() {
-        let (foreground, mut now) = (Foreground::default(), 0);
+        let foreground = Foreground::default();
+        let mut now = 0;
         assert!(matches!(second(&foreground, &mut now, 600, 0), Fared::P99(_)));
         assert_eq!(second(&foreground, &mut now, 0, 0), Fared::NotKnown);
         assert_eq!(second(&foreground, &mut now, 0, 0), Fared::Silent);
@@ -289,7 +293,8 @@ mod tests {
 
     #[test]
     fn harm_is_told_as_soon_as_it_is_certain() {
-        let (foreground, mut now) = (Foreground::default(), 0);
+        let foreground = Foreground::default();
+        let mut now = 0;
         let mut tenth = |slow: u64| {
             (0..10).for_each(|number| foreground.record(if number < slow { 9_000 } else { 1_000 }));
             now += SECOND / 10;

@@ -300,7 +300,8 @@ impl NodeMetrics {
 
     /// Updates the gauges that show the present state.
     pub fn sample(&self, inflight: usize, reserved_bytes: usize, store: &LocalStore) {
-        let (counters, recent) = (store.counters(), store.recent());
+        let counters = store.counters();
+        let recent = store.recent();
         self.inflight.set(inflight as f64);
         self.reserved.set(reserved_bytes as f64);
         self.keys.set(counters.keys().saturating_sub(counters.tombstones()) as f64);

@@ -133,10 +133,12 @@ fn configured(tls: &TlsConfig) -> Files {
 
 impl NodeTls {
     fn open(config: &Config, files: Files) -> anyhow::Result<Arc<Self>> {
-        let (cluster, me) = (config.cluster.name.clone(), config.node.name.clone());
+        let cluster = config.cluster.name.clone();
+        let me = config.node.name.clone();
         let loaded = load(&files, &config.tls, &cluster, &me).map_err(|why| anyhow!("TLS can't be set up: {why}"))?;
         let held = read_tokens(&config.tls).map_err(|why| anyhow!("tokens can't be read: {why}"))?;
-        let (loaded, tokens) = (ArcSwap::from_pointee(loaded), ArcSwap::from_pointee(held));
+        let loaded = ArcSwap::from_pointee(loaded);
+        let tokens = ArcSwap::from_pointee(held);
         let errors = Mutex::default();
         let tls = Self { cluster, me, files, settings: config.tls.clone(), loaded, tokens, errors };
         tls.tell();
@@ -164,7 +166,8 @@ impl NodeTls {
 
     /// Loads the tokens again. Returns whether they have changed.
     fn reload_tokens(&self) -> Result<bool, String> {
-        let (newer, old) = (read_tokens(&self.settings)?, self.tokens.load());
+        let newer = read_tokens(&self.settings)?;
+        let old = self.tokens.load();
         let is_same =
             |(one, other): (&TokenFile, &TokenFile)| one.name == other.name && one.tokens.is_same_as(&other.tokens);
         let is_old = newer.files.len() == old.files.len() && newer.files.iter().zip(&old.files).all(is_same);
@@ -212,7 +215,8 @@ impl NodeTls {
 
     /// Opens connections to one node, or to any node of the cluster.
     pub fn connector(self: &Arc<Self>, whom: Option<NodeId>) -> Connector {
-        let (tls, cluster) = (self.clone(), self.cluster.clone());
+        let tls = self.clone();
+        let cluster = self.cluster.clone();
         let is_whom = move |name: &str| whom.is_none_or(|whom| NodeId::initial(&cluster, name) == whom);
         let cluster = self.cluster.clone();
         let check = move |names: &[Name]| {

@@ -127,7 +127,8 @@ impl Signer {
     /// Renews the certificate when it is time, until `stop` turns true. A new one is loaded at once.
     pub async fn run(self, tls: Arc<NodeTls>, mut stop: watch::Receiver<bool>) {
         describe_counter!("dynamo_tls_renewals_total", "Certificate requests, by outcome");
-        let (mut lot, mut pause) = (rand::random(), Duration::ZERO);
+        let mut lot = rand::random();
+        let mut pause = Duration::ZERO;
         loop {
             let wait = match self.due_in_s(&tls, lot) {
                 0 => pause + pause.mul_f64(f64::from(lot) / f64::from(u16::MAX)),
@@ -209,7 +210,8 @@ impl Signer {
 
     /// Sends the request as PEM in a `POST`, with the token. Returns the chain as PEM.
     async fn ask(&self, request: String) -> anyhow::Result<String> {
-        let (host, port) = (self.url.host().unwrap_or_default(), self.url.port_u16().unwrap_or(443));
+        let host = self.url.host().unwrap_or_default();
+        let port = self.url.port_u16().unwrap_or(443);
         let trust = fs::read(&self.url_trust).with_context(|| self.url_trust.display().to_string())?;
         let trust = Trust::read(&self.url_trust, &trust)?;
         let mut config = client::of_client(&trust, None).map_err(|why| anyhow!("{why}"))?;

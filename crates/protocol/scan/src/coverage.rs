@@ -17,11 +17,13 @@ pub(crate) struct Needed {
 
 impl Needed {
     pub fn new<'a>(buckets: impl Iterator<Item = &'a BucketSettings>, coverage: Coverage, ring: &Ring) -> Self {
-        let (n, all) = (usize::from(ring.n()), coverage == Coverage::AllNodes);
+        let n = usize::from(ring.n());
+        let all = coverage == Coverage::AllNodes;
         let quorum = |set: Option<u8>| set.map_or(n / 2 + 1, usize::from);
         // Even with W = N, a majority of the replicas must not be missing: it may have given the partition to new
         // replicas.
-        let (mut holders, mut missing_max) = (all, if all { 0 } else { ring.replicas() / 2 });
+        let mut holders = all;
+        let mut missing_max = if all { 0 } else { ring.replicas() / 2 };
         for bucket in buckets {
             // A ring change brings each write to the new replicas in time only if R + W > N.
             holders |= !bucket.strict || quorum(bucket.r) + quorum(bucket.w) <= n;

@@ -50,7 +50,8 @@ impl Merge {
         if SiblingSet::digest(&set) != digest {
             return None;
         }
-        let (key, set) = (RecordKey::decode(&encoded).ok()?, SiblingSet::decode(set).ok()?);
+        let key = RecordKey::decode(&encoded).ok()?;
+        let set = SiblingSet::decode(set).ok()?;
         self.keys.entry(encoded).or_insert_with(|| States { key, sets: SmallVec::new() }).sets.push((digest, set));
         Some(())
     }

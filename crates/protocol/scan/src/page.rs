@@ -61,7 +61,8 @@ impl Page {
         check(&request, is_cursor)?;
         let mut known: Vec<_> = std::mem::take(&mut request.known).into_iter().zip(0..).collect();
         known.sort_unstable();
-        let (unchanged, response) = (vec![0; known.len().div_ceil(8)], ScanResponse::default());
+        let unchanged = vec![0; known.len().div_ceil(8)];
+        let response = ScanResponse::default();
         Ok(Self { request, partition, limits, known, unchanged, response, bytes: 0, reads: 0 })
     }
 

@@ -29,7 +29,8 @@ pub struct Reading {
 
 /// Begins to answer a request.
 pub fn serve(request: NodeScanRequest, node: &impl Surroundings, disk: &impl PartitionFacts) -> Served {
-    let (ring, partition) = (node.ring(), Partition(request.partition));
+    let ring = node.ring();
+    let partition = Partition(request.partition);
     if request.epoch != ring.epoch() {
         return Served::Response(NodeScanResponse::OtherEpoch(ring.epoch()));
     }
@@ -39,7 +40,8 @@ pub fn serve(request: NodeScanRequest, node: &impl Surroundings, disk: &impl Par
     let was_complete = is_complete(&request, node, disk);
     let root = disk.root(partition);
     let read_range = |range: &Range, records, hints| {
-        let (after, until) = (range.after.clone(), range.until.clone());
+        let after = range.after.clone();
+        let until = range.until.clone();
         let bytes_max = READ_BYTES_MAX.min(range.bytes as usize);
         Read::Range(Box::new(RangeRead { partition, after, until, records, hints, bytes_max }))
     };
@@ -114,7 +116,8 @@ impl Reading {
     ) -> (NodeScanResponse, Vec<RecordKey>) {
         let complete = self.was_complete && still_complete && read.iter().all(|entry| entry.state.is_ok());
         let digests_only = matches!(self.request.wanted, Wanted::Digests { .. });
-        let (mut entries, mut damaged) = (Vec::with_capacity(read.len()), Vec::new());
+        let mut entries = Vec::with_capacity(read.len());
+        let mut damaged = Vec::new();
         for ScanEntry { key, state } in read {
             match state {
                 Ok((set, digest)) => {

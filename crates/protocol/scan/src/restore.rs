@@ -112,7 +112,8 @@ impl Restore {
     }
 
     fn get(&self) -> RestoreStep {
-        let (bucket, key) = (self.bucket.clone(), self.record.key.clone());
+        let bucket = self.bucket.clone();
+        let key = self.record.key.clone();
         RestoreStep::Request(match self.is_typed {
             true => ClientRequest::Fetch(FetchRequest { bucket, key, r: self.r }),
             false => ClientRequest::Get(GetRequest { bucket, key, r: self.r }),
@@ -143,7 +144,9 @@ impl Restore {
     }
 
     fn write(&mut self) -> RestoreStep {
-        let (bucket, key, context) = (self.bucket.clone(), self.record.key.clone(), self.record.context.clone());
+        let bucket = self.bucket.clone();
+        let key = self.record.key.clone();
+        let context = self.record.context.clone();
         RestoreStep::Request(match self.record.values.pop() {
             None if self.written > 0 || context.is_empty() => return RestoreStep::Done(Ok(Stored::Written)),
             value if self.is_typed => {
@@ -159,7 +162,8 @@ impl Restore {
         if self.written == 0 {
             return refused;
         }
-        let (written, all) = (self.written, self.written + 1 + self.record.values.len());
+        let written = self.written;
+        let all = self.written + 1 + self.record.values.len();
         let message =
             format!("the key got {written} of its {all} values, and the next one failed: {}", refused.message);
         Refused::new(refused.code, message)

@@ -99,13 +99,16 @@ impl Round {
     /// The next requests. `None` if the round is over.
     pub fn ask(&mut self, now_us: u64) -> Option<Vec<(NodeId, NodeScanRequest)>> {
         let (stage, nodes, wanted) = self.next_stage()?;
-        (self.stage, self.asked, self.asked_us) = (stage, nodes.into_iter().collect(), now_us);
+        self.stage = stage;
+        self.asked = nodes.into_iter().collect();
+        self.asked_us = now_us;
         let request = NodeScanRequest { epoch: self.epoch, partition: self.partition, wanted };
         Some(self.asked.iter().map(|node| (*node, request.clone())).collect())
     }
 
     fn next_stage(&mut self) -> Option<(Stage, Vec<NodeId>, Wanted)> {
-        let (range, twice) = (self.merge.range.clone(), self.merge.range.bytes.saturating_mul(2));
+        let range = self.merge.range.clone();
+        let twice = self.merge.range.bytes.saturating_mul(2);
         if !self.unsurveyed.is_empty() {
             Some((Stage::Survey, take(&mut self.unsurveyed), Wanted::Survey))
         } else if !self.holders.is_empty() {
@@ -175,7 +178,8 @@ impl Round {
         }
         if self.stage == Stage::States {
             // A tree also counts damaged records, so the root of an incomplete answer says nothing.
-            (self.has_states, self.root) = (true, complete.then_some(root));
+            self.has_states = true;
+            self.root = complete.then_some(root);
         }
         if !complete {
             self.missing.insert(from);

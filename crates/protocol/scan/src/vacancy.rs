@@ -30,7 +30,9 @@ pub fn place_of(bucket: &BucketSettings, key: &[u8], node: &impl Surroundings) -
 impl Vacancy {
     /// Returns the requests to ask. `None` if a replica is not up, because other nodes may then have its records.
     pub fn new(keys: &[RecordKey], node: &impl Surroundings) -> Option<(Self, Vec<(NodeId, NodeScanRequest)>)> {
-        let (ring, first, last) = (node.ring(), keys.iter().min()?, keys.iter().max()?);
+        let ring = node.ring();
+        let first = keys.iter().min()?;
+        let last = keys.iter().max()?;
         let partition @ Partition(number) = first.partition();
         let is_up = |index: &u16| node.member(usize::from(*index)).standing == Standing::Up;
         if last.partition() != partition || !ring.walk_ids(partition)[..ring.replicas()].iter().all(is_up) {

@@ -33,7 +33,8 @@ fn main() {
                 };
                 micros_per_write(engine, shape, batch, hint_for)
             };
-            let (with, without) = (figure(None), figure(Some(NodeId(9))));
+            let with = figure(None);
+            let without = figure(Some(NodeId(9)));
             let engine = if on_disk { "files" } else { "memory" };
             println!(
                 "{engine}, depth {depth}, batches of {batch}: {with:.2} us a write with trees, {without:.2} us without"

@@ -120,8 +120,10 @@ pub fn update(
     mut fresh: impl FnMut() -> u64,
 ) -> Result<Next, ApplyError> {
     let set = decode_stored(current)?;
-    let (was_deleted, timestamp) = (set.is_deleted(), set.stamp(wall_ms, update.seen_latest));
-    let (mut own_epoch, mut taken) = (current.and_then(|record| record.own_epoch), None);
+    let was_deleted = set.is_deleted();
+    let timestamp = set.stamp(wall_ms, update.seen_latest);
+    let mut own_epoch = current.and_then(|record| record.own_epoch);
+    let mut taken = None;
     let next_dot = |set: &SiblingSet| {
         let (dot, epoch) = mint(set, &update.seen, minter, own_epoch, || *taken.get_or_insert_with(&mut fresh));
         own_epoch = Some(epoch);
@@ -180,9 +182,14 @@ pub fn merge(current: Option<&Record>, input: MergeInput) -> Result<Next, ApplyE
             return Ok(next(set, None, None, false));
         }
         let record = Record { own_epoch: None, digest: input.digest, set: input.set };
-        let (siblings, deleted) = (received.siblings().len(), received.is_deleted());
+        let siblings = received.siblings().len();
+        let deleted = received.is_deleted();
         let timestamp = Timestamp::default();
-        let (changed, dot, values, superseded, was_deleted) = (true, None, 0, 0, false);
+        let changed = true;
+        let dot = None;
+        let values = 0;
+        let superseded = 0;
+        let was_deleted = false;
         return Ok(Next { record, changed, dot, timestamp, siblings, values, superseded, deleted, was_deleted });
     };
     let mut set = decode_stored(current)?;

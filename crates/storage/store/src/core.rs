@@ -181,7 +181,8 @@ impl Core {
         });
         let totals = Totals { commit: found.commit.max(opened.high_water), ..found };
         let notes = Notes::new(settings.leaf_notes);
-        let (sweeps, lost_tail) = (Sweeps::default(), opened.lost_tail);
+        let sweeps = Sweeps::default();
+        let lost_tail = opened.lost_tail;
         let mut core = Core { live, settings, totals, epochs, notes, sweeps, stale: false, lost_tail };
         // This commit also invalidates the mark of a clean end.
         core.reserve_block(1, Batch::new())?;
@@ -307,7 +308,8 @@ impl Core {
         engine.reopen()?;
         self.live.tables.load(&*engine)?;
         let found = Totals::load(&*engine)?;
-        let (committed, commit) = (self.totals.commit, found.commit);
+        let committed = self.totals.commit;
+        let commit = found.commit;
         // These commits were durable, and the engine has lost them. The next opening has to report it.
         self.lost_tail |= commit < self.live.counters.synced.fetch_min(commit, Ordering::AcqRel);
         if commit < committed {
@@ -388,7 +390,8 @@ impl Core {
 
     /// What to keep beside the engine after a sync. Pass it as [`OpenFacts::Found`] at the next opening.
     pub fn high_water(&self) -> HighWater {
-        let (commit, epochs_end) = (self.live.counters.synced(), self.epochs.end());
+        let commit = self.live.counters.synced();
+        let epochs_end = self.epochs.end();
         HighWater { commit, epochs_end, clean: false, sync_failed: false, lost: self.lost_tail }
     }
 
@@ -509,6 +512,7 @@ fn examine(found: &Totals, facts: OpenFacts, new: bool, epochs: &mut Epochs) -> 
     if !clean || lost_tail {
         epochs.raise_watermark();
     }
-    let (commit, epoch_watermark) = (found.commit, epochs.watermark());
+    let commit = found.commit;
+    let epoch_watermark = epochs.watermark();
     Opened { new, clean, lost_tail, commit, high_water, epoch_watermark, trees_rebuilt: 0 }
 }

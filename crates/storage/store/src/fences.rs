@@ -93,7 +93,8 @@ fn stored_watermark(engine: &dyn Reading) -> Result<u64, EngineError> {
 
 fn stored(engine: &dyn Reading) -> Result<BTreeMap<Partition, u64>, EngineError> {
     let damaged = || EngineError::Damaged("the stored fences have a wrong length".into());
-    let (limit, bytes_max) = (usize::MAX, usize::MAX);
+    let limit = usize::MAX;
+    let bytes_max = usize::MAX;
     let all = Scan { space: Space::Meta, prefix: PREFIX, after: None, until: None, limit, bytes_max };
     let Page { entries, .. } = engine.scan(all)?;
     let parse = |(key, value): (Bytes, Bytes)| {

@@ -112,6 +112,8 @@ fn decode(slot: &[u8]) -> Option<(u32, HighWater)> {
     let sequence = u32::from_le_bytes(slot[4..8].try_into().ok()?);
     let commit = u64::from_le_bytes(slot[8..16].try_into().ok()?);
     let epochs_end = u64::from_le_bytes(slot[16..24].try_into().ok()?);
-    let (clean, sync_failed, lost) = (slot[24] & 1 != 0, slot[24] & 2 != 0, slot[24] & 4 != 0);
+    let clean = slot[24] & 1 != 0;
+    let sync_failed = slot[24] & 2 != 0;
+    let lost = slot[24] & 4 != 0;
     Some((sequence, HighWater { commit, epochs_end, clean, sync_failed, lost }))
 }

@@ -108,7 +108,8 @@ impl Head {
         if format != RECORD_FORMAT {
             return Err(RecordError::NewerFormat(format));
         }
-        let (own_epoch, digest) = (word(1), word(9));
+        let own_epoch = word(1);
+        let digest = word(9);
         Ok(Head { own_epoch: (own_epoch != 0).then_some(own_epoch), digest })
     }
 }

@@ -117,7 +117,8 @@ mod tests {
         messages.iter().for_each(|message| put(message, &mut bytes));
         bytes.put_u32_le(PONG);
         for step in [1, 5, 1000, bytes.len()] {
-            let (mut received, mut found) = (Received::default(), Vec::new());
+            let mut received = Received::default();
+            let mut found = Vec::new();
             for part in bytes.chunks(step) {
                 received.bytes.extend_from_slice(part);
                 while let Some(next) = received.next(1 << 20).unwrap() {

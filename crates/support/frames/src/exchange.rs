@@ -211,7 +211,9 @@ where
                 Poll::Ready(written) => self.to_send.advance(written.map_err(broke)?),
                 Poll::Pending => return Ok(sent),
             }
-            (sent, self.written, self.to_flush) = (true, true, true);
+            sent = true;
+            self.written = true;
+            self.to_flush = true;
         }
         if self.large.take().is_some() {
             self.to_send = BytesMut::new();
@@ -234,7 +236,8 @@ where
         if self.look.poll_tick(cx).is_pending() {
             return Ok(false);
         }
-        let (heard, written) = (std::mem::take(&mut self.heard), std::mem::take(&mut self.written));
+        let heard = std::mem::take(&mut self.heard);
+        let written = std::mem::take(&mut self.written);
         if self.writing == Writing::Closed {
             return Err(Status::unavailable("the other side has not closed the connection in time"));
         }

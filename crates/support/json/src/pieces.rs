@@ -18,7 +18,8 @@ pub fn found_in_pieces(
 ) -> (usize, impl Iterator<Item = Bytes> + Send + use<>) {
     let empty = format!("{}\n", crate::found(key, bucket, &[], context));
     // Only the context follows the values, and its alphabet has no bracket.
-    let (length, end) = (empty.len(), empty.rfind(']').expect("the values are a list"));
+    let length = empty.len();
+    let end = empty.rfind(']').expect("the values are a list");
     let mut head = Bytes::from(empty);
     let tail = head.split_off(end);
     let length = length + values.iter().map(|value| length_of(value)).sum::<usize>() + values.len().saturating_sub(1);

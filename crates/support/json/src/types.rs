@@ -68,14 +68,17 @@ impl Changes {
     pub fn into_request(self, bucket: String, key: Bytes) -> UpdateRequest {
         let [add, remove] = [self.add, self.remove].map(|names| names.into_iter().map(|name| name.0).collect());
         let put = self.put.into_iter().map(|(name, value)| (name, value.0)).collect();
-        let (increment, clear) = (self.increment.map(|amount| amount.0), self.clear);
+        let increment = self.increment.map(|amount| amount.0);
+        let clear = self.clear;
         UpdateRequest { bucket, key, add, put, remove, increment, clear, ..UpdateRequest::default() }
     }
 }
 
 /// Counts those outside of strings.
 fn commas(json: &[u8]) -> usize {
-    let (mut bytes, mut is_quoted, mut commas) = (json.iter(), false, 0);
+    let mut bytes = json.iter();
+    let mut is_quoted = false;
+    let mut commas = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => _ = bytes.next(),

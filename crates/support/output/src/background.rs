@@ -191,7 +191,8 @@ mod tests {
     const ALL: usize = usize::MAX;
 
     fn queue() -> (Queue, Sender<usize>, Receiver<String>) {
-        let ((takes, to_take), (read, text)) = (channel(), channel());
+        let (takes, to_take) = channel();
+        let (read, text) = channel();
         let notice = |lines: u64| format!("{lines} missing\n");
         (Queue::start(Pipe { takes: to_take, read }, Some(Box::new(notice))).unwrap(), takes, text)
     }

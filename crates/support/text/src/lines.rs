@@ -143,7 +143,8 @@ impl<R: Read> Text<R> {
         let mut bytes = [0; 8 << 10];
         let read = if self.raw.len() < 4 { self.take(&mut bytes)? } else { 0 };
         self.raw.extend_from_slice(&bytes[..read]);
-        (self.taken, self.text) = (0, Vec::new());
+        self.taken = 0;
+        self.text = Vec::new();
         let decoded = encoding::from_utf16(&self.raw, order, &mut self.text);
         self.raw.drain(..decoded);
         // A character has at most four bytes, so a longer undecodable rest is not the beginning of one.

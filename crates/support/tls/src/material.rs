@@ -163,7 +163,9 @@ impl Material {
     /// # Errors
     /// One of them can't be used, or they don't fit together.
     pub fn load(files: &Files) -> Result<Self, LoadError> {
-        let (certificate, key, trust) = (read(&files.certificate)?, read(&files.key)?, read(&files.trust)?);
+        let certificate = read(&files.certificate)?;
+        let key = read(&files.key)?;
+        let trust = read(&files.trust)?;
         let digest = digest_of(&[&certificate, &key, &trust]);
         let chain = certificates(&files.certificate, &certificate)?;
         let key = private_key(&files.key, &key)?;

@@ -70,7 +70,9 @@ impl Name {
     /// Parses a URI of a certificate. `None` if it is another kind of URI.
     pub fn parse(uri: &str) -> Option<Self> {
         let mut parts = uri.strip_prefix(SCHEME)?.split('/');
-        let (cluster, role, name) = (parts.next()?, parts.next()?, parts.next()?);
+        let cluster = parts.next()?;
+        let role = parts.next()?;
+        let name = parts.next()?;
         let role = Role::ALL.into_iter().find(|known| known.word() == role)?;
         // An escaped `*` is no name: only a certificate that says `*` is valid for every node.
         let name = if name == ANY { ANY.to_owned() } else { unescape(name).filter(|name| name != ANY)? };

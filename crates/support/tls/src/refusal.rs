@@ -19,7 +19,8 @@ impl Error for WrongPeer {}
 
 /// Why this side or the other refused TLS, as far as that is known. `None` if the error has another cause.
 pub fn refusal(error: &(dyn Error + 'static)) -> Option<String> {
-    let (mut next, mut last) = (Some(error), error);
+    let mut next = Some(error);
+    let mut last = error;
     while let Some(error) = next {
         last = error;
         if let Some(stranger) = error.downcast_ref::<WrongPeer>() {

@@ -53,7 +53,8 @@ pub struct Failed {
 
 impl From<&dynamo_client::Error> for Failed {
     fn from(error: &dynamo_client::Error) -> Self {
-        let (kind, maybe) = (format!("{:?}", error.code), error.may_have_happened());
+        let kind = format!("{:?}", error.code);
+        let maybe = error.may_have_happened();
         Self { kind, maybe, message: error.message.clone() }
     }
 }

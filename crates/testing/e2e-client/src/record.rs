@@ -81,7 +81,8 @@ impl Recorder {
         let id = inner.next;
         inner.say(&Line::Write { id, at: now_us(), client, key, delete, seen: seen.to_vec() })?;
         inner.next += 1;
-        let (full, next_key) = (inner.full, inner.next_key);
+        let full = inner.full;
+        let next_key = inner.next_key;
         if let Some(hot) = inner.hot.iter_mut().find(|hot| hot.key == key) {
             hot.writes += 1;
             // Keys have numbers of 16 bits. When these run out, the last keys stay in use.
@@ -105,7 +106,8 @@ impl Inner {
 
 /// Turns values into the numbers of their writes. Values that no test client wrote are returned separately.
 pub fn told(values: &[Bytes]) -> (Vec<WriteId>, Vec<String>) {
-    let (mut found, mut strange) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut strange = Vec::new();
     for value in values {
         let number = value.get(4..8).and_then(|number| Some(WriteId::from_be_bytes(number.try_into().ok()?)));
         match number.filter(|number| value_of(*number, VALUE_BYTES) == value) {
@@ -217,7 +219,8 @@ impl Past {
                     bail!("another history begins in the middle of one");
                 }
                 self.terms.buckets = buckets.iter().map(|(_, bucket)| *bucket).collect();
-                (self.run, self.buckets) = (run, buckets);
+                self.run = run;
+                self.buckets = buckets;
             }
             Line::Write { id, at, client, key, delete, seen } => {
                 if id as usize != self.history.writes.len() || seen.iter().any(|seen| *seen >= id) {
@@ -242,7 +245,8 @@ impl Past {
                 // This includes keys that were read, but never written.
                 self.terms.keys = self.terms.keys.max(key + 1);
                 let (found, strange) = self.of_key(key, found, strange);
-                let (found, strange) = (found.into(), strange.into_iter().map(Bytes::from).collect());
+                let found = found.into();
+                let strange = strange.into_iter().map(Bytes::from).collect();
                 let read = ReadRecord { client, key, began_us: began, ended_us: at, found, strange };
                 self.history.reads.push(read);
             }
@@ -255,7 +259,8 @@ impl Past {
                 let (standing, strange) = self.of_key(key, found, strange);
                 self.terms.nodes = self.terms.nodes.max(u8::try_from(nodes).unwrap_or(u8::MAX));
                 self.terms.apart = self.terms.nodes; // a history does not tell which nodes were cut off
-                let (siblings, at) = (standing.len() + strange.len(), usize::from(key));
+                let siblings = standing.len() + strange.len();
+                let at = usize::from(key);
                 self.endings.resize(self.endings.len().max(at + 1), None);
                 self.endings[at] = Some(Ending { standing, strange, siblings, actors: 0 });
                 self.differing.retain(|(known, _)| *known != key);

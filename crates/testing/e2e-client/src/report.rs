@@ -53,7 +53,8 @@ impl Report {
             .map(|key| past.endings.get(usize::from(key)).cloned().flatten().unwrap_or_default())
             .collect();
         let evidence = Evidence::new(&past.terms, &past.history, &endings);
-        let (mut found, mut gone) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut gone = Vec::new();
         if let Some(key) = unread.first() {
             // If a key was never read back, nothing can be said about its writes.
             let what = format!("{} keys were never read back, the first is {key}: run finish", unread.len());
@@ -63,7 +64,8 @@ impl Report {
             found.extend(violations(&evidence));
         }
         found.extend(past.differing.iter().map(|(key, what)| Violation::new("agreement", Some(*key), what.clone())));
-        let (mut reads_failed, mut errors) = (BTreeMap::new(), BTreeMap::new());
+        let mut reads_failed = BTreeMap::new();
+        let mut errors = BTreeMap::new();
         for failure in past.failures.iter().filter(|failure| !failure.write) {
             count(failure, &mut reads_failed, &mut errors);
         }

@@ -138,7 +138,10 @@ mod tests {
 
     #[test]
     fn nodes_differ_if_one_tells_another_thing_or_nothing() {
-        let (one, same, other, none) = (found(&[1, 2]), found(&[1, 2]), found(&[2]), Err("down".to_owned()));
+        let one = found(&[1, 2]);
+        let same = found(&[1, 2]);
+        let other = found(&[2]);
+        let none = Err("down".to_owned());
         assert_eq!(differs(&[("a", &one), ("b", &same)]), None);
         assert_eq!(differs(&[("a", &one), ("b", &same), ("c", &other)]).unwrap(), "a tells [1, 2][], and c [2][]");
         assert!(differs(&[("a", &one), ("b", &none)]).unwrap().contains("b can't read it"));

@@ -70,7 +70,8 @@ pub async fn run(mut config: Config, load: &Load, at: &Path) -> anyhow::Result<(
         let tell = tokio::spawn(tell(done.clone()));
         let writers = (0..load.writers).map(|number| {
             let pace = Duration::from_secs(1) * u32::from(load.writers) / load.rate;
-            let (client, recorder) = (client.clone(), recorder.clone());
+            let client = client.clone();
+            let recorder = recorder.clone();
             let writer =
                 Writer { number, client, recorder, run: run.clone(), done: done.clone(), held: HashMap::new() };
             tokio::spawn(writer.work(pace, stop.clone()))
@@ -196,7 +197,8 @@ impl Writer {
                 50..60 => self.write(key, Held::default(), false).await?,
                 roll => {
                     if let Some(values) = self.read(key).await? {
-                        let (held, delete) = (self.held[&key].clone(), roll >= 95);
+                        let held = self.held[&key].clone();
+                        let delete = roll >= 95;
                         if values > 0 || !delete {
                             self.write(key, held, delete).await?;
                         }
@@ -217,7 +219,8 @@ impl Writer {
 
     /// Reads a key, and keeps the context. Returns the number of its values, if the read succeeded.
     async fn read(&mut self, key: u16) -> anyhow::Result<Option<usize>> {
-        let (client, began) = (self.number, now_us());
+        let client = self.number;
+        let began = now_us();
         let outcome = self.client.get(&self.bucket(key), name(&self.run, key), None).await;
         let at = now_us();
         match outcome {
@@ -237,7 +240,9 @@ impl Writer {
     }
 
     async fn write(&mut self, key: u16, held: Held, delete: bool) -> anyhow::Result<()> {
-        let (bucket, of, context) = (self.bucket(key), name(&self.run, key), held.context);
+        let bucket = self.bucket(key);
+        let of = name(&self.run, key);
+        let context = held.context;
         let id = self.recorder.begins(self.number, key, delete, &held.seen)?;
         let outcome = match delete {
             true => self.client.delete(Delete { bucket, key: of, context, w: None }).await,

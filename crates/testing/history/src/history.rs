@@ -206,10 +206,8 @@ impl History {
 
     /// How many versions of a key were minted.
     pub fn versions(&self, key: u16) -> usize {
-        let (first, last) = (
-            Actor { node: 0, incarnation: 0, key_epoch: 0 },
-            Actor { node: u128::MAX, incarnation: u64::MAX, key_epoch: u64::MAX },
-        );
+        let first = Actor { node: 0, incarnation: 0, key_epoch: 0 };
+        let last = Actor { node: u128::MAX, incarnation: u64::MAX, key_epoch: u64::MAX };
         let range = (key, Dot { actor: first, counter: 0 })..=(key, Dot { actor: last, counter: u64::MAX });
         self.dots.range(range).count()
     }
@@ -294,7 +292,8 @@ pub mod tests {
     pub fn history(writes: &[&[WriteId]]) -> History {
         let mut history = History::default();
         for (at, seen) in writes.iter().enumerate() {
-            let (began_us, ended_us) = (at as u64 * 10, Some(at as u64 * 10 + 5));
+            let began_us = at as u64 * 10;
+            let ended_us = Some(at as u64 * 10 + 5);
             history.begin_write(WriteRecord { outcome: WriteOutcome::Acknowledged, began_us, ended_us, ..write(seen) });
         }
         history

@@ -63,11 +63,13 @@ impl Transaction {
 pub fn check(history: &[Transaction]) -> Option<Violation> {
     let lists: BTreeMap<u16, &[usize]> = history.last()?.reads.iter().map(|(item, list)| (*item, &list[..])).collect();
     let list = |item: &u16| lists.get(item).copied().unwrap_or_default();
-    let (mut happened, mut later) = (vec![false; history.len()], vec![Vec::new(); history.len()]);
+    let mut happened = vec![false; history.len()];
+    let mut later = vec![Vec::new(); history.len()];
     for (number, transaction) in history.iter().enumerate() {
         let times = |item| list(item).iter().filter(|its| **its == number).count();
         let counts: Vec<usize> = transaction.writes.iter().map(times).collect();
-        let (all, none) = (counts.iter().all(|count| *count == 1), counts.iter().all(|count| *count == 0));
+        let all = counts.iter().all(|count| *count == 1);
+        let none = counts.iter().all(|count| *count == 0);
         happened[number] = match transaction.outcome {
             TransactionOutcome::Done(_) if all => true,
             TransactionOutcome::Unknown | TransactionOutcome::Refused if none => continue,
@@ -101,7 +103,8 @@ pub fn check(history: &[Transaction]) -> Option<Violation> {
 
 /// The nodes of one cycle, in order.
 fn cycle(later: &[Vec<usize>]) -> Option<Vec<usize>> {
-    let (mut is_done, mut is_open) = (vec![false; later.len()], vec![false; later.len()]);
+    let mut is_done = vec![false; later.len()];
+    let mut is_open = vec![false; later.len()];
     for start in 0..later.len() {
         let mut path = vec![(start, later[start].iter())];
         while let Some((node, edges)) = path.last_mut() {
@@ -112,7 +115,8 @@ fn cycle(later: &[Vec<usize>]) -> Option<Vec<usize>> {
                 }
                 Some(next) => path.push((*next, later[*next].iter())),
                 None => {
-                    (is_done[*node], is_open[*node]) = (true, false);
+                    is_done[*node] = true;
+                    is_open[*node] = false;
                     path.pop();
                 }
             }

@@ -93,7 +93,8 @@ pub struct Done {
 impl Pod {
     /// Marks the process as up.
     pub fn comes_up(&mut self) {
-        (self.ran, self.ready) = (true, true);
+        self.ran = true;
+        self.ready = true;
     }
 }
 

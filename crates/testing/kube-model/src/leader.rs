@@ -36,7 +36,8 @@ struct Pending {
 impl Leader {
     /// An operator that has just started.
     pub fn new(spec: Wanted) -> Leader {
-        let (memory, cache) = (Memory::default(), Kube::default());
+        let memory = Memory::default();
+        let cache = Kube::default();
         Leader { memory, cache, spec, asleep_until: 0, looking_since: None, pending: None }
     }
 }
@@ -198,7 +199,9 @@ impl<S: Store> World<S> {
     /// Handles a write that is refused for good, or was a moment ago. The rest of the plan goes on, except for
     /// actions that need it.
     fn refuse(&mut self, at: usize, action: &Action) {
-        let (slot, now, leader) = (self.kube.slot.current.clone(), self.now, &mut self.leaders[at]);
+        let slot = self.kube.slot.current.clone();
+        let now = self.now;
+        let leader = &mut self.leaders[at];
         if !leader.memory.rests(action, now) {
             leader.memory.refuse(action, slot.as_ref(), ("Refused", "a quota is used up".to_owned()), now);
             self.log.push(format!("{now:>5} {action:?} refused"));

@@ -126,7 +126,8 @@ impl<S: Store> World<S> {
         }
         let nodes = S::new(wanted.n);
         let leaders = (0..operators).map(|_| Leader::new(wanted.clone())).collect();
-        let (chance, weather) = (Chance(seed), Weather::default());
+        let chance = Chance(seed);
+        let weather = Weather::default();
         let (writes, carried, bad, deaths, log, fell, up_since, held, retired_before) = Default::default();
         let mut world = Self {
             seed,

@@ -92,7 +92,9 @@ impl Nodes {
     /// Founds the ring. The founders are complete from the start, because there is no data yet.
     pub fn found(&mut self, members: BTreeMap<PodId, u32>) {
         self.replicas = ring_of(self.n, &members);
-        (self.members, self.version, self.epoch) = (members, 1, 1);
+        self.members = members;
+        self.version = 1;
+        self.epoch = 1;
     }
 
     /// Whether the node's process runs.
@@ -253,7 +255,9 @@ impl Nodes {
         if version != self.version || self.change.is_some() || !self.majority() {
             return Err("the ring has moved on, or nobody answers".to_owned());
         }
-        let (mut joins, mut leaves, mut removes) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut joins = BTreeSet::new();
+        let mut leaves = BTreeSet::new();
+        let mut removes = BTreeSet::new();
         let mut after = self.members.clone();
         for edit in edits {
             match edit {
@@ -291,7 +295,8 @@ impl Nodes {
             return Err("fewer than N would stay".to_owned());
         }
         self.version += 1;
-        let (id, left) = (self.version, 3 + chance.below(20));
+        let id = self.version;
+        let left = 3 + chance.below(20);
         let replicas_after = ring_of(self.n, &after);
         self.change = Some(Change { id, joins, leaves, removes, after, replicas_after, left, cancelled: false });
         Ok(())
@@ -301,7 +306,8 @@ impl Nodes {
     pub fn cancel(&mut self, id: u64, now: u64) -> Result<(), String> {
         let change = self.change.as_mut().filter(|change| change.id == id && !change.cancelled);
         let change = change.ok_or("there is no such change")?;
-        (change.cancelled, change.left) = (true, change.left.min(4));
+        change.cancelled = true;
+        change.left = change.left.min(4);
         let joins = std::mem::take(&mut change.joins);
         change.leaves.clear();
         self.version += 1;
@@ -338,7 +344,8 @@ impl Nodes {
         }
         let mut nodes = BTreeMap::new();
         for (pod, disk) in &self.up {
-            let (incarnation, refilling) = (self.disks[disk].incarnation, self.lacks(pod) as u32);
+            let incarnation = self.disks[disk].incarnation;
+            let refilling = self.lacks(pod) as u32;
             let hints = if self.members.contains_key(pod) { self.hints(now) } else { 0 };
             nodes.insert(pod.clone(), NodeView { up: true, incarnation, refilling, hints, ..NodeView::default() });
         }

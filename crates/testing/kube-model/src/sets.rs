@@ -154,10 +154,12 @@ impl Kube {
     /// Creates missing pods: one first, then twice as many each time. Returns false if one can't be created. The pods
     /// after that batch are not tried then.
     fn fill(&mut self, name: &str, set: &Set, present: &str) -> bool {
-        let (mut next, mut at_once) = (0, 1);
+        let mut next = 0;
+        let mut at_once = 1;
         while next < set.replicas {
             let batch = next..(next + at_once).min(set.replicas);
-            (next, at_once) = (batch.end, at_once * 2);
+            next = batch.end;
+            at_once = at_once * 2;
             let failed = batch.filter(|ordinal| !self.make(PodId::new(name, *ordinal), set, present)).count();
             if failed > 0 {
                 return false;
@@ -177,7 +179,9 @@ impl Kube {
             return false;
         }
         if claim.is_none() {
-            let (uid, version, size_bytes) = (self.fresh(), self.fresh(), set.storage_bytes);
+            let uid = self.fresh();
+            let version = self.fresh();
+            let size_bytes = set.storage_bytes;
             let (mark, deleting, held, host) = Default::default();
             self.claims.insert(pod.clone(), Claim { uid, version, size_bytes, mark, deleting, held, host });
         }
@@ -227,7 +231,8 @@ impl Kube {
         if status != set.status {
             let fresh = self.fresh();
             let set = self.sets.get_mut(name).expect("it is there");
-            (set.status, set.version) = (status, fresh);
+            set.status = status;
+            set.version = fresh;
         }
     }
 }

@@ -115,7 +115,8 @@ impl<S: Store> World<S> {
                 self.kube.edit_set(set, |set| set.replicas = *to);
             }
             Action::ShrinkSet { set, to, version, cleared, .. } => {
-                let (from, named) = (self.kube.set(set, version)?.replicas, cleared.len() as u32);
+                let from = self.kube.set(set, version)?.replicas;
+                let named = cleared.len() as u32;
                 self.kube.edit_set(set, |set| set.replicas = *to);
                 assert_eq!(from - to, named, "a receipt for each pod that goes");
                 for ordinal in *to..from {
@@ -178,13 +179,15 @@ impl<S: Store> World<S> {
             Action::MarkClaim { pod, version, mark, .. } => {
                 let claim = self.kube.claims.get_mut(pod).filter(|claim| claim.version == *version);
                 let claim = claim.ok_or_else(conflict)?;
-                (claim.mark, claim.version) = (*mark, fresh);
+                claim.mark = *mark;
+                claim.version = fresh;
             }
             Action::GrowClaim { pod, version, to_bytes } => {
                 let claim = self.kube.claims.get_mut(pod).filter(|claim| claim.version == *version);
                 let claim = claim.ok_or_else(conflict)?;
                 assert!(*to_bytes > claim.size_bytes, "a volume never shrinks");
-                (claim.size_bytes, claim.version) = (*to_bytes, fresh);
+                claim.size_bytes = *to_bytes;
+                claim.version = fresh;
             }
             Action::DeleteClaim { pod, uid, version, cleared, .. } => {
                 assert_eq!(cleared.pod(), pod);
@@ -196,7 +199,8 @@ impl<S: Store> World<S> {
                     }
                     self.judge_deletion(pod);
                     let claim = self.kube.claims.get_mut(pod).expect("it is there");
-                    (claim.deleting, claim.version) = (true, fresh);
+                    claim.deleting = true;
+                    claim.version = fresh;
                 }
             }
             other => panic!("not about a claim: {other:?}"),

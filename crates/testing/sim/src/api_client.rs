@@ -69,7 +69,8 @@ impl ApiClients {
     fn compose(&mut self, call: ApiCall, now_us: u64) -> Option<(Operation, Json, Option<Command>)> {
         use CallKind::*;
         let now_seconds = (EPOCH_MS + now_us / 1000) / 1000;
-        let (key, number) = (json!({ "S": format!("item-{}", call.item) }), self.chance.below(1 << 48) as i64);
+        let key = json!({ "S": format!("item-{}", call.item) });
+        let number = self.chance.below(1 << 48) as i64;
         let n = |number: i64| json!({ "N": number.to_string() });
         let put = json!({ "Item": { "k": key, "n": n(number) } });
         let update = |expression: &str, value: i64| {
@@ -164,7 +165,8 @@ fn value_in(response: &Json, called: &Called) -> Value {
 impl Kernel {
     /// Records the beginning of a call, and returns its number and body. Until it is answered, its outcome is unknown.
     pub fn api_call(&mut self, call: ApiCall) -> Option<(usize, Operation, Bytes)> {
-        let (clients, now) = (&mut self.api_clients, self.now);
+        let clients = &mut self.api_clients;
+        let now = self.now;
         if let Some(create) = self.shape.plan.calls.iter().find(|call| call.what == CallKind::CreateBank) {
             clients.bank.accounts = clients.bank.accounts.max(create.item);
         }
@@ -175,7 +177,8 @@ impl Kernel {
         if operation.has_field("TableName") {
             body["TableName"] = call.what.table().into();
         }
-        let (number, outcome) = (clients.calls.len(), TableCallOutcome::Unknown);
+        let number = clients.calls.len();
+        let outcome = TableCallOutcome::Unknown;
         clients.calls.push(Called {
             call,
             command,

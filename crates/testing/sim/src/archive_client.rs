@@ -149,15 +149,18 @@ impl ArchiveClient {
             if let (Some(base), Some(mark)) = (&mut session.scanned, &mark)
                 && known_bad == Some(KnownBad::Table(BadTable::ArchiveMarkAfterBackup))
             {
-                (base.mark, base.first_segment) = (mark.clone(), self.segments.len());
+                base.mark = mark.clone();
+                base.first_segment = self.segments.len();
             }
             if let Some(mark) = mark.filter(|_| session.scanning.is_none() && now_us >= session.base_us + BASE_US) {
-                let (first_segment, from_us) = (self.segments.len(), self.rounds.last().map_or(0, |round| round.2));
+                let first_segment = self.segments.len();
+                let from_us = self.rounds.last().map_or(0, |round| round.2);
                 session.scanning =
                     Some(Base { window, mark, first_segment, items: BTreeMap::new(), from_us, scanned: 0 });
                 session.base_us = now_us;
             }
-            (session.round_us, session.waiting) = (now_us, (0..partitions).collect());
+            session.round_us = now_us;
+            session.waiting = (0..partitions).collect();
         }
         // Like the real one it does not ask all at once, so a crash can leave a new window without some cursors.
         let first = session.waiting.iter().take(partitions.div_ceil(2).into());
@@ -234,7 +237,9 @@ impl ArchiveClient {
         self.forks.extend(round.ended.iter().map(|(_, why)| *why).filter(|why| *why != WindowEnd::Overflow));
         if !round.ended.is_empty() {
             cover!("archive.span_ended");
-            (self.window, session.scanning, session.scanned) = (None, None, None);
+            self.window = None;
+            session.scanning = None;
+            session.scanned = None;
             session.open.clear();
         }
         self.segments.push(round.segment);

@@ -64,13 +64,16 @@ impl BankClients {
                 json!({ "AttributeDefinitions": attributes, "KeySchema": keys, "BillingMode": "PAY_PER_REQUEST" });
             return (Operation::CreateTable, table);
         }
-        let (place, accounts) = (self.history.len(), self.accounts.max(call.item + 1).max(3));
+        let place = self.history.len();
+        let accounts = self.accounts.max(call.item + 1).max(3);
         let mut transaction = Transaction::begin(now_us);
         let composed = match call.what {
             CallKind::Transfer => {
                 let others: Vec<u16> = (0..accounts).filter(|account| *account != call.item).collect();
-                let (at, amount) = (chance.below(others.len() as u64) as usize, chance.between(1, 100) as i64);
-                let (to, checked) = (others[at], others[(at + 1) % others.len()]);
+                let at = chance.below(others.len() as u64) as usize;
+                let amount = chance.between(1, 100) as i64;
+                let to = others[at];
+                let checked = others[(at + 1) % others.len()];
                 let mut items = vec![
                     json!({ "Update": update(call.item, place, -amount) }),
                     json!({ "Update": update(to, place, amount) }),

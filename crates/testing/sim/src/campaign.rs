@@ -72,7 +72,8 @@ impl Campaign {
 
     /// Makes the runs. After each one it calls `done` with the numbers of passed and failed runs.
     pub fn go(&self, done: impl Fn(u64, u64) + Sync) -> Tally {
-        let (next, stop) = (AtomicU64::new(self.first), AtomicBool::new(false));
+        let next = AtomicU64::new(self.first);
+        let stop = AtomicBool::new(false);
         let tally = Mutex::new(Tally::default());
         let began = Instant::now();
         let worker = || {

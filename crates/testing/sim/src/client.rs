@@ -97,7 +97,8 @@ impl Client {
     fn send(&mut self, kernel: &mut Kernel) {
         let Some(mut current) = self.current.take() else { return };
         self.attempt += 1;
-        let (key, node) = (current.op.key, node_of(&current, kernel));
+        let key = current.op.key;
+        let node = node_of(&current, kernel);
         current.began_us = kernel.now;
         let request = if current.writing {
             let (write, request) = self.new_write(&current, node, kernel);
@@ -118,7 +119,8 @@ impl Client {
     }
 
     fn dispatch(&self, node: u8, request: ClientRequest, kernel: &mut Kernel) {
-        let (client, attempt) = (self.index, self.attempt);
+        let client = self.index;
+        let attempt = self.attempt;
         let endpoint = kernel.shape.nodes() + client;
         kernel.after(self.timeout(), Event::ClientTimeout { client, attempt });
         let Fate::Arrives { after_us, .. } = kernel.network.datagram(endpoint, node) else { return };
@@ -159,13 +161,15 @@ impl Client {
             say!(kernel, "client-{} sends write {write} of key-{key} to node-{node}", self.index);
             let changes = type_client::changes(current.op, write, (!sealed.is_empty()).then_some(&seen), kernel);
             // A node that reads for the client needs no more replicas for that than for the write.
-            let (settings, (bucket, key)) = (kernel.shape.bucket_of(key), names(key, kernel));
+            let settings = kernel.shape.bucket_of(key);
+            let (bucket, key) = names(key, kernel);
             let r = if settings.strict { 0 } else { settings.r.min(settings.w).into() };
             return (write, Operation::Update(Box::new(UpdateRequest { bucket, key, context: sealed, r, ..changes })));
         }
         let what = if delete { "deletes" } else { "puts" };
         say!(kernel, "client-{} {what} write {write} of key-{key} at node-{node}, having seen {seen:?}", self.index);
-        let ((bucket, key), context) = (names(key, kernel), sealed);
+        let (bucket, key) = names(key, kernel);
+        let context = sealed;
         if delete {
             return (write, Operation::Delete(DeleteRequest { bucket, key, context, w: 0 }));
         }
@@ -201,7 +205,9 @@ impl Client {
         found.sort_unstable();
         let seen: Seen = found.into();
         say!(kernel, "client-{} finds {seen:?} in key-{key}", self.index);
-        let (client, began_us, ended_us) = (self.index, current.began_us, kernel.now);
+        let client = self.index;
+        let began_us = current.began_us;
+        let ended_us = kernel.now;
         kernel.history.reads.push(ReadRecord { client, key, began_us, ended_us, found: seen.clone(), strange });
         self.go_on(Context { sealed, seen }, !values.is_empty(), kernel);
     }
@@ -220,7 +226,8 @@ impl Client {
         let writes_now = current.op.what == OpKind::Update || (current.op.what == OpKind::Delete && exists);
         self.contexts.insert(current.op.key, context);
         if writes_now {
-            (current.writing, current.tries) = (true, 0);
+            current.writing = true;
+            current.tries = 0;
             return self.send(kernel);
         }
         self.finish(kernel);
@@ -228,7 +235,8 @@ impl Client {
 
     fn written(&mut self, sealed: Bytes, kernel: &mut Kernel) {
         let Some(current) = &self.current else { return };
-        let (key, write) = (current.op.key, current.write.expect("a write was begun"));
+        let key = current.op.key;
+        let write = current.write.expect("a write was begun");
         let record = &mut kernel.history.writes[write as usize];
         record.outcome = WriteOutcome::Acknowledged;
         record.ended_us = Some(kernel.now);

@@ -20,10 +20,14 @@ pub fn guarantee_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Guarante
         return Guarantee::None;
     }
     let Some(clique) = clique_of(kernel, node) else { return Guarantee::None };
-    let (bucket, view, partition) = (shape.bucket_of(key), kernel.newest(), shape.partition(key));
-    let (walk, replicas) = (view.walk(partition), view.replicas(partition));
+    let bucket = shape.bucket_of(key);
+    let view = kernel.newest();
+    let partition = shape.partition(key);
+    let walk = view.walk(partition);
+    let replicas = view.replicas(partition);
     let reached = |nodes: &[u8]| nodes.iter().filter(|one| clique.contains(*one)).count();
-    let (w, outsider) = (usize::from(bucket.w), !walk.contains(&node));
+    let w = usize::from(bucket.w);
+    let outsider = !walk.contains(&node);
     match (bucket.strict, reached(replicas) >= w) {
         (true, true) => Guarantee::Succeeds,
         (true, false) => Guarantee::FailsAtOnce,

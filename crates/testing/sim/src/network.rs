@@ -134,13 +134,17 @@ impl Network {
     pub fn set_bad(&mut self, from: u8, to: u8, bad: Badness) {
         let Badness { slow_us, loss, duplicate, reorder } = bad;
         let way = self.way(from, to);
-        (way.slow_us, way.loss, way.duplicate, way.reorder) = (slow_us, loss, duplicate, reorder);
+        way.slow_us = slow_us;
+        way.loss = loss;
+        way.duplicate = duplicate;
+        way.reorder = reorder;
     }
 
     fn latency(&mut self, from: u8, to: u8) -> u64 {
         // A client is in the zone of the node that it asks.
         let is_far = usize::from(from.max(to)) < self.nodes && from % self.zones != to % self.zones;
-        let (base, jitter) = (self.latency_us + if is_far { self.zone_us } else { 0 }, self.jitter_us);
+        let base = self.latency_us + if is_far { self.zone_us } else { 0 };
+        let jitter = self.jitter_us;
         let way = self.way(from, to);
         // The square of an even distribution: most values are near the minimum, and some are three times the mean.
         let chance = way.chance.below(1 << 16);
@@ -194,7 +198,9 @@ impl Network {
         stream.generation += 1;
         stream.waiting_there.clear();
         stream.waiting_back.clear();
-        (stream.open, stream.ending, stream.unanswered) = (false, false, 0);
+        stream.open = false;
+        stream.ending = false;
+        stream.unanswered = 0;
         true
     }
 

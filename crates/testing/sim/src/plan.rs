@@ -209,7 +209,8 @@ impl Plan {
     /// What the cluster promises to its clients.
     pub fn terms(&self) -> Terms {
         let ClusterPlan { nodes, replication, siblings_max, .. } = self.cluster;
-        let (buckets, may_lose) = (self.buckets.clone(), self.may_lose());
+        let buckets = self.buckets.clone();
+        let may_lose = self.may_lose();
         // A cut turns one side into two. A node that comes back from any other fault has missed the writes of that
         // time.
         let apart = (1 + self.faults.len() + self.edits.len()).min(nodes.into()) as u8;

@@ -81,7 +81,8 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let unanswered = world.last_table_requests(unsettled.is_none());
     let of_calls = world.check_api(unsettled.is_none());
     let endings: Vec<Ending> = (0..plan.keys).map(|key| ending(&world, key)).collect();
-    let (terms, quarantine) = (plan.terms(), world.quarantine());
+    let terms = plan.terms();
+    let quarantine = world.quarantine();
     check_losses(&mut world.kernel, &endings, &quarantine);
     let of_types = (0..plan.keys).find_map(|key| check_typed(&mut world, key));
     count_excuses(&terms, &mut world.kernel.history, &endings);
@@ -102,9 +103,11 @@ pub fn run(plan: &Plan, telling: Telling, variant: Option<Variant>) -> Report {
     let (writes, reads) = clients.successes();
     // The last sighting of each key is its end.
     let reads = reads + world.kernel.typed_keys.values().map(|key| key.sightings.len() as u64 - 1).sum::<u64>();
-    let (acknowledged, reads) = (writes + history.acknowledged() as u64, reads + history.reads.len() as u64);
+    let acknowledged = writes + history.acknowledged() as u64;
+    let reads = reads + history.reads.len() as u64;
     if let Some(violation) = &violation {
-        let (now, line) = (world.kernel.now, format!("!!! {violation}"));
+        let now = world.kernel.now;
+        let line = format!("!!! {violation}");
         world.kernel.trace.line(now, line);
     }
     Report {
@@ -143,8 +146,10 @@ fn joined(world: &World, key: u16) -> SiblingSet {
 }
 
 fn check_typed(world: &mut World, key: u16) -> Option<Violation> {
-    let (data_type, set) = (world.kernel.shape.bucket_of(key).data_type?, joined(world, key));
-    let (value, kernel) = (dynamo_bucket_requests::types::value_of(data_type, &set), &mut world.kernel);
+    let data_type = world.kernel.shape.bucket_of(key).data_type?;
+    let set = joined(world, key);
+    let value = dynamo_bucket_requests::types::value_of(data_type, &set);
+    let kernel = &mut world.kernel;
     let covered = kernel.covered(key, set.causality());
     kernel.typed(key).sightings.push(Sighting { value, covered, began_us: u64::MAX, ended_us: u64::MAX });
     kernel.typed_keys[&key].check(key, &kernel.shape.plan, &kernel.history)
@@ -152,7 +157,8 @@ fn check_typed(world: &mut World, key: u16) -> Option<Violation> {
 
 /// What is left of a key at the end.
 fn ending(world: &World, key: u16) -> Ending {
-    let (joined, history) = (joined(world, key), &world.kernel.history);
+    let joined = joined(world, key);
+    let history = &world.kernel.history;
     let mut ending = Ending {
         siblings: joined.values().len(),
         actors: joined.causality().entries().len() + joined.causality().dots().len(),

@@ -119,7 +119,9 @@ impl StreamClient {
             }
             _ => {
                 let step = self.follower.next_step();
-                (self.open, self.is_idle, self.has_ended) = (None, step == NextStep::Pause, step == NextStep::End);
+                self.open = None;
+                self.is_idle = step == NextStep::Pause;
+                self.has_ended = step == NextStep::End;
                 let NextStep::Call(operation, mut body) = step else { return None };
                 if operation == Operation::GetRecords {
                     body["Limit"] = (*chance.pick(&[2, 1000])).into();

@@ -103,7 +103,8 @@ impl TableClients {
 
     /// The request as the checker sees it, and as the node does.
     fn compose(&mut self, planned: &TableRequest) -> (Command, Action) {
-        let (key, number) = (key_of(planned.item), self.chance.below(1 << 48) as i64);
+        let key = key_of(planned.item);
+        let number = self.chance.below(1 << 48) as i64;
         let seen = self.seen.get(&planned.item);
         let unchanged = seen.map_or(Condition::Absent, |(version, _)| Condition::Version(*version));
         let set_if = |value| Command::SetIf { expected: seen.map(|(_, number)| *number), value };
@@ -166,14 +167,17 @@ pub fn number_in(value: &[u8]) -> i64 {
 
 /// Behind the plan's items comes one for each partition, which the end of the run writes.
 pub fn partition_of(item: u16, shape: &Shape) -> u16 {
-    let (items, partitions) = (shape.plan.table.as_ref().map_or(0, |table| table.items), shape.plan.cluster.partitions);
+    let items = shape.plan.table.as_ref().map_or(0, |table| table.items);
+    let partitions = shape.plan.cluster.partitions;
     item.checked_sub(items).unwrap_or(item / 2 % PARTITIONS_USED * (partitions as u16 / PARTITIONS_USED))
 }
 
 impl Kernel {
     /// Records the beginning of a request. Until it is answered, it counts as one whose coordinator was lost.
     pub fn table_request(&mut self, planned: TableRequest) -> Option<(u64, Request)> {
-        let (clients, now, item) = (&mut self.table_clients, self.now, planned.item);
+        let clients = &mut self.table_clients;
+        let now = self.now;
+        let item = planned.item;
         if planned.what == RequestKind::Transfer {
             return Some((TRANSFER_CALLER, atomic::transfer(partition_of(item, &self.shape), &mut clients.chance)));
         }
@@ -181,12 +185,15 @@ impl Kernel {
         if command.is_write() && clients.is_crowded(&planned, now) {
             return None;
         }
-        let (caller, partition) = (clients.history.len(), partition_of(item, &self.shape));
-        let (outcome, ended_us) = (TableCallOutcome::Unknown, now + DEADLINE_US);
+        let caller = clients.history.len();
+        let partition = partition_of(item, &self.shape);
+        let outcome = TableCallOutcome::Unknown;
+        let ended_us = now + DEADLINE_US;
         clients.history.push(Operation { item, command, outcome, began_us: now, ended_us });
         clients.open.insert(caller, planned);
         say!(self, "node-{} begins request {caller} to item-{item} in p{partition}: {command:?}", planned.via);
-        let (table, consistent) = (TableId::of_bucket(TABLE), command != Command::EventualGet);
+        let table = TableId::of_bucket(TABLE);
+        let consistent = command != Command::EventualGet;
         let request = Request { partition, table, consistent, action };
         if !command.is_write() || self.retries().is_none() {
             return Some((caller as u64, request));
@@ -290,7 +297,8 @@ impl Kernel {
             Err(_) => TableCallOutcome::Refused,
         };
         clients.history[at] = operation;
-        let (node, item) = (planned.via, planned.item);
+        let node = planned.via;
+        let item = planned.item;
         let Some(error) = error else {
             return say!(self, "node-{node} answers request {caller} to item-{item}: {:?}", operation.outcome);
         };

@@ -22,7 +22,8 @@ pub fn changes(op: PlannedOp, write: WriteId, read: Option<&[WriteId]>, kernel: 
     let mut chance = Chance::new(kernel.shape.plan.seed, For::Clients, u64::from(op.at_ms) << 16 | u64::from(op.key));
     let mut attempt =
         Attempt { has_context: read.is_some(), read: read.unwrap_or_default().into(), ..Attempt::default() };
-    let (one, other) = (Some(*chance.pick(NAMES)), Some(*chance.pick(NAMES)));
+    let one = Some(*chance.pick(NAMES));
+    let other = Some(*chance.pick(NAMES));
     match (op.what, data_type == Some(DataType::Counter), chance.below(10)) {
         // Every other counter is never deleted, so its sum is exact.
         (OpKind::Delete, true, _) if op.key % 2 == 1 => attempt.clears = true,

@@ -24,7 +24,8 @@ fn texts<const COUNT: usize>(flags: [&str; COUNT]) -> impl Iterator<Item = OsStr
 
 /// The flags of etcd. Its data is not needed after the test, so it does not wait for the disk.
 pub fn etcd(dir: &Path, port: u16, peer_port: u16) -> Vec<OsString> {
-    let (url, peer_url) = (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{peer_port}"));
+    let url = format!("http://127.0.0.1:{port}");
+    let peer_url = format!("http://127.0.0.1:{peer_port}");
     let mut flags = vec![path("--data-dir", &dir.join(format!("etcd-{port}")))];
     flags.extend(
         [

@@ -37,7 +37,8 @@ fn code<T: std::fmt::Debug>(said: Result<T, Error>) -> u16 {
 #[tokio::test]
 async fn users_and_accounts_may_what_roles_say_and_each_write_is_counted_as_theirs() {
     let plane = ControlPlane::start(Controllers::None).await;
-    let (admin, put) = (plane.admin(), PostParams::default());
+    let admin = plane.admin();
+    let put = PostParams::default();
     Api::<ServiceAccount>::namespaced(admin.clone(), "default")
         .create(&put, &from(json!({ "metadata": { "name": "keeper" } })))
         .await
@@ -57,8 +58,8 @@ async fn users_and_accounts_may_what_roles_say_and_each_write_is_counted_as_thei
     });
     Api::<RoleBinding>::namespaced(admin.clone(), "default").create(&put, &from(binding)).await.unwrap();
     let account = maps(plane.service_account("default", "keeper").await);
-    let (member, unauthenticated_caller) =
-        (maps(plane.user("mia", Some("writers")).await), maps(plane.user("sam", None).await));
+    let member = maps(plane.user("mia", Some("writers")).await);
+    let unauthenticated_caller = maps(plane.user("sam", None).await);
     wait_for("the binding to count", async || account.get("nothing").await.is_err_and(|error| is_not_found(&error)))
         .await;
 
@@ -104,7 +105,8 @@ async fn what_was_stored_is_there_after_a_restart() {
 async fn tests_that_share_a_control_plane_see_their_own_writes_and_the_last_one_removes_it() {
     let shared = Shared::new(Controllers::None, &[]);
     let planes = [shared.join(async |_| ()).await, shared.join(async |_| panic!("it is started again")).await];
-    let (mark, file) = (planes[0].mark(), planes[0].kubeconfig("mia", None));
+    let mark = planes[0].mark();
+    let file = planes[0].kubeconfig("mia", None);
     for plane in planes {
         maps(plane.admin()).create(&PostParams::default(), &map("same")).await.unwrap();
         assert_eq!(plane.writes_since(mark).len(), 1);

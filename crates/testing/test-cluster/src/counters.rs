@@ -82,7 +82,8 @@ impl Counter {
 
     async fn compare_and_set(&self, client: &Client) -> Result<(), Error> {
         let (value, version) = self.read(client).await?;
-        let (key, next) = (self.key.clone(), (value + 1).to_string());
+        let key = self.key.clone();
+        let next = (value + 1).to_string();
         let write = async {
             let result = match version {
                 Some(version) => client.put_if_version(TABLE, key, next, version).await?,
@@ -117,7 +118,8 @@ impl Counters {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let counter = |number| Arc::new(Counter { key: format!("counter-{number}"), seen: Mutex::default() });
         let counters: Vec<_> = (0..KEYS).map(counter).collect();
-        let (mut workers, stop) = (Vec::new(), Arc::new(AtomicBool::new(false)));
+        let mut workers = Vec::new();
+        let stop = Arc::new(AtomicBool::new(false));
         for routing in [Routing::Coordinator, Routing::Server] {
             let config = Config { routing, timeout, ..nodes.client_config() };
             let client = runtime.block_on(Client::connect(config)).unwrap();

@@ -55,7 +55,8 @@ impl Group {
         let response = api.try_call(self.ended, "TransactWriteItems", &self.request());
         // A resolver cancels a transaction whose coordinator has stopped.
         let committed = response.inspect_err(|body| assert!(body.contains("TransactionConflict"), "{body}")).is_ok();
-        (self.ended, self.commits) = (self.ended + 1, self.commits + u64::from(committed));
+        self.ended += 1;
+        self.commits = self.commits + u64::from(committed);
         committed
     }
 
@@ -63,7 +64,8 @@ impl Group {
     pub fn try_at(&mut self, api: &Api, node: usize) -> bool {
         let committed = matches!(api.send(node, "TransactWriteItems", &self.request()), Ok((200, _)));
         if committed {
-            (self.ended, self.commits) = (self.ended + 1, self.commits + 1);
+            self.ended += 1;
+            self.commits += 1;
         }
         committed
     }

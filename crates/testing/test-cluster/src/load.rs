@@ -50,7 +50,8 @@ impl Load {
         let life = history.writes();
         let clients = (0..CLIENTS).map(|number| {
             let config = nodes.client_config();
-            let (history, stop) = (history.clone(), stop.clone());
+            let history = history.clone();
+            let stop = stop.clone();
             runtime.spawn(async move {
                 let client = Client::connect(config).await.expect("the nodes are up");
                 work(&client, (life, number), &history, &stop).await;
@@ -64,7 +65,8 @@ impl Load {
 
     /// Waits for this many more acknowledged writes. The cluster must accept them, whatever goes on.
     pub fn go_on(&self, writes: usize) {
-        let (before, until) = (self.history.writes(), std::time::Instant::now() + crate::cluster::TIMEOUT);
+        let before = self.history.writes();
+        let until = std::time::Instant::now() + crate::cluster::TIMEOUT;
         while self.history.writes() < before + writes {
             assert!(std::time::Instant::now() < until, "no {writes} writes in time: {}", self.history.writes());
             std::thread::sleep(Duration::from_millis(20));

@@ -46,7 +46,8 @@ pub fn record(key: impl Into<Bytes>, values: &[&str]) -> Record {
 
 /// Records of this size, all in partition 0.
 pub fn in_first_partition(client: &Client, count: usize, value_bytes: usize) -> Vec<Record> {
-    let (partitions, value) = (client.ring().partitions(), "v".repeat(value_bytes));
+    let partitions = client.ring().partitions();
+    let value = "v".repeat(value_bytes);
     let keys = (0..).map(|number| format!("key-{number}"));
     let keys = keys.filter(|key| partitions.partition_of(Position::of(key.as_bytes())) == Partition(0));
     keys.take(count).map(|key| record(key, &[&value])).collect()
@@ -67,7 +68,8 @@ pub async fn store(records: &Records, dataset: &Dataset, batch: &[Record]) {
 }
 
 pub async fn scan_all(records: &Records, dataset: &Dataset) -> Contents {
-    let (mut request, mut found) = (first_page(dataset), Vec::new());
+    let mut request = first_page(dataset);
+    let mut found = Vec::new();
     while request.partition < PARTITIONS {
         let page = records.scan(request.clone()).await.unwrap();
         assert!(!page.partial);

@@ -163,7 +163,8 @@ impl Running {
     #[track_caller]
     pub fn ends(mut self, code: i32, says: &str) -> String {
         let status = end_of(&mut self.child);
-        let (out, err) = (text(&self.out), text(&self.err));
+        let out = text(&self.out);
+        let err = text(&self.err);
         assert!(status.code() == Some(code) && err.contains(says), "not {code} and {says:?}, but {status}: {out}{err}");
         assert!(!err.contains(SECRET) && !err.contains("</"), "a secret or XML is shown: {err}");
         out

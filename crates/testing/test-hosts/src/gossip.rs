@@ -281,7 +281,9 @@ impl World {
             Target::Node(peer) => self.gossip(from).info(*peer).expect("nobody knows where that is").peer_addr.clone(),
         };
         if self.chance.percent(self.doubled) {
-            let (to, address, message) = (to.clone(), address.clone(), message.clone());
+            let to = to.clone();
+            let address = address.clone();
+            let message = message.clone();
             self.plan_arrival(from, Event::Arrive { from, to, address, message, receipt: false });
         }
         self.plan_arrival(from, Event::Arrive { from, to, address, message, receipt: true });

@@ -206,7 +206,8 @@ impl Host for Cluster {
 
     fn start(&mut self, request: Request<Caller>) {
         self.last_id += 1;
-        let (id, mut request) = (RequestId(self.last_id), Box::new(request));
+        let id = RequestId(self.last_id);
+        let mut request = Box::new(request);
         if request.start(id, self) == Progress::Pending {
             self.requests.push((id, self.at, request));
         }

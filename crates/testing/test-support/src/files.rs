@@ -14,7 +14,8 @@ pub fn repository(path: impl AsRef<Path>) -> PathBuf {
 pub fn copy_folder(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let (kind, copy) = (entry.file_type().unwrap(), to.join(entry.file_name()));
+        let kind = entry.file_type().unwrap();
+        let copy = to.join(entry.file_name());
         if kind.is_dir() {
             copy_folder(&entry.path(), &copy);
         } else if kind.is_file() {

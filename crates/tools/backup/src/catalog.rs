@@ -147,7 +147,8 @@ impl Repository {
     /// The finished backups with this ID, or all of them, the newest first. Refuses if there is none.
     pub(crate) async fn find(&self, id: Option<&str>) -> Result<Vec<Entry>> {
         self.open().await?;
-        let (place, mut found) = (&self.location, self.catalog().await?);
+        let place = &self.location;
+        let mut found = self.catalog().await?;
         found.retain(|entry| id.is_none_or(|id| entry.id == id));
         if !found.is_empty() {
             return Ok(found);

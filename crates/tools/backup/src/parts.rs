@@ -84,6 +84,7 @@ async fn unpack<T: Send + 'static>(
     content: Option<Bytes>,
     decode: fn(&Part, &[u8]) -> Result<T, Corruption>,
 ) -> Result<T, Corruption> {
-    let (part, content) = (part.clone(), content.ok_or(Corruption::Missing)?);
+    let part = part.clone();
+    let content = content.ok_or(Corruption::Missing)?;
     compute(move || decode(&part, &content)).await
 }

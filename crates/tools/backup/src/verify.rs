@@ -217,7 +217,9 @@ impl Repository {
         finding: &Finding,
         affected: Listener<'_>,
     ) -> Result<Vec<Damage>> {
-        let (part, backup, lost) = (&layers[0].part, &manifest.summary.id, finding.values.is_some());
+        let part = &layers[0].part;
+        let backup = &manifest.summary.id;
+        let lost = finding.values.is_some();
         let intact =
             if lost { self.read_index(part).await? } else { self.rebuild_index(part, manifest.hashing(group)).await? };
         let corruptions = part.objects().into_iter().zip([finding.values, finding.index]);
@@ -229,14 +231,16 @@ impl Repository {
             first.keys = layers.iter().map(|layer| u64::from(layer.records)).sum();
             return Ok(damage);
         };
-        (first.named, first.lost) = (true, lost);
+        first.named = true;
+        first.lost = lost;
         let members = manifest.summary.members(&group.name);
         let format = members.first().and_then(|dataset| item_format(&dataset.to_dataset()));
         let datasets = Vec::from_iter(digests.names.iter().map(|name| members.iter().find(|own| own.name == *name)));
         for number in layers.iter().flat_map(|layer| layer.live()) {
             let Some(dataset) = digests.datasets.get(number).and_then(|own| datasets[*own as usize]) else { continue };
             let key = show_key(format.as_ref(), &keys.keys[number], &keys.sort_keys[number]);
-            let (backup, object) = (backup.clone(), first.object.clone());
+            let backup = backup.clone();
+            let object = first.object.clone();
             affected(AffectedKey { backup, object, dataset: dataset.label(), key, lost });
             first.keys += 1;
         }

@@ -163,7 +163,8 @@ fn read_values(
     mut each: impl FnMut(u64, Text) -> ControlFlow<()>,
 ) -> io::Result<()> {
     let mut values = Values { outside: usize::from(is_array), ..Values::default() };
-    let (mut line, mut begins) = (1, 1);
+    let mut line = 1;
+    let mut begins = 1;
     loop {
         let bytes = text.fill_buf()?;
         if bytes.is_empty() {

@@ -113,7 +113,8 @@ fn data_type(dataset: &Dataset) -> Option<DataType> {
 pub fn item_format(dataset: &Dataset) -> Result<Option<ItemFormat>, Failure> {
     let format = dataset.dynamodb_table().map(|table| ItemFormat::of_definition(&table.definition));
     format.transpose().map_err(|error| {
-        let (name, why) = (Name::of(dataset), error.message());
+        let name = Name::of(dataset);
+        let why = error.message();
         Failure::usage(format!("the definition of the {name} can't be used: {why}. Nothing was written"))
     })
 }

@@ -240,7 +240,8 @@ mod tests {
         dynamo_test_support::fuzz::with_rubbish(500, |bytes| {
             let (key, value) = bytes.split_at(bytes.len() / 3);
             let written = Record { key: key.to_vec().into(), values: vec![value.to_vec().into()], ..Record::default() };
-            let (mut keys, mut pairs) = (Vec::new(), Vec::new());
+            let mut keys = Vec::new();
+            let mut pairs = Vec::new();
             Encoding::Keys.write(&written, &mut keys).unwrap();
             Encoding::Pairs.write(&written, &mut pairs).unwrap();
             assert!(matches!(Line::read(&keys), Ok(Line::Key { record, .. }) if record == written));

@@ -39,7 +39,8 @@ pub type Checksum = [u8; 16];
 
 /// Reads to the end. More bytes can be added to the result.
 pub fn md5_of(mut from: impl Read) -> io::Result<Md5> {
-    let (mut md5, mut buffer) = (Md5::new(), vec![0; 256 << 10]);
+    let mut md5 = Md5::new();
+    let mut buffer = vec![0; 256 << 10];
     loop {
         match from.read(&mut buffer)? {
             0 => return Ok(md5),

@@ -110,7 +110,8 @@ fn members(json: &[u8]) -> Result<Vec<Member<'_>>, String> {
 
 fn typed(value: &RawValue, depth: usize, values: &mut usize) -> Result<Value, String> {
     *values += 1;
-    let (text, invalid) = (value.get(), |error: serde_json::Error| without_line(&error.to_string()));
+    let text = value.get();
+    let invalid = |error: serde_json::Error| without_line(&error.to_string());
     Ok(match text.as_bytes()[0] {
         _ if depth > DEPTH_MAX => return Err(format!("it has more than {DEPTH_MAX} levels")),
         _ if *values > VALUES_MAX => return Err(TOO_LARGE.to_owned()),

@@ -58,7 +58,8 @@ impl Command {
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         let mut session = self.beside.session_through(Interface::plain(self.api))?;
-        let (mut rows, mut histograms) = (Vec::new(), Latencies::new());
+        let mut rows = Vec::new();
+        let mut histograms = Latencies::new();
         for cells in self.cells.0.chunk_by(|one, next| one.value_bytes == next.value_bytes) {
             session.fill(cells[0].value_bytes).await?;
             for round in 0..self.beside.loading.rounds {

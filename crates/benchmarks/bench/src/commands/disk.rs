@@ -119,7 +119,8 @@ impl Command {
             settled.push(until_settled(&session.stores[store].pids(), Duration::from_secs(self.settle)).await);
             session.stores[store].pause()?;
         }
-        let (mut rows, last) = (self.measure(&mut session, &settled).await?, session.stores.len() - 1);
+        let mut rows = self.measure(&mut session, &settled).await?;
+        let last = session.stores.len() - 1;
         if has_both && let Some(heat) = session.stores[last].begin_transactions() {
             session.heat(last, load, heat).await?;
             session.stores[last].pause()?;

@@ -64,7 +64,8 @@ impl Command {
         let mut session = self.beside.session()?;
         session.fill(cell.value_bytes).await?;
         let maxima = if self_needs_maxima(&rates) { maxima(&mut session, cell).await? } else { Vec::new() };
-        let (mut rows, mut histograms) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut histograms = Vec::new();
         for round in 0..self.beside.loading.rounds {
             for &rate in &rates {
                 for turn in 0..session.stores.len() {

@@ -102,7 +102,8 @@ impl Session {
         self.bar.set_length(load.keys);
         let label = self.stores[store].label();
         self.bar.set_message(format!("{label}: writing {} keys of {} B", load.keys, load.value_bytes));
-        let (counted, began) = (self.bar.clone(), Instant::now());
+        let counted = self.bar.clone();
+        let began = Instant::now();
         let heat = self.stores[store].load(load, move || counted.inc(1)).await?;
         let label = self.stores[store].label();
         self.say(format!("{label}: started and filled with {} keys in {} s", load.keys, began.elapsed().as_secs()));
@@ -118,9 +119,11 @@ impl Session {
         if heat.is_zero() {
             return Ok(());
         }
-        let (load, store) = (Load { clients: HEAT_CLIENTS, ..load }, &mut self.stores[store]);
+        let load = Load { clients: HEAT_CLIENTS, ..load };
+        let store = &mut self.stores[store];
         self.bar.set_message(format!("{}: {} s of load, not counted", store.label(), heat.as_secs()));
-        let (label, servers) = (store.label().clone(), store.pids());
+        let label = store.label().clone();
+        let servers = store.pids();
         let compilers = CompilersFirst::of(&servers);
         let mut done = Duration::ZERO;
         while done < heat {
@@ -131,7 +134,8 @@ impl Session {
             let run = Run { warmup: Duration::ZERO, measured, servers: servers.clone(), seed: !done.as_secs() };
             let outcome = closed::run(store.asking(load).await?, &run).await?;
             done += measured;
-            let (rate, jit) = (outcome.rate(), outcome.costs.jit_percent().unwrap_or_default());
+            let rate = outcome.rate();
+            let jit = outcome.costs.jit_percent().unwrap_or_default();
             let line = format!("{label}: {done:?} of warm-up: {rate:.0} operations/s, {jit:.0} % of its CPU compiles");
             self.bar.suspend(|| dynamo_output::errln!("{line}"));
             if compilers.is_some() && jit < WARM_PERCENT {
@@ -146,7 +150,8 @@ impl Session {
     /// # Errors
     /// The store takes no writes.
     pub async fn overwrite(&mut self, store: usize, load: Load, count: u64) -> Result<()> {
-        let (load, store) = (Load { read_percent: 0, ..load }, &mut self.stores[store]);
+        let load = Load { read_percent: 0, ..load };
+        let store = &mut self.stores[store];
         self.bar.reset();
         self.bar.set_length(count);
         self.bar.set_message(format!("{}: replacing {count} values", store.label()));

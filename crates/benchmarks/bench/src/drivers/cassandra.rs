@@ -112,7 +112,8 @@ impl Neighbours {
     /// No node answers, or a node refuses.
     pub async fn fill(scanned_mib: u64) -> Result<Self> {
         const NODES: [&str; 1] = ["127.0.0.1:9042"];
-        let (quiet, busy) = (Cassandra::connect(&NODES).await?, Cassandra::connect(&NODES).await?);
+        let quiet = Cassandra::connect(&NODES).await?;
+        let busy = Cassandra::connect(&NODES).await?;
         let session = &busy.session;
         for table in ["busy", "scanned"] {
             let create = format!("CREATE TABLE IF NOT EXISTS bench.{table} (k blob PRIMARY KEY, v text, n int)");

@@ -117,7 +117,9 @@ impl Ours {
     /// Tries again if another client was faster. So only writes that were applied count as operations.
     async fn put_if_unchanged(&self, number: u64, value: Bytes) -> Result<()> {
         loop {
-            let (table, key, value) = (self.bucket.name(), key(number).to_vec(), value.clone());
+            let table = self.bucket.name();
+            let key = key(number).to_vec();
+            let value = value.clone();
             let version = self.contexts.versions.lock().get(&number).cloned().flatten();
             let written = match version {
                 Some(version) => self.client().put_if_version(table, key, value, version).await?,

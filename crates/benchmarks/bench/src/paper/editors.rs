@@ -114,7 +114,8 @@ pub async fn run<V: Versions>(editing: Arc<Editing<V>>, editors: usize, time: Du
     let until = Instant::now() + time;
     let mut all = JoinSet::new();
     for number in 0..editors as u64 {
-        let (editing, draws) = (editing.clone(), Draws::new((seed << 32) + number));
+        let editing = editing.clone();
+        let draws = Draws::new((seed << 32) + number);
         all.spawn(async move { editing.edit(draws, until).await });
     }
     let mut counts = Counts::default();

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn each_request_is_one_at_each_of_its_replicas() {
-        let (ring, popularity) = (ring(10, 64, 3).unwrap(), Popularity::new(500, 0.8));
+        let ring = ring(10, 64, 3).unwrap();
+        let popularity = Popularity::new(500, 0.8);
         let partitions = partitions(&ring, 500);
         let loads = RingLoad::new(&ring, &popularity, &partitions).loads(&mut Draws::new(1), 1000);
         assert_eq!((loads.len(), loads.iter().sum::<u64>()), (10, 3000));
@@ -61,7 +62,8 @@ mod tests {
 
     #[test]
     fn one_seed_gives_the_same_loads_again() {
-        let (ring, popularity) = (ring(10, 64, 3).unwrap(), Popularity::new(500, 0.8));
+        let ring = ring(10, 64, 3).unwrap();
+        let popularity = Popularity::new(500, 0.8);
         let partitions = partitions(&ring, 500);
         let asked = RingLoad::new(&ring, &popularity, &partitions);
         let loads = |seed| asked.loads(&mut Draws::new(seed), 1000);
@@ -79,7 +81,8 @@ mod tests {
 
     #[test]
     fn more_requests_are_spread_better() {
-        let (ring, popularity) = (ring(30, 256, 3).unwrap(), Popularity::new(20_000, 0.5));
+        let ring = ring(30, 256, 3).unwrap();
+        let popularity = Popularity::new(20_000, 0.5);
         let partitions = partitions(&ring, 20_000);
         let asked = RingLoad::new(&ring, &popularity, &partitions);
         let out = |requests| out_of_balance(&asked.loads(&mut Draws::new(4), requests));

@@ -44,7 +44,8 @@ impl Layout {
         for range in &self.ranges {
             range.replicas.iter().for_each(|node| loads[usize::from(*node)] += range.width);
         }
-        let (sum, most) = (loads.iter().sum::<u128>(), loads.iter().copied().max().unwrap_or(0));
+        let sum = loads.iter().sum::<u128>();
+        let most = loads.iter().copied().max().unwrap_or(0);
         sum as f64 / f64::from(self.nodes) / most as f64
     }
 }
@@ -178,7 +179,9 @@ mod tests {
 
     #[test]
     fn one_seed_gives_one_layout_and_another_seed_another_but_for_ours_which_knows_no_chance() {
-        let (one, again, other) = (layouts(1), layouts(1), layouts(2));
+        let one = layouts(1);
+        let again = layouts(1);
+        let other = layouts(2);
         assert_eq!(one, again);
         for (number, (one, other)) in one.iter().zip(&other).enumerate() {
             assert_eq!(one == other, number % 5 == 4, "{number}");
@@ -199,7 +202,8 @@ mod tests {
         for layout in [shuffled(&mut draws, 30, 480, N), ours(30, 1024, N as u8).unwrap()] {
             let mut owned = vec![0; 30];
             layout.ranges.iter().for_each(|range| owned[usize::from(range.replicas[0])] += 1);
-            let (least, most) = (owned.iter().min().unwrap(), owned.iter().max().unwrap());
+            let least = owned.iter().min().unwrap();
+            let most = owned.iter().max().unwrap();
             assert!(most - least <= 1, "{owned:?}");
         }
     }

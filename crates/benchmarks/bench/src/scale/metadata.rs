@@ -75,7 +75,11 @@ fn median(mut all: Vec<u64>) -> (u64, u64) {
 
 /// Runs gossip between new nodes that know three addresses. No message is lost.
 pub fn gossip(nodes: usize, runs: u64) -> Gossiped {
-    let (mut strangers, mut news, mut quiet, mut busy, mut lines) = (Vec::new(), Vec::new(), 0, 0, 0);
+    let mut strangers = Vec::new();
+    let mut news = Vec::new();
+    let mut quiet = 0;
+    let mut busy = 0;
+    let mut lines = 0;
     let a_node = |bytes: usize| bytes / (COUNTED * runs) as usize / nodes;
     for seed in 0..runs {
         let mut world = World::of_strangers(nodes, &[0, 1, 2], seed);
@@ -108,10 +112,13 @@ fn introduce(info: &mut NodeInfo, node: usize) {
     let Member { name, zone, .. } = member(node);
     let certificate = |of: usize| format!("{of:064x}");
     info.client_addr = format!("{name}:7400");
-    (info.name, info.zone) = (name, zone);
-    (info.certificate, info.certificate_until_s) = (certificate(node), 1_800_000_000);
+    info.name = name;
+    info.zone = zone;
+    info.certificate = certificate(node);
+    info.certificate_until_s = 1_800_000_000;
     let authority = certificate(usize::MAX);
-    (info.trusted, info.certificate_signed_by) = (vec![authority.clone()], authority);
+    info.trusted = vec![authority.clone()];
+    info.certificate_signed_by = authority;
 }
 
 /// As [`run`], while the stored amount of each node changes in each round.
@@ -174,7 +181,8 @@ pub fn ring(nodes: usize, partitions: u32) -> Planned {
     };
     let steps: Vec<Vec<Move>> = planner::steps(&plan, partitions as usize / 16).into_iter().map(moves).collect();
     let settled = RingConfig::first(ring);
-    let (settled_bytes, count) = (settled.encode().len(), steps.len());
+    let settled_bytes = settled.encode().len();
+    let count = steps.len();
     let what = "a node joins".to_owned();
     let incarnations = [(joins.id, 1)].into_iter().collect();
     let proposed = Proposed {

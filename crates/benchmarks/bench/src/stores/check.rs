@@ -37,7 +37,9 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
     let keys = Arc::new(chosen(ledger, sample));
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
-        let (driver, ledger, keys) = (driver.clone(), ledger.clone(), keys.clone());
+        let driver = driver.clone();
+        let ledger = ledger.clone();
+        let keys = keys.clone();
         clients.spawn(async move {
             let mut checked = Checked::default();
             for &key in keys.iter().skip(client as usize).step_by(CLIENTS as usize) {

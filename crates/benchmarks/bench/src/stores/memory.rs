@@ -108,7 +108,8 @@ mod tests {
     #[test]
     fn with_v1_groups_are_made_below_the_own_group() {
         let root = tempfile::tempdir().unwrap();
-        let (root, own) = (root.path(), "5:cpu:/other\n4:memory:/a/b\n0::/\n");
+        let root = root.path();
+        let own = "5:cpu:/other\n4:memory:/a/b\n0::/\n";
         assert_eq!(parent(root, own), None);
         for group in ["memory", "memory/a/b"] {
             fs::create_dir_all(root.join(group)).unwrap();
@@ -119,7 +120,8 @@ mod tests {
     #[test]
     fn with_v2_groups_are_made_below_the_nearest_group_that_passes_the_controller_on() {
         let root = tempfile::tempdir().unwrap();
-        let (root, own) = (root.path(), "0::/a/b/c\n");
+        let root = root.path();
+        let own = "0::/a/b/c\n";
         fs::create_dir_all(root.join("a/b/c")).unwrap();
         fs::write(root.join("a/b/cgroup.subtree_control"), "pids\n").unwrap();
         assert_eq!(parent(root, own), None);

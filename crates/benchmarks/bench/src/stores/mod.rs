@@ -117,7 +117,8 @@ impl Store {
     pub fn begin_transactions(&mut self) -> Option<Duration> {
         let Kind::Peer(cluster) = &mut self.kind else { return None };
         let heat = cluster.begin_transactions()?;
-        (self.label.store, self.driver) = (cluster.peer().label().0.to_owned(), None);
+        self.label.store = cluster.peer().label().0.to_owned();
+        self.driver = None;
         Some(heat)
     }
 
@@ -190,7 +191,8 @@ impl Store {
             && !cluster.is_running()
         {
             cluster.start().await?;
-            (self.driver, self.is_cold) = (None, true);
+            self.driver = None;
+            self.is_cold = true;
         }
         let driver = match (&self.driver, &self.kind) {
             (Some(driver), _) => driver.clone(),
@@ -201,7 +203,8 @@ impl Store {
             }
         };
         self.driver = Some(driver.clone());
-        let (ledger, values) = (loaded.ledger.clone(), loaded.values.clone());
+        let ledger = loaded.ledger.clone();
+        let values = loaded.values.clone();
         Ok(Arc::new(SharedLoad { driver, ledger, values, load }))
     }
 

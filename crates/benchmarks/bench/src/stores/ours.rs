@@ -237,7 +237,8 @@ impl Cluster {
         let uri = Name::new(CLUSTER, role, name).to_string().try_into()?;
         let names = vec![SanType::IpAddress(address.parse::<SocketAddr>()?.ip()), SanType::URI(uri)];
         let (certificate, key) = authority.sign_with(|params| params.subject_alt_names = names);
-        let (trust, own) = (self.file(&format!("{name}-ca.pem")), self.file(&format!("{name}.pem")));
+        let trust = self.file(&format!("{name}-ca.pem"));
+        let own = self.file(&format!("{name}.pem"));
         fs::write(&trust, &authority.pem)?;
         fs::write(&own, key + &certificate)?;
         Ok(Some((trust, own)))

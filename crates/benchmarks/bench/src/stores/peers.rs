@@ -235,7 +235,8 @@ impl Cluster {
         let victim = self.victim.as_mut().context("nothing was killed")?;
         let again = victim.started.again()?;
         self.pids.push(again.id());
-        (victim.again, victim.is_cold) = (Some(again), true);
+        victim.again = Some(again);
+        victim.is_cold = true;
         Ok(())
     }
 
@@ -265,7 +266,8 @@ impl Cluster {
 
     /// Runs the script on another thread, because it may take minutes.
     async fn call(&self, what: &'static str) -> Result<String> {
-        let (command, script) = (self.command(what), self.script.display().to_string());
+        let command = self.command(what);
+        let script = self.script.display().to_string();
         tokio::task::spawn_blocking(move || said(command, &script, what)).await?
     }
 

@@ -39,7 +39,8 @@ impl Detour {
     /// # Errors
     /// Another process listens on an address.
     pub async fn open(ways: &[(String, String)]) -> Result<Self> {
-        let (delay_us, mut all) = (Delay::default(), JoinSet::new());
+        let delay_us = Delay::default();
+        let mut all = JoinSet::new();
         for (from, to) in ways {
             let listener = TcpListener::bind(from).await.with_context(|| format!("the detour by {from}"))?;
             all.spawn(accept(listener, to.clone(), delay_us.clone()));
@@ -68,7 +69,8 @@ async fn connect(near: TcpStream, to: String, delay: Delay) {
     let Ok(far) = TcpStream::connect(to).await else { return };
     // Sockets that refuse this are closed already.
     let _ = (near.set_nodelay(true), far.set_nodelay(true));
-    let ((near_from, near_to), (far_from, far_to)) = (near.into_split(), far.into_split());
+    let (near_from, near_to) = near.into_split();
+    let (far_from, far_to) = far.into_split();
     tokio::join!(carry(near_from, far_to, &delay), carry(far_from, near_to, &delay));
 }
 

@@ -127,7 +127,8 @@ mod tests {
     #[tokio::test]
     async fn a_process_that_was_killed_starts_again_as_it_was() {
         let dir = tempfile::tempdir().unwrap();
-        let (log, script) = (dir.path().join("log"), "echo \"$0 $COLOUR $PWD\"; exec sleep 60");
+        let log = dir.path().join("log");
+        let script = "echo \"$0 $COLOUR $PWD\"; exec sleep 60";
         let mut first = Command::new("/bin/sh");
         first.args(["-c", script, "two words"]).env("COLOUR", "green=blue").current_dir(dir.path());
         let mut first = first.stdout(File::create(&log).unwrap()).spawn().unwrap();

@@ -80,7 +80,8 @@ impl Summary {
         let from = (done.from_s as usize).min(slices.len());
         let to = (done.to_s.ceil() as usize).clamp(from, slices.len());
         let p999 = |seconds: Range<usize>| p999_ms(&slices[seconds]);
-        let (before, during) = (p999(0..from), p999(from..to));
+        let before = p999(0..from);
+        let during = p999(from..to);
         let over_before = |during: Option<f64>| Some(round(during? / before?));
         let calm = |second: &usize| {
             let seconds = &slices[*second..second + CALM];

@@ -72,14 +72,16 @@ pub async fn run(requests: Arc<impl Requests>, run: &Run) -> Result<RunResult> {
     let to = from + run.measured;
     let mut clients = JoinSet::new();
     for number in 0..requests.clients() {
-        let (requests, draws) =
-            (requests.clone(), Draws::new(run.seed.wrapping_mul(977).wrapping_add(1000 + number as u64)));
+        let requests = requests.clone();
+        let draws = Draws::new(run.seed.wrapping_mul(977).wrapping_add(1000 + number as u64));
         clients.spawn(client(requests, number, draws, from, to));
     }
     tokio::time::sleep_until(from.into()).await;
-    let (before, costs) = (Snapshot::take(&run.servers), Costs::take(&run.servers));
+    let before = Snapshot::take(&run.servers);
+    let costs = Costs::take(&run.servers);
     tokio::time::sleep_until(to.into()).await;
-    let (after, costs) = (Snapshot::take(&run.servers), Costs::take(&run.servers).since(&costs));
+    let after = Snapshot::take(&run.servers);
+    let costs = Costs::take(&run.servers).since(&costs);
     let mut tally = Tally::default();
     while let Some(ended) = clients.join_next().await {
         tally.add(&ended?);
@@ -147,7 +149,8 @@ mod tests {
 
     fn asking(memory: &Arc<Memory>, read_percent: u32) -> Arc<SharedLoad<Arc<Memory>>> {
         let load = Load { keys: 1000, value_bytes: 100, read_percent, clients: 4 };
-        let (ledger, values) = (Arc::new(Ledger::new(load.keys)), Values::new(100));
+        let ledger = Arc::new(Ledger::new(load.keys));
+        let values = Values::new(100);
         Arc::new(SharedLoad { driver: memory.clone(), ledger, values, load })
     }
 

@@ -150,7 +150,8 @@ mod tests {
     #[test]
     fn keys_are_drawn_evenly_and_reads_as_often_as_is_said() {
         let mut draws = Draws::new(7);
-        let (mut counts, mut reads) = ([0u32; 100], 0);
+        let mut counts = [0u32; 100];
+        let mut reads = 0;
         for _ in 0..100_000 {
             let (NextRequest::Read(key) | NextRequest::Write(key)) = match draws.request(100, 95) {
                 read @ NextRequest::Read(_) => {

@@ -140,8 +140,12 @@ mod tests {
     #[test]
     fn of_two_that_were_under_way_at_once_either_may_have_won() {
         let ledger = Ledger::new(1);
-        let (before, one, other) = (ledger.begin(0), ledger.begin(0), ledger.begin(0));
-        let (old, first, second) = (value(0, &before), value(0, &one), value(0, &other));
+        let before = ledger.begin(0);
+        let one = ledger.begin(0);
+        let other = ledger.begin(0);
+        let old = value(0, &before);
+        let first = value(0, &one);
+        let second = value(0, &other);
         ledger.acknowledged(before);
         ledger.acknowledged(other);
         ledger.acknowledged(one);

@@ -116,20 +116,24 @@ impl Queue {
 /// The pacing thread can't be started.
 pub async fn run(requests: Arc<impl Requests>, offer: &Offer) -> Result<Arrived> {
     let number_at = |time: Duration| (time.as_secs_f64() * offer.rate).round() as u64;
-    let (first, total) = (number_at(offer.warmup), number_at(offer.warmup + offer.measured));
+    let first = number_at(offer.warmup);
+    let total = number_at(offer.warmup + offer.measured);
     let schedule = Schedule { began: Instant::now(), rate: offer.rate, total };
     let turns = Arc::new(Semaphore::new(0));
     let slices = (0..offer.slices).map(|_| Mutex::default()).collect();
-    let (taken, seed) = (AtomicU64::new(0), offer.seed);
+    let taken = AtomicU64::new(0);
+    let seed = offer.seed;
     let queue = Arc::new(Queue { turns: turns.clone(), taken, schedule, first, slices, seed });
     let mut clients = JoinSet::new();
     for number in 0..requests.clients() {
         clients.spawn(client(requests.clone(), number, queue.clone()));
     }
-    let (going, ends) = (Arc::downgrade(&turns), requests.clients());
+    let going = Arc::downgrade(&turns);
+    let ends = requests.clients();
     thread::Builder::new().name("pace".to_owned()).spawn(move || pace(schedule, &going, ends))?;
     drop(turns);
-    let (from, to) = (schedule.due(first), schedule.due(total));
+    let from = schedule.due(first);
+    let to = schedule.due(total);
     tokio::time::sleep_until(from.into()).await;
     let before = Snapshot::take(&offer.servers);
     tokio::time::sleep_until(to.into()).await;
@@ -242,7 +246,8 @@ mod tests {
     /// of a second are due in it.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_pause_makes_all_that_were_to_come_in_it_slow_and_not_only_those_under_way() {
-        let (from, to) = (Duration::from_millis(300), Duration::from_millis(700));
+        let from = Duration::from_millis(300);
+        let to = Duration::from_millis(700);
         let asking = asking(Stalls { from, to, ..Stalls::default() }, 4);
         let arrived = run(asking, &offer(500.0, 0, 1000, 60_000)).await.unwrap();
         assert_eq!((arrived.due, arrived.unanswered, arrived.tally.operations()), (500, 0, 500));

@@ -23,7 +23,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub async fn preload<D: Driver>(asking: Arc<SharedLoad<D>>, done: impl Fn() + Clone + Send + 'static) -> Result<()> {
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
-        let (asking, done) = (asking.clone(), done.clone());
+        let asking = asking.clone();
+        let done = done.clone();
         clients.spawn(async move {
             let mut draws = Draws::new(7 + client);
             for key in (client..asking.load.keys).step_by(CLIENTS as usize) {

@@ -104,7 +104,8 @@ impl Command {
             (_, true) => Coverage::AllNodes,
             _ => Coverage::Unspecified,
         };
-        let (selection, id) = (self.datasets.selection(), self.id.clone());
+        let selection = self.datasets.selection();
+        let id = self.id.clone();
         CreateOptions { selection, id, full: self.full, coverage, new_cluster: self.new_cluster }
     }
 

@@ -51,7 +51,8 @@ pub struct Command {
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let repository = self.access.open(&self.url).await?.repository;
-        let (backups, archive) = (repository.list().await?, repository.archive().list().await?);
+        let backups = repository.list().await?;
+        let archive = repository.archive().list().await?;
         let missing = Vec::from_iter(repository.missing().await?.into_iter().map(|backup| backup.id));
         let documents = |backups: &[Listed]| backups.iter().map(document).collect::<Value>();
         if self.output.json() {

@@ -101,7 +101,8 @@ impl Command {
     }
 
     fn print_archive(&self, ArchivePruned { segments, backups }: &ArchivePruned) -> Result<(), Failure> {
-        let (log_segments, backups) = (counted(*segments, "piece"), counted(backups.removed.len() as u64, "backup"));
+        let log_segments = counted(*segments, "piece");
+        let backups = counted(backups.removed.len() as u64, "backup");
         let done = if self.dry_run { "Would remove" } else { "Removed" };
         output::line(format!("{done} {log_segments} and {backups} of the archive."))
     }

@@ -48,7 +48,8 @@ impl Command {
             session.progress.finish();
             if self.output.json() { document.add(&key) } else { print_key(&key) }
         };
-        let (repository, archive) = (&session.repository, session.repository.archive());
+        let repository = &session.repository;
+        let archive = session.repository.archive();
         let work = async {
             let has_archive = self.backup.is_none() && archive.exists().await?;
             let mut verified = match repository.verify(self.backup.as_deref(), &affected).await {
@@ -111,7 +112,8 @@ fn print(verified: &Verified) {
         let whose = if backup == "archive" { "The archive".to_owned() } else { format!("Backup {backup}") };
         outln!("{whose}: {object} {problem}.{effect}");
     }
-    let (backups, bytes) = (counted(verified.backups.len() as u64, "backup"), bytes_for_people(verified.read_bytes));
+    let backups = counted(verified.backups.len() as u64, "backup");
+    let bytes = bytes_for_people(verified.read_bytes);
     let segments = if verified.pieces > 0 {
         format!(" and {} of the archive", counted(verified.pieces, "piece"))
     } else {

@@ -34,7 +34,8 @@ pub struct Command {
 
 impl Command {
     pub fn run(self) -> Result<(), Failure> {
-        let (layout, region) = (Layout::existing(&self.dir.dir)?, &self.region);
+        let layout = Layout::existing(&self.dir.dir)?;
+        let region = &self.region;
         let mut faults = links::faults(layout.dir());
         let Some(fault) = faults.get_mut(region) else {
             let dir = layout.to_copy();

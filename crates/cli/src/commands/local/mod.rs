@@ -261,7 +261,8 @@ impl Command {
         };
         // Before the first node starts, so that a signal during the start leaves no nodes behind.
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
-        let (port, replicas) = (settings.port, settings.replication);
+        let port = settings.port;
+        let replicas = settings.replication;
         let mut supervisor = Supervisor::start(layout.clone(), settings, flags)?;
         // Requests wait until all nodes are ready, and while another request is being started.
         let (sender, mut requests) = mpsc::channel(16);
@@ -309,7 +310,8 @@ fn targets(layout: &Layout) -> Vec<Target> {
 
 /// The file DIR/seeded says that the last start has loaded its seeds to their end.
 async fn seed(seeds: &Seeds, supervisor: &Supervisor, layout: &Layout) -> Result<(), Failure> {
-    let (rows, mark) = (supervisor.rows(), layout.dir().join("seeded"));
+    let rows = supervisor.rows();
+    let mark = layout.dir().join("seeded");
     let urls = Vec::from_iter(rows.iter().filter_map(|row| row.dynamodb.as_ref()?.parse().ok()));
     let config = Config { tls: layout.caller(), ..Config::new(rows.into_iter().map(|row| row.endpoint).collect()) };
     let was_seeded = fs::remove_file(&mark).is_ok();
@@ -360,7 +362,8 @@ fn show(supervisor: &Supervisor, layout: &Layout, (port, replicas): (u16, u8), c
         _ => format!(" --endpoint {first}"),
     };
     // Uses the name by which this program was called: after a build alone, `dynamo` is not on the PATH.
-    let (dynamo, dir) = (hints::program(), layout.to_copy());
+    let dynamo = hints::program();
+    let dir = layout.to_copy();
     dynamo_output::outln!(
         "\nReady. Ctrl-C stops all nodes; their data stays in {dir}.\n\nIn another terminal, try:\n  \
          {dynamo} table list{endpoint}\n  \

@@ -81,7 +81,8 @@ async fn check_proof(client: &Client, id: &str, layout: &Layout) -> Result<(), F
     if proof.complete {
         return Ok(());
     }
-    let (dynamo, dir) = (hints::program(), layout.to_copy());
+    let dynamo = hints::program();
+    let dir = layout.to_copy();
     dynamo_output::errln!(
         "It was not stopped. Go on later with\n  {dynamo} local remove-node {id} --dir {dir}\nIf it can't be started \
          any more, \

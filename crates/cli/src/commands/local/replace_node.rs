@@ -103,7 +103,8 @@ async fn check_others(client: &Client, id: &str, layout: &Layout) -> Result<(), 
         ));
     }
     if progress.refilling > 0 {
-        let (dynamo, dir) = (hints::program(), layout.to_copy());
+        let dynamo = hints::program();
+        let dir = layout.to_copy();
         return refuse(format!(
             "a node is being filled still. Try again when `{dynamo} ring status` says nothing of it. If that does not \
              end \
@@ -135,7 +136,8 @@ async fn filled(client: &Client, id: &str, layout: &Layout) -> Result<u64, Failu
     .await;
     bar.finish_and_clear();
     if seen?.is_none() {
-        let (dynamo, dir) = (hints::program(), layout.to_copy());
+        let dynamo = hints::program();
+        let dir = layout.to_copy();
         dynamo_output::errln!(
             "\nStopped waiting. The node is still being filled. To wait again, run\n  {dynamo} local replace-node {id} \
              --dir {dir}"

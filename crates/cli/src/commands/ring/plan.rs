@@ -46,7 +46,8 @@ impl Command {
         if edits.is_empty() {
             return Err(Failure::usage("say what is to change, for example --join node-6. Nothing was changed"));
         }
-        let (meant, Meant { allow_fewer_than_n, accept_loss }) = (self.meant, self.meant);
+        let meant = self.meant;
+        let Meant { allow_fewer_than_n, accept_loss } = self.meant;
         let request = PlanRequest { edits: edits.clone(), allow_fewer_than_n, accept_loss };
         let plan = self.endpoint.connect().await?.ring_changes().plan(request).await?;
         let flags = edits::flags(&edits);

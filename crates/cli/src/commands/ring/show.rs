@@ -163,7 +163,8 @@ mod tests {
         let partitions = PartitionCount::try_from(64).unwrap();
         let ring = Ring::bootstrap(3, partitions, members.to_vec()).unwrap();
         let document = key_document(b"cart:alice", &ring, &v1::DescribeRingResponse::default());
-        let (replicas, fallbacks) = (&document["preference_list"], &document["fallbacks"]);
+        let replicas = &document["preference_list"];
+        let fallbacks = &document["fallbacks"];
         assert_eq!((replicas.as_array().unwrap().len(), fallbacks.as_array().unwrap().len()), (3, 2));
         let partition = partitions.partition_of(Position::of(b"cart:alice"));
         assert_eq!(replicas[0]["id"], ring.walk(partition).next().unwrap().name.as_str());

@@ -122,7 +122,9 @@ impl Command {
         let format = if self.typed { Format::Json } else { self.output };
         let mut printer = Printer::new(format, self.typed, described, first)?;
         call["ConsistentRead"] = (is_select && !is_of_index && !self.eventual).then_some(true).into();
-        let (most, mut printed, mut asked_at) = (self.limit.unwrap_or(u64::MAX), 0, SCREEN_ITEMS);
+        let most = self.limit.unwrap_or(u64::MAX);
+        let mut printed = 0;
+        let mut asked_at = SCREEN_ITEMS;
         let has_more = loop {
             let mut page = api.call(Operation::ExecuteStatement, &call).await.map_err(|error| match error {
                 CallError(Error::Api { name, message }) if message.ends_with("not found") && is_select => {

@@ -25,10 +25,12 @@ fn history_file() -> Option<PathBuf> {
 pub async fn run(command: &Command, api: &Api) -> Result<(), Failure> {
     let broken = |error: ReadlineError| Failure::unavailable(format!("can't use the terminal: {error}"));
     let config = Config::builder().history_ignore_space(true).max_history_size(1000).map_err(broken)?.build();
-    let (mut editor, history) = (DefaultEditor::with_config(config).map_err(broken)?, history_file());
+    let mut editor = DefaultEditor::with_config(config).map_err(broken)?;
+    let history = history_file();
     // The prompt works without a history.
     let _ = history.as_ref().map(|file| editor.load_history(file));
-    let (tables, url) = (description::names(api).await?.len(), api.urls().next().map(|url| url.authority()));
+    let tables = description::names(api).await?.len();
+    let url = api.urls().next().map(|url| url.authority());
     dynamo_output::errln!(
         "{} has {}.\n{HELP}",
         url.unwrap_or_default(),

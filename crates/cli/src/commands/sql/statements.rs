@@ -2,7 +2,9 @@
 
 /// The statements that end with a semicolon, without their comments, and the one that has begun after them.
 pub fn split(text: &str) -> (Vec<String>, Option<String>) {
-    let (mut all, mut statement, mut quote) = (Vec::new(), String::new(), None);
+    let mut all = Vec::new();
+    let mut statement = String::new();
+    let mut quote = None;
     let mut rest = text;
     while let Some(letter) = rest.chars().next() {
         let comment =

@@ -70,7 +70,8 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (definitions, progress) = (self.definitions()?, Progress::default());
+        let definitions = self.definitions()?;
+        let progress = Progress::default();
         definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {}", inert(note))));
         if let Some(cluster) = &self.manifest {
             for table in &definitions.tables {
@@ -117,8 +118,8 @@ impl Command {
     }
 
     fn settings(&self) -> Value {
-        let (keys, indexes) =
-            (Vec::from_iter(self.partition_key.iter().chain(&self.sort_key).cloned()), &self.features.indexes);
+        let keys = Vec::from_iter(self.partition_key.iter().chain(&self.sort_key).cloned());
+        let indexes = &self.features.indexes;
         let mut settings = self.features.settings();
         settings["AttributeDefinitions"] =
             features::attributes(indexes.iter().flat_map(|index| &index.keys).chain(&keys));
@@ -145,7 +146,8 @@ impl Command {
         };
         let mut results = Vec::new();
         for (table, count) in tables.iter().zip(counts) {
-            let (name, is_new) = (&table.name, new.iter().any(|other| other.name == table.name));
+            let name = &table.name;
+            let is_new = new.iter().any(|other| other.name == table.name);
             if let Some(api) = api.as_ref().filter(|_| is_new) {
                 create::create(api, table).await?;
                 if count > 0 {
@@ -169,7 +171,8 @@ impl Command {
 }
 
 pub fn summary(table: &TableDefinition, items: u64) -> String {
-    let (wanted, has) = (Description(table.settings.clone()), |setting| table.settings.get(setting).is_some());
+    let wanted = Description(table.settings.clone());
+    let has = |setting| table.settings.get(setting).is_some();
     let indexes = wanted.indexes().count();
     let parts = [
         Some(format!("key {}", wanted.key_of(&wanted.0))),

@@ -76,7 +76,8 @@ impl Command {
 
     /// Returns the number of items.
     async fn wait(&self, api: &Api, progress: &Progress) -> Result<u64, Failure> {
-        let (to, mut counted) = (&self.to, 0);
+        let to = &self.to;
+        let mut counted = 0;
         progress.stage(format!("restoring {to}"));
         loop {
             let unknown = |error| Failure::from(error).and("The restore may go on: see `dynamo table describe`");

@@ -61,7 +61,8 @@ impl List {
             return Ok(());
         }
         let row = |table: &Description| {
-            let (key, indexes) = (inert(&table.key_of(&table.0)).into_owned(), table.indexes().count().to_string());
+            let key = inert(&table.key_of(&table.0)).into_owned();
+            let indexes = table.indexes().count().to_string();
             let [items, size] = size(table, &table.0, "TableSizeBytes");
             vec![table.name().to_owned(), plain(&table.0["TableStatus"]), items, size, indexes, key]
         };
@@ -87,7 +88,8 @@ pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(),
 }
 
 fn print(table: &Description) -> Result<(), Failure> {
-    let (own, [items, bytes]) = (&table.0, size(table, &table.0, "TableSizeBytes"));
+    let own = &table.0;
+    let [items, bytes] = size(table, &table.0, "TableSizeBytes");
     let or_off = |text: Option<String>| text.unwrap_or("off".to_owned());
     let tags = Vec::from_iter(list(&own["Tags"]).map(|tag| format!("{}={}", text(&tag["Key"]), text(&tag["Value"]))));
     let facts = [
@@ -113,7 +115,8 @@ fn print(table: &Description) -> Result<(), Failure> {
         .chain(&policy)
         .try_for_each(|(name, fact)| output::line(format!("{name:12}{}", inert(fact.trim_end()))))?;
     let row = |index: &Value| {
-        let (is_global, projection) = (index.get("IndexStatus").is_some(), &index["Projection"]);
+        let is_global = index.get("IndexStatus").is_some();
+        let projection = &index["Projection"];
         let [state, items] = match is_global {
             true => [plain(&index["IndexStatus"]), size(table, index, "IndexSizeBytes")[0].clone()],
             false => ["active".to_owned(), "-".to_owned()],
@@ -165,7 +168,8 @@ fn recovery(recovery: &Value) -> Option<String> {
 }
 
 fn throughput(table: &Value) -> String {
-    let (provisioned, most) = (&table["ProvisionedThroughput"], &table["OnDemandThroughput"]);
+    let provisioned = &table["ProvisionedThroughput"];
+    let most = &table["OnDemandThroughput"];
     let (mode, units) = match provisioned["ReadCapacityUnits"] == 0 {
         true => ("on demand", [&most["MaxReadRequestUnits"], &most["MaxWriteRequestUnits"]]),
         false => ("provisioned", [&provisioned["ReadCapacityUnits"], &provisioned["WriteCapacityUnits"]]),

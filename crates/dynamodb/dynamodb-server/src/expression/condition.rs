@@ -159,7 +159,8 @@ fn utf16_units(byte: &u8) -> usize {
 }
 
 fn test(operator: Operator, operands: &[Operand], item: &Document) -> Option<bool> {
-    let ((first, others), mut scratch) = (operands.split_first()?, Vec::new());
+    let (first, others) = operands.split_first()?;
+    let mut scratch = Vec::new();
     let subject = first.value(item, &mut scratch);
     let is = |operator: Operator, other: &Operand| {
         subject.zip(other.value(item, &mut Vec::new())).is_some_and(|(left, right)| relates(operator, left, right))

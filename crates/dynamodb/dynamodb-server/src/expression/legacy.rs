@@ -48,7 +48,8 @@ pub(crate) fn condition(clauses: &[(String, Clause)], conjunction: Option<&str>)
 
 impl Clause {
     fn comparison(&self, name: &str) -> Result<(&str, &[Literal])> {
-        let (value, list) = (self.value.as_slice(), self.attribute_value_list.as_deref());
+        let value = self.value.as_slice();
+        let list = self.attribute_value_list.as_deref();
         let fault = match (self.comparison_operator.as_deref(), self.exists, value, list) {
             (_, _, [_], Some(_)) => "Value and AttributeValueList cannot be used together",
             (Some(_), Some(_), ..) => "Exists and ComparisonOperator cannot be used together",

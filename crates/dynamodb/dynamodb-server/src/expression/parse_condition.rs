@@ -100,7 +100,8 @@ impl Parser<'_, '_> {
 
     fn test(&mut self) -> Result<Step> {
         if let Some((operator, count)) = predicate(self.token).filter(|_| self.is_at_function()) {
-            let (name, operands) = (self.advance(), self.operands()?);
+            let name = self.advance();
+            let operands = self.operands()?;
             check_operand_count(name, operands.len(), count)?;
             return checked_test(name, operator, operands);
         }

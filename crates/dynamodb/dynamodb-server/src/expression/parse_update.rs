@@ -17,7 +17,8 @@ use crate::{
 
 impl Parser<'_, '_> {
     pub fn update(&mut self) -> Result<Update> {
-        let (mut actions, mut seen) = (Vec::new(), Vec::new());
+        let mut actions = Vec::new();
+        let mut seen = Vec::new();
         while actions.is_empty() || !self.token.is_empty() {
             let section = ["SET", "REMOVE", "ADD", "DELETE"].into_iter().find(|section| self.accept(section));
             let section = section.ok_or_else(|| self.syntax_error())?;
@@ -37,7 +38,8 @@ impl Parser<'_, '_> {
             "SET" => self.expect("=").and_then(|()| self.formula()).map(Action::Set),
             "REMOVE" => Ok(Action::Remove),
             _ => {
-                let (literal, adds) = (self.literal()?, section == "ADD");
+                let literal = self.literal()?;
+                let adds = section == "ADD";
                 check_type(section, literal.kind, literal.kind.is_set() || (adds && literal.kind == Type::Number))?;
                 Ok(if adds { Action::Add(literal) } else { Action::Delete(literal) })
             }
@@ -51,7 +53,8 @@ impl Parser<'_, '_> {
             "-" => Term::Minus,
             _ => return Ok(left),
         };
-        let (name, right) = (self.advance(), self.term()?);
+        let name = self.advance();
+        let right = self.term()?;
         self.call(name, operator, vec![left, right])
     }
 

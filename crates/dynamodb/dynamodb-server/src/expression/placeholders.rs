@@ -25,7 +25,8 @@ impl<'a> Placeholders<'a> {
     pub fn new(names: Option<&'a [(String, String)]>, values: Option<&'a [(String, Literal)]>) -> Result<Self> {
         ensure!(names.is_none_or(|names| !names.is_empty()), "ExpressionAttributeNames must not be empty");
         ensure!(values.is_none_or(|values| !values.is_empty()), "ExpressionAttributeValues must not be empty");
-        let (names, values) = (names.unwrap_or_default(), values.unwrap_or_default());
+        let names = names.unwrap_or_default();
+        let values = values.unwrap_or_default();
         for (key, name) in names {
             check_key(key, '#', "Names")?;
             let fault = "Empty attribute name";

@@ -80,7 +80,8 @@ impl Update {
     }
 
     pub fn apply(&self, item: &Document) -> Result<Document> {
-        let (mut edits, mut bytes) = (Vec::with_capacity(self.0.len()), 0);
+        let mut edits = Vec::with_capacity(self.0.len());
+        let mut bytes = 0;
         for (path, action) in &self.0 {
             let new = action.new_value(path, item)?;
             bytes += new.as_ref().map_or(0, |new| new.1.len());
@@ -133,7 +134,8 @@ fn call<'a>(function: &Term, left: Result<Computed<'a>>, right: Result<Computed<
     if matches!(function, Term::IfNotExists) {
         return left.or(right);
     }
-    let (left, right) = (left?, right?);
+    let left = left?;
+    let right = right?;
     match function {
         Term::Plus => sum(number(left.value())?, number(right.value())?),
         Term::Minus => sum(number(left.value())?, number(right.value())?.negated()),
@@ -158,7 +160,8 @@ fn append(left: Value<'_>, right: Value<'_>) -> Result<Computed<'static>> {
 /// Adds or deletes members. A set without members ceases to exist.
 fn change_set(set: Value<'_>, members: Value<'_>, add: bool) -> Result<Option<Computed<'static>>> {
     ensure!(set.kind == members.kind && set.kind.is_set(), "{WRONG_TYPE}");
-    let (mut old, mut out) = (set.elements().peekable(), Vec::with_capacity(set.payload.len() + members.payload.len()));
+    let mut old = set.elements().peekable();
+    let mut out = Vec::with_capacity(set.payload.len() + members.payload.len());
     for member in members.elements() {
         while let Some(kept) = old.next_if(|old| old.payload < member.payload) {
             kept.write(&mut out);

@@ -113,9 +113,11 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref());
     all([check_write_counts(tables), detail.clone().map(drop), wants_collections.clone().map(drop)])?;
-    let (detail, wants_collections) = (detail?, wants_collections?);
+    let detail = detail?;
+    let wants_collections = wants_collections?;
 
-    let (mut batch, wanted) = (Batch::default(), Wanted { units: true, ..Wanted::default() });
+    let mut batch = Batch::default();
+    let wanted = Wanted { units: true, ..Wanted::default() };
     for (name, writes) in tables {
         let table = batch.begin_part(name, context.table(Some(name), Access::Write).await?);
         let is_copy = input.allow_index_key_violations == Some(true);
@@ -237,7 +239,8 @@ impl<'a> Batch<'a> {
                 .and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?))
             {
                 Ok(item) => {
-                    let (entry, size) = (&mut self.entries[positions[sent]], item.as_ref().map_or(0, Document::size));
+                    let entry = &mut self.entries[positions[sent]];
+                    let size = item.as_ref().map_or(0, Document::size);
                     self.consumed.of(&self.parts[entry.part].table).add_read(
                         None,
                         size,

@@ -59,7 +59,8 @@ impl<'a> GlobalRead<'a> {
 
     /// Only for a `Query`. The filter of a `Scan` takes an attribute that is not projected for missing.
     pub fn check_filter(&self, filter: &Condition) -> Result<()> {
-        let (name, lacking) = (text(&self.index.name), self.lacking(filter.paths().map(Path::attribute)));
+        let name = text(&self.index.name);
+        let lacking = self.lacking(filter.paths().map(Path::attribute));
         ensure!(
             lacking.is_empty(),
             "{INVALID} Secondary index {name} does not project one or more filter attributes: [{lacking}]"
@@ -86,11 +87,13 @@ impl<'a> GlobalRead<'a> {
             ensure!(test.low.kind == attribute.kind, "{INVALID} Condition parameter type does not match schema type");
             check(attribute, &test.low.payload).and(check(attribute, &test.high.payload)).map(|()| test)
         };
-        let (mut partition_key, mut prefix) = (Vec::new(), Vec::new());
+        let mut partition_key = Vec::new();
+        let mut prefix = Vec::new();
         for attribute in &self.index.partition {
             push_part(&checked(attribute, KeyAttribute::check_partition_key)?.low.payload, &mut partition_key);
         }
-        let (mut from, mut until) = (Bytes::new(), None);
+        let mut from = Bytes::new();
+        let mut until = None;
         if let Some((last, equal)) = self.index.sort[..named].split_last() {
             for attribute in equal {
                 push_part(&checked(attribute, KeyAttribute::check_sort_key)?.low.payload, &mut prefix);
@@ -119,7 +122,8 @@ impl<'a> GlobalRead<'a> {
                     .map(|attribute| &attribute.name[..]),
             )
         };
-        let (given, defined) = (tests.len(), partition.len() + sort.len());
+        let given = tests.len();
+        let defined = partition.len() + sort.len();
         ensure!(
             given <= defined,
             "The number of query conditions ({given}) exceeds the number of key attributes defined in the schema \
@@ -139,7 +143,8 @@ impl<'a> GlobalRead<'a> {
             refuse!("{MISSED} {}", text(&missed.name));
         }
         let Some((last, before)) = named.split_last() else { return Ok(()) };
-        let (lacking, last) = (unequal(before), text(&last.name));
+        let lacking = unequal(before);
+        let last = text(&last.name);
         ensure!(
             lacking.is_empty(),
             "RANGE key attributes {lacking} {EQUAL} because a condition is present on key attribute {last}"

@@ -207,7 +207,8 @@ impl<'a> Page<'a> {
             self.stretch_ms += now_ms - std::mem::replace(&mut before_ms, now_ms);
             if self.stretch_ms >= STRETCH_MS {
                 backend.sleep(0).await;
-                (self.stretch_ms, before_ms) = (0, backend.now_ms());
+                self.stretch_ms = 0;
+                before_ms = backend.now_ms();
             }
         }
         Ok(())
@@ -232,7 +233,8 @@ impl<'a> Page<'a> {
 
     /// The response of a `Query` or a `Scan`.
     pub fn finish(self, context: &Context<'_>) -> Bytes {
-        let (matched, scanned) = (self.matched, self.scanned);
+        let matched = self.matched;
+        let scanned = self.scanned;
         self.finish_with(context, |json, last_key| {
             json.key("Count").plain(&matched).key("ScannedCount").plain(&scanned);
             if let Some(key) = last_key {

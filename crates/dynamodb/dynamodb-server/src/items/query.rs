@@ -57,7 +57,8 @@ pub(super) async fn read_ranges(context: &Context<'_>, mut ranges: Vec<Query>, p
     if ranges.len() == 1 {
         return read_range(context, ranges.remove(0), page).await;
     }
-    let (reader, size) = (RangeReader::new(context, page), PageSize { bytes: AHEAD_BYTES, ..page.room() });
+    let reader = RangeReader::new(context, page);
+    let size = PageSize { bytes: AHEAD_BYTES, ..page.room() };
     let begin = move |range| reader.begin(Query { size, ..range });
     let mut beginnings = stream::iter(ranges).map(begin).buffered(RANGES_AHEAD).enumerate().boxed();
     while !page.is_full()
@@ -98,7 +99,8 @@ impl<'a> RangeReader<'a> {
         if is_empty(&range) {
             return Ok((Vec::new(), None));
         }
-        let (backend, action) = (self.context.backend, Action::Query(range.clone()));
+        let backend = self.context.backend;
+        let action = Action::Query(range.clone());
         let partition = partition_of(backend.partitions(), &range.partition_key);
         let request = Request { partition, table: self.table, consistent: self.consistent, action };
         let (items, end) = request_past_locks(backend, request).await.page()?;

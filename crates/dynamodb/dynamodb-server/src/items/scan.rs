@@ -143,7 +143,8 @@ impl Scanner<'_> {
 
     async fn read_each(&self, mut partitions: impl Iterator<Item = u16>, page: &mut Page<'_>) -> Result<()> {
         // The window grows slowly, because one partition of a large table fills the page.
-        let (mut ahead, mut window) = (FuturesOrdered::new(), 1);
+        let mut ahead = FuturesOrdered::new();
+        let mut window = 1;
         while !page.is_full() {
             for partition in partitions.by_ref().take(window - ahead.len()) {
                 ahead.push_back(self.look(partition, page.room().items));

@@ -29,8 +29,8 @@ use crate::{
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let input: Input = context.input()?;
     input.check_has_name()?;
-    let (key, detail) =
-        (required(input.key.as_ref(), "key")?, Detail::parse(input.return_consumed_capacity.as_deref())?);
+    let key = required(input.key.as_ref(), "key")?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let projection = input.only_projection()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
@@ -41,7 +41,8 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
         .map(|item| Document::open(item.value))
         .transpose()?;
 
-    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    let mut json = JsonWriter::object();
+    let mut consumed = Consumed::default();
     consumed.add_read(None, item.as_ref().map_or(0, Document::size), input.is_consistent());
     if let Some(item) = item {
         json.key("Item").document(&projection.map(|projection| projection.apply(&item)).unwrap_or(item));
@@ -56,11 +57,13 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let wants_collection = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let write = Write::parse(context.call.operation, &input).map_err(ApiError::detected)?;
     let table = context.table(input.table_name.as_deref(), Access::Write).await?;
-    let (backend, subject) = (context.backend, write.subject);
+    let backend = context.backend;
+    let subject = write.subject;
     let written = write.run(context, &table).await;
     let written = if input.attribute_updates.is_some() { written.map_err(legacy::reworded) } else { written }?;
 
-    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    let mut json = JsonWriter::object();
+    let mut consumed = Consumed::default();
     consumed.add_write(&written.units);
     if let Some(attributes) = written.attributes {
         json.key("Attributes").document(&Document::open(attributes).map_err(|_| ApiError::strange_response())?);
@@ -123,7 +126,8 @@ pub(super) enum WriteKind {
 impl<'a> Write<'a> {
     pub fn parse(operation: Operation, input: &'a Input) -> Result<Self> {
         let subject = subject(operation, input)?;
-        let (wanted, mut placeholders) = (wanted(operation, input)?, input.placeholders()?);
+        let wanted = wanted(operation, input)?;
+        let mut placeholders = input.placeholders()?;
         let kind = match (operation, &input.update_expression) {
             (Operation::PutItem, _) => WriteKind::Put,
             (Operation::DeleteItem, _) => WriteKind::Delete,

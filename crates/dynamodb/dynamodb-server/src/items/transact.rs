@@ -109,13 +109,15 @@ fn failure(error: DatabaseError) -> ApiError {
 
 pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
     let input = context.input::<TransactInput>()?;
-    let (items, detail) = (input.items()?, Detail::parse(input.return_consumed_capacity.as_deref())?);
+    let items = input.items()?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
     let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref())?;
     let token = checked_token(input.client_request_token.as_deref())?;
     let writes = (1..).zip(items).map(|(number, item)| item.write(number)).collect::<Result<Vec<_>>>()?;
     check_size(writes.iter().map(|(_, write)| write.subject))?;
 
-    let (mut transaction, mut written) = (Transaction::default(), Vec::new());
+    let mut transaction = Transaction::default();
+    let mut written = Vec::new();
     for (input, write) in writes {
         let is_check = matches!(write.kind, WriteKind::Check);
         let access = if is_check { Access::Read } else { Access::Write };
@@ -134,8 +136,10 @@ pub(crate) async fn transact_write(context: &mut Context<'_>) -> Result<Bytes> {
 
 pub(crate) async fn transact_get(context: &mut Context<'_>) -> Result<Bytes> {
     let input: TransactInput = context.input()?;
-    let (items, detail) = (input.items()?, Detail::parse(input.return_consumed_capacity.as_deref())?);
-    let (mut transaction, mut projections) = (Transaction::default(), Vec::new());
+    let items = input.items()?;
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref())?;
+    let mut transaction = Transaction::default();
+    let mut projections = Vec::new();
     for (number, item) in (1..).zip(items) {
         let get = required(item.get.as_deref(), &format!("transactItems.{number}.member.get"))?;
         projections.push(get.only_projection()?);
@@ -249,7 +253,8 @@ impl Transaction {
         let mut sums = ConsumedByTable::default();
         for (at, (table, key)) in subjects.iter().enumerate() {
             let response = responses.as_ref().and_then(|responses| Written::from_answer(responses[at].clone()).ok());
-            let ((written, touches), mut plain) = (response.unwrap_or_default(), Consumed::default());
+            let (written, touches) = response.unwrap_or_default();
+            let mut plain = Consumed::default();
             if !touches.is_empty() {
                 context.note_touches(table, partition_of(context.backend.partitions(), &key.partition_key), touches);
             }
@@ -274,11 +279,14 @@ impl Transaction {
             Snapshot::Taken(items) => items,
             Snapshot::Cancelled(reasons) => return Err(ApiError::cancelled(errors_of(reasons))),
         };
-        let (mut json, mut sums, mut size) = (JsonWriter::object(), ConsumedByTable::default(), 0);
+        let mut json = JsonWriter::object();
+        let mut sums = ConsumedByTable::default();
+        let mut size = 0;
         json.key("Responses").open(b'[');
         for (at, item) in items.into_iter().enumerate() {
             let item = item.map(|item| Document::open(item.value)).transpose()?;
-            let (read_size, mut plain) = (item.as_ref().map_or(0, Document::size), Consumed::default());
+            let read_size = item.as_ref().map_or(0, Document::size);
+            let mut plain = Consumed::default();
             plain.add_read(None, read_size, true);
             sums.of(&self.subjects[at].0).add_transacted(&plain);
             let shown = item.map(|item| show(at, item)).transpose()?.flatten();

@@ -56,7 +56,8 @@ fn equalities(condition: &Condition) -> Vec<KeyTest<'_>> {
 
 /// The value that the condition demands for each attribute of the table's key. `None` if it leaves one open.
 pub(crate) fn key_values<'a>(condition: &'a Condition, schema: &Schema) -> Result<Option<Vec<&'a Literal>>> {
-    let (equalities, mut values) = (equalities(condition), Vec::new());
+    let equalities = equalities(condition);
+    let mut values = Vec::new();
     for KeyAttribute { name, .. } in schema.key_attributes() {
         let mut demanded = equalities.iter().filter(|test| test.attribute == name).map(|test| test.low);
         let Some(value) = demanded.next() else { return Ok(None) };
@@ -132,12 +133,14 @@ pub(crate) fn branches<'a>(
             Step::Test { operator, operands } => of_test(*operator, operands, partition, sort),
             Step::Not => open(&take()),
             Step::And => {
-                let (right, left) = (take(), take());
+                let right = take();
+                let left = take();
                 ensure!(left.len() * right.len() <= BRANCHES_MAX, "{TOO_MANY}");
                 left.iter().flat_map(|one| right.iter().map(|other| one.and(other))).collect()
             }
             Step::Or => {
-                let (right, left) = (take(), take());
+                let right = take();
+                let left = take();
                 let both = [left, right].concat();
                 if both.iter().all(Branch::is_open) { open(&both) } else { both }
             }

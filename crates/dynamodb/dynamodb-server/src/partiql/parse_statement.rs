@@ -58,11 +58,14 @@ impl Parser<'_> {
         } else if self.accept("INSERT") {
             self.insert()
         } else if self.accept("UPDATE") {
-            let (table, update) = (self.written_table()?, self.update()?);
+            let table = self.written_table()?;
+            let update = self.update()?;
             let condition = self.where_clause()?;
             Ok(Statement { table, index: None, condition, verb: Verb::Update(update), returning: self.returning()? })
         } else if self.accept("FROM") {
-            let (table, condition, update) = (self.written_table()?, self.where_clause()?, self.update()?);
+            let table = self.written_table()?;
+            let condition = self.where_clause()?;
+            let update = self.update()?;
             Ok(Statement { table, index: None, condition, verb: Verb::Update(update), returning: self.returning()? })
         } else if self.accept("DELETE") {
             self.delete()
@@ -75,7 +78,9 @@ impl Parser<'_> {
         self.expect("SELECT")?;
         let columns = if self.accept("*") { None } else { Some(Columns::new(self.list(Self::column)?)) };
         self.expect("FROM")?;
-        let ((table, index), mut condition, mut order) = (self.source()?, self.where_clause()?, Vec::new());
+        let (table, index) = self.source()?;
+        let mut condition = self.where_clause()?;
+        let mut order = Vec::new();
         // In a read, `IN` with one value names a key as `=` does.
         for step in &mut condition.0 {
             if let Step::Test { operator: operator @ Operator::In, operands } = step
@@ -109,7 +114,8 @@ impl Parser<'_> {
 
     /// A table, and one of its indexes.
     fn source(&mut self) -> Result<(String, Option<String>)> {
-        let (table, index) = (self.name()?, self.accept(".").then(|| self.component()).transpose()?);
+        let table = self.name()?;
+        let index = self.accept(".").then(|| self.component()).transpose()?;
         ensure!(!self.token().is("."), "A path may contain at most 2 components in the FROM clause");
         let is_clause = ["LIMIT", "VALUE", "VALUES"].iter().any(|word| self.token().is(word));
         // Any other name is more likely a misspelt keyword, for which the caller has the better message.
@@ -133,7 +139,8 @@ impl Parser<'_> {
     }
 
     fn order_term(&mut self) -> Result<OrderTerm> {
-        let (place, path) = (self.place_of(self.token()), self.path()?);
+        let place = self.place_of(self.token());
+        let path = self.path()?;
         ensure!(path.0.len() == 1, "Argument to ORDER BY must be of type VariableReference. Type: PATH {place}");
         let is_descending = !self.accept("ASC") && self.accept("DESC");
         // No key is null.
@@ -159,7 +166,9 @@ impl Parser<'_> {
         if !self.accept("FROM") {
             return Err(self.malformed("Expected FROM after DELETE"));
         }
-        let (table, condition, returning) = (self.written_table()?, self.where_clause()?, self.returning()?);
+        let table = self.written_table()?;
+        let condition = self.where_clause()?;
+        let returning = self.returning()?;
         let clause = match returning {
             ReturnValues::None | ReturnValues::AllOld => {
                 return Ok(Statement { table, index: None, condition, verb: Verb::Delete, returning });
@@ -218,8 +227,11 @@ impl Parser<'_> {
 
     /// Takes a call of `set_add` or `set_delete`, and returns its set.
     fn members_for(&mut self, path: &Path) -> Result<Literal> {
-        let (function, first) = (self.token(), self.token_ahead(2));
-        let (name, place, operands) = (function.text.to_ascii_uppercase(), self.place_of(function), self.arguments()?);
+        let function = self.token();
+        let first = self.token_ahead(2);
+        let name = function.text.to_ascii_uppercase();
+        let place = self.place_of(function);
+        let operands = self.arguments()?;
         let [set, members] = &operands[..] else { refuse!("{name} must have exactly two arguments {place}") };
         let is_same = matches!(set, Operand::Path(other) if other == path);
         ensure!(is_same, "The first argument to {name} must equal the assignment value {place}");
@@ -237,7 +249,8 @@ impl Parser<'_> {
             _ => return Ok(left),
         };
         self.budget.count_operator()?;
-        let (sign, right) = (self.advance(), self.term()?);
+        let sign = self.advance();
+        let right = self.term()?;
         checked_call(sign.text, operator, vec![left, right])
     }
 

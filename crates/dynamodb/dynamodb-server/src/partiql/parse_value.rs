@@ -23,7 +23,8 @@ impl Parser<'_> {
 
     fn value(&mut self, level: usize, out: &mut Vec<u8>) -> Result<Type> {
         ensure!(level <= LEVEL_MAX + 1, "{TOO_DEEP}");
-        let (start, token) = (out.len(), self.token());
+        let start = out.len();
+        let token = self.token();
         let kind = if self.accept("?") {
             let parameter = self.parameter()?;
             out.extend_from_slice(&parameter.payload);

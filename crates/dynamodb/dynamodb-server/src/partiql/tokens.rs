@@ -55,7 +55,8 @@ impl Token<'_> {
 
 /// The last token is [`TokenKind::End`].
 pub(super) fn split(text: &str) -> Result<Vec<Token<'_>>> {
-    let (mut tokens, mut rest) = (Vec::<Token<'_>>::new(), text);
+    let mut tokens = Vec::<Token<'_>>::new();
+    let mut rest = text;
     loop {
         rest = skip_blanks(rest);
         let offset = text.len() - rest.len();

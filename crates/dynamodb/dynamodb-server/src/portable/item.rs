@@ -126,7 +126,8 @@ impl ItemFormat {
 
 /// [`ItemFormat::to_json`], for an item whose table may be unknown.
 pub fn item_to_json(value: &Bytes, out: &mut Vec<u8>) -> Result<usize> {
-    let (item, mut json) = (Document::open(value.clone())?, JsonWriter::object());
+    let item = Document::open(value.clone())?;
+    let mut json = JsonWriter::object();
     json.key("Item").document(&item);
     out.extend_from_slice(&json.finish());
     Ok(item.size())

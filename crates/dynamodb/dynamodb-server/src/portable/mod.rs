@@ -60,7 +60,8 @@ pub fn table_in(key: &Key, entry: &Item) -> Option<PortableTable> {
 
 /// All tables by name, without those that are being deleted. Fails if a later release has defined one of them.
 pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
-    let (mut tables, mut after) = (Vec::new(), String::new());
+    let mut tables = Vec::new();
+    let mut after = String::new();
     let mut has_more = backend.are_tables_active().await?;
     while has_more {
         let (entries, end) = catalog::entries(backend, &after).await?;
@@ -92,7 +93,8 @@ pub async fn create(
     let (table, created) = database.catalog.find_or_create(backend, name, definition, None).await?;
     let found = ItemFormat::new(&table.definition)?;
     if !found.is_compatible(&wanted) {
-        let (found, wanted) = (found.show_schema(), wanted.show_schema());
+        let found = found.show_schema();
+        let wanted = wanted.show_schema();
         let message = format!(
             "the table {name} exists with the key {found}, not {wanted}: nothing was changed; use another name, or \
              delete the table first"

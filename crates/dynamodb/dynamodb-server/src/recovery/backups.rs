@@ -52,7 +52,8 @@ async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
 /// The backup in `BackupArn`, and the version of its record.
 pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -> Result<(OrderedBackup, LogPosition)> {
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
-    let ((table, id), backend) = (parse_arn(arn)?, context.backend);
+    let (table, id) = parse_arn(arn)?;
+    let backend = context.backend;
     context.check(access, table)?;
     let found =
         if backend.are_tables_active().await? { mailbox::get::<OrderedBackup>(backend, id).await? } else { None };
@@ -86,7 +87,8 @@ pub(crate) async fn check_no_backup_runs(backend: &dyn Backend, table: &str) -> 
 pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = required(input.backup_name.as_deref(), "backupName")?;
     check_name(name, "backupName")?;
-    let (backend, table) = (context.backend, find_table(context, input, Access::Manage).await?);
+    let backend = context.backend;
+    let table = find_table(context, input, Access::Manage).await?;
     if table.definition.deleting || !table.definition.is_open() || check_restored(&table).is_err() {
         return Err(error("TableInUseException", format!("Table is being created or deleted: {}", table.name)));
     }
@@ -132,7 +134,8 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
 }
 
 pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let (backend, (backup, version)) = (context.backend, find(context, input, Access::Manage).await?);
+    let backend = context.backend;
+    let (backup, version) = find(context, input, Access::Manage).await?;
     let source = RestoreSource::Backup(backup.id.clone());
     let tables = context.catalog.read_all(backend).await?;
     let mut restores = tables.iter().filter_map(|table| table.definition.restore.as_ref());

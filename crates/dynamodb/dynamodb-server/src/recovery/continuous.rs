@@ -28,7 +28,8 @@ const ROUND_PAUSE_MS: u64 = 500;
 pub(super) async fn ranges(backend: &dyn Backend, name: &str) -> Result<Vec<(RestorableRange, u64)>> {
     let until_us = archiver(backend).await?.and_then(|state| state.until_us);
     let with_end = |(range, _): (RestorableRange, _)| {
-        let (from_us, until_us) = (range.from_us.next_multiple_of(1000), range.until_us.or(until_us)? / 1000 * 1000);
+        let from_us = range.from_us.next_multiple_of(1000);
+        let until_us = range.until_us.or(until_us)? / 1000 * 1000;
         (from_us <= until_us).then_some((RestorableRange { from_us, ..range }, until_us))
     };
     let mut ranges =
@@ -63,7 +64,8 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
 }
 
 pub(super) async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    let (backend, table) = (context.backend, find_table(context, input, Access::Manage).await?);
+    let backend = context.backend;
+    let table = find_table(context, input, Access::Manage).await?;
     let at = "pointInTimeRecoverySpecification";
     let wanted = required(input.point_in_time_recovery_specification.as_ref(), at)?;
     let is_on = required(wanted.point_in_time_recovery_enabled, &format!("{at}.pointInTimeRecoveryEnabled"))?;

@@ -239,7 +239,8 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
                 if let Some(restore) =
                     definition.restore.as_mut().filter(|restore| definition.id == id && !restore.is_done)
                 {
-                    (restore.is_done, restore.failure) = (failure.is_none(), failure.clone());
+                    restore.is_done = failure.is_none();
+                    restore.failure = failure.clone();
                 }
                 Ok(())
             };
@@ -271,7 +272,9 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
         }
     });
     let tables = tables.collect();
-    let (partitions, losses, now_ms) = (backend.partitions().get(), backend.losses(), about_now_ms(backend));
+    let partitions = backend.partitions().get();
+    let losses = backend.losses();
+    let now_ms = about_now_ms(backend);
     let is_at_rest = |backup: &OrderedBackup| match backup.stage {
         BackupStage::Deleted => backup.failure.is_some() && now_ms.abs_diff(backup.created_ms) < FAILURE_MS,
         _ => backup.stage != BackupStage::Creating,

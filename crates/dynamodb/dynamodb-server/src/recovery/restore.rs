@@ -64,14 +64,16 @@ pub(super) async fn from_backup(context: &mut Context<'_>, input: &Input) -> Res
     if backup.stage == BackupStage::Creating {
         return Err(backups::in_use(&backup, "created"));
     }
-    let (source, time_us) = (RestoreSource::Backup(backup.id), backup.created_ms * 1000);
+    let source = RestoreSource::Backup(backup.id);
+    let time_us = backup.created_ms * 1000;
     let restore = Restore { table: backup.table, source, time_us, is_done: false, failure: None };
     create(context, target, define(&backup.template, backup.encryption, overrides, restore)?).await
 }
 
 pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let overrides = &Overrides::read(input, context.declared)?;
-    let (backend, target) = (context.backend, target(context, input)?);
+    let backend = context.backend;
+    let target = target(context, input)?;
     let name = table_name(input.source_table_name.as_deref().or(input.source_table_arn.as_deref()))?;
     if let Some(arn) = &input.source_table_arn {
         let is_same = table_name(Some(arn))? == name;
@@ -129,7 +131,8 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
             ),
         });
     };
-    let (source, time_us) = (RestoreSource::RecoveryWindow(range.window), wanted_us.unwrap_or(*until_us));
+    let source = RestoreSource::RecoveryWindow(range.window);
+    let time_us = wanted_us.unwrap_or(*until_us);
     let restore = Restore { table: name.to_owned(), source, time_us, is_done: false, failure: None };
     create(context, target, define(&range.template, range.encryption.clone(), overrides, restore)?).await
 }

@@ -78,7 +78,8 @@ async fn send_heartbeat(
              replicator",
         ));
     };
-    let ((from, id), own) = (&heartbeat.from, &site.region);
+    let (from, id) = &heartbeat.from;
+    let own = &site.region;
     let tables = match site.link(from) {
         None => Err(format!("{own} has no link back to {from:.32}: nothing was sent; add one there")),
         Some(link) if link.id == Some(*id) => Ok(listen(api, backend, &site, &heartbeat, note).await?),

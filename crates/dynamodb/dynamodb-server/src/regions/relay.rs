@@ -271,8 +271,8 @@ pub(super) async fn serve(
         if operation.preview(&[]).0 == Kind::Change {
             note(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
         }
-        let (rights, setting) =
-            (&Rights { manage: vec![table.0.clone()], ..Rights::default() }, &Setting::of_region(&region));
+        let rights = &Rights { manage: vec![table.0.clone()], ..Rights::default() };
+        let setting = &Setting::of_region(&region);
         api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
     };
     Ok(run.await.map(|json| text(&json).into_owned()).map_err(carried))

@@ -106,7 +106,8 @@ impl ReplicaRequests {
                 updates.push((verb, region.to_owned(), overrides(action, declared)?));
             }
         }
-        let (is_protected, region) = (input.disassociation_protection_enabled, String::new());
+        let is_protected = input.disassociation_protection_enabled;
+        let region = String::new();
         if updates.is_empty() && is_protected.is_none() {
             return Ok(None);
         }
@@ -163,7 +164,8 @@ impl ReplicaRequests {
             if let Some(Global { membership: mut old, .. }) = definition.global.take() {
                 old.members.values_mut().for_each(|member| member.stage = Stage::Left);
                 old.join(&self.region, Stage::Open);
-                (first.membership.members, first.membership.restarts) = (old.members, old.restarts);
+                first.membership.members = old.members;
+                first.membership.restarts = old.restarts;
             }
             definition.global = Some(first);
             definition.billing.setting_times = None;
@@ -176,7 +178,8 @@ impl ReplicaRequests {
         }
         global.is_protected = self.is_protected.unwrap_or(global.is_protected);
         for (verb, region, overrides) in &self.updates {
-            let (stage, is_own) = (global.membership.stage_of(region), *region == global.region);
+            let stage = global.membership.stage_of(region);
+            let is_own = *region == global.region;
             match verb {
                 Verb::Create if stage == Stage::Left => {
                     ensure!(

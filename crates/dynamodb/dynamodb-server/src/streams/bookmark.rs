@@ -150,7 +150,8 @@ impl Bookmark {
         let known = std::mem::take(&mut self.shards);
         let mut has_missed = known.iter().any(|(id, cursor)| cursor.is_begun() && !parents.contains_key(id));
         for shard in listed {
-            let (id, is_closed) = (id(shard), !shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null());
+            let id = id(shard);
+            let is_closed = !shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null();
             let parent = parents[&id].as_ref();
             let is_parent_begun = parent.and_then(|parent| self.shards.get(parent)).is_some_and(ShardCursor::is_begun);
             let cursor = match known.get(&id) {

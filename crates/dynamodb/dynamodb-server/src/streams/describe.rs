@@ -26,7 +26,8 @@ fn limit(input: &Input) -> Result<usize> {
 }
 
 pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
-    let (limit, only) = (limit(input)?, input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?);
+    let limit = limit(input)?;
+    let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
     let start = input.exclusive_start_stream_arn.as_deref().map(names::parse_arn).transpose()?;
     only.iter().try_for_each(|name| context.check(Access::Describe, name))?;
     let (all, has_table) = all_streams(context, only).await?;
@@ -54,14 +55,17 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
 /// Each stream's table and beginning, and whether any table was found. A stream moves from its table to the ended
 /// ones, so these are read last.
 async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTreeSet<(String, u64)>, bool)> {
-    let (backend, mut all, mut tables) = (context.backend, BTreeSet::new(), Vec::new());
+    let backend = context.backend;
+    let mut all = BTreeSet::new();
+    let mut tables = Vec::new();
     if !backend.are_tables_active().await? {
         return Ok((all, false));
     }
     if let Some(name) = only {
         tables.extend(context.catalog.read(backend, name).await?);
     }
-    let (mut after, mut has_more) = (String::new(), only.is_none());
+    let mut after = String::new();
+    let mut has_more = only.is_none();
     while has_more {
         let (entries, end) = catalog::entries(backend, &after).await?;
         for (name, entry) in entries {
@@ -82,7 +86,8 @@ async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTree
 }
 
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
-    let (arn, limit) = (required(input.stream_arn.as_deref(), "streamArn")?, limit(input)?);
+    let arn = required(input.stream_arn.as_deref(), "streamArn")?;
+    let limit = limit(input)?;
     let parent = input.shard_filter.as_ref().map(|filter| {
         required(one_of(filter.r#type.as_deref(), "shardFilter.type", &["CHILD_SHARDS"])?, "shardFilter.type")?;
         required(filter.shard_id.clone(), "shardFilter.shardId")

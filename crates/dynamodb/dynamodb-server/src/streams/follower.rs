@@ -104,7 +104,8 @@ impl Follower {
             let mut bookmark = self.bookmark.clone();
             let (parents, false) = bookmark.on_shards(&listed, self.start) else { return Err(StreamProblem::Missed) };
             self.readers.retain(|shard, _| parents.contains_key(shard));
-            (self.bookmark, self.parents) = (bookmark, parents);
+            self.bookmark = bookmark;
+            self.parents = parents;
             self.round.clear();
         }
         Ok(Vec::new())
@@ -113,7 +114,8 @@ impl Follower {
     fn on_page(&mut self, response: Result<Json, (&str, &str)>) -> Result<Vec<Json>, StreamProblem> {
         let Some(shard) = self.round.front().cloned() else { return Ok(Vec::new()) };
         let reader = self.readers.get_mut(&shard).expect("each shard of a round has a reader");
-        let (had_iterator, records) = (reader.iterator.is_some(), reader.on_response(response)?);
+        let had_iterator = reader.iterator.is_some();
+        let records = reader.on_response(response)?;
         self.has_progressed |= !records.is_empty() || !had_iterator || reader.iterator.is_none();
         self.bookmark.advance(&shard, reader.cursor.clone());
         self.round.pop_front();

@@ -55,7 +55,8 @@ async fn find_shard(
 
 /// The newest state of a shard. With `catches_up`, the shard first gets the changes that its sources have logged.
 async fn state_of(context: &Context<'_>, found: &Readable, shard: &Shard, catches_up: bool) -> Result<ShardState> {
-    let (backend, stream) = (context.backend, &found.stream);
+    let backend = context.backend;
+    let stream = &found.stream;
     let state = shards::state(backend, stream, shard).await?.ok_or_else(trimmed)?;
     let wait_ms = context.delivery_ms.or(catches_up.then_some(CATCH_UP_MS)).filter(|_| !state.is_closed);
     let Some((wait_ms, table)) =
@@ -80,15 +81,16 @@ fn checked_time_us(seconds: f64, state: &ShardState, now_ms: u64) -> Result<u64>
 }
 
 pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
-    let (arn, id) =
-        (required(input.stream_arn.as_deref(), "streamArn")?, required(input.shard_id.as_deref(), "shardId")?);
+    let arn = required(input.stream_arn.as_deref(), "streamArn")?;
+    let id = required(input.shard_id.as_deref(), "shardId")?;
     let kind =
         required(one_of(input.shard_iterator_type.as_deref(), "shardIteratorType", &KINDS)?, "shardIteratorType")?;
     let (found, shard) = find_shard(context, arn, &|shard| shard_id(shard.name) == id, false).await?;
     let Some(shard) = shard else {
         return Err(ApiError::new(ErrorKind::NotFound, "Requested resource not found: Shard does not exist"));
     };
-    let (stream, is_by_time) = (&found.stream, matches!(kind, "LATEST" | "AT_TIMESTAMP"));
+    let stream = &found.stream;
+    let is_by_time = matches!(kind, "LATEST" | "AT_TIMESTAMP");
     let state = state_of(context, &found, &shard, is_by_time).await?;
     let position = match (kind, input.sequence_number.as_deref(), input.timestamp) {
         ("TRIM_HORIZON", None, None) => state.trimmed,
@@ -113,7 +115,8 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
     if position < state.trimmed {
         return Err(trimmed());
     }
-    let (after, issued_ms) = (Sequence { shard: shard.name.number, position }, about_now_ms(context.backend));
+    let after = Sequence { shard: shard.name.number, position };
+    let issued_ms = about_now_ms(context.backend);
     let iterator = ShardIterator { arn, after, is_horizon: kind == "TRIM_HORIZON", issued_ms };
     let mut json = JsonWriter::object();
     json.key("ShardIterator").string(iterator.seal(stream.id).as_bytes());
@@ -142,7 +145,8 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     if iterator.is_horizon {
         position = position.max(state.trimmed);
     }
-    let (positions, size) = (position + 1..state.last + 1, PageSize { items, bytes: PAGE_BYTES });
+    let positions = position + 1..state.last + 1;
+    let size = PageSize { items, bytes: PAGE_BYTES };
     let records =
         shards::records(context.backend, &found.stream, &shard, positions, size).await?.ok_or_else(trimmed)?;
 

@@ -34,7 +34,8 @@ pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
     let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted).chain([table.id.0]));
     let in_partition = |partition: u16| ids.iter().map(move |id| eventual(partition, TableId(*id), Action::Count));
     let requests = backend.partitions().iter().flat_map(|each| in_partition(each.0)).collect();
-    let (mut responses, mut counts) = (send_all(backend, requests, CONCURRENCY), Counts::default());
+    let mut responses = send_all(backend, requests, CONCURRENCY);
+    let mut counts = Counts::default();
     while let Some((position, response)) = responses.next().await {
         let Ok(count) = response.count() else { return Counts { is_partial: true, ..counts } };
         let sum = counts.by_id.entry(ids[position % ids.len()]).or_default();

@@ -47,7 +47,8 @@ pub(super) fn define(index: &IndexInput, input: &Input) -> Result<GlobalIndexDef
         let fits = attributes.len() <= ATTRIBUTES_MAX;
         ensure!(fits, "{INVALID} The KeySchema exceeds the maximum allowed number of {kind} key attributes");
     }
-    let (name, projected) = (index.index_name.clone().unwrap_or_default(), keys::projected(index)?);
+    let name = index.index_name.clone().unwrap_or_default();
+    let projected = keys::projected(index)?;
     let mut definition =
         GlobalIndexDefinition { name, partition_key: names, sort_key, projected, ..Default::default() };
     set_throughput(index, &mut definition.billing);
@@ -100,7 +101,8 @@ pub(super) fn updates(input: &Input) -> &[IndexUpdate] {
 }
 
 fn check_updates(input: &Input) -> Result<()> {
-    let (mut checks, mut names) = (keys::check_definitions(input), Vec::new());
+    let mut checks = keys::check_definitions(input);
+    let mut names = Vec::new();
     for (number, IndexUpdate { create, update, delete }) in (1..).zip(updates(input)) {
         let at = |kind: &str| format!("globalSecondaryIndexUpdates.{number}.member.{kind}");
         checks.extend(create.iter().flat_map(|index| keys::check_index(index, &at("create"), KEYS_MAX)));
@@ -161,7 +163,8 @@ pub(super) fn update(input: &Input, table: &mut Definition, backend: &dyn Backen
 /// Takes the definitions of a new index's key attributes. Those of other attributes are ignored.
 fn add_attributes(index: &GlobalIndexDefinition, input: &Input, table: &mut Definition) -> Result<()> {
     for attribute in input.attribute_definitions.as_deref().unwrap_or_default() {
-        let (name, kind) = (keys::name_of(attribute), attribute.attribute_type.clone().unwrap_or_default());
+        let name = keys::name_of(attribute);
+        let kind = attribute.attribute_type.clone().unwrap_or_default();
         if !index.partition_key.contains(&name) && !index.sort_key.contains(&name) {
             continue;
         }

@@ -40,7 +40,8 @@ pub(super) fn check_definitions(input: &Input) -> Vec<Result<()>> {
 pub(super) fn check_index(index: &IndexInput, at: &str, keys_max: i64) -> Vec<Result<()>> {
     let mut checks = check_key_schema(index.key_schema.as_deref(), &format!("{at}.keySchema"), keys_max);
     checks.push(required(index.projection.as_ref(), &format!("{at}.projection")).and_then(|projection| {
-        let (kind, at) = (projection.projection_type.as_deref(), format!("{at}.projection"));
+        let kind = projection.projection_type.as_deref();
+        let at = format!("{at}.projection");
         one_of(kind, &format!("{at}.projectionType"), &["ALL", "INCLUDE", "KEYS_ONLY"])?;
         let Some(names) = projection.non_key_attributes.as_deref() else { return Ok(()) };
         check_list(names, &format!("{at}.nonKeyAttributes"), 1..=20)?;
@@ -73,7 +74,9 @@ fn check_key_schema(elements: Option<&[Attribute]>, at: &str, keys_max: i64) -> 
 }
 
 fn check_element(element: &Attribute, at: &str, kind: (&str, &Option<String>), kinds: &[&str]) -> [Result<()>; 2] {
-    let (name_at, kind_at, kind) = (&format!("{at}.attributeName"), &format!("{at}.{}", kind.0), kind.1.as_deref());
+    let name_at = &format!("{at}.attributeName");
+    let kind_at = &format!("{at}.{}", kind.0);
+    let kind = kind.1.as_deref();
     [
         required(element.attribute_name.as_deref(), name_at).and_then(|name| check_text(name, name_at, 1..=255)),
         required(kind, kind_at).and(one_of(kind, kind_at, kinds)).map(drop),
@@ -124,7 +127,8 @@ fn key_schema(elements: Option<&[Attribute]>) -> Result<(String, Option<String>)
         let fits = element.key_type.as_deref() == Some(kind);
         ensure!(fits, "Invalid KeySchema: The {position} KeySchemaElement is not a {kind} key type");
     }
-    let (partition_key, sort_key) = (name_of(&elements[0]), elements.get(1).map(name_of));
+    let partition_key = name_of(&elements[0]);
+    let sort_key = elements.get(1).map(name_of);
     ensure!(
         sort_key.as_ref() != Some(&partition_key),
         "Both the Hash Key and the Range Key element in the KeySchema have the same name"
@@ -186,7 +190,8 @@ pub(super) fn check_defined(keys: &[&str], defined: &[&str]) -> Result<()> {
 
 /// Each key attribute must be defined once, and no other attribute.
 fn check_attributes(table: &Definition) -> Result<()> {
-    let (keys, defined) = (in_use(table), Vec::from_iter(table.attributes.iter().map(|(name, _)| &name[..])));
+    let keys = in_use(table);
+    let defined = Vec::from_iter(table.attributes.iter().map(|(name, _)| &name[..]));
     if let Some(name) = duplicate(&defined) {
         refuse!("{INVALID} Duplicate AttributeName in AttributeDefinitions: {name}");
     }

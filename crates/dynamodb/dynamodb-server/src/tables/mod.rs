@@ -171,7 +171,9 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
         return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }));
     }
     input.check_call_in(context.declared)?;
-    let (backend, updates, view) = (context.backend, global::updates(input), input.view()?);
+    let backend = context.backend;
+    let updates = global::updates(input);
+    let view = input.view()?;
     let is_plain = updates.is_empty() && view.is_none();
     let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
     let needs_logs = view.is_some() || updates.iter().any(|update| update.create.is_some());
@@ -233,7 +235,8 @@ fn begin_deletion(definition: &mut Definition) -> Result<bool> {
 async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
     let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
     input.exclusive_start_table_name.iter().try_for_each(|name| check_name(name, "exclusiveStartTableName"))?;
-    let (mut names, mut after) = (Vec::new(), input.exclusive_start_table_name.clone().unwrap_or_default());
+    let mut names = Vec::new();
+    let mut after = input.exclusive_start_table_name.clone().unwrap_or_default();
     let mut has_more = context.backend.are_tables_active().await?;
     while has_more && names.len() <= limit {
         let (entries, end) = catalog::entries(context.backend, &after).await?;

@@ -97,7 +97,8 @@ fn index(table: &Definition, index: &IndexDefinition) -> Json {
 
 /// A copy holds no entries. Its index is filled as its items are written.
 fn global_index(index: &GlobalIndexDefinition) -> Json {
-    let (keys, projection) = (describe::global_key_schema(index), describe::projection(index.projected.as_deref()));
+    let keys = describe::global_key_schema(index);
+    let projection = describe::projection(index.projected.as_deref());
     let mut template = json!({ "IndexName": index.name, "KeySchema": keys, "Projection": projection });
     add_throughput(&index.billing, &mut template);
     template

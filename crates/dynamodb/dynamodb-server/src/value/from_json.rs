@@ -142,7 +142,8 @@ impl<'de> Visitor<'de> for Reader<'_> {
             Part::Payload(kind) if kind == Type::List || kind.is_set() => kind,
             _ => return Err(Error::invalid_type(Unexpected::Seq, &self)),
         };
-        let (start, element) = (self.out.len(), kind.member().map_or(Part::Value, Part::Member));
+        let start = self.out.len();
+        let element = kind.member().map_or(Part::Value, Part::Member);
         while input.next_element_seed(self.inner(element))?.is_some() {}
         if kind.is_set() {
             checked::<_, A::Error>(sort_set(kind, start, self.out))?;

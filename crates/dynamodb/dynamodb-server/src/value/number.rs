@@ -44,11 +44,13 @@ impl Number {
 
     /// Drops the zeros at both ends, and checks the limits.
     fn from_digits(negative: bool, power: i64, digits: &mut dyn Iterator<Item = u8>) -> Result<Number> {
-        let (mut number, mut first) = (Number { negative, ..Number::ZERO }, None);
+        let mut number = Number { negative, ..Number::ZERO };
+        let mut first = None;
         for (at, digit) in digits.enumerate().filter(|(_, digit)| *digit != 0) {
             let at = at - *first.get_or_insert(at);
             ensure!(at < DIGITS_MAX, "Attempting to store more than 38 significant digits in a Number");
-            (number.digits[at], number.length) = (digit, at + 1);
+            number.digits[at] = digit;
+            number.length = at + 1;
         }
         let Some(first) = first else { return Ok(Number::ZERO) };
         number.power = power - first as i64;
@@ -69,7 +71,8 @@ impl Number {
         let used = digits.get_mut(..2 * pairs.len())?;
         for (two, byte) in used.chunks_exact_mut(2).zip(pairs) {
             let pair = (byte ^ mask).checked_sub(1).filter(|pair| *pair < 100)?;
-            (two[0], two[1]) = (pair / 10, pair % 10);
+            two[0] = pair / 10;
+            two[1] = pair % 10;
         }
         let length = used.iter().rposition(|digit| *digit != 0).filter(|_| used[0] != 0)? + 1;
         Some(Number { negative: mask != 0, power: i64::from(power ^ mask) + POWER_MIN, digits, length })
@@ -124,7 +127,8 @@ impl Number {
         let magnitude = |number: &Number| (number.length > 0, number.power, number.digits);
         let (large, small) = if magnitude(&self) >= magnitude(&other) { (self, other) } else { (other, self) };
         let sign = if large.negative == small.negative { 1 } else { -1 };
-        let (mut digits, mut carry) = (Vec::with_capacity(DIGITS_MAX), 0);
+        let mut digits = Vec::with_capacity(DIGITS_MAX);
+        let mut carry = 0;
         for power in large.last_power().min(small.last_power())..=large.power + 1 {
             let sum = large.digit(power) as i8 + sign * small.digit(power) as i8 + carry;
             digits.push(sum.rem_euclid(10) as u8);

@@ -14,7 +14,8 @@ fn puts(items: &[Json]) -> Json {
 fn what_fails_is_unprocessed_unless_everything_fails() {
     let node = Node::with_table("N");
     node.fail("b", Error::Overloaded);
-    let (both, failing) = ([key("a", 1), key("b", 1)], [key("b", 1)]);
+    let both = [key("a", 1), key("b", 1)];
+    let failing = [key("b", 1)];
     assert_eq!(node.ok("BatchWriteItem", puts(&both))["UnprocessedItems"], puts(&failing)["RequestItems"]);
     node.refuses("BatchWriteItem", puts(&failing), "ThrottlingException");
 
@@ -44,7 +45,8 @@ fn a_wrong_batch_writes_nothing() {
 #[long]
 #[test]
 fn a_batch_reads_sixteen_megabytes_and_returns_the_other_keys() {
-    let (node, keys) = (Node::with_table("N"), Vec::from_iter((0..45).map(|sort| key("a", sort))));
+    let node = Node::with_table("N");
+    let keys = Vec::from_iter((0..45).map(|sort| key("a", sort)));
     keys.iter().for_each(|key| node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}}))));
     let first = node.ok("BatchGetItem", json!({"RequestItems": {"things": {"Keys": keys}}}));
     let second = node.ok("BatchGetItem", json!({"RequestItems": first["UnprocessedKeys"]}));

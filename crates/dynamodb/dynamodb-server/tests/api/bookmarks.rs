@@ -9,7 +9,8 @@ fn shard(id: &str, parent: Option<&str>, first: &str) -> Json {
 
 #[test]
 fn a_child_of_another_server_begins_with_its_first_record_and_after_its_parent() {
-    let (mut bookmark, first) = (Bookmark::new("t"), "1100000000017454423009");
+    let mut bookmark = Bookmark::new("t");
+    let first = "1100000000017454423009";
     bookmark.on_shards(&[shard("b", None, first)], Start::Oldest);
     let listed = [shard("a", Some("c"), first), shard("b", None, first), shard("c", Some("b"), first)];
     let (parents, has_missed) = bookmark.on_shards(&listed, Start::Now);

@@ -60,7 +60,8 @@ fn all_actions_of_an_update_see_the_old_item() {
         ("DELETE ss :bc, nothing :bc", r#"{"ss": {"SS": ["a"]}}"#),
         ("DELETE ss :ca", r#"{"ss": null}"#),
     ] {
-        let (node, mut expected) = (node_with_sample(), with(sample(), parsed(changed)));
+        let node = node_with_sample();
+        let mut expected = with(sample(), parsed(changed));
         expected.as_object_mut().unwrap().retain(|_, value| !value.is_null());
         node.ok("UpdateItem", request("UpdateExpression", update));
         assert_eq!(node.get(key("a", 1)), expected, "{update}");

@@ -131,7 +131,8 @@ fn newer_formats_are_left_alone_but_a_plain_put_does_not_read_the_item() {
 fn an_entry_of_a_global_index_has_this_key() {
     use crate::global_indexes::{attributes, index};
     let node = Node::empty();
-    let (keys, indexes) = (index("", "p", "q", "ALL")["KeySchema"].take(), [index("by_g", "a b", "c", "ALL")]);
+    let keys = index("", "p", "q", "ALL")["KeySchema"].take();
+    let indexes = [index("by_g", "a b", "c", "ALL")];
     let table = json!({"KeySchema": keys, "GlobalSecondaryIndexes": indexes, "BillingMode": "PAY_PER_REQUEST"});
     node.ok("CreateTable", with(table, json!({"AttributeDefinitions": attributes("p q a b c")})));
     node.put(json!({"p": {"S": "P"}, "q": {"S": "Q"}, "a": {"S": "A\u{0}"}, "b": {"S": "B"}, "c": {"S": "C"}}));
@@ -142,10 +143,12 @@ fn an_entry_of_a_global_index_has_this_key() {
 
 #[test]
 fn the_records_of_a_log_have_these_bytes() {
-    let (consumer, key) = (TableId(7), || Key { partition_key: "p".into(), sort_key: "s".into() });
+    let consumer = TableId(7);
+    let key = || Key { partition_key: "p".into(), sort_key: "s".into() };
     let cursor = |copying| Cursor { consumer, position: 2, copying };
     let list = vec![cursor(Copying::After(Some(key()))), cursor(Copying::Ended(3))];
-    let (id, key_hex) = ("0000000000000007", "00000001 70 00000001 73");
+    let id = "0000000000000007";
+    let key_hex = "00000001 70 00000001 73";
     let change =
         Change { key: key(), old: None, new: Some("v".into()), time_us: 9, is_expiry: true, write_timestamp: None };
     let without_time = Entry::decode(bytes(&format!("01 {key_hex} 00 01 00000001 76")));

@@ -73,7 +73,8 @@ fn a_client_reads_its_own_writes_although_no_sender_runs() {
 
 #[test]
 fn an_index_shows_only_what_it_projects() {
-    let (node, shown) = (indexed(), with(item(1, "a"), json!({"shown": {"BOOL": true}})));
+    let node = indexed();
+    let shown = with(item(1, "a"), json!({"shown": {"BOOL": true}}));
     node.put(with(shown.clone(), json!({"hidden": {"BOOL": true}})));
     assert_eq!(node.pages("Query", group("a")).concat(), [shown]);
     for (more, text) in [
@@ -169,7 +170,8 @@ fn consumed_capacity_counts_the_entries_that_change() {
 
 #[test]
 fn a_wrong_definition_creates_nothing() {
-    let (node, by_g) = (Node::empty(), || index("by_g", "g", "", "ALL"));
+    let node = Node::empty();
+    let by_g = || index("by_g", "g", "", "ALL");
     let many: Vec<_> = (0..21).map(|number| index(&format!("by_{number}"), "g", "", "ALL")).collect();
     let provisioned = json!({"ProvisionedThroughput": {"ReadCapacityUnits": 1, "WriteCapacityUnits": 1}});
     for (definition, text) in [
@@ -205,7 +207,8 @@ fn only_an_index_that_is_created_ends_the_way_back() {
 
 #[test]
 fn a_copy_of_the_definition_has_the_indexes() {
-    let (node, copy) = (indexed(), Node::empty());
+    let node = indexed();
+    let copy = Node::empty();
     let (key, entry) =
         node.state().items.values().flatten().map(|(key, item)| (key.clone(), item.clone())).next().unwrap();
     let definition = parsed(&portable::table_in(&key, &entry).unwrap().definition);

@@ -37,7 +37,8 @@ proptest! {
     #[long]
     #[test]
     fn any_value_comes_back_as_it_was_put(value in value()) {
-        let (node, item) = (Node::with_table("N"), with(key("a", 1), json!({"v": value})));
+        let node = Node::with_table("N");
+let item = with(key("a", 1), json!({"v": value}));
         node.put(item.clone());
         assert_eq!(node.get(key("a", 1)), item);
     }
@@ -45,8 +46,10 @@ proptest! {
     #[long]
     #[test]
     fn sums_and_differences_are_exact(numbers: [i128; 2], shifts in [3..128, 3..128], power in -130..88) {
-        let (node, text) = (Node::with_table("N"), |number: i128| format!("{number}e{power}"));
-        let (left, right) = (numbers[0] >> shifts[0], numbers[1] >> shifts[1]);
+        let node = Node::with_table("N");
+let text = |number: i128| format!("{number}e{power}");
+        let left = numbers[0] >> shifts[0];
+let right = numbers[1] >> shifts[1];
         for (sign, expected) in [("+", left + right), ("-", left - right)] {
             node.put(with(key("a", 2), json!({"n": {"N": text(expected)}})));
             assert_eq!(sum(&node, &text(left), sign, &text(right)).unwrap(), node.get(key("a", 2))["n"]["N"]);

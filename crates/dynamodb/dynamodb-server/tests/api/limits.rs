@@ -46,8 +46,10 @@ fn on_demand(units: i64) -> Json {
 
 /// Each call that uses units, and whether it writes.
 fn calls() -> Vec<(&'static str, Json, bool)> {
-    let (item, table) = (key("a", 1), json!({"TableName": "things"}));
-    let (keyed, put) = (json!({"Key": item}), json!({"Item": item}));
+    let item = key("a", 1);
+    let table = json!({"TableName": "things"});
+    let keyed = json!({"Key": item});
+    let put = json!({"Item": item});
     let query = json!({"KeyConditionExpression": "p = :p", "ExpressionAttributeValues": {":p": {"S": "a"}}});
     let insert = json!({"Statement": "INSERT INTO things VALUE {'p': 'a', 's': 1}"});
     vec![

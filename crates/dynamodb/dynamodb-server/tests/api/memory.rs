@@ -217,7 +217,8 @@ fn range(query: &Query, items: &BTreeMap<Key, Item>) -> Response {
 
 /// Pages have at most 7 items, so that small tests need several.
 fn page(found: &mut dyn Iterator<Item = (&Key, &Item)>, size: PageSize) -> Response {
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for (key, item) in found {
         if items.len() >= size.items.clamp(1, 7) as usize || bytes >= size.bytes as usize {
             return Response::Page { items, end: false };

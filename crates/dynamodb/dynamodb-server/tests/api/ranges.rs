@@ -59,7 +59,8 @@ proptest! {
                 let is_between = low <= key && key <= high;
                 [key == low, key < low, key <= low, key > low, key >= low, key.starts_with(low), is_between]
             };
-            let (name, values) = (["s", "i"][by], &[binary(low), binary(high)][..=usize::from(operator == "BETWEEN")]);
+            let name = ["s", "i"][by];
+let values = &[binary(low), binary(high)][..=usize::from(operator == "BETWEEN")];
             let query = json!({
                 "KeyConditions": {
                     "p": {"ComparisonOperator": "EQ", "AttributeValueList": [{"S": "a"}]},
@@ -145,7 +146,8 @@ fn a_page_whose_items_take_long_lets_other_calls_run() {
 
 #[test]
 fn an_index_shows_its_projection_unless_the_query_asks_for_more() {
-    let (node, query) = (Node::with_table("N"), with(whole_partition(), json!({"IndexName": "by_i"})));
+    let node = Node::with_table("N");
+    let query = with(whole_partition(), json!({"IndexName": "by_i"}));
     let entry = with(key("a", 1), json!({"i": {"N": "5"}, "shown": {"BOOL": true}}));
     let item = with(entry.clone(), json!({"v": {"NULL": true}}));
     node.put(item.clone());

@@ -35,7 +35,8 @@ fn round(node: &Node, collector: &mut Collector) -> Round {
 fn round_with_lock(node: &Node, collector: &mut Collector, lock_us: u64) -> Round {
     for partition in 0..send(node, archiver(1, "here")).partitions as u16 {
         while {
-            let (request, archived_us) = (collector.request(partition), collector.archived_us());
+            let request = collector.request(partition);
+            let archived_us = collector.archived_us();
             let (mut collected, report) = node.run(|_, backend| collect(backend, request, archived_us)).unwrap();
             collected.resolved_us = collected.resolved_us.map(|us| us.min(lock_us - 1));
             !collector.on_collected(partition, (collected, report))

@@ -9,7 +9,8 @@ const SPAN: TableId = TableId(1);
 fn round(until_us: u64, after: u64, times_us: &[u64]) -> LogSegment {
     let key = Key { partition_key: "k".into(), sort_key: "".into() };
     let change = |(position, &time_us)| Archived { position, time_us, key: key.clone(), value: None };
-    let (changes, last) = ((after + 1..).zip(times_us).map(change).collect(), after + times_us.len() as u64);
+    let changes = (after + 1..).zip(times_us).map(change).collect();
+    let last = after + times_us.len() as u64;
     let runs = vec![Run { partition: 0, after, last, changes }];
     LogSegment { until_us, windows: vec![WindowSegment { window: SPAN, positions: last, runs }] }
 }

@@ -86,7 +86,8 @@ proptest! {
     #[long]
     #[test]
     fn a_damaged_body_gets_an_answer(damage in vec(any::<(Index, u8)>(), 1..3)) {
-        let (node, put) = (node_with_sample(), json!({"Item": sample()}));
+        let node = node_with_sample();
+let put = json!({"Item": sample()});
         for (operation, body) in [("UpdateItem", update()), ("PutItem", put), ("CreateTable", definition("S"))] {
             let body = with(body, about_things(operation)).to_string();
             if let Err(error) = node.raw(operation, damaged(body.as_bytes(), &damage).into()) {
@@ -133,7 +134,8 @@ fn nesting_is_bounded() {
 
 #[test]
 fn a_small_request_can_not_multiply_a_large_value() {
-    let (node, large) = (Node::with_table("N"), json!({"S": "x".repeat(300_000)}));
+    let node = Node::with_table("N");
+    let large = json!({"S": "x".repeat(300_000)});
     node.put(with(key("a", 1), json!({"v": large})));
     let copies = |source: &str| {
         let actions: Vec<_> = (0..300).map(|number| format!("a{number}={source}")).collect();

@@ -33,7 +33,8 @@ fn run(node: &Node, text: &str) -> Json {
 
 /// The keys of all pages, such as `a1 a2`. Each page comes from another node.
 fn found(node: &Node, text: &str, limit: usize) -> String {
-    let (mut request, mut keys) = (with(statement(text), json!({"Limit": limit})), Vec::new());
+    let mut request = with(statement(text), json!({"Limit": limit}));
+    let mut keys = Vec::new();
     loop {
         let mut page = node.peer().ok(ONE, request.clone());
         let name = |item: &Json| format!("{}{}", item["p"]["S"].as_str().unwrap(), item["s"]["N"].as_str().unwrap());
@@ -84,7 +85,8 @@ fn an_insert_stores_each_kind_of_value_and_never_replaces_an_item() {
 
 #[test]
 fn an_update_needs_its_item_and_a_deletion_does_not() {
-    let (node, key) = (grid(), "WHERE p = 'a' AND s = 1");
+    let node = grid();
+    let key = "WHERE p = 'a' AND s = 1";
     run(&node, &format!("UPDATE things SET l = [1], tags = <<'x', 'y'>> SET old = i, gone = 1 {key}"));
     let changes = "SET i = i + 2, l = list_append(l, [2]) REMOVE gone SET tags = set_delete(tags, <<'x'>>)";
     assert_eq!(
@@ -201,7 +203,8 @@ proptest! {
     #[long]
     #[test]
     fn the_ranges_of_a_clause_give_what_a_scan_gives(clause in clause(), limit in 1..5usize, index in "(\\.by_i)?") {
-        let (node, select) = (grid(), format!("SELECT * FROM things{index} WHERE"));
+        let node = grid();
+let select = format!("SELECT * FROM things{index} WHERE");
         let sorted = |clause: &str| {
             let text = format!("{select} {clause}");
             let mut keys: Vec<_> = found(&node, &text, limit).split(' ').map(str::to_owned).collect();
@@ -220,7 +223,8 @@ proptest! {
 #[test]
 fn a_wrong_statement_writes_nothing() {
     let node = grid();
-    let (before, key) = (run(&node, "SELECT * FROM things"), "WHERE p = 'a' AND s = 1");
+    let before = run(&node, "SELECT * FROM things");
+    let key = "WHERE p = 'a' AND s = 1";
     for (text, fault) in [
         ("SLECT * FROM things", "wasn't well formed"),
         ("SELECT * FROM things WHERE p = 'a", "wasn't well formed"),
@@ -286,7 +290,8 @@ fn each_statement_of_a_batch_has_its_own_outcome() {
 
 #[test]
 fn a_batch_repeats_only_the_statements_that_met_an_outdated_definition() {
-    let (node, other) = (grid(), json!({"TableName": "other"}));
+    let node = grid();
+    let other = json!({"TableName": "other"});
     node.ok("CreateTable", with(definition("S"), other.clone()));
     run(&node, "SELECT * FROM other");
     node.peer().ok("DeleteTable", other.clone());
@@ -300,8 +305,10 @@ fn a_batch_repeats_only_the_statements_that_met_an_outdated_definition() {
 fn a_transaction_of_statements_is_atomic_and_knows_its_token() {
     let node = grid();
     let add = "UPDATE things SET i = i + 1 WHERE p = 'a' AND s = 0";
-    let (insert, check) = ("INSERT INTO things VALUE {'p': 'x', 's': 0}", "EXISTS(SELECT * FROM things WHERE p = 'b'");
-    let (exists, missing) = (format!("{check} AND s = 0)"), format!("{check} AND s = 7)"));
+    let insert = "INSERT INTO things VALUE {'p': 'x', 's': 0}";
+    let check = "EXISTS(SELECT * FROM things WHERE p = 'b'";
+    let exists = format!("{check} AND s = 0)");
+    let missing = format!("{check} AND s = 7)");
     let request = with(together(&[add, insert, &exists]), json!({"ClientRequestToken": "once"}));
     for _ in 0..2 {
         assert_eq!(node.ok(TOGETHER, request.clone()), json!({"Responses": []}));
@@ -324,11 +331,13 @@ fn a_transaction_of_statements_is_atomic_and_knows_its_token() {
 
 #[test]
 fn a_statement_needs_the_rights_of_its_operation() {
-    let (node, names) = (grid(), || vec!["things".to_owned()]);
-    let (delete, select) =
-        ("DELETE FROM things WHERE p = 'a' AND s = 0", "SELECT * FROM things WHERE p = 'a' AND s = 0");
+    let node = grid();
+    let names = || vec!["things".to_owned()];
+    let delete = "DELETE FROM things WHERE p = 'a' AND s = 0";
+    let select = "SELECT * FROM things WHERE p = 'a' AND s = 0";
     let returning = format!("{delete} RETURNING ALL OLD *");
-    let (mut reader, mut writer) = (node.peer(), node.peer());
+    let mut reader = node.peer();
+    let mut writer = node.peer();
     reader.rights = Rights { read: names(), ..Rights::default() };
     writer.rights = Rights { write: names(), ..Rights::default() };
     for (client, text) in [(&reader, delete), (&writer, select), (&writer, &returning)] {

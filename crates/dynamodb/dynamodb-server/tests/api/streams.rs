@@ -164,7 +164,8 @@ fn a_later_stream_has_the_writes_between_its_switches_and_outlives_them_by_a_day
         (&json!("ACTIVE"), &json!(BOTH))
     );
     node.refuses("UpdateTable", switch("KEYS_ONLY"), "already has an enabled stream");
-    let (arn, mut first) = (table["LatestStreamArn"].take(), follower());
+    let arn = table["LatestStreamArn"].take();
+    let mut first = follower();
     follow(&node, &mut first).unwrap();
     // No sender runs, so only the switch can deliver this.
     node.put(item("a", 1, 2));
@@ -251,7 +252,8 @@ fn on_full_disks_a_stream_keeps_its_records_and_its_table_refuses_deletions_unti
     ));
     node.keep_indexes(500);
     node.state().is_full = true;
-    let (table, key) = ("things", key("a", 0));
+    let table = "things";
+    let key = key("a", 0);
     let statement = json!({"Statement": format!("DELETE FROM \"{table}\" WHERE p = 'a' AND s = 0")});
     for (operation, request) in [
         ("DeleteItem", json!({"Key": key})),
@@ -336,7 +338,8 @@ fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
     node.state().stream_limits = limits;
     node.keep_indexes(10_000);
     assert_eq!(shards(&node, &arn).len(), 1);
-    let (mut reader, mut records) = (follower(), Vec::new());
+    let mut reader = follower();
+    let mut records = Vec::new();
     for round in 0..20 {
         (0..100).for_each(|partition| node.put(item(&partition.to_string(), 1, round)));
         node.keep_indexes(4000);
@@ -443,11 +446,13 @@ fn an_iterator_for_now_goes_on_without_a_partition_that_is_down_or_slow_and_miss
 
 #[test]
 fn a_node_that_delivers_before_reads_shows_each_write_in_the_stream_and_in_an_index() {
-    let (writer, indexes) = (Node::empty(), [index("by_g", "g", "n", "ALL")]);
+    let writer = Node::empty();
+    let indexes = [index("by_g", "g", "n", "ALL")];
     writer.ok("CreateTable", with(table("p s g n", &indexes), switch(BOTH)));
     let mut node = writer.peer();
     node.api = Api::new(Default::default(), true);
-    let (mut reader, mut written) = (follower(), 0);
+    let mut reader = follower();
+    let mut written = 0;
     // More than a page of one log, and deliveries that are slower than a cluster waits for.
     writer.state().delivery_ms = 3000;
     let mut write = || {
@@ -484,7 +489,8 @@ fn a_time_in_the_future_is_refused_unless_a_fast_clock_explains_it() {
 
 #[test]
 fn a_view_without_its_switch_is_refused() {
-    let (node, view) = (Node::empty(), json!({"StreamSpecification": {"StreamViewType": BOTH}}));
+    let node = Node::empty();
+    let view = json!({"StreamSpecification": {"StreamViewType": BOTH}});
     let text = "Value null at 'streamSpecification.streamEnabled' failed to satisfy constraint";
     node.refuses("CreateTable", with(definition("N"), view.clone()), text);
     node.ok("CreateTable", definition("N"));

@@ -188,7 +188,8 @@ impl Node {
 
     /// The same with loops that have run before.
     pub fn go_on(&self, indexes: &mut BoxFuture<'_, ()>, duration_ms: u64) {
-        let (mut work_ms, until_ms) = (0, self.memory.now_ms() + duration_ms);
+        let mut work_ms = 0;
+        let until_ms = self.memory.now_ms() + duration_ms;
         for now_ms in (self.memory.now_ms()..until_ms).step_by(10) {
             self.state().now_ms = now_ms;
             while now_ms >= work_ms {

@@ -47,7 +47,8 @@ fn switching_on_continuous_backups_reports_a_missing_table_first() {
 
 #[test]
 fn tables_are_listed_in_pages() {
-    let (node, names) = (Node::empty(), Vec::from_iter((0..20).map(|number| format!("{number:0255}"))));
+    let node = Node::empty();
+    let names = Vec::from_iter((0..20).map(|number| format!("{number:0255}")));
     for name in &names {
         node.ok("CreateTable", with(definition("N"), json!({"TableName": name})));
     }
@@ -62,7 +63,8 @@ fn settings_and_tags_reach_other_nodes_at_once() {
     let node = Node::with_table("N");
     let changed = node.peer().ok("UpdateTable", json!({"DeletionProtectionEnabled": true}));
     node.refuses("DeleteTable", json!({}), "protected against deletion");
-    let (arn, tag) = (&changed["TableDescription"]["TableArn"], |key| json!({"Key": key, "Value": ""}));
+    let arn = &changed["TableDescription"]["TableArn"];
+    let tag = |key| json!({"Key": key, "Value": ""});
     node.refuses("TagResource", json!({"ResourceArn": arn, "Tags": [tag("a"), tag("a")]}), "Duplicate Tag Keys");
     node.ok("TagResource", json!({"ResourceArn": arn, "Tags": [tag("a"), tag("b")]}));
     node.peer().ok("UntagResource", json!({"ResourceArn": arn, "TagKeys": ["a"]}));

@@ -345,7 +345,8 @@ fn a_transaction_reserves_memory_for_each_item_that_a_failed_check_may_return() 
 
 #[test]
 fn the_further_items_of_a_long_answer_become_json_only_when_it_is_sent() {
-    let (node, numbers) = (Node::with_table("N"), |count| json!({"L": vec![json!({"N": "1E125"}); count]}));
+    let node = Node::with_table("N");
+    let numbers = |count| json!({"L": vec![json!({"N": "1E125"}); count]});
     for (name, count) in [("a", 32_000), ("b", 1000), ("c", 1000)] {
         node.put(with(key(name, 0), json!({"v": numbers(count), "z": {"S": "\0{"}})));
     }

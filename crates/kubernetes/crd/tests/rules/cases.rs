@@ -407,7 +407,8 @@ fn service() -> Vec<Case> {
         service["type"] = json!(type_);
         json!({ "dynamodb": { "service": service } })
     };
-    let (port, ranges) = (|| json!({ "nodePort": 30800 }), || json!({ "loadBalancerSourceRanges": ["192.0.2.0/24"] }));
+    let port = || json!({ "nodePort": 30800 });
+    let ranges = || json!({ "loadBalancerSourceRanges": ["192.0.2.0/24"] });
     vec![
         new("a node port", service("NodePort", port())).keeps(&[NODE_PORT_NEEDS_ITS_TYPE]),
         new("a node port inside", service("ClusterIP", port())).breaks(NODE_PORT_NEEDS_ITS_TYPE),

@@ -94,7 +94,8 @@ fn two_operators_that_see_old_things_and_die_often_harm_nothing() {
         world.settle(600);
         world.weather.rough = true;
         for (replicas, template) in [(9, "two"), (4, "two"), (6, "three"), (3, "four")] {
-            (world.wanted.replicas, world.wanted.template) = (replicas, template.to_owned());
+            world.wanted.replicas = replicas;
+            world.wanted.template = template.to_owned();
             world.run(150);
         }
         world.calm();

@@ -85,7 +85,8 @@ fn claim(id: &PodId) -> ClaimView {
 }
 
 fn running(id: &PodId) -> PodView {
-    let (uid, host) = (format!("uid of {id}"), Some(format!("host of {id}")));
+    let uid = format!("uid of {id}");
+    let host = Some(format!("host of {id}"));
     PodView { uid, host, ready: true, template: "one".to_owned(), deleting: false }
 }
 
@@ -131,7 +132,8 @@ fn a_settled_cluster_needs_nothing() {
 
 #[test]
 fn nothing_is_done_under_a_slot_that_has_just_been_seen() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.replicas = 3;
     observed.slot.current = Some(DisruptionSlot { id: 7, work: Work::Ring });
     let plan = planned(&spec, &observed);
@@ -147,7 +149,8 @@ fn nothing_is_done_under_a_slot_that_has_just_been_seen() {
 
 #[test]
 fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
-    let (spec, mut observed) = (wanted(3), settled(2));
+    let spec = wanted(3);
+    let mut observed = settled(2);
     for zone in ["a", "b", "c"] {
         ring(&mut observed).members.remove(&pod(zone, 1));
         let proof = ProofView { complete: true, incarnation: 1, missing: vec![] };
@@ -167,7 +170,8 @@ fn nobody_is_taken_away_by_the_word_of_a_node_that_may_be_cut_off() {
 
 #[test]
 fn the_proof_is_written_down_before_the_pod_goes() {
-    let (spec, mut observed) = (wanted(5), settled(2));
+    let spec = wanted(5);
+    let mut observed = settled(2);
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     ring(&mut observed).gone.insert(id.clone(), 4);
@@ -187,7 +191,8 @@ fn the_proof_is_written_down_before_the_pod_goes() {
 #[test]
 fn an_incarnation_that_never_was_in_the_ring_is_never_retired() {
     // The configuration might arrive late, and then tell a member to empty its disk.
-    let (spec, mut observed) = (wanted(5), settled(2));
+    let spec = wanted(5);
+    let mut observed = settled(2);
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     observed.proofs.insert(id.clone(), ProofView { complete: true, incarnation: 1, missing: vec![] });
@@ -202,7 +207,8 @@ fn an_incarnation_that_never_was_in_the_ring_is_never_retired() {
 
 #[test]
 fn who_still_hands_over_is_not_told_to_empty_its_disk() {
-    let (spec, mut observed) = (wanted(5), settled(2));
+    let spec = wanted(5);
+    let mut observed = settled(2);
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     ring(&mut observed).gone.insert(id.clone(), 1);
@@ -217,7 +223,8 @@ fn who_still_hands_over_is_not_told_to_empty_its_disk() {
 
 #[test]
 fn what_is_missing_of_a_proof_is_told() {
-    let (spec, mut observed) = (wanted(5), settled(2));
+    let spec = wanted(5);
+    let mut observed = settled(2);
     let id = pod("c", 1);
     ring(&mut observed).members.remove(&id);
     let missing = vec!["it still holds 3 hints for others".to_owned()];
@@ -245,10 +252,12 @@ fn the_budget_is_none_while_an_eviction_would_break_a_range_or_hints_wait() {
 
 #[test]
 fn a_restart_lowers_the_partition_only_over_its_own_pods_and_deletes_once_that_is_seen() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.template = "two".to_owned();
     for set in observed.sets.values_mut() {
-        (set.template, set.rolled) = ("two".to_owned(), false);
+        set.template = "two".to_owned();
+        set.rolled = false;
     }
     let id = pod("b", 1);
     let work =
@@ -269,11 +278,14 @@ fn a_restart_lowers_the_partition_only_over_its_own_pods_and_deletes_once_that_i
 
 /// Three nodes that have to restart for another template. Each has the only copy of a third of the data.
 fn only_copies() -> (Wanted, Observed) {
-    let (mut spec, mut observed) = (wanted(3), settled(1));
-    (spec.n, spec.template) = (1, "two".to_owned());
+    let mut spec = wanted(3);
+    let mut observed = settled(1);
+    spec.n = 1;
+    spec.template = "two".to_owned();
     observed.sets.values_mut().for_each(|set| set.template = "two".to_owned());
     let ring = ring(&mut observed);
-    (ring.quorum, ring.sources) = (1, 1);
+    ring.quorum = 1;
+    ring.sources = 1;
     ring.replicas = ["a", "b", "c"].map(|zone| vec![pod(zone, 0)]).into();
     (spec, observed)
 }
@@ -324,14 +336,17 @@ fn a_pod_whose_claim_is_gone_altogether_is_kept_like_one_whose_claim_goes() {
 /// One zone. The two upper pods crash for lack of memory, and the claim of the uppermost was deleted.
 #[test]
 fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
-    let (mut spec, mut observed) = (wanted(3), settled(1));
+    let mut spec = wanted(3);
+    let mut observed = settled(1);
     spec.zones = Some(vec![ZoneWanted { name: "a".to_owned(), weight: 1, storage_bytes: None }]);
     spec.template = "two".to_owned();
     let pods = [0, 1, 2].map(|ordinal| pod("a", ordinal));
     observed.recorded_zones = vec!["a".to_owned()];
     observed.sets.retain(|set, _| set == "c-a");
     let set = observed.sets.get_mut("c-a").unwrap();
-    (set.replicas, set.template, set.rolled) = (3, "two".to_owned(), false);
+    set.replicas = 3;
+    set.template = "two".to_owned();
+    set.rolled = false;
     observed.pods = pods.iter().map(|pod| (pod.clone(), running(pod))).collect();
     observed.claims = pods.iter().map(|pod| (pod.clone(), claim(pod))).collect();
     let node = NodeView { up: true, incarnation: 1, ..NodeView::default() };
@@ -346,7 +361,8 @@ fn a_pod_below_one_with_the_last_copy_gets_its_correction_all_the_same() {
     observed.sets.get_mut("c-a").unwrap().seen = false;
     assert!(!planned(&spec, &observed).actions.iter().any(again), "it was created again a moment ago");
     let set = observed.sets.get_mut("c-a").unwrap();
-    (set.seen, set.rolled) = (true, true);
+    set.seen = true;
+    set.rolled = true;
     let plan = planned(&spec, &observed);
     assert_eq!(restarted(&plan), [pods[1].clone()], "{plan:?}");
 }
@@ -368,7 +384,8 @@ fn a_slot_ends_where_the_claim_of_a_pod_with_the_only_copies_is_deleted_meanwhil
 
 #[test]
 fn no_disk_is_given_up_while_another_one_goes_that_has_the_same_data() {
-    let (mut spec, mut observed) = (wanted(3), settled(1));
+    let mut spec = wanted(3);
+    let mut observed = settled(1);
     let asked = pod("a", 0);
     spec.maintenance.replace.insert(asked.clone(), observed.claims[&asked].uid.clone());
     let replaced = |spec: &Wanted, observed: &Observed| match slot_taken(&planned(spec, observed)) {
@@ -387,10 +404,12 @@ fn no_disk_is_given_up_while_another_one_goes_that_has_the_same_data() {
 
 #[test]
 fn a_pod_that_stops_for_ever_is_not_waited_for_as_long_as_one_that_is_to_come_back() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.template = "two".to_owned();
     for set in observed.sets.values_mut() {
-        (set.template, set.rolled) = ("two".to_owned(), false);
+        set.template = "two".to_owned();
+        set.rolled = false;
     }
     let id = pod("b", 1);
     down(&mut observed, &id);
@@ -398,7 +417,8 @@ fn a_pod_that_stops_for_ever_is_not_waited_for_as_long_as_one_that_is_to_come_ba
     let work = Work::Restart { pods: [(id.clone(), format!("uid of {id}"))].into(), template: "two".to_owned() };
     observed.slot.current = Some(DisruptionSlot { id: 7, work });
     let ends_after = |observed: &Observed, seconds: u64| {
-        let (mut memory, mut observed) = (Memory::default(), observed.clone());
+        let mut memory = Memory::default();
+        let mut observed = observed.clone();
         memory.observe(&observed);
         observed.now_s += seconds;
         let ended = Action::ReleaseSlot { version: "1".to_owned(), id: 7 };
@@ -514,7 +534,8 @@ fn a_machine_that_cannot_be_seen_is_never_gone() {
 
 #[test]
 fn a_zone_with_volumes_of_its_own_size_grows_alone() {
-    let (mut spec, observed) = (wanted(3), settled(1));
+    let mut spec = wanted(3);
+    let observed = settled(1);
     spec.zones.as_mut().unwrap()[1].storage_bytes = Some(20);
     let grown = planned(&spec, &observed).actions.into_iter().filter_map(|action| match action {
         Action::GrowClaim { pod, to_bytes, .. } => Some((pod, to_bytes)),
@@ -525,7 +546,8 @@ fn a_zone_with_volumes_of_its_own_size_grows_alone() {
 
 #[test]
 fn volumes_whose_class_cannot_grow_are_told() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.storage.size_bytes = 20;
     observed.expandable = Some(false);
     let plan = planned(&spec, &observed);
@@ -654,7 +676,8 @@ fn a_cluster_whose_plan_is_only_asked_for_is_protected_from_evictions_as_ever() 
 
 #[test]
 fn who_can_never_hand_over_is_removed_only_while_the_others_have_everything() {
-    let (spec, mut observed) = (wanted(5), settled(2));
+    let spec = wanted(5);
+    let mut observed = settled(2);
     let id = pod("c", 1);
     down(&mut observed, &id);
     let asked = planned(&spec, &observed);
@@ -699,7 +722,8 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
             waited += 1;
             let now = of(&observed);
             let node = ring(&mut observed).nodes.get_mut(&pods[0]).unwrap();
-            (node.trusts, node.signed_by) = (now.trusted.clone(), now.signing.clone());
+            node.trusts = now.trusted.clone();
+            node.signed_by = now.signing.clone();
             continue;
         };
         let mut now = of(&observed);
@@ -722,7 +746,8 @@ fn an_authority_is_followed_by_another_in_steps_that_each_node_has_loaded() {
         observed.authorities = Some(now);
         told.push(step);
     }
-    let (new, old) = ("new".to_owned(), "old".to_owned());
+    let new = "new".to_owned();
+    let old = "old".to_owned();
     let steps = [Step::Make, Step::Trust(new.clone()), Step::Sign(new), Step::Distrust(old.clone()), Step::Forget(old)];
     assert_eq!(told, steps);
     assert_eq!(waited, 12, "twice for each node");
@@ -782,7 +807,8 @@ fn a_short_lived_authority_is_followed_by_one_other_and_not_by_one_at_each_look(
 
 #[test]
 fn a_claim_without_a_volume_is_not_asked_to_grow() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.storage.size_bytes = 20;
     observed.unbound.insert(pod("c", 1));
     let grows = |observed: &Observed| {
@@ -797,7 +823,8 @@ fn a_claim_without_a_volume_is_not_asked_to_grow() {
 /// A full disk may keep its node from starting, and only a larger volume helps.
 #[test]
 fn volumes_grow_though_no_node_answers() {
-    let (mut spec, mut observed) = (wanted(6), settled(2));
+    let mut spec = wanted(6);
+    let mut observed = settled(2);
     spec.storage.size_bytes = 20;
     observed.ring = None;
     observed.pods.values_mut().for_each(|pod| pod.ready = false);
@@ -811,8 +838,10 @@ fn volumes_grow_though_no_node_answers() {
 
 #[test]
 fn hibernation_stops_the_clients_then_the_archiver_and_then_the_nodes() {
-    let (mut wanted, mut observed) = (wanted(3), settled(1));
-    (wanted.maintenance.hibernate, observed.archiver) = (true, Archiver::Runs);
+    let mut wanted = wanted(3);
+    let mut observed = settled(1);
+    wanted.maintenance.hibernate = true;
+    observed.archiver = Archiver::Runs;
     let first = planned(&wanted, &observed);
     assert!(matches!(first.actions[..], [Action::TakeSlot { .. }]) && first.hibernation().is_none());
     assert!(!suspends_api(&wanted, &observed));
@@ -842,7 +871,8 @@ fn no_node_leaves_unless_the_data_fits_on_the_others() {
         let mut observed = settled(2);
         for (pod, node) in &mut ring(&mut observed).nodes {
             let size = if larger.contains(&pod.set.as_str()) { 200 } else { 100 };
-            (node.data_bytes, node.free_bytes) = (data_bytes, size - data_bytes);
+            node.data_bytes = data_bytes;
+            node.free_bytes = size - data_bytes;
         }
         let plan = in_slot(&wanted(replicas), &mut observed, Work::Ring);
         let leaves = plan.actions.iter().any(|action| matches!(action, Action::ChangeRing { .. }));

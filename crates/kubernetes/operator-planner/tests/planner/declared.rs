@@ -27,7 +27,8 @@ fn definitions() -> impl Strategy<Value = Definition> {
 }
 
 fn declared(wanted: Definition) -> Declared {
-    let (name, claimants) = ("one".into(), vec!["one".into()]);
+    let name = "one".into();
+    let claimants = vec!["one".into()];
     Declared {
         name,
         claimants,
@@ -69,7 +70,8 @@ fn make(change: Change, wanted: &Definition, has: &mut Definition) {
 proptest! {
     #[test]
     fn any_table_becomes_any_other_in_calls_that_the_api_accepts(wanted in definitions(), has in definitions()) {
-        let (declared, mut table) = (declared(wanted.clone()), found(has, Some("one")));
+        let declared = declared(wanted.clone());
+let mut table = found(has, Some("one"));
         for _ in 0..14 {
             let Next::Make(change) = next(&declared, Some(&table)) else { break };
             make(change, &wanted, &mut table.definition);
@@ -80,7 +82,8 @@ proptest! {
 
     #[test]
     fn a_table_of_others_is_adopted_only_if_it_loses_nothing(wanted in definitions(), has in definitions()) {
-        let (mut declared, table) = (declared(wanted.clone()), found(has.clone(), None));
+        let mut declared = declared(wanted.clone());
+let table = found(has.clone(), None);
         prop_assert_eq!(next(&declared, Some(&table)), Next::Wait(Hold::TableExists));
         declared.adopts = true;
         let keeps_all = has.global.iter().all(|(name, index)| wanted.global.get(name) == Some(index))
@@ -128,7 +131,8 @@ fn a_table_outlives_its_resource_for_a_while() {
 
 #[test]
 fn a_resource_takes_over_from_one_that_is_being_deleted_if_the_table_loses_nothing() {
-    let (claimants, leaving) = (vec!["old".to_owned(), "one".to_owned()], vec!["old".to_owned()]);
+    let claimants = vec!["old".to_owned(), "one".to_owned()];
+    let leaving = vec!["old".to_owned()];
     let heir = Declared { claimants, leaving, ..declared(Definition::default()) };
     assert_eq!(next(&heir, Some(&found(Definition::default(), Some("old")))), Next::Make(Change::Adopt));
     assert_eq!(next(&heir, Some(&found(Definition::default(), None))), Next::Wait(Hold::TableExists));
@@ -197,7 +201,8 @@ fn a_global_table_waits_for_its_regions_and_gets_them_one_by_one() {
         replicas: Some(regions.iter().map(|region| (*region).to_owned()).collect()),
         ..Definition::default()
     };
-    let (wants, regions) = (declared(with(&["ap", "us"])), vec!["us".to_owned()]);
+    let wants = declared(with(&["ap", "us"]));
+    let regions = vec!["us".to_owned()];
     let cut_off = Declared { unheard: regions.clone(), ..wants.clone() };
     assert_eq!(next(&cut_off, None), Next::Wait(Hold::LinkMissing { regions: regions.clone() }));
     let own = |regions: &[&str]| found(with(regions), Some(&wants.name));

@@ -55,7 +55,8 @@ fn edits_of_a_sleeping_cluster_take_effect_when_it_wakes() {
     for replicas in [3, 9] {
         let mut world = settled(2, 6);
         falls_asleep(&mut world);
-        (world.wanted.replicas, world.wanted.template) = (replicas, "two".to_owned());
+        world.wanted.replicas = replicas;
+        world.wanted.template = "two".to_owned();
         world.stays_settled();
         assert_eq!(world.kube.claims.len(), 6);
         wakes(&mut world);
@@ -66,7 +67,8 @@ fn edits_of_a_sleeping_cluster_take_effect_when_it_wakes() {
 fn a_waking_that_was_interrupted_goes_on_with_the_template_that_the_pods_had() {
     let mut world = settled(7, 3);
     falls_asleep(&mut world);
-    (world.wanted.maintenance.hibernate, world.wanted.template) = (false, "two".to_owned());
+    world.wanted.maintenance.hibernate = false;
+    world.wanted.template = "two".to_owned();
     let mut observed = world.observe(0);
     observed.sets.get_mut("c-a").unwrap().replicas = 1;
     let actions = plan(&world.wanted, &observed, &world.leaders[0].memory).actions;
@@ -104,7 +106,8 @@ fn pods_whose_stateful_set_is_being_recreated_stop_too() {
 #[test]
 fn a_paused_cluster_goes_on_serving() {
     let mut world = settled(4, 3);
-    (world.wanted.maintenance.paused, world.wanted.maintenance.hibernate) = (true, true);
+    world.wanted.maintenance.paused = true;
+    world.wanted.maintenance.hibernate = true;
     world.stays_settled();
     assert_eq!(world.kube.pods.len(), 3);
 }

@@ -26,7 +26,8 @@ fn is_rolled_out(world: &World, nodes: usize) -> bool {
 fn goes_on(world: &mut World, refuses: fn(&Action) -> bool, nodes: u32) {
     world.refuses = refuses;
     world.run(60);
-    (world.wanted.replicas, world.wanted.template) = (nodes, "two".to_owned());
+    world.wanted.replicas = nodes;
+    world.wanted.template = "two".to_owned();
     for _ in 0..3000 {
         world.step();
         if is_rolled_out(world, nodes as usize) {
@@ -89,7 +90,8 @@ fn disks_that_may_not_be_deleted_or_marked_keep_the_rest_from_nothing() {
 fn a_statefulset_that_takes_no_other_template_keeps_no_node_from_joining() {
     let mut world = settled(3);
     world.refuses = |action| matches!(action, Action::SetTemplate { set, .. } if set == "c-b");
-    (world.wanted.replicas, world.wanted.template) = (6, "two".to_owned());
+    world.wanted.replicas = 6;
+    world.wanted.template = "two".to_owned();
     world.run(300);
     assert_eq!(world.nodes.members.len(), 6);
     world.refuses = |_| false;
@@ -135,8 +137,10 @@ fn what_goes_on_beside_a_refused_write_harms_nobody() {
         world.weather.rough = true;
         for (replicas, template, named) in [(9, "two", "abc"), (4, "three", "abc"), (6, "three", "ab")] {
             world.refuses = refuses;
-            (world.wanted.replicas, world.wanted.template) = (replicas, template.to_owned());
-            (world.wanted.zones, world.wanted.storage.size_bytes) = (Some(zones(named)), u64::from(replicas));
+            world.wanted.replicas = replicas;
+            world.wanted.template = template.to_owned();
+            world.wanted.zones = Some(zones(named));
+            world.wanted.storage.size_bytes = u64::from(replicas);
             for _ in 0..200 {
                 world.step();
                 if world.chance.percent(1) {
@@ -157,7 +161,8 @@ fn a_refused_write_is_told_once_for_all_like_it_and_tried_again_later_each_time(
     let mut world = settled(3);
     world.wanted.storage.size_bytes = 5;
     world.refresh(0);
-    let (observed, mut memory) = (world.observe(0), Memory::default());
+    let observed = world.observe(0);
+    let mut memory = Memory::default();
     memory.observe(&observed);
     let mut planned = plan(&world.wanted, &observed, &memory);
     let grows: Vec<Action> =
@@ -193,8 +198,10 @@ fn a_write_without_an_answer_is_told_only_until_its_effect_is_seen() {
     // These edits take each kind of write that belongs to a slot.
     let pod = PodId::new("c-a", 0);
     world.wanted.maintenance.replace.insert(pod.clone(), world.kube.claims[&pod].uid.clone());
-    (world.wanted.replicas, world.wanted.template) = (3, "two".to_owned());
-    let (mut memory, mut kinds) = (Memory::default(), BTreeSet::new());
+    world.wanted.replicas = 3;
+    world.wanted.template = "two".to_owned();
+    let mut memory = Memory::default();
+    let mut kinds = BTreeSet::new();
     let mut unanswered: Vec<(Memory, u64)> = Vec::new();
     let is_told = |memory: &mut Memory, now_s| {
         let mut planned = Plan::default();
@@ -237,7 +244,8 @@ fn no_slot_is_taken_for_work_that_was_just_refused() {
         world.step();
         if let Some(slot) = world.kube.slot.current.as_ref().filter(|slot| slot.id > last) {
             assert!(matches!(slot.work, Work::Replace { .. }), "{slot:?}");
-            (last, slots) = (slot.id, slots + 1);
+            last = slot.id;
+            slots += 1;
         }
     }
     assert!((5..=14).contains(&slots), "{slots} turns in ten minutes");

@@ -391,7 +391,8 @@ fn single_nodes_and_weights() {
 fn what_is_paused_is_told_and_not_done() {
     let mut world = settled(3);
     world.wanted.maintenance.paused = true;
-    (world.wanted.replicas, world.wanted.template) = (6, "two".to_owned());
+    world.wanted.replicas = 6;
+    world.wanted.template = "two".to_owned();
     world.run(100);
     assert_eq!(world.nodes.members.len(), 3);
     assert!(world.kube.pods.values().all(|pod| pod.template == "one"));

@@ -122,8 +122,11 @@ async fn measured(
     operator: &Operator,
     meanwhile: impl AsyncFnOnce() -> Vec<Duration>,
 ) -> Phase {
-    let (clusters, looks) = (stage.clusters.len(), operator.looks().await);
-    let (mark, before, began) = (stage.plane.mark(), operator.usage(), Instant::now());
+    let clusters = stage.clusters.len();
+    let looks = operator.looks().await;
+    let mark = stage.plane.mark();
+    let before = operator.usage();
+    let began = Instant::now();
     let mut took = meanwhile().await;
     let Usage { cpu_s, memory_kib, memory_peak_kib } = operator.usage();
     took.sort_unstable();

@@ -43,7 +43,8 @@ impl Operator {
     /// Starts an operator with the rights of an installation, and waits until it is ready.
     pub async fn start(stage: &Stage, log_level: &str) -> Operator {
         let local = dynamo_test_support::ports::reserve;
-        let (http, signer) = (local(), local());
+        let http = local();
+        let signer = local();
         let mut command = Command::new(env!("CARGO_BIN_EXE_dynamo-operator"));
         command
             .args(["--node-port", &stage.port.to_string(), "--image-repository", "example.com/node"])
@@ -65,7 +66,8 @@ impl Operator {
 
     pub fn usage(&self) -> Usage {
         let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", self.pid)).expect("it runs");
-        let (stat, status) = (read("stat"), read("status"));
+        let stat = read("stat");
+        let status = read("status");
         // The name is in brackets, and may contain any characters.
         let fields: Vec<&str> = stat[stat.rfind(')').expect("a name") + 2..].split(' ').collect();
         let ticks: f64 = fields[11..13].iter().map(|ticks| ticks.parse::<f64>().expect("a number")).sum();

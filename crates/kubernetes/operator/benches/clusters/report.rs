@@ -91,7 +91,8 @@ pub fn table(runs: &[Run]) -> String {
     for run in runs {
         let each = |count: f64| count / f64::from(run.clusters);
         for phase in &run.phases {
-            let (writes, reads) = (phase.writes.values().sum::<usize>(), phase.reads.values().sum::<usize>());
+            let writes = phase.writes.values().sum::<usize>();
+            let reads = phase.reads.values().sum::<usize>();
             let seconds = |seconds: Option<f64>| seconds.map_or("-".to_owned(), |seconds| format!("{seconds:.0}"));
             let _ = writeln!(
                 text,

@@ -108,7 +108,8 @@ impl Stage {
     /// Why one of the clusters has not settled yet.
     fn reconcile(&self, nodes: usize, took: &mut BTreeMap<usize, Duration>, began: Instant) -> Option<String> {
         let heard = &self.heard;
-        let (pods, claims) = (by_namespace(&heard.pods), by_namespace(&heard.claims));
+        let pods = by_namespace(&heard.pods);
+        let claims = by_namespace(&heard.claims);
         let mut first = None;
         for (number, cluster) in self.clusters.iter().enumerate() {
             if took.contains_key(&number) {

@@ -190,7 +190,8 @@ impl Writer<'_> {
     fn refused(&self, action: &Action, error: &ActError) {
         tracing::warn!(namespace = self.namespace(), cluster = self.cluster_name(), ?action, %error, "refused");
         metrics::failed(error.reason());
-        let (slot, now_s) = (self.seen.observed.slot.current.as_ref(), self.context.clock.now_s());
+        let slot = self.seen.observed.slot.current.as_ref();
+        let now_s = self.context.clock.now_s();
         let advice = match action {
             Action::GrowClaim { .. } if !error.is_unreached() => {
                 "; raise what limits it, or set spec.storage.size back"

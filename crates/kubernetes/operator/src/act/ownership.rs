@@ -29,11 +29,13 @@ impl Writer<'_> {
     /// # Errors
     /// The API server was not reached.
     pub async fn restore_ownership(&self) -> Result<Done, ActError> {
-        let (mut done, asked) = (Done::default(), &self.cluster.spec.maintenance);
+        let mut done = Done::default();
+        let asked = &self.cluster.spec.maintenance;
         if asked.pause || asked.plan_only {
             return Ok(done);
         }
-        let (sets, records) = (&self.seen.objects.sets, [&self.seen.objects.slot, &self.seen.objects.retired]);
+        let sets = &self.seen.objects.sets;
+        let records = [&self.seen.objects.slot, &self.seen.objects.retired];
         for (name, set) in sets {
             if let Some(patch) = self.mend_set(set) {
                 tracing::info!(
@@ -134,7 +136,8 @@ impl Writer<'_> {
     fn mend_set(&self, set: &StatefulSet) -> Option<Value> {
         let spec = set.spec.as_ref()?;
         let zone = &self.seen.observed.sets.get(&set.name_any())?.zone;
-        let (mut metadata, mut changes) = (serde_json::Map::new(), serde_json::Map::new());
+        let mut metadata = serde_json::Map::new();
+        let mut changes = serde_json::Map::new();
         let labels = names::zone_labels(&self.cluster_name(), zone);
         if !contains(set.labels(), &labels) {
             metadata.insert("labels".to_owned(), json!(labels));

@@ -144,7 +144,8 @@ impl Writer<'_> {
     }
 
     pub async fn record_zones(&self) -> Result<(), Failure> {
-        let (zones, name) = (&self.seen.zones, self.cluster_name());
+        let zones = &self.seen.zones;
+        let name = self.cluster_name();
         let counts = self.cluster.spec.nodes_by_zone(zones.len());
         let zone = |(zone, replicas): (&render::PlacedZone, u32)| ZoneStatus {
             name: zone.name.clone(),
@@ -160,7 +161,8 @@ impl Writer<'_> {
     }
 
     pub async fn certificates(&self, step: &Step) -> Result<(), Failure> {
-        let (seen, wall_s) = (&self.seen.authority, self.context.clock.now_s());
+        let seen = &self.seen.authority;
+        let wall_s = self.context.clock.now_s();
         let done = self.context.authority.step(self.cluster, seen, step, wall_s).await;
         done.map_err(|error| match error {
             AuthorityError::Api { call, source: kube::Error::Api(status) } if matches!(status.code, 404 | 409) => {

@@ -41,7 +41,8 @@ impl Work<'_> {
         let name = claim.name_any();
         metadata["resourceVersion"] = json!(claim.resource_version());
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace());
-        let (resource, namespace) = ("persistentvolumeclaims", self.namespace());
+        let resource = "persistentvolumeclaims";
+        let namespace = self.namespace();
         let call = Call { verb: "patch", resource, namespace, name: name.clone() };
         let params = PatchParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         match claims.patch(&name, &params, &Patch::Merge(json!({"metadata": metadata}))).await {

@@ -26,7 +26,8 @@ impl Work<'_> {
         let selector = format!("{}={}", names::LABEL_CLUSTER, self.cluster());
         let found = revisions.list(&ListParams::default().labels(&selector)).await;
         let found = found.map_err(|source| {
-            let (resource, namespace) = ("controllerrevisions", self.namespace());
+            let resource = "controllerrevisions";
+            let namespace = self.namespace();
             ApplyError::of(Call { verb: "list", resource, namespace, name: String::new() }, source)
         })?;
         let data = found.items.iter().filter_map(|revision| Some(&revision.data.as_ref()?.0));

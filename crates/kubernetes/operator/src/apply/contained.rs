@@ -136,7 +136,8 @@ mod tests {
     #[test]
     fn an_entry_of_a_list_does_not_say_what_it_is() {
         let mut rendered = service();
-        (rendered["apiVersion"], rendered["kind"]) = (json!("v1"), json!("Service"));
+        rendered["apiVersion"] = json!("v1");
+        rendered["kind"] = json!("Service");
         assert!(contained(Kind::Service, &rendered, &kept()));
     }
 

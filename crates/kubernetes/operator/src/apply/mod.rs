@@ -215,7 +215,9 @@ impl Work<'_> {
             return Err(ApplyError::NotOurs { resource: rendered.kind.plural(), name: rendered.name.clone() });
         };
         let Some(differs) = self.difference(rendered, &found) else { return Ok(()) };
-        let (cluster, namespace, resource) = (self.cluster(), self.namespace(), rendered.kind.plural());
+        let cluster = self.cluster();
+        let namespace = self.namespace();
+        let resource = rendered.kind.plural();
         tracing::info!(cluster, namespace, resource, name = rendered.name, differs, "applying it anew");
         self.apply(rendered, Some(uid)).await
     }

@@ -25,7 +25,8 @@ impl Work<'_> {
         }
         let owners = owners(found).into_iter().filter(|one| one.controller != Some(true));
         let owners: Vec<OwnerReference> = owners.chain([owner(self.inputs.cluster)]).collect();
-        let (uid, version) = (&found["metadata"]["uid"], &found["metadata"]["resourceVersion"]);
+        let uid = &found["metadata"]["uid"];
+        let version = &found["metadata"]["resourceVersion"];
         let patch = json!({"metadata": {"uid": uid, "resourceVersion": version, "ownerReferences": owners}});
         let params = PatchParams { field_manager: Some(names::FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         let call = self.call("patch", kind, name);

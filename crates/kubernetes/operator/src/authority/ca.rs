@@ -192,7 +192,8 @@ mod tests {
 
     #[test]
     fn a_key_of_another_authority_is_told_and_not_used() {
-        let (one, other) = (new_authority(), new_authority());
+        let one = new_authority();
+        let other = new_authority();
         let error = Ca::read(&one.anchor.certificate, &other.key).unwrap_err();
         assert!(error.to_string().contains("not that of its certificate"), "{error}");
         assert!(Ca::read("nonsense", &one.key).is_err() && Ca::read(&one.anchor.certificate, "nonsense").is_err());
@@ -204,7 +205,8 @@ mod tests {
 
     #[test]
     fn a_certificate_says_what_it_was_told_to_and_ends_with_its_authority() {
-        let (authority, key) = (new_authority(), KeyPair::generate().unwrap());
+        let authority = new_authority();
+        let key = KeyPair::generate().unwrap();
         let signed = authority.sign(&key, &leaf(90), 1_500_000).unwrap();
         let found = names(&signed);
         assert_eq!(found.len(), 3, "{found:?}");
@@ -218,7 +220,8 @@ mod tests {
 
     #[test]
     fn a_bundle_is_read_past_what_is_none_and_each_certificate_counts_once() {
-        let (one, two) = (new_authority().anchor, new_authority().anchor);
+        let one = new_authority().anchor;
+        let two = new_authority().anchor;
         let bundle = format!(
             "{}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\nwords\n{}{}",
             one.certificate, two.certificate, one.certificate

@@ -24,20 +24,23 @@ pub(super) async fn is_kept(objects: &Objects) -> Result<bool, AuthorityError> {
     let first: Option<Secret> = objects.get(&names::context_key(&objects.cluster)).await?;
     let second: Option<Secret> = objects.get(&names::authority(&objects.cluster)).await?;
     let (Some(first), Some(second)) = (first, second) else { return Ok(false) };
-    let (has, copied) = (first.data().remove(ENTRY), second.data().remove(CONTEXT_KEY));
+    let has = first.data().remove(ENTRY);
+    let copied = second.data().remove(CONTEXT_KEY);
     let owned = objects.is_rightly_owned(&first) && objects.is_rightly_owned(&second);
     Ok(owned && has == copied && has.is_some_and(|key| is_key(&key)))
 }
 
 /// Creates the key, or restores it from its copy. Returns whether the authority's own object was written.
 pub(super) async fn keep(objects: &Objects) -> Result<bool, AuthorityError> {
-    let (mounted, copy) = (names::context_key(&objects.cluster), names::authority(&objects.cluster));
+    let mounted = names::context_key(&objects.cluster);
+    let copy = names::authority(&objects.cluster);
     let first: Option<Secret> = objects.get(&mounted).await?;
     let second: Option<Secret> = objects.get(&copy).await?;
     let of = |secret: &Option<Secret>, entry: &str| {
         secret.as_ref().and_then(|secret| secret.data().remove(entry)).filter(|key| is_key(key))
     };
-    let (has, copied) = (of(&first, ENTRY), of(&second, CONTEXT_KEY));
+    let has = of(&first, ENTRY);
+    let copied = of(&second, CONTEXT_KEY);
     let version = |secret: &Option<Secret>| secret.as_ref().and_then(ResourceExt::resource_version);
     let wanted = match (&has, &copied) {
         (Some(key), _) | (None, Some(key)) => key.clone(),

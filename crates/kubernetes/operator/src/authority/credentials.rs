@@ -76,7 +76,8 @@ pub(super) fn issue(called: &str, state: &State, wall_s: u64) -> Result<Option<C
     let leaf = names::operator(called);
     let key = KeyPair::generate().map_err(|error| Unusable(format!("no key can be made: {error}")))?;
     let certificate = signer.sign(&key, &leaf, wall_s)?;
-    let (trust, key) = (state.bundle(), key.serialize_pem());
+    let trust = state.bundle();
+    let key = key.serialize_pem();
     let config = config(called, &trust, &certificate, &key)?;
     let signed_by = signer.anchor.fingerprint.clone();
     Ok(Some(Credentials { config, trust, certificate, key, signed_by, good_until_s: wall_s + leaf.seconds / 2 }))
@@ -101,7 +102,9 @@ pub(super) async fn of_secret(
     let mut data = secret.data();
     let mut entry =
         |key: &str| data.remove(key).ok_or_else(|| Unusable(format!("Secret {name} has no {key}: nodes wait for it")));
-    let (certificate, key, trust) = (entry("tls.crt")?, entry("tls.key")?, entry("ca.crt")?);
+    let certificate = entry("tls.crt")?;
+    let key = entry("tls.key")?;
+    let trust = entry("ca.crt")?;
     let config = config(called, &trust, &certificate, &key).map_err(|why| Unusable(format!("Secret {name}: {why}")))?;
     Ok(Credentials { config, trust, certificate, key, signed_by: String::new(), good_until_s: u64::MAX })
 }

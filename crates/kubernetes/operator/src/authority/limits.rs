@@ -44,7 +44,8 @@ impl Limits {
 
     /// Forgets full buckets, which are like new ones. If there is none, forgets the one that was used longest ago.
     fn forget(&mut self, now: Duration) {
-        let (burst, every) = (self.burst, self.every);
+        let burst = self.burst;
+        let every = self.every;
         self.buckets.retain(|_, bucket| {
             bucket.left + now.saturating_sub(bucket.at).as_secs_f64() / every.as_secs_f64() < burst
         });

@@ -14,7 +14,8 @@ const DAY_S: u64 = 86_400;
 
 /// What a node's certificate says.
 pub(super) fn node(cluster: &DynamoCluster, called: &str, pod: &str, zone: &str) -> Leaf {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let name = cluster.name_any();
+    let namespace = cluster.namespace().unwrap_or_default();
     let mut hosts = Vec::new();
     for base in [format!("{pod}.{}", names::nodes_service(&name)), names::client_service(&name)] {
         hosts.extend(within(&base, &namespace));

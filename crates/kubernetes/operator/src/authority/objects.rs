@@ -161,7 +161,8 @@ impl Objects {
     /// Asks the API server, not the cache, whether the resource exists and is not being deleted.
     pub(super) async fn are_wanted(&self, cluster: &DynamoCluster) -> Result<bool, AuthorityError> {
         is_wanted(&self.client, cluster).await.map_err(|source| {
-            let (resource, namespace) = ("dynamoclusters", self.namespace.clone());
+            let resource = "dynamoclusters";
+            let namespace = self.namespace.clone();
             let call = Call { verb: "get", resource, namespace, name: self.cluster.clone() };
             AuthorityError::Api { call: Box::new(call), source }
         })

@@ -148,7 +148,8 @@ pub async fn serve_at(
             let place = places.clone().acquire_owned().await.expect("the semaphore is never closed");
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    let (acceptor, router) = (acceptor.clone(), router.clone());
+                    let acceptor = acceptor.clone();
+                    let router = router.clone();
                     tokio::spawn(async move {
                         // This may be a failed handshake or a lost connection. No client is left to report it to.
                         let _ = timeout(TIMEOUT, connection(stream, acceptor, router)).await;

@@ -38,12 +38,14 @@ pub(super) enum State {
 }
 
 pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule) -> Result<State, ReportedError> {
-    let (spec, name) = (&schedule.spec, names::archiver(&schedule.name_any()));
+    let spec = &schedule.spec;
+    let name = names::archiver(&schedule.name_any());
     let had_one = schedule.status.as_ref().is_some_and(|status| status::find(&status.conditions, ARCHIVING).is_some());
     if spec.archive.is_none() && !had_one {
         return Ok(State::Off);
     }
-    let (cluster, rival) = (cluster_of(context, schedule, &spec.cluster), rival(context, schedule));
+    let cluster = cluster_of(context, schedule, &spec.cluster);
+    let rival = rival(context, schedule);
     if let Ok(cluster) = &cluster {
         old_release::check_status(cluster)?;
     }

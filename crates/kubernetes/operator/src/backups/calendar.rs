@@ -83,7 +83,8 @@ impl CronDateTime for Local {
     }
 
     fn resolve_civil(&self, at: CivilDateTime) -> Result<Resolution<Self>, CronError> {
-        let (zone, invalid) = (self.0.time_zone(), |_| CronError::InvalidDate);
+        let zone = self.0.time_zone();
+        let invalid = |_| CronError::InvalidDate;
         let [month, day, hour, minute, second] =
             [at.month(), at.day(), at.hour(), at.minute(), at.second()].map(|part| part as i8);
         let wall = civil::DateTime::new(at.year() as i16, month, day, hour, minute, second, 0).map_err(invalid)?;
@@ -123,7 +124,8 @@ mod tests {
         let spring = ["2026-03-28T01:30Z", "2026-03-29T01:00Z", "2026-03-30T00:30Z"];
         let autumn = ["2026-10-24T00:30Z", "2026-10-25T00:30Z", "2026-10-26T01:30Z"];
         for pair in spring.windows(2).chain(autumn.windows(2)) {
-            let (run, next) = (at(pair[0]), at(pair[1]));
+            let run = at(pair[0]);
+            let next = at(pair[1]);
             for now in (run..next).step_by(600) {
                 assert_eq!((calendar.latest(now), calendar.after(now)), (Some(run), Some(next)), "{pair:?} at {now}");
             }

@@ -115,7 +115,8 @@ async fn follow(
     (scheduled_s, cluster): (u64, &DynamoCluster),
     status: &mut Status,
 ) -> Result<(), ReportedError> {
-    let (state, now_s) = (cluster.status.clone().unwrap_or_default(), context.clock.now_s());
+    let state = cluster.status.clone().unwrap_or_default();
+    let now_s = context.clock.now_s();
     let restored = status::find(&state.conditions, RESTORED);
     let ended = restored.filter(|restored| restored.status == "True" || restored.reason == restore::FAILED);
     let source = cluster_of(context, schedule, &schedule.spec.cluster);
@@ -146,7 +147,9 @@ async fn follow(
         DrillStep::Fail => ended.map(|ended| ended.message.clone()).unwrap_or_default(),
         DrillStep::TimeOut => format!("the drill made no progress within drill.timeoutSeconds: {}", state.summary),
     };
-    let (passed, scheduled_at, finished_at) = (step == DrillStep::Pass, time(scheduled_s), time(now_s));
+    let passed = step == DrillStep::Pass;
+    let scheduled_at = time(scheduled_s);
+    let finished_at = time(now_s);
     if passed {
         status.last_passed_drill_time = Some(finished_at.clone());
     }

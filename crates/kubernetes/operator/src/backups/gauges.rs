@@ -55,7 +55,8 @@ impl Gauges {
     }
 
     fn success(&mut self, last: &Summary) {
-        let (started, finished) = (at(&last.started_at), at(&last.finished_at));
+        let started = at(&last.started_at);
+        let finished = at(&last.finished_at);
         let took = started.zip(finished).map(|(started, finished)| finished.saturating_sub(started));
         self.set("dynamo_backup_last_success_timestamp_seconds", started);
         self.set("dynamo_backup_last_success_duration_seconds", took);
@@ -70,7 +71,8 @@ fn at(time: &Option<Time>) -> Option<u64> {
 }
 
 pub(super) fn of_schedule(schedule: &DynamoBackupSchedule) -> Samples {
-    let (spec, status) = (&schedule.spec, schedule.status.clone().unwrap_or_default());
+    let spec = &schedule.spec;
+    let status = schedule.status.clone().unwrap_or_default();
     let mut gauges = Gauges::new(schedule.namespace(), &spec.cluster, schedule.name_any());
     let last = status.last_backup.unwrap_or_default();
     gauges.success(&last);

@@ -87,7 +87,9 @@ impl Pace {
             return;
         }
         if let Err(ReportedError { reason, message }) = with_timeout(reconcile).await {
-            let (namespace, kind, name) = (object.namespace(), K::kind(&()), object.name_any());
+            let namespace = object.namespace();
+            let kind = K::kind(&());
+            let name = object.name_any();
             tracing::warn!(namespace, %kind, name, reason, "{message}");
             self.0.insert(key, context.clock.now_s() + BLOCKED_S);
         }

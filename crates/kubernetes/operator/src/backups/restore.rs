@@ -149,7 +149,8 @@ pub async fn reconcile(context: &Context, cluster: &DynamoCluster, seen: &Seen, 
 }
 
 async fn advance(context: &Context, cluster: &DynamoCluster, seen: &Seen, plan: &Plan) -> Result<State, ReportedError> {
-    let (name, inputs) = (cluster.name_any(), seen.inputs(cluster));
+    let name = cluster.name_any();
+    let inputs = seen.inputs(cluster);
     let task = cluster.spec.bootstrap.as_ref().map(|bootstrap| Task::restore(&bootstrap.restore_from, &inputs));
     let job = jobs::find(context, cluster, &names::restore_job(&name)).await?;
     let view = match (&job, &task) {
@@ -206,7 +207,8 @@ async fn follow(context: &Context, seen: &Seen, task: &Task<'_>, job: &Job) -> R
     }
     let progress = jobs::follow(context, job).await?;
     if let (Progress::Succeeded(result), Some(founders)) = (&progress, &seen.objects.founders) {
-        let (source, disabled_ttl) = (task.place(), disables_ttl(task.cluster));
+        let source = task.place();
+        let disabled_ttl = disables_ttl(task.cluster);
         let done = Done { source, result: result.clone(), disabled_ttl };
         let mut founders = ConfigMap::clone(founders);
         let text = serde_json::to_string(&done).expect("plain data can be written");
@@ -285,6 +287,7 @@ fn close(status: &mut DynamoClusterStatus, restored: &Condition, conditions: &Co
         *condition = conditions.make(&condition.type_, Some(holds), &restored.reason, &restored.message);
     }
     if status.reason.as_deref() == Some("settled") {
-        (status.reason, status.summary) = (Some(restored.reason.clone()), cut(&restored.message, 256));
+        status.reason = Some(restored.reason.clone());
+        status.summary = cut(&restored.message, 256);
     }
 }

@@ -32,7 +32,8 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
         Err(Missing::Unheard(_)) => return Ok(()),
         known => known.map_err(|missing| reported_error("Forbidden", missing.to_string())),
     };
-    let (before, backups) = (schedule.status.clone().unwrap_or_default(), backups_of(context, schedule));
+    let before = schedule.status.clone().unwrap_or_default();
+    let backups = backups_of(context, schedule);
     let mut status =
         Status { observed_generation: schedule.metadata.generation, next_schedule_time: None, ..before.clone() };
     let results = before.last_backup.iter().chain(backups.iter().rev().filter_map(|backup| backup.result()));
@@ -43,7 +44,8 @@ pub(super) async fn reconcile(context: &Context, schedule: &DynamoBackupSchedule
     };
     let drilled = drill::reconcile(context, schedule, &mut status).await;
     let archived = archiver::reconcile(context, schedule).await;
-    let (generation, now_s) = (schedule.metadata.generation, context.clock.now_s());
+    let generation = schedule.metadata.generation;
+    let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     status.conditions = vec![ready(schedule, &ran, &backups, &conditions), backed_up(&backups, &conditions)];
     status.conditions.extend(drill::condition(schedule, &status, &drilled, &conditions));
@@ -74,7 +76,8 @@ async fn run(
     backups: &[Arc<DynamoBackup>],
     status: &mut Status,
 ) -> Result<(), ReportedError> {
-    let (spec, now_s) = (&schedule.spec, context.clock.now_s());
+    let spec = &schedule.spec;
+    let now_s = context.clock.now_s();
     let calendar = Calendar::new(&spec.schedule, &spec.time_zone)?;
     status.next_schedule_time = calendar.after(now_s).filter(|_| !spec.pause).map(time);
     let own: Vec<&DynamoBackup> = backups.iter().map(Arc::as_ref).filter(|one| is_owned_by(*one, schedule)).collect();

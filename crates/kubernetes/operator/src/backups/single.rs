@@ -33,7 +33,8 @@ pub(super) const PASSING: [&str; 3] = ["Starting", "Queued", "ClusterNotReady"];
 
 pub(super) async fn reconcile(context: &Context, backup: &DynamoBackup) -> Result<(), ReportedError> {
     let before = backup.status.clone().unwrap_or_default();
-    let (generation, now_s) = (backup.metadata.generation, context.clock.now_s());
+    let generation = backup.metadata.generation;
+    let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     if before.phase.is_final() {
         // An earlier release has ended it.
@@ -97,7 +98,8 @@ async fn start(context: &Context, backup: &DynamoBackup, cluster: &DynamoCluster
         );
         return Ok(Progress::Waiting(reported_error("PossibleLoss", message)));
     }
-    let (place, all) = (task.place(), ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup")));
+    let place = task.place();
+    let all = ListParams::default().labels(&format!("{LABEL_COMPONENT}=backup"));
     let writes_there =
         |job: &Job| !progress::has_ended(job) && job.annotations().get(ANNOTATION_LOCATION) == Some(&place);
     if let Some(other) = api::<Job>(context, backup).list(&all).await?.into_iter().find(writes_there) {
@@ -120,7 +122,8 @@ pub(super) fn source<'a>(
     destination: &Location,
 ) -> Option<(&'a str, &'a str, bool)> {
     let status = cluster.status.as_ref()?;
-    let (called, record) = (status.cluster_name.as_ref()?, Record::cached(context, cluster));
+    let called = status.cluster_name.as_ref()?;
+    let record = Record::cached(context, cluster);
     let is_away =
         [STARTING, HIBERNATING, HIBERNATED].contains(&status.condition(ConditionKind::Available)?.reason.as_str());
     if is_away || status.ring.is_none() || record == Record::Pending {

@@ -50,7 +50,8 @@ impl KeyRecord {
     }
 
     pub fn entry(&self, key: &DynamoAccessKey) -> String {
-        let (mut text, spec) = (format!("# {}\n", serde_json::json!(self)), &key.spec);
+        let mut text = format!("# {}\n", serde_json::json!(self));
+        let spec = &key.spec;
         let [read, write, manage] = [&spec.read, &spec.write, &spec.manage].map(|tables| tables.join(", "));
         for KeyPair { id, secret } in [&self.previous, &self.current, &self.next].into_iter().flatten() {
             text += &format!("[{id}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");

@@ -79,7 +79,8 @@ pub(super) async fn keep(
     }
     secret.labels_mut().insert(names::LABEL_CLUSTER.to_owned(), cluster.name_any());
     secret.set(data);
-    let (secrets, params) = (api::<Secret>(context, key), PostParams::default());
+    let secrets = api::<Secret>(context, key);
+    let params = PostParams::default();
     let written = match found {
         Some(_) => secrets.replace(&key.secret_name(), &params, &secret).await,
         None => secrets.create(&params, &secret).await,
@@ -141,7 +142,8 @@ pub(super) async fn old_pods(
     key: &DynamoAccessKey,
     until_s: u64,
 ) -> Result<Vec<String>, ReportedError> {
-    let (pods, name) = (api::<Pod>(context, key), key.secret_name());
+    let pods = api::<Pod>(context, key);
+    let name = key.secret_name();
     let is_old = |pod: &&Pod| {
         let statuses = pod.status.iter().flat_map(|pod| [&pod.container_statuses, &pod.init_container_statuses]);
         let running = statuses.flatten().flatten().filter_map(|container| container.state.as_ref()?.running.as_ref());
@@ -149,7 +151,8 @@ pub(super) async fn old_pods(
         is_old && refers_to(&json!(pod.spec), &name)
     };
     // In pages, because these pods are in no cache, and a namespace may have thousands.
-    let (mut old, mut page) = (Vec::new(), ListParams::default().limit(200));
+    let mut old = Vec::new();
+    let mut page = ListParams::default().limit(200);
     loop {
         let listed = pods.list(&page).await?;
         old.extend(listed.items.iter().filter(is_old).map(ResourceExt::name_any));

@@ -60,7 +60,8 @@ pub(super) fn are_given_out(context: &Context, id: &ClusterId) -> bool {
 
 /// Looks at the cluster's keys if something has changed, or it is time. Returns whether there are any.
 pub(super) async fn pass(context: &Context, id: &ClusterId, due: &mut Due) -> bool {
-    let (caches, (namespace, name)) = (&context.caches, id);
+    let caches = &context.caches;
+    let (namespace, name) = id;
     // A list that is not known yet would revoke all keys.
     if caches.keys.is_known(namespace).is_err() || !is_mine(context, namespace, name) {
         return false;
@@ -97,7 +98,9 @@ async fn reconcile(
 ) -> Result<u64, ReportedError> {
     let secret = mounted(context, id);
     let before = secret.as_deref().map(entries_of).unwrap_or_default();
-    let (loaded, mut after, mut looks) = (loaded(context, cluster).await, Entries::new(), Vec::new());
+    let loaded = loaded(context, cluster).await;
+    let mut after = Entries::new();
+    let mut looks = Vec::new();
     for key in keys {
         let entry = format!("{DECLARED}{}", key.uid().unwrap_or_default());
         let record = before.get(&entry).and_then(|entry| KeyRecord::parse(entry)).unwrap_or_default();
@@ -115,7 +118,8 @@ async fn reconcile(
             Ok(true) => with_timeout(refresh_mounts(context, cluster, &after)).await,
             Err(why) => {
                 for (look, outcome) in &mut looks {
-                    (look.told, *outcome) = (Vec::new(), Err(why.clone()));
+                    look.told = Vec::new();
+                    *outcome = Err(why.clone());
                 }
                 Err(why)
             }
@@ -199,7 +203,8 @@ struct KeyReconciler<'a> {
 impl KeyReconciler<'_> {
     /// Takes all steps that are possible now. The caller stores the record afterwards.
     async fn advance(&mut self, is_mounted: bool, loaded: &Loaded) -> Result<(), ReportedError> {
-        let (context, key) = (self.context, self.key);
+        let context = self.context;
+        let key = self.key;
         let cluster = cluster_of(context, key, &key.spec.cluster)?;
         if cluster.spec.dynamodb.is_none() {
             return Err(reported_error("ApiIsOff", "the cluster has no DynamoDB API: set its spec.dynamodb to {}"));
@@ -244,7 +249,8 @@ impl KeyReconciler<'_> {
     }
 
     fn view(&self, loaded: &Loaded, published: Option<&KeyPair>, old_pods: Option<Vec<String>>) -> KeysView {
-        let (record, asked) = (&self.record, &self.key.spec.rotation_requested_at);
+        let record = &self.record;
+        let asked = &self.key.spec.rotation_requested_at;
         let is_loaded = |next| published == Some(next) || self.check_loaded(next, loaded).is_ok();
         KeysView {
             has_current: record.current.is_some(),
@@ -263,7 +269,10 @@ impl KeyReconciler<'_> {
     fn check_loaded(&self, pair: &KeyPair, loaded: &Loaded) -> Result<(), ReportedError> {
         let spec = self.key.spec.clone();
         let [read_units, write_units] = [spec.read_units, spec.write_units].map(|units| units.unwrap_or(0).into());
-        let (id, read, write, manage) = (pair.id.clone(), spec.read, spec.write, spec.manage);
+        let id = pair.id.clone();
+        let read = spec.read;
+        let write = spec.write;
+        let manage = spec.manage;
         let wanted = AccessKeyRights {
             id,
             read,
@@ -306,8 +315,11 @@ impl KeyReconciler<'_> {
 
     /// Writes the status, and returns the seconds until the next reconcile.
     async fn report(mut self, outcome: Result<(), ReportedError>) -> Result<u64, ReportedError> {
-        let (context, key, record) = (self.context, self.key, &self.record);
-        let (generation, now_s) = (key.metadata.generation, context.clock.now_s());
+        let context = self.context;
+        let key = self.key;
+        let record = &self.record;
+        let generation = key.metadata.generation;
+        let now_s = context.clock.now_s();
         let conditions = Conditions { before: key.conditions(), generation, now_s };
         let condition = |kind, why: Option<&ReportedError>, reason, message| match why {
             Some(why) => condition_of(&conditions, kind, why),

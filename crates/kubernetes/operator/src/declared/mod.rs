@@ -83,7 +83,8 @@ async fn for_each_cluster<Loop: Future<Output = ClusterId>>(
     clusters: impl Fn() -> BTreeSet<ClusterId>,
     reconcile: impl Fn(ClusterId) -> Loop,
 ) {
-    let (mut loops, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+    let mut loops = FuturesUnordered::new();
+    let mut running = BTreeSet::new();
     let mut passes = interval(context.clock.pause(PASS));
     passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -173,7 +174,8 @@ async fn pass_over_tables(
         status.and_then(|status| find(&status.conditions, REPLICATED)).map(|condition| condition.reason.clone());
     let state = cluster.map(|cluster| (cluster.metadata.generation, serving(&cluster).map_err(|why| why.reason)));
     let inputs = |table: &DynamoTable| {
-        let (meta, claimants) = (&table.metadata, &claimants[&table.table_name()]);
+        let meta = &table.metadata;
+        let claimants = &claimants[&table.table_name()];
         let replicated = replicated.as_ref().filter(|_| meta.deletion_timestamp.is_none());
         format!("{:?}", (meta.generation, &meta.finalizers, &meta.deletion_timestamp, claimants, &state, replicated))
     };

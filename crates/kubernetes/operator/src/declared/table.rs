@@ -40,7 +40,8 @@ pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants:
         table_name: Some(table.table_name()),
         ..before.clone()
     };
-    let (generation, now_s) = (table.metadata.generation, context.clock.now_s());
+    let generation = table.metadata.generation;
+    let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
     let ready = match advance(context, table, (claimants, unchanged_s), &mut status).await {
         Ok(TableProgress::Ready(message)) => conditions.make(READY, Some(true), "Active", message),
@@ -197,7 +198,8 @@ async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, Report
 }
 
 fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), ReportedError> {
-    let (asked, name) = (&cluster.spec.maintenance, cluster.name_any());
+    let asked = &cluster.spec.maintenance;
+    let name = cluster.name_any();
     if asked.pause || asked.plan_only {
         return Err(reported_error("Paused", format!("the operator will {change} when cluster {name} is resumed")));
     }
@@ -229,7 +231,8 @@ async fn set_finalizer(
 async fn patch(context: &Context, table: &DynamoTable, mut metadata: Value) -> Result<bool, ReportedError> {
     metadata["resourceVersion"] = json!(table.resource_version());
     let patch = Patch::Merge(json!({"metadata": metadata}));
-    let (tables, name) = (api::<DynamoTable>(context, table), table.name_any());
+    let tables = api::<DynamoTable>(context, table);
+    let name = table.name_any();
     let write = async { unless_stale(tables.patch(&name, &PatchParams::default(), &patch).await) };
     Ok(with_timeout(write).await?.is_some())
 }
@@ -248,7 +251,8 @@ fn report(description: &Value, status: &mut DynamoTableStatus) {
     status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
     status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
     let replica = |value: &Value| (text(&value["RegionName"]), text(&value["ReplicaStatus"]));
-    (status.backfill, status.replicas) = (None, list(&description["Replicas"]).map(replica).collect());
+    status.backfill = None;
+    status.replicas = list(&description["Replicas"]).map(replica).collect();
 }
 
 /// The share of the items that are copied into these indexes. The nodes report none left before they begin, too.

@@ -67,7 +67,8 @@ pub(super) fn found(description: &Value) -> Found {
 
 /// The operation and the parameters for a change. `description` is null if the table does not exist.
 pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) -> (&'static str, Value) {
-    let (spec, arn) = (spec(table), &description["TableArn"]);
+    let spec = spec(table);
+    let arn = &description["TableArn"];
     let own_tag = json!({"Key": TAG_RESOURCE, "Value": table.name_any()});
     let update = |parameters: Value| ("UpdateTable", parameters);
     let expiry = |enabled: bool, attribute: &str| {

@@ -49,7 +49,8 @@ pub(super) async fn reconcile(context: &Context, trigger: &DynamoTrigger) -> u64
 }
 
 async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option<State>) -> Result<(), ReportedError> {
-    let (spec, name) = (&trigger.spec, names::trigger(&trigger.name_any()));
+    let spec = &trigger.spec;
+    let name = names::trigger(&trigger.name_any());
     let cluster = cluster_of(context, trigger, &spec.cluster)?;
     old_release::check_status(&cluster)?;
     if cluster.spec.maintenance.hibernate {
@@ -61,7 +62,8 @@ async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option
     let key_id = keep_key(context, trigger, &name).await?;
     let mut annotations = spec.pod_annotations.clone();
     annotations.insert(ANNOTATION_KEY.to_owned(), key_id);
-    let (resources, labels) = (spec.resources.clone(), spec.pod_labels.clone());
+    let resources = spec.resources.clone();
+    let labels = spec.pod_labels.clone();
     let settings = JobSettings { resources, labels, annotations, ..JobSettings::default() };
     let image = cluster.status.as_ref().and_then(|status| status.image.as_deref()).unwrap_or_default();
     let task = Task::trigger(trigger, &settings, &cluster, image);
@@ -84,14 +86,16 @@ async fn advance(context: &Context, trigger: &DynamoTrigger, stored: &mut Option
 
 /// Returns the id of the key, once the nodes accept it.
 async fn keep_key(context: &Context, trigger: &DynamoTrigger, name: &str) -> Result<String, ReportedError> {
-    let (spec, state) = (&trigger.spec, format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table));
+    let spec = &trigger.spec;
+    let state = format!("{}{TRIGGERS_SUFFIX}", trigger.spec.table);
     let rights = json!({
         "cluster": spec.cluster, "read": [spec.table, state], "write": [state], "manage": [state],
         "mountPath": CLIENT_DIR,
     });
     let mut wanted = DynamoAccessKey::new(name, serde_json::from_value(rights).expect("that is the spec of a key"));
     wanted.owner_references_mut().extend(trigger.controller_owner_ref(&()));
-    let (keys, loading) = (api::<DynamoAccessKey>(context, trigger), format!("waiting for DynamoAccessKey {name}"));
+    let keys = api::<DynamoAccessKey>(context, trigger);
+    let loading = format!("waiting for DynamoAccessKey {name}");
     let Some(found) = context.caches.keys.get(&trigger.namespace().unwrap_or_default(), name) else {
         unless_stale(keys.create(&PostParams::default(), &wanted).await)?;
         return Err(reported_error("Loading", loading));
@@ -153,7 +157,9 @@ async fn report(
     outcome: Result<(), ReportedError>,
     stored: Option<State>,
 ) -> Result<u64, ReportedError> {
-    let (generation, now_s, name) = (trigger.metadata.generation, context.clock.now_s(), trigger.name_any());
+    let generation = trigger.metadata.generation;
+    let now_s = context.clock.now_s();
+    let name = trigger.name_any();
     let conditions = Conditions { before: trigger.conditions(), generation, now_s };
     let mut status =
         DynamoTriggerStatus { observed_generation: generation, ..trigger.status.clone().unwrap_or_default() };

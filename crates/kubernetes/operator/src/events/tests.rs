@@ -132,7 +132,8 @@ fn nodes_that_catch_up_cause_a_warning_only_after_an_absence_or_on_another_disk(
         DynamoClusterStatus { nodes, ..with(vec![available, safe]) }
     };
     let warnings = |state, incarnation| {
-        let (before, after) = (status("True", state, 0, 1), status("False", NodeState::Serving, 8, incarnation));
+        let before = status("True", state, 0, 1);
+        let after = status("False", NodeState::Serving, 8, incarnation);
         let told = super::of_status(&before, &after, None).into_iter();
         told.filter(|notice| notice.warning && ["Unavailable", "DataAtRisk"].contains(&&*notice.reason)).count()
     };

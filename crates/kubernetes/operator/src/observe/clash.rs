@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn the_younger_of_two_that_want_one_name_is_told_and_the_older_is_not() {
-        let (older, younger) = (made("a", "b-c", 1), made("a-b", "c", 2));
+        let older = made("a", "b-c", 1);
+        let younger = made("a-b", "c", 2);
         let both = || [older.clone(), younger.clone()].into_iter();
         let told = with_an_older(&younger, &[place("c")], both()).unwrap();
         assert_eq!((told.object.1.as_str(), told.other.as_str()), ("a-b-c", "a"));

@@ -67,7 +67,8 @@ fn suits(machine: &Node, pods: &PodOverrides) -> bool {
 
 /// Whether a machine has the labels and the name that a term asks for.
 pub fn matches(machine: &Node, term: &NodeSelectorTerm) -> bool {
-    let (labels, name) = (machine.labels(), machine.name_any());
+    let labels = machine.labels();
+    let name = machine.name_any();
     let mut by_label = term.match_expressions.iter().flatten().peekable();
     let mut by_name = term.match_fields.iter().flatten().peekable();
     let is_empty = by_label.peek().is_none() && by_name.peek().is_none();

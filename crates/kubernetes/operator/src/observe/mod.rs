@@ -144,7 +144,9 @@ pub enum ObserveError {
 impl Seen {
     /// What the cluster's objects are rendered from, with nothing that an API server may lack.
     pub fn inputs<'a>(&'a self, cluster: &'a DynamoCluster) -> RenderInputs<'a> {
-        let (zones, founders, release) = (&self.zones, &self.founders, &self.release);
+        let zones = &self.zones;
+        let founders = &self.founders;
+        let release = &self.release;
         let restoring = self.restore == Record::Pending;
         RenderInputs {
             cluster,
@@ -169,7 +171,8 @@ impl Seen {
 /// # Errors
 /// The cluster can't be observed. The error says why.
 pub async fn observe(context: &Context, cluster: &DynamoCluster) -> Result<Seen, ObserveError> {
-    let (taken, id) = (Instant::now(), id_of(cluster));
+    let taken = Instant::now();
+    let id = id_of(cluster);
     context.caches.are_known(&id.0)?;
     let objects = objects(context, &id, cluster)?;
     old_release::check_running(images(&objects))?;
@@ -336,7 +339,8 @@ fn of_kubernetes(
     objects: &Objects,
 ) -> Result<Observed, ObserveError> {
     let caches = &context.caches;
-    let (machines, volumes) = (caches.machines.all(), caches.volumes.all());
+    let machines = caches.machines.all();
+    let volumes = caches.volumes.all();
     let named = views::Machines::of(machines.iter().flat_map(BTreeMap::values).map(|machine| &**machine));
     let mut claims = BTreeMap::new();
     for (pod, claim) in &objects.claims {
@@ -344,7 +348,8 @@ fn of_kubernetes(
         claims.insert(pod.clone(), view.map_err(|source| of_object("claim", &**claim, source))?);
     }
     let hosts = machines.map(|machines| {
-        let (pods, now_s) = (&cluster.spec.pod_template, context.clock.now_s());
+        let pods = &cluster.spec.pod_template;
+        let now_s = context.clock.now_s();
         let views = machines.iter().map(|(name, machine)| (name.clone(), host_view(machine, pods, now_s)));
         zones::hosts(views.collect::<BTreeMap<String, HostView>>(), cluster)
     });

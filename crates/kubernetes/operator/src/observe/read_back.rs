@@ -18,9 +18,12 @@ fn kept<K: serde::Serialize + serde::de::DeserializeOwned>(object: &K) -> K {
 #[test]
 fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
     for (name, sample) in samples::all() {
-        let (inputs, cluster) = (sample.inputs(), sample.cluster.name_any());
+        let inputs = sample.inputs();
+        let cluster = sample.cluster.name_any();
         for (at, zone) in sample.zones.iter().enumerate() {
-            let (replicas, partition, bytes) = (3 + at as u32, 1 + at as u32, zone.storage_bytes + 4096);
+            let replicas = 3 + at as u32;
+            let partition = 1 + at as u32;
+            let bytes = zone.storage_bytes + 4096;
             let set = kept(&stateful_set(&inputs, zone, replicas, partition, bytes));
             let view = views::set_view(&set);
             assert_eq!((view.replicas, view.partition, view.storage_bytes), (replicas, partition, bytes), "{name}");
@@ -39,7 +42,8 @@ fn a_zone_is_read_back_from_its_statefulset_its_pods_and_its_claims() {
             let of_set = Objects { sets: [(set.name_any(), Arc::new(set))].into(), ..Objects::default() };
             let of_pod = Objects { pods: [(id, Arc::new(pod))].into(), ..Objects::default() };
             for objects in [of_set, of_pod] {
-                let (volumes, labels) = (BTreeMap::new(), BTreeMap::new());
+                let volumes = BTreeMap::new();
+                let labels = BTreeMap::new();
                 let places = PlacementInputs { cluster: &sample.cluster, objects: &objects, volumes, labels };
                 assert_eq!(places.place(&zone.name).unwrap().label_value, zone.label_value, "{name}");
             }

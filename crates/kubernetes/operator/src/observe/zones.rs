@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn zones_are_those_of_the_machines_at_the_founding_and_the_recorded_ones_from_then_on() {
-        let (spec, objects) = (cluster(vec![]), Objects::default());
+        let spec = cluster(vec![]);
+        let objects = Objects::default();
         let labels = [("b".to_owned(), "b".to_owned()), (dns_safe("EU_1"), "EU_1".to_owned())].into();
         let places = PlacementInputs { labels, ..places(&spec, &objects) };
         let closed = HostView { closed: true, ..host("control-plane") };
@@ -333,7 +334,8 @@ mod tests {
             pods: [(id.clone(), pod)].into(),
             ..Objects::default()
         };
-        let (never, once) = (objects(Arc::new(waiting)), objects(pod));
+        let never = objects(Arc::new(waiting));
+        let once = objects(pod);
         assert_eq!(places(&cluster, &never).former_place("east").unwrap().label_value, None);
         assert_eq!(places(&cluster, &never).stranded(), BTreeSet::from(["shop-east".to_owned()]));
         assert_eq!(places(&cluster, &once).former_place("east").unwrap().label_value.as_deref(), Some("EU_1"));

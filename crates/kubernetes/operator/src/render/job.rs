@@ -123,7 +123,8 @@ impl<'a> Task<'a> {
         image: &str,
         continues: bool,
     ) -> Self {
-        let (spec, retention) = (&backup.spec, backup.spec.retention.clone().unwrap_or_default());
+        let spec = &backup.spec;
+        let retention = backup.spec.retention.clone().unwrap_or_default();
         let words = [
             vec!["create".to_owned(), format!("--to={}", url(&spec.destination)), format!("--id={id}")],
             flags("bucket", &spec.buckets),
@@ -199,7 +200,8 @@ impl<'a> Task<'a> {
         image: &str,
         continues: bool,
     ) -> Self {
-        let (spec, name) = (&schedule.spec, schedule.name_any());
+        let spec = &schedule.spec;
+        let name = schedule.name_any();
         let words = [
             vec!["archive".to_owned(), format!("--to={}", url(&spec.destination))],
             flags("keep", spec.archive.as_ref().map(|archive| &archive.keep)),
@@ -403,7 +405,8 @@ impl<'a> Task<'a> {
     }
 
     fn pod(&self) -> PodSpec {
-        let (nodes, folders) = (&self.cluster.spec.pod_template, self.folders());
+        let nodes = &self.cluster.spec.pod_template;
+        let folders = self.folders();
         // A restore writes to a volume, too: its lock keeps a prune from removing the backup.
         let mount = |(path, volume): &(String, Volume)| VolumeMount {
             name: volume.name.clone(),

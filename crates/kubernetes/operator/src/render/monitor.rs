@@ -29,7 +29,8 @@ pub(super) fn monitor(inputs: &RenderInputs<'_>) -> Value {
 }
 
 fn endpoint(inputs: &RenderInputs<'_>) -> Value {
-    let (cluster, tls) = (inputs.resource(), &inputs.cluster.spec.tls);
+    let cluster = inputs.resource();
+    let tls = &inputs.cluster.spec.tls;
     let authorities = match tls.mode {
         TlsMode::Plaintext => return json!({"port": "http", "path": "/metrics", "scheme": "http"}),
         TlsMode::OperatorCA => json!({"configMap": {"name": names::trust(&cluster), "key": TRUST_KEY}}),

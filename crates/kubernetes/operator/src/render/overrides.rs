@@ -101,7 +101,8 @@ mod tests {
             ("/containers/0/volumeMounts", json!({"name": "spool", "mountPath": "/spool"})),
         ] {
             let list = |pod: &Value| pod.pointer(path).unwrap().as_array().unwrap().clone();
-            let (before, after) = (list(&plain), list(&full));
+            let before = list(&plain);
+            let after = list(&full);
             assert_eq!((after.len(), after.last()), (before.len() + 1, Some(&added)), "{path}");
         }
     }

@@ -183,7 +183,8 @@ fn context_key(inputs: &RenderInputs<'_>) -> EnvVar {
 /// The incarnations that left, as they are listed when the node starts. The node empties a disk that has one of them.
 /// The list does not exist before the first node has left.
 fn retired_incarnations(inputs: &RenderInputs<'_>) -> EnvVar {
-    let (name, key) = (retired::config_map_name(&inputs.resource()), retired::NODES_KEY.to_owned());
+    let name = retired::config_map_name(&inputs.resource());
+    let key = retired::NODES_KEY.to_owned();
     let incarnations = ConfigMapKeySelector { name, key, optional: Some(true) };
     EnvVar {
         name: "DYNAMO_NODE__CLUSTER__RETIRED".to_owned(),
@@ -194,7 +195,8 @@ fn retired_incarnations(inputs: &RenderInputs<'_>) -> EnvVar {
 
 /// When the cluster was founded. The ConfigMap does not exist before that.
 fn founded(inputs: &RenderInputs<'_>) -> EnvVar {
-    let (name, key) = (names::founded(&inputs.resource()), crate::losses::founded_key(inputs.name));
+    let name = names::founded(&inputs.resource());
+    let key = crate::losses::founded_key(inputs.name);
     let time = ConfigMapKeySelector { name, key, optional: Some(true) };
     EnvVar {
         name: "DYNAMO_FOUNDED_MS".to_owned(),
@@ -244,7 +246,8 @@ fn probe(path: &str, period_s: i32, failures: i32) -> Probe {
 
 /// The mounted folders and their volumes, except for the data.
 fn folders(inputs: &RenderInputs<'_>) -> Vec<(&'static str, Volume)> {
-    let (cluster, tls) = (inputs.resource(), &inputs.cluster.spec.tls);
+    let cluster = inputs.resource();
+    let tls = &inputs.cluster.spec.tls;
     let config = config::config_map_name(&cluster, &template(inputs));
     let mut folders = vec![(CONFIG_DIR, config_map("config", config))];
     match tls.mode {

@@ -270,7 +270,8 @@ fn mentions(value: &Value, text: &str) -> usize {
 #[test]
 fn no_pod_is_given_the_keys_of_the_authority() {
     for (name, sample) in everything() {
-        let (all, cluster) = (sample.all(), sample.cluster.metadata.name.clone().unwrap());
+        let all = sample.all();
+        let cluster = sample.cluster.metadata.name.clone().unwrap();
         for pod in pods(&all) {
             // The pod could get the Secret as a volume, a projected volume, a variable, or a whole environment. Each
             // of these names the Secret.

@@ -357,7 +357,8 @@ mod tests {
         ] {
             assert_eq!(of(one.clone()), of(other.clone()), "{one} and {other}");
         }
-        let (all, none) = (json!({"topologyKey": "host", "labelSelector": {}}), json!({"topologyKey": "host"}));
+        let all = json!({"topologyKey": "host", "labelSelector": {}});
+        let none = json!({"topologyKey": "host"});
         assert_ne!(of(anti(all)), of(anti(none)), "an empty selector selects all pods, and none selects none");
         assert_ne!(of(json!({"podTemplate": {"labels": {"team": ""}}})), of(json!({})));
     }

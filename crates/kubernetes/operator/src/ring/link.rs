@@ -64,7 +64,8 @@ impl Links {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (cluster.clone(), target.pod.clone());
         let same = |link: &&Link| {
-            let (old, new) = (link.security.as_ref(), security.as_ref());
+            let old = link.security.as_ref();
+            let new = security.as_ref();
             let shown = old.map(Arc::as_ptr) == new.map(Arc::as_ptr);
             shown && link.target.uid == target.uid && link.target.address == target.address
         };
@@ -94,7 +95,8 @@ fn connect(address: SocketAddr, host: &str, security: Security) -> Channel {
     let uri: Uri = format!("http://{address}").parse().expect("an address makes a URI");
     let host = host.to_owned();
     let connector = tower::service_fn(move |_: Uri| {
-        let (host, security) = (host.clone(), security.clone());
+        let host = host.clone();
+        let security = security.clone();
         async move { stand(address, host, security).await.map(TokioIo::new) }
     });
     Endpoint::from(uri)

@@ -142,7 +142,8 @@ impl NodeConnector {
     /// The nodes of a cluster as of its last reconcile. There are none before the first one.
     pub fn last_seen(&self, cluster: ClusterId) -> Nodes<'_> {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).get(&cluster).cloned();
-        let ((targets, security), name) = (last.unwrap_or_default(), self.identities.name(&cluster));
+        let (targets, security) = last.unwrap_or_default();
+        let name = self.identities.name(&cluster);
         Nodes { connector: self, cluster, name, targets, security }
     }
 
@@ -174,7 +175,8 @@ impl Nodes<'_> {
     pub async fn view(&self) -> Option<RingResponse> {
         self.connector.identities.observe_again(&self.cluster);
         let began = Instant::now();
-        let (until, mut next_wave) = (began + VIEW, began + NEXT_WAVE);
+        let until = began + VIEW;
+        let mut next_wave = began + NEXT_WAVE;
         let mut waiting = self.order().into_iter().take(ASKED_MAX);
         let mut asked: FuturesUnordered<_> = waiting.by_ref().take(WAVE).map(|target| self.ask_view(target)).collect();
         let mut best: Option<RingResponse> = None;
@@ -258,7 +260,9 @@ impl Nodes<'_> {
         let request = ReceiptRequest { node: target.pod.to_string() };
         let mut admin = self.admin(target);
         let response = timeout(PROOF, admin.receipt(request)).await.ok()?.ok()?.into_inner();
-        let (complete, incarnation, missing) = (response.complete, response.incarnation, response.missing);
+        let complete = response.complete;
+        let incarnation = response.incarnation;
+        let missing = response.missing;
         Some((target.pod.clone(), ProofView { complete, incarnation, missing }))
     }
 

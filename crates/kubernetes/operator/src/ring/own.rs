@@ -52,7 +52,8 @@ fn of_itself(response: StatusResponse, pod: &PodId) -> Option<Loaded> {
 pub fn by_own_word(ring: &mut RingView, mut own: BTreeMap<PodId, Loaded>) {
     for (pod, node) in &mut ring.nodes {
         let loaded = own.remove(pod).unwrap_or_default();
-        (node.trusts, node.signed_by) = (loaded.trusts, loaded.signed_by);
+        node.trusts = loaded.trusts;
+        node.signed_by = loaded.signed_by;
     }
 }
 
@@ -100,7 +101,8 @@ mod tests {
             let trusts = ["new", "old"].map(str::to_owned).into();
             let node = NodeView { up: true, trusts, signed_by: Some("new".to_owned()), ..NodeView::default() };
             ring.nodes.insert(pod(name), node);
-            let (uid, template) = (String::new(), String::new());
+            let uid = String::new();
+            let template = String::new();
             observed.pods.insert(pod(name), PodView { uid, host: None, ready: true, template, deleting: false });
         }
         observed.ring = Some(ring);

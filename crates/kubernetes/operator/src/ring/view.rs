@@ -153,7 +153,9 @@ mod tests {
     #[test]
     fn who_nobody_remembers_the_name_of_is_told_by_the_id() {
         let mut leaver = node("c-a-1", "unknown");
-        (leaver.name, leaver.member, leaver.leaver) = (String::new(), false, true);
+        leaver.name = String::new();
+        leaver.member = false;
+        leaver.leaver = true;
         let gone = GoneLife { id: leaver.id.clone(), name: String::new(), incarnation: 9 };
         let reply = ViewResponse { gone: vec![gone], ..response(vec![leaver]) };
         let ring = ring_view(&reply, &BTreeSet::from([pod("c-a-1")])).unwrap();

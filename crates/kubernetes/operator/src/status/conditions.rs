@@ -78,7 +78,9 @@ fn excuse(condition: &mut dynamo_operator_planner::Condition, before: &[Conditio
     });
     if is_absence && is_new {
         let message = "the first nodes have not all started yet".to_owned();
-        (condition.holds, condition.reason, condition.message) = (false, STARTING.to_owned(), message);
+        condition.holds = false;
+        condition.reason = STARTING.to_owned();
+        condition.message = message;
     }
 }
 
@@ -89,7 +91,9 @@ fn put_before(condition: &mut dynamo_operator_planner::Condition, errors: &[Repo
     if condition.holds {
         message = format!("{message}; {}", condition.message);
     }
-    (condition.holds, condition.reason, condition.message) = (true, error.reason.clone(), message);
+    condition.holds = true;
+    condition.reason = error.reason.clone();
+    condition.message = message;
 }
 
 fn words(errors: &[ReportedError]) -> String {

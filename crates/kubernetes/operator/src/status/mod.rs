@@ -162,7 +162,8 @@ pub fn status(inputs: &StatusInputs<'_>) -> DynamoClusterStatus {
 pub fn failed(cluster: &DynamoCluster, operator: &str, error: &ReportedError, wall_s: u64) -> DynamoClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     status.operator = Some(operator.to_owned());
-    (status.reason, status.summary) = (Some(cut(&error.reason, 64)), cut(&error.message, 256));
+    status.reason = Some(cut(&error.reason, 64));
+    status.summary = cut(&error.message, 256);
     status.selector = names::selector_text(&cluster.name_any());
     conditions::degrade(cluster, &mut status.conditions, error, wall_s);
     sum_up(cluster, &mut status, None, wall_s);

@@ -61,7 +61,8 @@ fn zone(inputs: &StatusInputs<'_>, pod: &PodId) -> String {
 fn state(inputs: &StatusInputs<'_>, pod: &PodId, facts: &NodeFacts) -> NodeState {
     let Some(ring) = &inputs.observed.ring else { return NodeState::Starting };
     let view = inputs.observed.node(pod);
-    let (moves, up) = (moves(ring, pod), view.is_some_and(|view| view.up));
+    let moves = moves(ring, pod);
+    let up = view.is_some_and(|view| view.up);
     let gone = view.is_some_and(|view| view.incarnation > 0 && ring.is_gone(pod, view.incarnation));
     match moves {
         Some(state) if up => state,

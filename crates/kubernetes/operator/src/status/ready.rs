@@ -56,7 +56,9 @@ pub fn sum_up(cluster: &DynamoCluster, status: &mut DynamoClusterStatus, plan: O
 
 /// What the spec asks for and the cluster lacks, although no work waits.
 fn lacking(cluster: &DynamoCluster, status: &DynamoClusterStatus) -> Option<String> {
-    let (wanted, serving, pods) = (cluster.spec.nodes(), status.ready_replicas, status.replicas);
+    let wanted = cluster.spec.nodes();
+    let serving = status.ready_replicas;
+    let pods = status.replicas;
     if serving != wanted || pods != wanted {
         return Some(format!("{serving} of {pods} nodes serve, and the spec asks for {wanted}"));
     }

@@ -46,7 +46,8 @@ fn given() -> Given {
         memory_short: None,
     };
     let mut ring = RingView { version: 5, epoch: 5, confirmed: true, quorum: 2, sources: 2, ..RingView::default() };
-    let (mut observed, mut nodes) = (Observed::default(), BTreeMap::new());
+    let mut observed = Observed::default();
+    let mut nodes = BTreeMap::new();
     for zone in ["a", "b", "c"] {
         ring.members.insert(pod(zone), 1);
         ring.nodes.insert(pod(zone), NodeView { up: true, incarnation: 1, ..NodeView::default() });
@@ -196,7 +197,8 @@ fn figures_that_move_all_the_time_do_not_change_the_status() {
     let mut given = given();
     let write = |given: &mut Given, hints, refilling, percent| {
         let node = given.node("a");
-        (node.hints, node.refilling) = (hints, refilling);
+        node.hints = hints;
+        node.refilling = refilling;
         given.nodes.get_mut(&pod("a")).unwrap().disk_used_percent = Some(percent);
         given.plan.waits = vec![Why::HintsUndelivered { hints }];
     };
@@ -275,7 +277,8 @@ fn what_a_list_shows_is_one_word_whatever_the_sentence_is() {
     assert_eq!(of(&given), NODES_ABSENT);
     given.observed.slot.current = Some(DisruptionSlot { id: 7, work: Work::Ring });
     assert_eq!(of(&given), "InTurn");
-    let (action, message) = ("grow the disk of shop-a-0 to 2Gi".to_owned(), "no. ".repeat(300));
+    let action = "grow the disk of shop-a-0 to 2Gi".to_owned();
+    let message = "no. ".repeat(300);
     given.plan.waits = vec![Why::Refused { reason: "Refused".to_owned(), action, message, others: 2 }];
     assert_eq!(of(&given), "Refused");
     assert_eq!(given.status().condition(ConditionKind::Degraded).unwrap().reason, "Refused");
@@ -314,7 +317,8 @@ fn the_plan_says_what_goes_on_and_what_each_other_step_waits_for() {
     ];
     let steps = given.status().plan.unwrap().steps;
     let told: Vec<_> = steps.iter().map(|step| (step.what.as_str(), step.state, step.waits_for.len())).collect();
-    let (under_way, blocked) = (StepState::UnderWay, StepState::Blocked);
+    let under_way = StepState::UnderWay;
+    let blocked = StepState::Blocked;
     assert_eq!(
         told,
         [("changing the ring", under_way, 0), ("restart nodes", blocked, 2), ("grow the volumes", blocked, 1)]
@@ -459,7 +463,8 @@ fn nodes_that_do_not_serve_yet_are_no_fault_of_a_new_cluster_for_a_while() {
     assert_eq!(reasons(&given.status()), ["NoNodeAnswers", NODES_ABSENT], "after 300 s");
     // Once its nodes have served, the cluster is not new any more.
     given.wall_s -= 100;
-    (given.cluster.status, given.plan.waits) = (new, vec![]);
+    given.cluster.status = new;
+    given.plan.waits = vec![];
     given.observed.ring = ring;
     assert_eq!(reasons(&given.written()), ["QuorumEverywhere", "AllServe"]);
     given.observed.ring = None;

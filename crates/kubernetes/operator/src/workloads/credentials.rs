@@ -28,7 +28,8 @@ const ENDPOINTS: usize = 8;
 
 /// Writes the Secret of a Job or a Deployment if it differs.
 pub(crate) async fn keep(context: &Context, task: &Task<'_>, job: &impl Kind) -> Result<(), ReportedError> {
-    let (secrets, name) = (api::<Secret>(context, job), secret_name(&task.name));
+    let secrets = api::<Secret>(context, job);
+    let name = secret_name(&task.name);
     let found = secrets.get_opt(&name).await?;
     if found.as_ref().is_some_and(|found| found.labels().get(LABEL_JOB) != Some(&task.name)) {
         return Err(name_is_taken::<Secret>(&name));
@@ -111,7 +112,9 @@ fn profile(cluster: &DynamoCluster, files: &Data) -> String {
 
 /// The credentials for a cluster whose certificates the user manages.
 async fn of_user(context: &Context, task: &Task<'_>) -> Result<Data, ReportedError> {
-    let (cluster, tls, role) = (task.cluster, &task.cluster.spec.tls, task.role.as_str());
+    let cluster = task.cluster;
+    let tls = &task.cluster.spec.tls;
+    let role = task.role.as_str();
     let mut data = entries(context, cluster, tls.secret_name.as_deref().unwrap_or_default(), &["ca.crt"]).await?;
     if let Some(name) = &task.settings.certificate_secret_name {
         data.extend(entries(context, cluster, name, &["tls.crt", "tls.key"]).await?);

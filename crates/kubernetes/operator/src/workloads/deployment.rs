@@ -51,7 +51,8 @@ pub(crate) async fn keep(
     owner: &impl Kind,
     reports: Reports,
 ) -> Result<Health, ReportedError> {
-    let (deployments, wanted) = (api::<Deployment>(context, owner), task.deployment());
+    let deployments = api::<Deployment>(context, owner);
+    let wanted = task.deployment();
     match deployments.get_opt(&task.name).await? {
         Some(found) if is_orphan(&found) => delete(context, &found).await?,
         Some(found) if !is_owned_by(&found, owner) => return Err(name_is_taken::<Deployment>(&task.name)),

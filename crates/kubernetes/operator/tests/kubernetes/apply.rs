@@ -112,7 +112,7 @@ impl World {
     /// Runs one pass of the operator.
     async fn pass(&self, sample: &Sample) -> Result<Changed, ApplyError> {
         let live = self.fresh(sample).await;
-        let inputs = RenderInputs { service_monitors: false, ..sample.basis() };
+        let inputs = RenderInputs { service_monitors: false, ..sample.inputs() };
         let applied = beside(&self.operator, &live, &inputs).await;
         applied.failed.into_iter().next().map_or(Ok(applied.changed), Err)
     }
@@ -157,7 +157,7 @@ async fn what_is_rendered_is_written_once_and_put_back_when_somebody_changes_it(
     world.edit::<Service>("shop-nodes", json!({"spec": {"publishNotReadyAddresses": false}})).await;
     world.edit::<ServiceAccount>("shop-node", json!({"automountServiceAccountToken": true})).await;
     world.edit::<NetworkPolicy>("shop", json!({"spec": {"ingress": [{}]}})).await;
-    let config = config_map_name("shop", &template(&sample.basis()));
+    let config = config_map_name("shop", &template(&sample.inputs()));
     world.api::<ConfigMap>().delete(&config, &DeleteParams::default()).await.unwrap();
     let changed = world.pass(&sample).await.unwrap();
     assert_eq!(changed.applied.len(), 5, "{changed:?}");
@@ -214,7 +214,7 @@ async fn what_belongs_to_others_is_left_and_told() {
 
     let nobody = world.plane.user("nobody", None).await;
     let live = Fresh { objects: vec![], sets: vec![], claims: vec![] };
-    let error = beside(&nobody, &live, &sample.basis()).await.failed[0].to_string();
+    let error = beside(&nobody, &live, &sample.inputs()).await.failed[0].to_string();
     let namespace = format!("namespace {:?}", world.plane.namespace());
     for part in ["cannot get resource \"configmaps\"", &namespace, "give the operator's ServiceAccount"] {
         assert!(error.contains(part), "{part} in: {error}");
@@ -262,7 +262,7 @@ async fn a_former_configuration_stays_while_a_pod_may_come_back_that_reads_it() 
     let mut sample = world.found(json!({})).await;
     world.pass(&sample).await.unwrap();
     let zone = sample.zones[0].clone();
-    let set = stateful_set(&sample.basis(), &zone, 1, 0, zone.storage_bytes);
+    let set = stateful_set(&sample.inputs(), &zone, 1, 0, zone.storage_bytes);
     let revision: ControllerRevision = from(json!({
         "metadata": {"name": "shop-a-1", "labels": names::zone_labels("shop", "a")},
         "revision": 1,
@@ -321,7 +321,7 @@ async fn everything_that_is_rendered_is_taken_under_pod_security_restricted() {
         let namespace = world.plane.namespace().to_owned();
         world.found(json!({})).await;
         sample.cluster.metadata.namespace = Some(namespace.clone());
-        for Rendered { kind, name: object, object: document } in objects(&sample.basis()) {
+        for Rendered { kind, name: object, object: document } in objects(&sample.inputs()) {
             if kind == Kind::ServiceMonitor {
                 continue;
             }
@@ -330,11 +330,13 @@ async fn everything_that_is_rendered_is_taken_under_pod_security_restricted() {
             taken.unwrap_or_else(|error| panic!("{name}: {object}: {error}"));
         }
         for zone in &sample.zones {
-            let set = stateful_set(&sample.basis(), zone, 1, dynamo_operator_planner::PARKED, zone.storage_bytes);
-            let (called, sets) = (set.name_any(), world.api::<StatefulSet>());
+            let set = stateful_set(&sample.inputs(), zone, 1, dynamo_operator_planner::PARKED, zone.storage_bytes);
+            let called = set.name_any();
+            let sets = world.api::<StatefulSet>();
             let taken = sets.patch(&called, &strict, &Patch::Apply(&set)).await;
             let taken = taken.unwrap_or_else(|error| panic!("{name}: {called}: {error}"));
-            let (mut wanted, taken) = (json!(set), json!(taken));
+            let mut wanted = json!(set);
+            let taken = json!(taken);
             let rolling = |set: &Value| set["spec"]["updateStrategy"]["rollingUpdate"]["maxUnavailable"].clone();
             if rolling(&taken).is_null() {
                 // An API server drops this field if it never lets a StatefulSet restart several pods at once.

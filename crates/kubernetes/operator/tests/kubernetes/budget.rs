@@ -20,7 +20,8 @@ async fn budget(world: &World) -> PodDisruptionBudget {
 async fn is_held(world: &World, stay: i32, allowed: i32) {
     eventually("the budget is counted", async || {
         let budget = budget(world).await;
-        let (spec, status) = (budget.spec.clone().unwrap(), budget.status.clone().unwrap_or_default());
+        let spec = budget.spec.clone().unwrap();
+        let status = budget.status.clone().unwrap_or_default();
         spec.min_available == Some(IntOrString::Int(stay))
             && spec.max_unavailable.is_none()
             && status.observed_generation == budget.metadata.generation
@@ -66,9 +67,12 @@ async fn a_budget_that_says_what_may_be_away_is_changed_in_place() {
 
     // A person may apply or edit the budget like this.
     let mut old = budget(&world).await;
-    (old.metadata.managed_fields, old.metadata.resource_version, old.status) = (None, None, None);
+    old.metadata.managed_fields = None;
+    old.metadata.resource_version = None;
+    old.status = None;
     let spec = old.spec.as_mut().unwrap();
-    (spec.min_available, spec.max_unavailable) = (None, Some(IntOrString::Int(1)));
+    spec.min_available = None;
+    spec.max_unavailable = Some(IntOrString::Int(1));
     let applied = PatchParams::apply("dynamo-operator").force();
     world.api::<PodDisruptionBudget>().patch("c", &applied, &Patch::Apply(&old)).await.unwrap();
     assert_eq!(budget(&world).await.spec.unwrap().min_available, None);

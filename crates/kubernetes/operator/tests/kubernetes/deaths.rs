@@ -76,7 +76,8 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
 
         world.edit(json!({"storage": {"size": "2Gi"}})).await;
         eventually("claims and StatefulSets are larger", async || {
-            let (claims, sets) = (world.claims().await, world.sets().await);
+            let claims = world.claims().await;
+            let sets = world.sets().await;
             (claims.len(), sets.len()) == (3, 3)
                 && claims.iter().all(|claim| is_two_gi(size(claim)))
                 && sets.iter().all(|set| is_two_gi(template_size(set)))
@@ -100,7 +101,9 @@ async fn an_operator_that_dies_at_every_write_rolls_grows_replaces_and_lets_go()
 
         world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
         eventually("nothing of it is left", async || {
-            let (pods, sets, claims) = (world.pods().await, world.sets().await, world.claims().await);
+            let pods = world.pods().await;
+            let sets = world.sets().await;
+            let claims = world.claims().await;
             let founders = world.config_map("c-founders").await;
             pods.is_empty() && sets.is_empty() && claims.is_empty() && founders.is_none()
         })

@@ -20,7 +20,8 @@ async fn founded() -> (Arc<Cluster>, Target) {
     cluster.found(&Founders { zones: [("a".to_owned(), 1)].into() });
     let pod = PodId::new("c-a", 0);
     let address = cluster.start(&pod, &"disk".to_owned(), None).await.unwrap().parse().unwrap();
-    let (uid, host) = ("uid".to_owned(), pod.to_string());
+    let uid = "uid".to_owned();
+    let host = pod.to_string();
     (cluster, Target { pod, uid, address, host, ready: true })
 }
 

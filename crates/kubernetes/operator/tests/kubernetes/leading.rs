@@ -32,7 +32,8 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
         }
     };
     renewed(3).await;
-    let (written, read) = (plane.writes_since(mark).of(OPERATOR), plane.reads_since(mark).of(OPERATOR));
+    let written = plane.writes_since(mark).of(OPERATOR);
+    let read = plane.reads_since(mark).of(OPERATOR);
     assert!(written.that(|write| write.code == Some(409)).is_empty(), "{written}");
     assert!(read.is_empty(), "{read}");
 
@@ -41,7 +42,8 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
     let beside = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
     leases.patch("dynamo-operator", &PatchParams::default(), &beside).await.unwrap();
     renewed(renewals() + 2).await;
-    let (written, read) = (plane.writes_since(mark).of(OPERATOR), plane.reads_since(mark).of(OPERATOR));
+    let written = plane.writes_since(mark).of(OPERATOR);
+    let read = plane.reads_since(mark).of(OPERATOR);
     assert_eq!((written.that(|write| write.code == Some(409)).len(), read.len()), (1, 1), "{written}{read}");
     assert_eq!(leases.get("dynamo-operator").await.unwrap().metadata.labels.unwrap()["a"], "b");
 }
@@ -50,7 +52,8 @@ async fn a_lease_is_renewed_by_one_write_and_read_only_when_somebody_else_wrote_
 async fn one_operator_holds_the_lease_until_it_is_released_or_taken() {
     let plane = World::start().await.plane;
     let candidate = |name: &str| Leadership::new(plane.admin(), plane.namespace(), "dynamo-operator", name);
-    let (first, second) = (candidate("first"), candidate("second"));
+    let first = candidate("first");
+    let second = candidate("second");
     timeout(A_WHILE, first.win()).await.expect("nobody else wants it");
 
     // While one operator holds and renews the Lease, no other works.

@@ -90,7 +90,8 @@ async fn of_two_clusters_that_want_one_name_the_younger_waits_until_the_older_go
 
     world.api::<DynamoCluster>().delete("c", &DeleteParams::default()).await.unwrap();
     eventually("the younger has its nodes", async || {
-        let (pods, claims) = (labelled::<Pod>(&world).await, labelled::<PersistentVolumeClaim>(&world).await);
+        let pods = labelled::<Pod>(&world).await;
+        let claims = labelled::<PersistentVolumeClaim>(&world).await;
         plane::what_is_not(&younger, 3, (&pods, claims.len()), &Default::default(), &read().await).is_none()
     })
     .await;

@@ -27,7 +27,8 @@ async fn quota(world: &World, hard: Value) {
 
 /// Creates an admission policy that refuses these writes to the operator, as an admission webhook might.
 async fn forbid(world: &World, (group, resource): (&str, &str), verb: &str) {
-    let (admin, name) = (world.plane.admin(), world.namespace());
+    let admin = world.plane.admin();
+    let name = world.namespace();
     let policy: ValidatingAdmissionPolicy = from(json!({"metadata": {"name": name}, "spec": {
         "failurePolicy": "Fail",
         "matchConstraints": {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}},
@@ -46,8 +47,8 @@ async fn forbid(world: &World, (group, resource): (&str, &str), verb: &str) {
     Api::all(admin.clone()).create(&PostParams::default(), &policy).await.unwrap();
     Api::all(admin.clone()).create(&PostParams::default(), &binding).await.unwrap();
     // The API server applies a new policy a moment later.
-    let (probe, dry) =
-        (from(json!({"metadata": {"name": "probe"}})), PostParams { dry_run: true, ..PostParams::default() });
+    let probe = from(json!({"metadata": {"name": "probe"}}));
+    let dry = PostParams { dry_run: true, ..PostParams::default() };
     let maps = Api::<ConfigMap>::namespaced(admin, name);
     eventually("the policy is in force", async || maps.create(&dry, &probe).await.is_err()).await;
 }

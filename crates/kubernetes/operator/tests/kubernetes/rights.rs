@@ -48,7 +48,8 @@ fn rules_without(read_only: &str) -> Value {
 
 /// Starts an operator that may not write objects of this kind. Its user and role have the namespace's name.
 async fn limited(world: &World, resource: &str) -> Operator {
-    let (roles, put) = (Api::<ClusterRole>::all(world.plane.admin()), PostParams::default());
+    let roles = Api::<ClusterRole>::all(world.plane.admin());
+    let put = PostParams::default();
     let role = json!({"metadata": {"name": world.namespace()}, "rules": rules_without(resource)});
     roles.create(&put, &from(role)).await.unwrap();
     let binding: ClusterRoleBinding = from(json!({
@@ -118,8 +119,8 @@ async fn who_may_not_call_kubelets_says_so_beside_all_else() {
     world.settles_at(3).await;
     world.api::<Secret>().delete("c-ca", &DeleteParams::default()).await.unwrap();
     eventually("the right that lacks is told beside the rotation", async || {
-        let (degraded, progressing) =
-            (world.condition(ConditionKind::Degraded).await, world.condition(ConditionKind::Progressing).await);
+        let degraded = world.condition(ConditionKind::Degraded).await;
+        let progressing = world.condition(ConditionKind::Progressing).await;
         let told = degraded.is_some_and(|(holds, reason, message)| {
             holds && reason == "Forbidden" && message.contains("cannot patch") && message.contains("\"pods\"")
         });

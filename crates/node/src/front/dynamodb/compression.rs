@@ -43,7 +43,9 @@ impl Compression {
     }
 
     fn read(self, packed: &[u8], reservation: &mut Reservation, pool: &Pool) -> Result<Vec<u8>, ApiError> {
-        let (mut decoder, mut bytes, mut capacity) = (self.decoder(packed), Vec::new(), 0);
+        let mut decoder = self.decoder(packed);
+        let mut bytes = Vec::new();
+        let mut capacity = 0;
         while bytes.len() == capacity {
             if capacity > BYTES_MAX {
                 return Err(ApiError::too_large());
@@ -84,7 +86,8 @@ mod tests {
     use crate::net::budget::Budget;
 
     fn gzip(length: usize) -> Vec<u8> {
-        let (spaces, mut packed) = (std::io::repeat(b' ').take(length as u64), Vec::new());
+        let spaces = std::io::repeat(b' ').take(length as u64);
+        let mut packed = Vec::new();
         GzEncoder::new(spaces, flate2::Compression::fast()).read_to_end(&mut packed).unwrap();
         packed
     }
@@ -100,7 +103,8 @@ mod tests {
 
     #[test]
     fn the_unpacked_body_counts_for_the_limit_and_for_the_budget() {
-        let (budget, mut first) = (Budget::new(80 << 20), Reservation::default());
+        let budget = Budget::new(80 << 20);
+        let mut first = Reservation::default();
         let unpack = |length, reservation: &mut _| Compression::Gzip.read(&gzip(length), reservation, &budget.bodies);
         assert_eq!(unpack(BYTES_MAX + 1, &mut Reservation::default()).unwrap_err().status(), 413);
         assert_eq!(unpack(BYTES_MAX, &mut first).unwrap().len(), BYTES_MAX);
@@ -111,7 +115,8 @@ mod tests {
 
     #[test]
     fn a_body_that_is_cut_off_or_has_a_wrong_byte_is_refused_or_read_right() {
-        let (budget, packed) = (Budget::new(1 << 20), gzip(5000));
+        let budget = Budget::new(1 << 20);
+        let packed = gzip(5000);
         let unpack = |packed: &[u8]| Compression::Gzip.read(packed, &mut Reservation::default(), &budget.bodies);
         for at in 0..packed.len() {
             assert_eq!(unpack(&packed[..at]).unwrap_err().name(), "SerializationException");

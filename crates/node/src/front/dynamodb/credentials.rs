@@ -199,7 +199,8 @@ impl Certificate {
 impl Loaded {
     fn new(material: Material) -> Result<Self, String> {
         let config = Arc::new(server::http1_config(&material)?);
-        let (certificate, until_s) = (&material.fingerprint, material.not_after_s);
+        let certificate = &material.fingerprint;
+        let until_s = material.not_after_s;
         tracing::info!(target: "dynamo_node::dynamodb", certificate, until_s, "loaded the port's certificate");
         Ok(Self { material, config })
     }

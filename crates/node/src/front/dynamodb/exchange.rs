@@ -56,7 +56,8 @@ impl Port {
     ) -> HttpResponse {
         let (head, incoming) = request.into_parts();
         let mut body = Body { incoming, bytes_max: BYTES_MAX, deadline: Instant::now() + self.transfer };
-        let (origin, id) = (self.origins.check(&head), request_id());
+        let origin = self.origins.check(&head);
+        let id = request_id();
         let mut response = match (&origin, &head.method, head.uri.path()) {
             (Err(error), ..) => {
                 self.note_denial(&head, from, None, error);
@@ -105,7 +106,8 @@ impl Port {
     }
 
     async fn post(&self, head: &Parts, body: &mut Body, from: Option<SocketAddr>, id: &HeaderValue) -> HttpResponse {
-        let (began, began_us) = (Instant::now(), self.api.node.clock.now_us());
+        let began = Instant::now();
+        let began_us = self.api.node.clock.now_us();
         self.note_call(began);
         let operation = Operation::from_target(header(head, "x-amz-target"));
         let name = operation.as_ref().ok().map(|operation| operation.name());
@@ -138,7 +140,8 @@ impl Port {
         if json.len() <= SMALL_BYTES || (is_whole_json(&json) && calls.grow(&mut reservation, json.len()).is_ok()) {
             return answer(status, JSON, reservation.attach(json));
         }
-        let (packed, mut response) = (Packed::new(json), answer(status, JSON, Bytes::new()));
+        let packed = Packed::new(json);
+        let mut response = answer(status, JSON, Bytes::new());
         response.headers_mut().insert(CONTENT_LENGTH, packed.length.into());
         response.headers_mut().insert(CHECKSUM, packed.checksum.clone().finalize().into());
         response.map(|_| Either::Right(packed.into_body(reservation, calls, self.transfer)))
@@ -180,7 +183,8 @@ impl Port {
         arrived_us: u64,
     ) -> (CallOutcome, Reservation) {
         let Received { operation, region, attempt, may_relay, body, reservation: for_body, .. } = received;
-        let (node, bytes) = (&self.api.node, operation.memory_bytes(&body));
+        let node = &self.api.node;
+        let bytes = operation.memory_bytes(&body);
         let mut reserved = self.budget.calls.try_reserve(bytes).ok_or(Overrun::Memory);
         if reserved.is_err() {
             let began_us = node.clock.now_us();
@@ -216,7 +220,8 @@ impl Port {
 
     fn note_denial(&self, head: &Parts, from: Option<SocketAddr>, operation: Option<&'static str>, error: &ApiError) {
         if error.is_denial() {
-            let (node, signed) = (&self.api.node, Signed::parse(head).ok());
+            let node = &self.api.node;
+            let signed = Signed::parse(head).ok();
             let name =
                 signed.map_or(Caller::ANONYMOUS.to_owned(), |signed| self.credentials.name_for_audit(signed.key_id()));
             node.front.note_unauthenticated_caller(

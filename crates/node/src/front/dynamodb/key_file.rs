@@ -125,7 +125,8 @@ impl Section {
     fn into_key(self) -> Result<AccessKey, String> {
         let Self { line, id, secret, name, read, write, manage, export_to, import_from, units } = self;
         let lacks = |name| format!("line {line}: the section that begins here has no {name}");
-        let (id, secret) = (id.ok_or_else(|| lacks(ID))?, secret.ok_or_else(|| lacks(SECRET))?);
+        let id = id.ok_or_else(|| lacks(ID))?;
+        let secret = secret.ok_or_else(|| lacks(SECRET))?;
         let rights = Arc::new(Rights { read, write, manage, export_to, import_from, cluster: Vec::new() });
         let mut caller = Caller::new(["key:", name.as_ref().unwrap_or(&id)].concat(), rights);
         caller.units = units;

@@ -54,7 +54,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_of_escapes_waits_in_a_part_of_its_size_and_arrives_whole() {
-        let (pool, json) = (Pool::new(1 << 20), Bytes::from(r"\u0001\u0002".repeat(200_000)));
+        let pool = Pool::new(1 << 20);
+        let json = Bytes::from(r"\u0001\u0002".repeat(200_000));
         let packed = Packed::new(json.clone());
         assert_eq!((packed.length, packed.checksum.clone().finalize()), (json.len(), crc32fast::hash(&json)));
         let body = packed.into_body(Reservation::default(), &pool, Duration::MAX);

@@ -57,7 +57,8 @@ impl Listener {
     /// # Errors
     /// A file can't be used.
     pub fn new(config: &Config, socket: TcpListener) -> anyhow::Result<Self> {
-        let (credentials, address) = (Credentials::load(&config.dynamodb)?, config.dynamodb.listen.as_deref());
+        let credentials = Credentials::load(&config.dynamodb)?;
+        let address = config.dynamodb.listen.as_deref();
         let connections = FilesOpen::here().for_dynamodb(config.dynamodb.connections, config.limits.connections);
         tracing::info!(target: "dynamo_node::dynamodb", address, connections, "listening for the DynamoDB API");
         Ok(Self { socket, credentials, connections })
@@ -96,7 +97,8 @@ impl Listener {
             suspended_until_us: AtomicU64::new(0),
             closing: watch::Sender::new(false),
         });
-        let (served, reload) = (port.clone(), Duration::from_millis(config.tls.reload_ms));
+        let served = port.clone();
+        let reload = Duration::from_millis(config.tls.reload_ms);
         tasks.spawn(async move {
             tokio::select! {
                 () = served.accept(accepted(socket, NAME, connections)) => {}
@@ -188,7 +190,8 @@ impl Port {
     }
 
     async fn accept(self: &Arc<Self>, incoming: impl Stream<Item = Connection>) {
-        let (mut incoming, mut closing) = (Box::pin(incoming), self.closing.subscribe());
+        let mut incoming = Box::pin(incoming);
+        let mut closing = self.closing.subscribe();
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
@@ -218,7 +221,8 @@ impl Port {
         let Some(connection) = connection else { return };
         let from = connection.connect_info().address;
         let service = service_fn(|request| {
-            let (port, begun) = (self.clone(), self.closing.subscribe());
+            let port = self.clone();
+            let begun = self.closing.subscribe();
             // A task of its own outlives the connection, so a client that leaves does not cut a batch in half.
             tokio::spawn(async move {
                 let _begun = begun;

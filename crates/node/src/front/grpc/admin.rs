@@ -62,7 +62,8 @@ impl NodeService {
 
 /// The state of this node's compactions.
 fn compaction(node: &LocalNode) -> Compaction {
-    let (status, view) = (node.store.compaction(), node.cluster.view());
+    let status = node.store.compaction();
+    let view = node.cluster.view();
     let ahead = node.compaction_turn.lock().waits_for().and_then(|id| view.ring().member(id));
     Compaction {
         phase: phase_name(status.phase).to_owned(),
@@ -157,8 +158,10 @@ impl Admin for NodeService {
         });
         nodes.sort_by(|a, b| a.name.cmp(&b.name));
         let asked = self.membership.with(|machine| machine.info(me).map(|info| info.name.clone())).unwrap_or_default();
-        let (cluster, possible_loss) = (self.node.cluster.name.clone(), self.node.losses.possible());
-        let (ring_epoch, dynamodb_url) = (view.ring().epoch(), self.node.front.dynamodb_url.clone());
+        let cluster = self.node.cluster.name.clone();
+        let possible_loss = self.node.losses.possible();
+        let ring_epoch = view.ring().epoch();
+        let dynamodb_url = self.node.front.dynamodb_url.clone();
         Ok(Response::new(StatusResponse { cluster, asked, ring_epoch, nodes, possible_loss, dynamodb_url }))
     }
 

@@ -130,7 +130,8 @@ impl Regions for RegionsService {
     }
 
     async fn replicate(&self, request: Request<RegionMessage>) -> RpcResult {
-        let ((permit, message), scans) = (admitted(request), &self.0.node.scans);
+        let (permit, message) = admitted(request);
+        let scans = &self.0.node.scans;
         let run = async {
             let call = self.decoded(message)?;
             // A copy shares the background rate of scans.

@@ -84,7 +84,8 @@ impl RingService {
 
     /// The time since each node was last heard from, in milliseconds.
     fn heard_ms(&self) -> BTreeMap<NodeId, u64> {
-        let (me, now) = (self.node.cluster.me, self.node.clock.now_us());
+        let me = self.node.cluster.me;
+        let now = self.node.clock.now_us();
         let ago = |id: NodeId, heard_us: u64| if id == me { 0 } else { now.saturating_sub(heard_us) / 1000 };
         self.membership.with(|machine| {
             machine.members().map(|(info, detector)| (info.id, ago(info.id, detector.heard_us()))).collect()
@@ -223,7 +224,8 @@ pub fn leftovers(ring: &Ring, known: &[Known]) -> u32 {
 pub fn change_under_way(status: &MaintenanceStatus, known: &[Known]) -> Option<RingChange> {
     let change = status.ring_config.change()?;
     let progress = status.progress.clone().unwrap_or_default();
-    let (done, left) = (change.undo.len() as u32, change.steps.len() as u32);
+    let done = change.undo.len() as u32;
+    let left = change.steps.len() as u32;
     let copies: usize = dynamo_maintenance::topology::step::copies(&status.ring_config);
     Some(RingChange {
         change: change.id,
@@ -263,15 +265,16 @@ fn loads(ring: &Ring) -> BTreeMap<NodeId, Load> {
 }
 
 fn compared(before: &Ring, wanted: &Wanted, known: &[Known]) -> (Vec<PlannedNode>, Vec<PlannedZone>) {
-    let (old_loads, new_loads) = (loads(before), loads(&wanted.after));
+    let old_loads = loads(before);
+    let new_loads = loads(&wanted.after);
     let mut ids: Vec<NodeId> = before.members().iter().chain(wanted.after.members()).map(|member| member.id).collect();
     ids.sort();
     ids.dedup();
     let (mut nodes, mut zones) = (Vec::new(), BTreeMap::<String, PlannedZone>::new());
     for id in ids {
         let Some(member) = wanted.after.member(id).or(before.member(id)) else { continue };
-        let (old, new) =
-            (old_loads.get(&id).copied().unwrap_or_default(), new_loads.get(&id).copied().unwrap_or_default());
+        let old = old_loads.get(&id).copied().unwrap_or_default();
+        let new = new_loads.get(&id).copied().unwrap_or_default();
         let bytes = known.iter().find(|known| known.info.id == id).map_or(0, |known| known.info.load.bytes);
         let zone = zones
             .entry(member.zone.clone())
@@ -301,7 +304,8 @@ fn compared(before: &Ring, wanted: &Wanted, known: &[Known]) -> (Vec<PlannedNode
 impl RingAdmin for RingService {
     async fn plan(&self, request: Request<PlanRequest>) -> Result<Response<PlanResponse>, Status> {
         let PlanRequest { edits, allow_fewer_than_n, accept_loss } = request.into_inner();
-        let (status, known) = (self.status.load_full(), self.known());
+        let status = self.status.load_full();
+        let known = self.known();
         let held = self.held(&status.ring_config, &known, (allow_fewer_than_n, accept_loss));
         let wanted = held.wanted(&edits_of(edits)?).map_err(status_of)?;
         Ok(Response::new(self.plan_response(&status, wanted, &known)))
@@ -310,7 +314,8 @@ impl RingAdmin for RingService {
     async fn apply(&self, request: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
         let (permit, ApplyRequest { edits, version, allow_fewer_than_n, accept_loss }) = admitted(request);
         permit.note_change(summary(&edits, accept_loss));
-        let (status, known) = (self.status.load_full(), self.known());
+        let status = self.status.load_full();
+        let known = self.known();
         if version != 0 && version != status.version {
             return Err(Status::failed_precondition(ChangeError::Outdated { version: status.version }.to_string()));
         }
@@ -355,7 +360,8 @@ impl RingAdmin for RingService {
 
     async fn progress(&self, _: Request<ProgressRequest>) -> Result<Response<ProgressResponse>, Status> {
         self.maintenance.send(MaintenanceEvent::Asked(AdminRequest::Watch));
-        let (status, known) = (self.status.load_full(), self.known());
+        let status = self.status.load_full();
+        let known = self.known();
         let ring = status.ring_config.ring();
         let members = || known.iter().filter(|known| ring.member(known.info.id).is_some());
         let behind = members().filter(|known| known.info.ring_version < status.version);
@@ -387,7 +393,8 @@ impl RingAdmin for RingService {
         };
         let known = self.known();
         let cluster = &self.node.cluster;
-        let (n, buckets) = (status.ring_config.ring().n(), &self.node.buckets);
+        let n = status.ring_config.ring().n();
+        let buckets = &self.node.buckets;
         let name = known.iter().find(|known| known.info.id == cluster.me).map(|known| known.info.name.clone());
         let view = View { status: &status, known: &known, heard_ms: &self.heard_ms() };
         Ok(Response::new(ViewResponse {

@@ -109,7 +109,8 @@ impl TasksService {
 
 /// `progress` is what is done, and what there is in all. Without it the task rests.
 fn task(kind: &str, progress: Option<(u64, u64)>, unit: &str) -> Task {
-    let (state, (done, all)) = (if progress.is_some() { "working" } else { "resting" }, progress.unwrap_or_default());
+    let state = if progress.is_some() { "working" } else { "resting" };
+    let (done, all) = progress.unwrap_or_default();
     let left = all.saturating_sub(done);
     Task { kind: kind.into(), state: state.into(), done, left, unit: unit.into(), ..Task::default() }
 }

@@ -63,7 +63,8 @@ impl View<'_> {
 
     fn node(&self, id: NodeId) -> ViewNode {
         let ring_config = &*self.status.ring_config;
-        let (member, told) = (ring_config.ring().member(id), self.told());
+        let member = ring_config.ring().member(id);
+        let told = self.told();
         let unheard = NodeInfo::default();
         let (info, state) = told.known(id).map_or((&unheard, PeerState::Unknown), |known| (&known.info, known.state));
         ViewNode {

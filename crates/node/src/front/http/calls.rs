@@ -180,7 +180,9 @@ impl HttpApi {
         let _place = self.listings.try_acquire().map_err(busy)?;
         permit.note_result("ok");
         let listing = Listing::new(self.records.clone(), permit, ListKeysRequest { bucket, prefix, cursor })?;
-        let (mut pages, mut keys, until) = (pin!(listing.into_stream()), Vec::new(), Instant::now() + LISTING_TIME);
+        let mut pages = pin!(listing.into_stream());
+        let mut keys = Vec::new();
+        let until = Instant::now() + LISTING_TIME;
         loop {
             let page = pages.try_next().await?.unwrap_or_default();
             keys.extend(page.keys.iter().map(|key| bytes_to_json(key)));

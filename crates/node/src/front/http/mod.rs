@@ -51,7 +51,8 @@ impl HttpApi {
     ) -> Arc<Self> {
         describe_counter!(REQUESTS, "Requests to the HTTP API of buckets, by status");
         let budget = Budget::new((node.limits.http_memory_mib as usize) << 20);
-        let (listings, succeeded) = (Semaphore::new(LISTINGS), counter!(REQUESTS, "status" => "200"));
+        let listings = Semaphore::new(LISTINGS);
+        let succeeded = counter!(REQUESTS, "status" => "200");
         Arc::new(Self { node, records, closing, transfer, budget, listings, succeeded })
     }
 }

@@ -57,7 +57,8 @@ impl From<Refused> for Problem {
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
-        let (lacks_credentials, problem) = (refusal.lacks_credentials(), Self::from(Refused::from(refusal)));
+        let lacks_credentials = refusal.lacks_credentials();
+        let problem = Self::from(Refused::from(refusal));
         if lacks_credentials { problem.with(StatusCode::UNAUTHORIZED) } else { problem }
     }
 }

@@ -65,7 +65,10 @@ pub(super) struct Named {
 
 pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Named), Problem> {
     let mut parts = uri.path().strip_prefix("/v1/").unwrap_or_default().splitn(4, '/');
-    let (first, bucket, third, key) = (parts.next(), parts.next(), parts.next(), parts.next());
+    let first = parts.next();
+    let bucket = parts.next();
+    let third = parts.next();
+    let key = parts.next();
     let read = match (first, bucket, third, key) {
         (Some("openapi.json"), None, ..) => Operation::DescribeApi,
         (Some("buckets"), None, ..) => Operation::ListBuckets,
@@ -89,7 +92,8 @@ pub(super) fn parse(method: &Method, uri: &Uri) -> Result<(Operation, Named), Pr
         }
     };
     bucket.map(check_name).transpose()?;
-    let (bucket, key) = (bucket.unwrap_or_default().to_owned(), decoded(key.unwrap_or_default())?);
+    let bucket = bucket.unwrap_or_default().to_owned();
+    let key = decoded(key.unwrap_or_default())?;
     let mut named = Named { bucket, key, ..Named::default() };
     for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
         named.take(pair.split_once('=').unwrap_or((pair, "")), operation.parameters())?;
@@ -141,8 +145,8 @@ mod tests {
         let (api, mut described): (Value, _) = (serde_yaml::from_str(super::super::OPENAPI).unwrap(), 0);
         for (path, item) in api["paths"].as_object().unwrap() {
             for method in [Method::GET, Method::PUT, Method::POST, Method::DELETE, Method::PATCH, Method::OPTIONS] {
-                let (uri, value) =
-                    (path.replace(['{', '}'], "").parse().unwrap(), &item[method.as_str().to_lowercase()]);
+                let uri = path.replace(['{', '}'], "").parse().unwrap();
+                let value = &item[method.as_str().to_lowercase()];
                 let served = parse(&method, &uri).ok().map(|(operation, _)| operation);
                 assert_eq!(served.map(|served| format!("{served:?}")).as_deref(), value["operationId"].as_str());
                 let parameters = value["parameters"].as_array().into_iter().flatten();

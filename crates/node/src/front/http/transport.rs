@@ -116,7 +116,8 @@ impl HttpApi {
 
     /// The text of a response, and its length.
     async fn text_of(&self, content: Content, head: &Parts) -> Result<(usize, Body), Problem> {
-        let (calls, timeout) = (&self.budget.calls, ClientTimeout::InAll(self.transfer));
+        let calls = &self.budget.calls;
+        let timeout = ClientTimeout::InAll(self.transfer);
         match content {
             Content::Values { key, bucket, found } => {
                 let reserved = calls.reserve(found.values.iter().map(Bytes::len).sum()).await;

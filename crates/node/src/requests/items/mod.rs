@@ -52,7 +52,8 @@ fn run_plain(node: &Arc<LocalNode>, checked: Checked, reply: ReplyTo, reserved: 
                 return drop(node.runtime.spawn(get_with_memory(node.clone(), get, reply, bytes)));
             };
             // A copy, because the value may hold the memory for replies, and a slow client must not keep that.
-            (*value, *context) = (Bytes::copy_from_slice(value), holding(std::mem::take(context), reservation));
+            *value = Bytes::copy_from_slice(value);
+            *context = holding(std::mem::take(context), reservation);
         }
         let has_succeeded = response.is_ok();
         reply.give(response, || trip.map(|trip| trip.timeline(has_succeeded, node)).unwrap_or_default());
@@ -113,8 +114,8 @@ struct Target {
 impl Target {
     fn new(bucket: &BucketSettings, key: Bytes, host: &NodeHost<'_>) -> Result<Self, Refused> {
         host.settings().check_key(&key)?;
-        let (table, partition) =
-            (TableId::of_bucket(bucket.stored_name()), partition_of(host.ring().partitions(), &key));
+        let table = TableId::of_bucket(bucket.stored_name());
+        let partition = partition_of(host.ring().partitions(), &key);
         let contexts = Contexts::of(table, &key);
         Ok(Self { table, partition, key: Key { partition_key: key, sort_key: Bytes::new() }, contexts })
     }

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn a_context_counts_only_unchanged_and_for_its_own_key_and_table() {
-        let (contexts, position) = (Contexts::of(TableId(1), b"k"), Ballot { epoch: 1, number: 2 }.at(3));
+        let contexts = Contexts::of(TableId(1), b"k");
+        let position = Ballot { epoch: 1, number: 2 }.at(3);
         for (version, condition) in [(None, Condition::Absent), (Some(position), Condition::Version(position))] {
             let context = contexts.encode(version);
             assert_eq!(contexts.condition(&context), Ok(condition));

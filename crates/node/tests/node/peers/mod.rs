@@ -46,7 +46,9 @@ async fn until<T>(mut ask: impl AsyncFnMut() -> Option<T>) -> T {
 }
 
 fn put(key: &'static str) -> PutRequest {
-    let (bucket, key, value) = ("default".to_owned(), Bytes::from(key), Bytes::from("v"));
+    let bucket = "default".to_owned();
+    let key = Bytes::from(key);
+    let value = Bytes::from("v");
     PutRequest { bucket, key, value, w: 1, ..PutRequest::default() }
 }
 
@@ -57,7 +59,8 @@ fn without(first: &RingConfig, leaves: NodeId) -> [RingConfig; 2] {
     let to = members[0].id;
     let moves = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == leaves);
     let steps = vec![moves.map(|partition| Move { partition, to }).collect()];
-    let (what, incarnations) = ("one leaves".to_owned(), BTreeMap::from([(leaves, 5)]));
+    let what = "one leaves".to_owned();
+    let incarnations = BTreeMap::from([(leaves, 5)]);
     let begun =
         first.begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations }).unwrap();
     let turned = begun.switch_epoch().unwrap();
@@ -298,7 +301,8 @@ async fn a_coordinator_that_is_no_member_mints_nothing() {
 #[tokio::test]
 async fn peers_speak_the_newest_version_that_both_know_and_none_where_there_is_none() {
     let node = One::start();
-    let (lowest, highest) = (PEER_PROTOCOL_LOWEST, PEER_PROTOCOL);
+    let lowest = PEER_PROTOCOL_LOWEST;
+    let highest = PEER_PROTOCOL;
     for speaks in [
         (Some(lowest), Some(highest)),
         (Some(lowest), Some(lowest)),

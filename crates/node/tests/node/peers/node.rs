@@ -69,7 +69,8 @@ impl One {
     pub fn start_with_replicas(b: &str, replicas: usize) -> One {
         let replication = format!("cluster.replication={replicas}");
         let dir = tempfile::tempdir().unwrap();
-        let (peer, client) = (free(), free());
+        let peer = free();
+        let client = free();
         let members = format!(
             "cluster.members=[{{name: a, zone: z, address: \"{peer}\"}}, {{name: b, zone: y, address: \"{b}\"}}]"
         );
@@ -214,7 +215,9 @@ impl One {
         let dot = Dot { actor: Actor { node: from.0, incarnation: 1, key_epoch: 1 }, counter: 1 };
         set.write(&Causality::new(), dot, Timestamp(1), Payload::Value(Bytes::from("v")), Mode::Siblings);
         let set = set.encode();
-        let (bucket, key, digest) = ("default".to_owned(), Bytes::from("key"), SiblingSet::digest(&set));
+        let bucket = "default".to_owned();
+        let key = Bytes::from("key");
+        let digest = SiblingSet::digest(&set);
         let write = ReplicaWrite { bucket, key, set, digest, ..ReplicaWrite::default() };
         answer(self.ask(from, epoch, replica_request::Request::Write(write)).await).map(drop)
     }
@@ -225,7 +228,8 @@ impl One {
         epoch: u64,
         key: &'static str,
     ) -> Result<Option<u64>, (Reason, String, u64)> {
-        let (bucket, key) = ("default".to_owned(), Bytes::from(key));
+        let bucket = "default".to_owned();
+        let key = Bytes::from(key);
         let read = ReplicaRead { bucket, key, ..ReplicaRead::default() };
         answer(self.ask(from, epoch, replica_request::Request::Read(read)).await)
     }

@@ -174,7 +174,8 @@ pub struct BucketTable {
 impl BucketTable {
     /// A table of these buckets and the default bucket.
     pub fn new(buckets: impl IntoIterator<Item = BucketSettings>) -> Self {
-        let (mut by_name, mut by_generation) = (BTreeMap::new(), BTreeMap::new());
+        let mut by_name = BTreeMap::new();
+        let mut by_generation = BTreeMap::new();
         for bucket in [BucketSettings::default_bucket()].into_iter().chain(buckets) {
             if bucket.deleting || bucket.generation > 0 {
                 let name: Arc<str> = generation_name(&bucket.name, bucket.generation).into();

@@ -274,7 +274,8 @@ impl Handoff {
             let op = Op::Merge { key: record.clone(), set, digest, mode, hint_for: None, epoch, sync };
             host.submit(op, Waiter::Handoff(target, Operation::Merge(record.clone(), digest)));
         } else {
-            let (bytes, last_write_wins) = (set.len() as u64, mode == Mode::LastWriteWins);
+            let bytes = set.len() as u64;
+            let last_write_wins = mode == Mode::LastWriteWins;
             let write =
                 ReplicaWrite { bucket, key: parts.key, set, digest, last_write_wins, hint_for: Bytes::new(), sync };
             self.last_id += 1;
@@ -293,7 +294,8 @@ impl Handoff {
     }
 
     fn refused(&mut self, target: NodeId, record: &RecordKey, refusal: Refusal, host: &mut impl Host) {
-        let (key, random) = (record.as_bytes(), host.random());
+        let key = record.as_bytes();
+        let random = host.random();
         self.drive(target, host, |delivery, now, effects| delivery.on_refused(key, refusal, now, random, effects));
     }
 
@@ -304,7 +306,8 @@ impl Handoff {
 
     /// Makes one step of a target's delivery, and carries out its effects.
     fn drive(&mut self, target: NodeId, host: &mut impl Host, step: impl FnOnce(&mut Delivery, u64, &mut Effects)) {
-        let (now, mut effects) = (host.now_us(), Effects::new());
+        let now = host.now_us();
+        let mut effects = Effects::new();
         let settings = DeliverySettings { bytes_per_s: self.bytes_per_s, ..self.settings };
         step(self.deliveries.entry(target).or_insert_with(|| Delivery::new(target, settings, now)), now, &mut effects);
         let decode = |key: Bytes| RecordKey::decode(&key).expect("it came from the store");

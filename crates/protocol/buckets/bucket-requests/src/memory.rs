@@ -49,7 +49,8 @@ impl Claim {
         if bytes.max(self.bytes) <= UNCOUNTED_BYTES || (bytes <= self.bytes && self.lease.is_some()) {
             return true;
         }
-        (self.bytes, self.lease) = (self.bytes.max(bytes), None);
+        self.bytes = self.bytes.max(bytes);
+        self.lease = None;
         self.lease = host.reserve(self.bytes);
         self.lease.is_some()
     }

@@ -22,12 +22,14 @@ pub(crate) const LAST_RESORT_US: u32 = u32::MAX;
 /// request would have to be refused otherwise, all nodes with an open stream are asked.
 pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: bool) -> Candidates {
     let ring = host.ring();
-    let (walk, replicas) = (ring.walk_ids(partition), usize::from(ring.n()));
+    let walk = ring.walk_ids(partition);
+    let replicas = usize::from(ring.n());
     let standings = || walk.iter().map(|index| host.member(usize::from(*index)).standing);
     let ask_suspects =
         strict || standings().filter(|standing| *standing == Standing::Up).take(replicas).count() < replicas;
     let alive = |standing: &Standing| matches!(standing, Standing::Up | Standing::Suspect);
-    let (counted, majority) = (if strict { replicas } else { walk.len() }, replicas / 2 + 1);
+    let counted = if strict { replicas } else { walk.len() };
+    let majority = replicas / 2 + 1;
     let ask_all = standings().take(counted).filter(alive).take(majority).count() < majority;
     let mut asks_down_node = false;
     let candidate = |(place, index): (usize, &u16)| {
@@ -47,9 +49,9 @@ pub(crate) fn candidates(host: &mut impl Host, partition: Partition, strict: boo
     };
     let mut candidates: Candidates = walk.iter().enumerate().map(candidate).collect();
     // A replica in another zone that has not answered yet must not pass for the quickest.
-    let (me, is_untried) = (host.me(), |candidate: &Candidate| {
-        candidate.replica && candidate.latency_us == 0 && candidate.node != host.me()
-    });
+    let me = host.me();
+    let is_untried =
+        |candidate: &Candidate| candidate.replica && candidate.latency_us == 0 && candidate.node != host.me();
     if candidates.iter().any(is_untried)
         && !candidates.iter().any(|candidate| candidate.replica && candidate.node == me)
         && let Some(near) = candidates.iter().find(|candidate| {

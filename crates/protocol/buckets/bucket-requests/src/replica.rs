@@ -122,7 +122,8 @@ pub(crate) fn read_of(
     digest_only: bool,
     node: &impl Surroundings,
 ) -> Result<Read, Rejection> {
-    let (ring, partition) = (node.ring(), key.partition());
+    let ring = node.ring();
+    let partition = key.partition();
     if strict_epoch.is_some() && !node.is_complete(partition) {
         return Err(Rejection::Incomplete);
     }

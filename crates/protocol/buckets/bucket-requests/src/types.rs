@@ -15,7 +15,8 @@ pub const MERGED_TIMES: usize = 8;
 
 /// What a reader gets of a state.
 pub fn value_of(data_type: DataType, set: &SiblingSet) -> Typed {
-    let (entries, copy) = (|| set.entries().into_iter(), Bytes::copy_from_slice);
+    let entries = || set.entries().into_iter();
+    let copy = Bytes::copy_from_slice;
     match data_type {
         DataType::Set => Typed::Set(entries().map(|(member, _)| copy(member)).collect()),
         DataType::Map => {
@@ -55,7 +56,8 @@ pub fn replacing_with(value: Option<Typed>) -> UpdateRequest {
 /// The refusal of a call that the bucket's mode does not have.
 #[cold]
 pub fn wrong_mode(bucket: &BucketSettings) -> Refused {
-    let (name, mode) = (&bucket.name, bucket.to_wire().mode_name());
+    let name = &bucket.name;
+    let mode = bucket.to_wire().mode_name();
     let (lack, advice) = match bucket.data_type {
         Some(_) => ("no plain values", "use `dynamo update`, HTTP's POST, or the service Types"),
         None => ("no sets, maps or counters", "create a bucket for them (dynamo bucket create NAME --mode map)"),

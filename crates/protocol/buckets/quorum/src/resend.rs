@@ -35,7 +35,8 @@ impl Resend {
             replica_nodes.sort();
             replica_nodes
         };
-        let ((epoch, before), (present, after)) = (made, now);
+        let (epoch, before) = made;
+        let (present, after) = now;
         let moved = sorted(before) != sorted(after);
         if present == epoch || (present == epoch + 1 && moved) {
             Resend::AsMade

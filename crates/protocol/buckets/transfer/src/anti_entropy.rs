@@ -266,7 +266,8 @@ impl Schedule {
     /// A comparison that the peer began asks this node about a partition. So this node need not begin one as well.
     pub fn on_asked(&mut self, partition: u16, peer: NodeId) {
         if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
-            (pair.seen, pair.due) = (false, false);
+            pair.seen = false;
+            pair.due = false;
         }
     }
 
@@ -347,7 +348,9 @@ impl Schedule {
     fn equal(&mut self, peer: NodeId, partition: u16, at: u64) {
         if let Some(pair) = self.pairs.get_mut(&(peer, partition)) {
             pair.last_equal = pair.last_equal.max(Some(at));
-            (pair.seen, pair.due, pair.pause) = (false, false, Pause::default());
+            pair.seen = false;
+            pair.due = false;
+            pair.pause = Pause::default();
         }
     }
 
@@ -371,7 +374,9 @@ impl Schedule {
             let stalest = ready.min_by_key(|(name, pair)| (pair.last_equal.unwrap_or(pair.since), *name));
             let Some((name, _)) = stalest else { return };
             let pair = self.pairs.get_mut(&name).expect("just seen");
-            (pair.seen, pair.due, pair.began) = (false, false, now);
+            pair.seen = false;
+            pair.due = false;
+            pair.began = now;
             self.running.insert(name);
             let (peer, partition) = name;
             effects.push(ScheduleEffect::Compare { partition, peer });

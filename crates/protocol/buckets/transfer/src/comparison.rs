@@ -469,7 +469,8 @@ impl Comparison {
 
     /// Carries out what the initiator wants.
     fn drive(&mut self, told: merkle::Effects, effects: &mut ComparisonEffects) {
-        let (mut want, mut offer) = (Vec::new(), Vec::new());
+        let mut want = Vec::new();
+        let mut offer = Vec::new();
         for effect in told {
             match effect {
                 merkle::Effect::Send(merkle::TreeRequest { call, epoch, shape, body }) => {
@@ -486,7 +487,8 @@ impl Comparison {
         if want.is_empty() && offer.is_empty() {
             return;
         }
-        (self.settling, self.equal) = (true, false);
+        self.settling = true;
+        self.equal = false;
         match self.purpose {
             Purpose::Pull => offer.clear(),
             Purpose::Push => want.clear(),

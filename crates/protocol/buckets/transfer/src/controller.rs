@@ -156,7 +156,9 @@ impl Controller {
             let more = step.saturating_mul((windows / STEP_WINDOWS).clamp(1, STEPS_AT_ONCE));
             self.rate_bytes_per_s = self.rate_bytes_per_s.saturating_add(more).min(max);
         }
-        (self.worst_us, self.wanted_more, self.changed_at) = (0, false, now);
+        self.worst_us = 0;
+        self.wanted_more = false;
+        self.changed_at = now;
     }
 
     /// Learns the foreground's percentile without background work. The measure falls faster than it rises, and no
@@ -186,8 +188,11 @@ impl Controller {
             0 if !self.idle && now >= self.working_since.saturating_add(longest) => self.resting = REST_SAMPLES,
             0 => return false,
             1 => {
-                (self.resting, self.working_since) = (0, now);
-                (self.worst_us, self.wanted_more, self.changed_at) = (0, false, now);
+                self.resting = 0;
+                self.working_since = now;
+                self.worst_us = 0;
+                self.wanted_more = false;
+                self.changed_at = now;
             }
             _ => self.resting -= 1,
         }

@@ -139,7 +139,8 @@ impl SyncRequest {
             let merkle::TreeRequest { call, epoch, shape, body } = request;
             return Ok(SyncRequest { call, epoch, body: SyncRequestBody::Tree { shape, body } });
         }
-        let (call, epoch) = (reader.call()?, reader.input.varint()?);
+        let call = reader.call()?;
+        let epoch = reader.input.varint()?;
         let body = match kind {
             ASK_FETCH => {
                 SyncRequestBody::Fetch { bytes_max: reader.input.narrow()?, keys: reader.list(2, MessageReader::key)? }
@@ -193,11 +194,13 @@ impl SyncResponse {
     /// Reads an encoding.
     pub fn decode(bytes: &Bytes) -> Result<SyncResponse, DecodeError> {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
-        let (epoch, bits) = (reader.input.varint()?, reader.input.u8()?);
+        let epoch = reader.input.varint()?;
+        let bits = reader.input.u8()?;
         if bits > 3 {
             return Err(DecodeError::NotCanonical("an unknown bit"));
         }
-        let (sealed, whole) = (bits & 1 != 0, bits & 2 != 0);
+        let sealed = bits & 1 != 0;
+        let whole = bits & 2 != 0;
         if kind == TREE {
             return match Message::decode(reader.input.rest())? {
                 Message::Reply(merkle::TreeResponse { body: merkle::TreeResponseBody::Refused { .. }, .. }) => {
@@ -214,7 +217,8 @@ impl SyncResponse {
             FETCHED => SyncResponseBody::Fetched(reader.list(1, MessageReader::stored)?),
             PUSHED => SyncResponseBody::Pushed { refused: reader.input.narrow()? },
             PAGE => {
-                let (damaged, go_on) = (reader.input.narrow()?, reader.key_or_none()?);
+                let damaged = reader.input.narrow()?;
+                let go_on = reader.key_or_none()?;
                 SyncResponseBody::Page(Page { records: reader.records()?, damaged, go_on })
             }
             REFUSED => {

@@ -15,7 +15,8 @@ pub(crate) struct Rate {
 impl Rate {
     /// A full bucket. A rate or burst of 0 counts as 1.
     pub(crate) fn new(bytes_per_s: u64, burst_bytes: u64, now: u64) -> Self {
-        let (bytes_per_s, burst_bytes) = (bytes_per_s.max(1), burst_bytes.max(1));
+        let bytes_per_s = bytes_per_s.max(1);
+        let burst_bytes = burst_bytes.max(1);
         Self { bytes_per_s, burst_bytes, allowance: i128::from(burst_bytes) * UNIT, refilled_at: now }
     }
 

@@ -277,7 +277,8 @@ impl SyncResponder {
             Err(MergeRefusal::Some { keys }) => SyncResponseBody::Pushed { refused: keys.min(records as u32) },
             Err(MergeRefusal::Sealed) => SyncResponseBody::Refused(Refused::Sealed),
             Err(MergeRefusal::Outdated { epoch }) => {
-                (to.epoch, to.sealed) = (epoch, false);
+                to.epoch = epoch;
+                to.sealed = false;
                 SyncResponseBody::Refused(Refused::Epoch)
             }
             Err(MergeRefusal::DiskFull) => SyncResponseBody::Refused(Refused::DiskFull),

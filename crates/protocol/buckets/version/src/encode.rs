@@ -231,7 +231,8 @@ impl Removal {
 
     #[cold]
     fn decode_from(input: &mut Input<'_>, encoded: &Bytes) -> Result<Box<Self>, DecodeError> {
-        let (seen, mut names) = (Causality::decode_from(input)?, Vec::<Bytes>::new());
+        let seen = Causality::decode_from(input)?;
+        let mut names = Vec::<Bytes>::new();
         for _ in 0..input.count(1)? {
             let name = encoded.slice_ref(input.bytes()?);
             if names.last().is_some_and(|last| *last >= name) {

@@ -286,7 +286,8 @@ impl SiblingSet {
     /// Drops what pending removals take, and the removals that wait for nothing more. Returns whether it dropped any.
     #[cold]
     pub(crate) fn apply_removals(&mut self) -> bool {
-        let (removals, before) = (Vec::from_iter(self.removals().cloned()), self.siblings.len());
+        let removals = Vec::from_iter(self.removals().cloned());
+        let before = self.siblings.len();
         self.siblings.retain(|sibling| match &sibling.payload {
             Payload::Removal(removal) => !self.causality.covers_all(&removal.seen),
             _ => !removals.iter().any(|removal| removal.takes(sibling)),

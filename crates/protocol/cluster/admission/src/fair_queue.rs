@@ -169,7 +169,9 @@ fn slot(kind: Kind) -> usize {
 
 impl<W> Flow<W> {
     fn new() -> Self {
-        let (share, queue, usual) = (Share::default(), VecDeque::new(), [0, 0, 16 * FIRST_RANGE]);
+        let share = Share::default();
+        let queue = VecDeque::new();
+        let usual = [0, 0, 16 * FIRST_RANGE];
         Self { share, queue, queued_bytes: 0, running: 0, usual, asked: [0; 2], last: 0, hopeless_until_us: 0 }
     }
 
@@ -188,7 +190,8 @@ impl<W> Flow<W> {
     fn take(&mut self, waiting: &mut Waiting) -> Option<(Claim, W)> {
         let (_, claim, waiter) = self.queue.pop_front()?;
         self.queued_bytes -= claim.bytes;
-        (waiting.calls, waiting.bytes) = (waiting.calls - 1, waiting.bytes - claim.bytes);
+        waiting.calls -= 1;
+        waiting.bytes -= claim.bytes;
         waiting.flows -= usize::from(self.queue.is_empty());
         Some((claim, waiter))
     }
@@ -198,7 +201,8 @@ impl<W> FairQueue<W> {
     /// A call waits for `timeout_us` at most. Beyond `waiting_max` calls, only those of the shorter queues may wait.
     pub fn new(timeout_us: u64, waiting_max: usize) -> Self {
         let (callers, flows, rota, running, waiting) = Default::default();
-        let (window, [period, used, done, pressed_until_us, span]) = (Window::new(), [0; 5]);
+        let window = Window::new();
+        let [period, used, done, pressed_until_us, span] = [0; 5];
         Self {
             timeout_us,
             waiting_max,
@@ -237,7 +241,8 @@ impl<W> FairQueue<W> {
             if !self.is_pressed(now_us) {
                 let has_others = self.active(now_us).any(|(id, _)| id != claim.flow);
                 self.window.restart(has_others);
-                (self.used, self.done) = (within, 0);
+                self.used = within;
+                self.done = 0;
             }
             self.pressed_until_us = now_us + PRESSED_US;
         }
@@ -250,7 +255,8 @@ impl<W> FairQueue<W> {
     /// # Errors
     /// Its flow has its part of the room for waiting calls already. The call is refused.
     pub fn wait(&mut self, now_us: u64, claim: Claim, waiter: W) -> Result<(), W> {
-        let (flow, waiting) = (self.flows.get_mut(&claim.flow).expect("it has just arrived"), &mut self.waiting);
+        let flow = self.flows.get_mut(&claim.flow).expect("it has just arrived");
+        let waiting = &mut self.waiting;
         let has_its_part =
             |own: usize, all: usize, max: usize| all > max && own > 0 && own >= all / (waiting.flows + 1);
         if waiting.calls >= 2 * self.waiting_max
@@ -260,7 +266,8 @@ impl<W> FairQueue<W> {
             return Err(waiter);
         }
         waiting.flows += usize::from(flow.queue.is_empty());
-        (waiting.calls, waiting.bytes) = (waiting.calls + 1, waiting.bytes + claim.bytes);
+        waiting.calls += 1;
+        waiting.bytes += claim.bytes;
         flow.queued_bytes += claim.bytes;
         flow.queue.push_back((now_us, claim, waiter));
         let party = self.callers.get_mut(&claim.flow.caller).expect("each flow has its caller");
@@ -445,7 +452,8 @@ impl<W> FairQueue<W> {
                 party.rota.line.clear();
             }
             for flow in self.flows.values_mut() {
-                (flow.share.is_in_line, flow.queue) = (false, VecDeque::new());
+                flow.share.is_in_line = false;
+                flow.queue = VecDeque::new();
             }
         }
         self.flows.retain(|_, flow| flow.share.is_in_line || flow.running > 0 || flow.asked() > 0);

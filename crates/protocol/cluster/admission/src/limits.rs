@@ -134,7 +134,8 @@ impl Bucket {
 
     /// Returns whether the peers should hear of it at once.
     fn spend(&mut self, now_us: u64, halves: i64, burst_us: u64) -> bool {
-        (self.spent, self.used_us) = (self.spent + halves, Some(now_us));
+        self.spent += halves;
+        self.used_us = Some(now_us);
         self.add(-halves * HALF, burst_us);
         (self.spent - self.reported).saturating_mul(HALF) > self.capacity(burst_us) / 8
     }
@@ -148,8 +149,11 @@ impl Limits {
     }
 
     fn bucket(&mut self, now_us: u64, Limit { id, units }: Limit) -> &mut Bucket {
-        let (units, (used_us, spent, reported, usual, peers)) = (units.clamp(1, UNITS_MAX), Default::default());
-        let (balance, filled_us, since_us) = (i64::MAX, now_us, now_us);
+        let units = units.clamp(1, UNITS_MAX);
+        let (used_us, spent, reported, usual, peers) = Default::default();
+        let balance = i64::MAX;
+        let filled_us = now_us;
+        let since_us = now_us;
         let new = || Bucket { units, balance, filled_us, since_us, used_us, spent, reported, usual, peers };
         let bucket = self.buckets.entry(id).or_insert_with(new);
         bucket.fill(now_us, self.burst_us);
@@ -194,7 +198,8 @@ impl Limits {
             bucket.fill(now_us, self.burst_us);
             self.is_urgent |= bucket.spend(now_us, used - reserved.halves, self.burst_us);
             if used > 0 {
-                let (usual, each) = (&mut bucket.usual[usize::from(reserved.is_page)], used / reserved.demands);
+                let usual = &mut bucket.usual[usize::from(reserved.is_page)];
+                let each = used / reserved.demands;
                 *usual = Some(usual.map_or(each, |usual| (3 * usual + each) / 4));
             }
         }
@@ -213,7 +218,8 @@ impl Limits {
             |bucket: &Bucket| bucket.used_us.is_some_and(|us| now_us < us + REPORTED_US || bucket.balance <= 0);
         let spending = |(id, bucket): (&LimitId, &mut Bucket)| {
             bucket.reported = bucket.spent;
-            let (limit, since_us) = (Limit { id: *id, units: bucket.units }, bucket.since_us);
+            let limit = Limit { id: *id, units: bucket.units };
+            let since_us = bucket.since_us;
             Spending {
                 limit,
                 since_us,

@@ -85,8 +85,11 @@ impl Window {
     /// which is a small part of it if calls spend most of their time elsewhere.
     pub fn adapt(&mut self, now_us: u64, measured_us: u64, (used, done): (u64, u64), target: Target) {
         self.delay_us = (3 * self.delay_us + measured_us) / 4;
-        let (delay_us, target_us, is_short) = (self.felt_us(now_us), target as u64, target != Target::Alone);
-        let (size, difference) = (self.size, (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US));
+        let delay_us = self.felt_us(now_us);
+        let target_us = target as u64;
+        let is_short = target != Target::Alone;
+        let size = self.size;
+        let difference = (done * delay_us.abs_diff(target_us)).div_ceil(TICK_US);
         let next = match delay_us > target_us {
             true if now_us < self.held_until_us => size,
             true => {

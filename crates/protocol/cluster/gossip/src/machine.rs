@@ -254,7 +254,8 @@ impl Gossip {
             // Something older differs, which is rare. So everything is compared.
             return self.send(from, Message::Digest(self.whole_digest()), effects);
         }
-        let (nodes, lacks) = (self.nodes.news_for(&digest), self.nodes.lacks(&digest));
+        let nodes = self.nodes.news_for(&digest);
+        let lacks = self.nodes.lacks(&digest);
         if !nodes.is_empty() || !lacks.is_empty() {
             let asks = || Digest { buckets: self.buckets.digest(), ..self.nodes.digest_naming(&lacks, |_| false) };
             let digest = (!lacks.is_empty()).then(asks);

@@ -120,7 +120,8 @@ impl Nodes {
             return;
         }
         self.learnt += 1;
-        (me.version, me.learnt) = (me.version.next(), self.learnt);
+        me.version = me.version.next();
+        me.learnt = self.learnt;
         if me.info.peer_addr != before.peer_addr {
             self.settled = me.version;
         }
@@ -146,7 +147,8 @@ impl Nodes {
     /// What is known of `ids` and of the nodes that `more` picks, and the fingerprint of all others.
     pub fn digest_naming(&self, ids: &[NodeId], more: impl Fn(&Known) -> bool) -> Digest {
         let ids: BTreeSet<_> = ids.iter().collect();
-        let (mut entries, mut others) = (Vec::new(), 0_u64);
+        let mut entries = Vec::new();
+        let mut others = 0_u64;
         for (id, known) in &self.all {
             if ids.contains(id) || more(known) {
                 entries.push((*id, known.version));
@@ -225,7 +227,8 @@ impl Nodes {
                 self.outdo(&info, version);
                 continue;
             }
-            let (room, learnt) = (self.all.len() < NODES_MAX, self.learnt + 1);
+            let room = self.all.len() < NODES_MAX;
+            let learnt = self.learnt + 1;
             match self.all.get_mut(&info.id) {
                 Some(known) if known.version >= version => continue,
                 Some(known) => (known.info, known.version, known.learnt) = (info, version, learnt),
@@ -255,7 +258,8 @@ impl Nodes {
         let me = self.all.get_mut(&self.me).expect("a node knows itself");
         if version > me.version || (version == me.version && *info != me.info) {
             self.learnt += 1;
-            (me.version, me.learnt) = (me.version.beyond(version), self.learnt);
+            me.version = me.version.beyond(version);
+            me.learnt = self.learnt;
             self.settled = me.version;
         }
     }

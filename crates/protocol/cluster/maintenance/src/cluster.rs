@@ -52,7 +52,8 @@ impl Peers {
     }
 
     pub(crate) fn set_reachable(&mut self, reachable: BTreeSet<NodeId>, needed: usize) {
-        (self.reachable, self.needed) = (reachable, needed.max(1));
+        self.reachable = reachable;
+        self.needed = needed.max(1);
     }
 
     pub(crate) fn set_version(&mut self, of: NodeId, version: u64) {

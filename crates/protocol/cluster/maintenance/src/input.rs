@@ -20,7 +20,8 @@ pub trait Trees {
 
 /// Reads a tree.
 pub fn with_tree<T>(trees: &dyn Trees, partition: u16, read: impl FnOnce(&Tree) -> T) -> T {
-    let (mut read, mut result) = (Some(read), None);
+    let mut read = Some(read);
+    let mut result = None;
     trees.with(partition, &mut |tree| {
         if let Some(read) = read.take() {
             result = Some(read(tree));

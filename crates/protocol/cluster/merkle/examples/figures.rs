@@ -25,7 +25,8 @@ fn main() {
     for count in [0, 1, 1_000] {
         differing(&mine, count);
     }
-    let (mut empty, mut full) = (Store::new(Shape::default()), mine[0].clone());
+    let mut empty = Store::new(Shape::default());
+    let mut full = mine[0].clone();
     print(&format!("an empty partition against {} keys", full.len()), &run(&mut empty, &mut full));
     drop(mine);
     for depth in [2, 3, 4] {

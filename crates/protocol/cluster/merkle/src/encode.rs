@@ -113,16 +113,21 @@ impl Message {
         }
         let message = match reader.input.u8()? {
             ROOTS => {
-                let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
+                let round = reader.input.narrow()?;
+                let epoch = reader.input.varint()?;
                 Message::Roots(Roots { round, epoch, roots: reader.roots()? })
             }
             ROOTS_RESPONSE => {
-                let (round, epoch) = (reader.input.narrow()?, reader.input.varint()?);
-                let (differing, refused) = (reader.partitions()?, reader.partitions()?);
+                let round = reader.input.narrow()?;
+                let epoch = reader.input.varint()?;
+                let differing = reader.partitions()?;
+                let refused = reader.partitions()?;
                 Message::RootsAnswer(RootsResponse { round, epoch, differing, refused })
             }
             kind @ (ASK_NODES | ASK_PAGES) => {
-                let (call, epoch, shape) = (reader.call()?, reader.input.varint()?, reader.shape()?);
+                let call = reader.call()?;
+                let epoch = reader.input.varint()?;
+                let shape = reader.shape()?;
                 Message::Request(TreeRequest { call, epoch, shape, body: reader.ask(kind)? })
             }
             kind @ (RESPONSE_NODES | RESPONSE_PAGES | REFUSED) => {

@@ -172,7 +172,8 @@ impl Initiator {
         now: u64,
         effects: &mut Effects,
     ) -> Result<(), PeerError> {
-        let (call, named) = (self.call, reply.call);
+        let call = self.call;
+        let named = reply.call;
         if self.is_finished() || (named.partition, named.exchange) != (call.partition, call.exchange) {
             return Ok(());
         }

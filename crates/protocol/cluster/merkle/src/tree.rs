@@ -133,7 +133,8 @@ impl Tree {
 
     /// Like [`Tree::leaves`], for a range, which may end beyond the shape.
     pub fn leaves_in(&self, range: Range<u32>) -> impl Iterator<Item = (u32, u64)> + '_ {
-        let (last, fanout) = (self.shape.depth() - 1, FANOUT as u32);
+        let last = self.shape.depth() - 1;
+        let fanout = FANOUT as u32;
         let indexes = range.start / fanout..range.end.div_ceil(fanout).min(self.shape.nodes_at(last));
         let blocks = indexes.map(move |index| (index, self.children(last, index)));
         let leaves = blocks.flat_map(move |(index, sums)| (index * fanout..).zip(sums));

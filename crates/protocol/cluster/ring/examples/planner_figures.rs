@@ -28,7 +28,8 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64) -> Self {
         let mut chance = Chance(seed);
-        let (zones, n) = (1 + chance.below(7), 1 + chance.below(5) as u8);
+        let zones = 1 + chance.below(7);
+        let n = 1 + chance.below(5) as u8;
         let most = [8, 40, 200][chance.below(3) as usize];
         let nodes = 1 + chance.below(most);
         let count = (4 * nodes).max(8).next_power_of_two() << chance.below(4);
@@ -46,7 +47,8 @@ impl Cluster {
     fn join(&mut self) {
         let name = format!("node-{}", self.next);
         self.next += 1;
-        let (one, other) = (self.chance.below(self.zones), self.chance.below(self.zones));
+        let one = self.chance.below(self.zones);
+        let other = self.chance.below(self.zones);
         let zone = format!("zone-{}", if self.even { one } else { one.min(other) });
         let weight = self.weight();
         self.members.push(Member { id: NodeId::initial("blue", &name), name, zone, weight });
@@ -157,7 +159,8 @@ fn largest() {
     for (zones, n) in [(1, 3), (2, 3), (3, 3), (4, 3), (7, 3), (3, 5), (7, 5)] {
         let member = |index: usize| {
             let name = format!("node-{index}");
-            let (zone, weight) = (format!("zone-{}", index % zones), 1 + index as u32 * 7 % 8);
+            let zone = format!("zone-{}", index % zones);
+            let weight = 1 + index as u32 * 7 % 8;
             Member { id: NodeId::initial("blue", &name), name, zone, weight }
         };
         let partitions = PartitionCount::try_from(8192).expect("a power of two");

@@ -93,7 +93,8 @@ pub(crate) fn check(body: &[u8]) -> [u8; CHECK] {
 }
 
 pub(crate) fn member<E: From<Unreadable>>(input: &mut Reader<'_, E>) -> Result<Member, E> {
-    let (id, weight) = (NodeId(input.u128()?), input.u32()?);
+    let id = NodeId(input.u128()?);
+    let weight = input.u32()?;
     let mut text = || {
         let length = input.u8()?;
         let text = String::from_utf8(input.take(length.into())?.to_vec());

@@ -137,7 +137,8 @@ pub fn plan(current: &Ring, wanted: &[Member]) -> Result<Plan, RingError> {
 fn moved(current: &Ring, members: &[Member], change: &Change) -> (Vec<u16>, usize) {
     let shape = Shape::new(members, current.partitions(), current.n());
     let fair = Fair::of(&shape);
-    let (mut held, mut kept) = (vec![0; shape.nodes()], vec![0; shape.nodes()]);
+    let mut held = vec![0; shape.nodes()];
+    let mut kept = vec![0; shape.nodes()];
     for ((held_before, same), stays) in change::held(current).into_iter().zip(&change.same).zip(&change.stays) {
         for (held, to) in [(&mut held, same), (&mut kept, stays)] {
             if *to != VACANT {

@@ -66,7 +66,8 @@ impl Zones {
         let zone = |node: u16| self.of[usize::from(node)];
         let mut filled = 0;
         for in_round in &self.in_round {
-            let (begin, end) = (filled, walk.len().min(filled + in_round));
+            let begin = filled;
+            let end = walk.len().min(filled + in_round);
             for node in met {
                 if filled == end {
                     break;

@@ -42,12 +42,15 @@ fn a_page_merges_replicas_hints_and_former_replicas_by_the_mode_of_each_bucket()
 #[test]
 fn a_hint_is_found_whenever_it_is_delivered() {
     for (holder, moment) in [1, 3].into_iter().flat_map(|holder| (1..12).map(move |moment| (holder, moment))) {
-        let (mut scene, key, set) = (Scene::new(), record_key(SLOPPY, "a"), state(1, &["v"]));
+        let mut scene = Scene::new();
+        let key = record_key(SLOPPY, "a");
+        let set = state(1, &["v"]);
         scene.store(holder, Some(0), key.clone(), set.clone());
         let page = scene.page_with(request(&[SLOPPY]), |scene, _| {
             if scene.asked.len() == moment {
                 scene.store(0, None, key.clone(), set.clone());
-                let (target, digest) = (scene.id(0), SiblingSet::digest(&set));
+                let target = scene.id(0);
+                let digest = SiblingSet::digest(&set);
                 scene.apply(holder, Op::DropHint { target, key: key.clone(), digest });
             }
         });
@@ -116,7 +119,8 @@ fn a_silent_node_costs_one_timeout_and_is_asked_again_when_it_is_needed() {
 #[test]
 fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
     let mut scene = Scene::new();
-    let (request, epoch) = (fetch(&scene), scene.cluster.ring().epoch() + 1);
+    let request = fetch(&scene);
+    let epoch = scene.cluster.ring().epoch() + 1;
     let seal = Op::Fence { partitions: vec![PARTITION], epoch, watermark: 0 };
     let (response, _) = scene.ask(1, request.clone(), |scene| scene.apply(1, seal));
     assert!(matches!(response, NodeScanResponse::Found(found) if !found.complete));
@@ -127,8 +131,11 @@ fn a_node_notices_a_seal_or_a_barrier_during_its_read() {
 
 #[test]
 fn a_damaged_record_comes_from_another_replica_although_the_trees_are_equal() {
-    let (mut scene, engine, key) = (Scene::new(), Arc::new(MemoryEngine::new()), record_key(SLOPPY, "a"));
-    let (identity, tree_shape) = (Identity { node: 1, incarnation: 1 }, Default::default());
+    let mut scene = Scene::new();
+    let engine = Arc::new(MemoryEngine::new());
+    let key = record_key(SLOPPY, "a");
+    let identity = Identity { node: 1, incarnation: 1 };
+    let tree_shape = Default::default();
     let settings = CoreSettings { identity, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
     scene.node(0).store = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap().0;
     (0..3).for_each(|replica| scene.store(replica, None, key.clone(), state(1, &["v"])));

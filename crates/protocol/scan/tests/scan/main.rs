@@ -69,8 +69,10 @@ impl Scene {
         let ring = Ring::bootstrap(3, PartitionCount::try_from(16).unwrap(), (1..=5).map(member).collect()).unwrap();
         let named =
             |name: &str| BucketSettings::from_wire(&Bucket { name: name.into(), ..Bucket::default() }, 3).unwrap();
-        let (mut strict, mut latest) = (named(STRICT), named(LATEST));
-        (strict.strict, latest.mode) = (true, Mode::LastWriteWins);
+        let mut strict = named(STRICT);
+        let mut latest = named(LATEST);
+        strict.strict = true;
+        latest.mode = Mode::LastWriteWins;
         let counters = BucketSettings { data_type: Some(dynamo_wire::DataType::Counter), ..named(COUNTERS) };
         let cluster =
             Cluster::new(ring, BucketTable::new([strict, latest, counters, BucketSettings::table("table").unwrap()]));
@@ -95,7 +97,8 @@ impl Scene {
     }
 
     fn store(&mut self, node: usize, hint_for: Option<usize>, key: RecordKey, set: Bytes) {
-        let (digest, hint_for) = (SiblingSet::digest(&set), hint_for.map(|replica| self.id(replica)));
+        let digest = SiblingSet::digest(&set);
+        let hint_for = hint_for.map(|replica| self.id(replica));
         self.apply(node, Op::Merge { key, set, digest, mode: Mode::Siblings, hint_for, epoch: u64::MAX, sync: false });
     }
 
@@ -128,7 +131,8 @@ impl Scene {
         request: ScanRequest,
         mut between: impl FnMut(&mut Self, &mut Vec<u8>),
     ) -> Result<ScanResponse, Refused> {
-        let (mut scan, mut responses) = (BucketScan::new(request, self.limits, &self.cluster)?, Vec::new());
+        let mut scan = BucketScan::new(request, self.limits, &self.cluster)?;
+        let mut responses = Vec::new();
         self.asked.clear();
         loop {
             self.cluster.at = self.index(0);

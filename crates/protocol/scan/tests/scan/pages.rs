@@ -22,7 +22,8 @@ fn scattered(keys: usize) -> Scene {
 
 /// The records of all pages in one, and the cursors between them.
 fn all_pages(scene: &mut Scene, mut request: ScanRequest) -> (ScanResponse, Vec<Bytes>) {
-    let (mut all, mut cursors) = (ScanResponse::default(), Vec::new());
+    let mut all = ScanResponse::default();
+    let mut cursors = Vec::new();
     loop {
         let page = scene.page(request.clone()).unwrap();
         assert!(
@@ -103,7 +104,8 @@ fn a_table_is_read_up_to_the_cursor_and_eventually_only_with_best_effort() {
 
 #[test]
 fn a_request_that_makes_no_sense_is_refused() {
-    let (mut scene, good) = (Scene::new(), || request(&[SLOPPY]));
+    let mut scene = Scene::new();
+    let good = || request(&[SLOPPY]);
     for bad in [
         request(&[]),
         request(&[SLOPPY, ""]),
@@ -124,7 +126,8 @@ fn a_request_that_makes_no_sense_is_refused() {
 fn damaged_messages_and_cursors_cause_no_panic() {
     let mut scene = scattered(5);
     scene.page(request(&[SLOPPY])).unwrap();
-    let (asked, epoch) = (scene.asked.clone(), scene.cluster.ring().epoch());
+    let asked = scene.asked.clone();
+    let epoch = scene.cluster.ring().epoch();
     for (at, byte) in (0..120).flat_map(|at| [0, 1, 3, 0xFF].map(|byte| (at, byte))) {
         let damage = |bytes: &[u8]| -> Vec<u8> {
             (0..).zip(bytes).map(|(place, old)| if place == at { byte } else { *old }).collect()

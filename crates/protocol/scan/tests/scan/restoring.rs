@@ -26,7 +26,8 @@ impl Scene {
     /// Returns the result, and the key's values afterwards.
     fn restore(&mut self, record: Record, keep_existing: bool) -> (Stored, String) {
         let get = ClientRequest::Get(GetRequest { bucket: STRICT.into(), key: record.key.clone(), r: 0 });
-        let (mut restore, mut response) = (Restore::new(STRICT, record, keep_existing, &self.cluster).unwrap(), None);
+        let mut restore = Restore::new(STRICT, record, keep_existing, &self.cluster).unwrap();
+        let mut response = None;
         let stored = loop {
             match restore.step(response) {
                 RestoreStep::Request(request) => response = self.call(request),
@@ -126,7 +127,8 @@ fn a_counter_that_is_restored_twice_counts_once() {
                 Restore::new(COUNTERS, record, false, &scene.cluster).unwrap().step(Some(Restore::nothing_found()));
             let RestoreStep::Request(ClientRequest::Restore(mut update)) = step else { panic!("{step:?}") };
             if as_increment {
-                (update.increment, update.put) = (Some(7), [].into());
+                update.increment = Some(7);
+                update.put = [].into();
             }
             scene.call(ClientRequest::Restore(update)).unwrap().unwrap();
         }

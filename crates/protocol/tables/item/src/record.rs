@@ -97,7 +97,9 @@ impl Item {
     /// [`Error::NewerFormat`].
     pub fn from_record(mut record: Bytes) -> Result<Item, Error> {
         let version = LogPosition::take(&mut record).ok_or(Error::NewerFormat)?;
-        let (mut value, mut index_keys, mut write_timestamp_us) = (None, Vec::new(), 0);
+        let mut value = None;
+        let mut index_keys = Vec::new();
+        let mut write_timestamp_us = 0;
         while !record.is_empty() {
             match Codec::take(&mut record) {
                 Some((VALUE, part)) => value = Some(part),

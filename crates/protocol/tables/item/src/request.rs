@@ -371,7 +371,8 @@ impl Action {
         let size = PageSize { items: u32::MAX, bytes: PAGE_BYTES_MAX };
         Some(match self {
             Action::Get(key) => {
-                let (from, until) = (key.sort_key.clone(), Some([&key.sort_key[..], &[0]].concat().into()));
+                let from = key.sort_key.clone();
+                let until = Some([&key.sort_key[..], &[0]].concat().into());
                 let partition_key = key.partition_key.clone();
                 Action::Query(Query { partition_key, index: None, from, until, backward: false, size })
             }

@@ -54,7 +54,8 @@ pub fn write<D: Draft>(
             mutate(draft, table, log.as_mut(), key, mutation, evaluate).map(|(response, _)| response)
         }
         Action::WriteMany(writes) => {
-            let (mut applied, mut bytes) = (Vec::with_capacity(writes.len()), 0);
+            let mut applied = Vec::with_capacity(writes.len());
+            let mut bytes = 0;
             let mut log = Appender::open(draft, table)?;
             for (key, mutation) in writes {
                 let (response, stored) = mutate(draft, table, log.as_mut(), key, mutation, evaluate)?;
@@ -145,12 +146,14 @@ pub(crate) fn apply_change<D: Draft>(
     [old, mut new]: [Option<Item>; 2],
     cause: Cause,
 ) -> Result<usize, D::Failure> {
-    let (is_dropped, mut bytes) = (matches!(cause, Cause::Commit { is_dropped: true, .. }), 0);
+    let is_dropped = matches!(cause, Cause::Commit { is_dropped: true, .. });
+    let mut bytes = 0;
     if let Some(log) = log {
         let date = |fence| region::write::date(draft, (table, &fence), key, (old.as_ref(), new.as_mut()), cause);
         let write_timestamp = log.fence.filter(|_| !is_dropped).map(date).transpose()?;
         let origin = write_timestamp.filter(|_| !matches!(cause, Cause::Received(_)));
-        let (old, new) = (old.map(|item| item.value), new.as_ref().map(|item| item.value.clone()));
+        let old = old.map(|item| item.value);
+        let new = new.as_ref().map(|item| item.value.clone());
         if log.is_on() && (old != new || is_dropped || origin.is_some()) {
             bytes = old.iter().chain(&new).map(|value| value.len()).sum();
             let time_us = match cause {

@@ -70,7 +70,8 @@ async fn count(backend: &dyn Backend) -> Result<u64> {
 
 /// Some entries behind a name, and whether they are the last.
 pub async fn entries(backend: &dyn Backend, after: &str) -> Result<(Vec<(String, Item)>, bool)> {
-    let (partition_key, from) = (PARTITION_KEY.into(), format!("{after}\0").into());
+    let partition_key = PARTITION_KEY.into();
+    let from = format!("{after}\0").into();
     let size = PageSize { items: 256, bytes: 256 << 10 };
     let action = Action::Query(Query { partition_key, index: None, from, until: None, backward: false, size });
     let request = Request { partition: partition(backend), table: TableId::CATALOG, consistent: true, action };
@@ -127,7 +128,9 @@ impl<S: TableSchema> Catalog<S> {
 
     /// Renews the whole cache. Returns all tables whose definitions this release understands.
     pub async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table<S>>>> {
-        let (asked_ms, mut tables, mut after) = (backend.now_ms(), Vec::new(), String::new());
+        let asked_ms = backend.now_ms();
+        let mut tables = Vec::new();
+        let mut after = String::new();
         loop {
             let (entries, end) = entries(backend, &after).await?;
             for (name, entry) in entries {
@@ -248,7 +251,8 @@ impl<S: TableSchema> Catalog<S> {
         for _ in 0..ATTEMPTS_MAX {
             let newest = self.read(backend, &table.name).await?;
             let Some(newest) = newest.filter(|other| other.id == table.id) else { return Ok(None) };
-            let (mut definition, condition) = (newest.definition.clone(), Condition::Version(newest.version));
+            let mut definition = newest.definition.clone();
+            let condition = Condition::Version(newest.version);
             edit(&mut definition.streams);
             if definition.streams == newest.definition.streams {
                 return Ok(Some(newest));
@@ -305,7 +309,8 @@ impl<S: TableSchema> Catalog<S> {
         condition: Condition,
     ) -> Result<Option<Arc<Table<S>>>> {
         let value = Bytes::from(serde_json::to_vec(definition).expect("a definition has only strings as keys"));
-        let (asked_ms, mutation) = (backend.now_ms(), Mutation::Put { condition, value: value.clone() });
+        let asked_ms = backend.now_ms();
+        let mutation = Mutation::Put { condition, value: value.clone() };
         match backend.request(write_request(backend, TableId::CATALOG, entry_key(name), mutation)).await? {
             Response::Written { applied: false, .. } => Ok(None),
             Response::Written { version: Some(version), .. } => {

@@ -24,16 +24,19 @@ pub trait MailboxRecord: Serialize + DeserializeOwned + Send + Sync {
 }
 
 async fn request<T: MailboxRecord>(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
-    let (partition, table) = (catalog::partition(backend), T::TABLE);
+    let partition = catalog::partition(backend);
+    let table = T::TABLE;
     backend.request(Request { partition, table, consistent: true, action }).await
 }
 
 /// The records of a kind whose names begin with a prefix, in order, each with its version.
 pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, LogPosition)>> {
-    let (mut all, mut from) = (Vec::new(), Bytes::from(prefix.to_owned()));
+    let mut all = Vec::new();
+    let mut from = Bytes::from(prefix.to_owned());
     let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
     loop {
-        let (partition_key, until) = (T::KIND.into(), until.clone());
+        let partition_key = T::KIND.into();
+        let until = until.clone();
         let query = Query { partition_key, index: None, from: from.clone(), until, backward: false, size: PAGE };
         let (items, end) = request::<T>(backend, Action::Query(query)).await.page()?;
         for (key, item) in items {

@@ -65,7 +65,8 @@ impl Clocks {
             steady.any(|(low_us, high_us)| is_near(offset_us.clamp(low_us, high_us)))
         };
         if self.own_us.is_none_or(is_near) || uptime_us.saturating_sub(since_us) >= self.timeout_us || is_shared() {
-            (self.own_us, self.jump) = (Some(offset_us), None);
+            self.own_us = Some(offset_us);
+            self.jump = None;
         } else {
             self.jump = Some((offset_us, since_us));
         }
@@ -166,7 +167,8 @@ mod tests {
             let id = |node: usize| NodeId(node as u128);
             for _ in 0..seconds {
                 self.now += SECOND;
-                let (now, uptime_us) = (self.now, self.now + self.slept_us);
+                let now = self.now;
+                let uptime_us = self.now + self.slept_us;
                 for (clocks, error_us) in self.clocks.iter_mut().zip(&self.errors_us).take(self.running) {
                     let wall_us = (EPOCH + uptime_us).saturating_add_signed(*error_us);
                     clocks.on_reading(ClockReading { wall_us, uptime_us }, now);
@@ -252,7 +254,8 @@ mod tests {
     #[test]
     fn a_machine_that_has_slept_has_no_jump() {
         let mut nodes = Nodes::new(&[0; 3], 3);
-        (nodes.slept_us, nodes.running) = (8 * HOUR as u64, 1);
+        nodes.slept_us = 8 * HOUR as u64;
+        nodes.running = 1;
         nodes.run(1);
         assert_eq!(nodes.times(), [(0, true)]);
     }

@@ -71,9 +71,14 @@ impl Coordinator {
     }
 
     pub fn begin(&mut self, caller: u64, request: Request, as_leader: Option<Ballot>, node: &mut Node) {
-        let (id, began, why) = (node.fresh(), node.now, Error::NoMajority);
+        let id = node.fresh();
+        let began = node.now;
+        let why = Error::NoMajority;
         let seen = self.routes.get(&request.partition).map(|route| route.seen).unwrap_or_default();
-        let (attempts, asked, window_us, unknown_after) = (0, None, WINDOW_US, None);
+        let attempts = 0;
+        let asked = None;
+        let window_us = WINDOW_US;
+        let unknown_after = None;
         let pending =
             Pending { caller, request, as_leader, began, seen, attempts, asked, window_us, unknown_after, why };
         self.pending.insert(id, pending);
@@ -114,7 +119,8 @@ impl Coordinator {
                 replica.leadership().is_some_and(|leadership| leadership.chosen.ballot == ballot)
             };
             let replica = replicas.get_mut(&partition).filter(leads).ok_or(Error::NotReady)?;
-            (pending.attempts, pending.unknown_after) = (pending.attempts + 1, request.is_write().then_some(node.now));
+            pending.attempts += 1;
+            pending.unknown_after = request.is_write().then_some(node.now);
             // With this log position, a read shows all chosen writes even while the leader begins no requests.
             let chosen = replica.leadership().map(|leadership| leadership.chosen).unwrap_or_default();
             replica.serve(request, chosen, None, ReplyTo::Here(id), node);
@@ -241,7 +247,8 @@ impl Coordinator {
 /// members take the replicas of their zone in turn, or else all replicas. The first replica comes last, because it
 /// usually leads.
 pub(crate) fn replica_for_reads(ring: &Ring, partition: Partition, me: NodeId) -> Option<NodeId> {
-    let (replicas, members) = (&ring.walk_ids(partition)[..ring.replicas()], ring.members());
+    let replicas = &ring.walk_ids(partition)[..ring.replicas()];
+    let members = ring.members();
     let own =
         members.binary_search_by_key(&me, |member| member.id).ok().filter(|own| !replicas.contains(&(*own as u16)))?;
     let rank = own - replicas.iter().filter(|replica| usize::from(**replica) < own).count();

@@ -42,7 +42,9 @@ impl Searches {
     }
 
     pub fn begin(&mut self, caller: u64, request: &Request, run: PartitionRun, ring: &Ring, node: &mut Node) {
-        let (id, table, me) = (node.fresh(), request.table, node.me());
+        let id = node.fresh();
+        let table = request.table;
+        let me = node.me();
         let mut awaited = 1;
         node.read(
             run.first,
@@ -60,7 +62,9 @@ impl Searches {
                 awaited += 1;
             }
         }
-        let (began, epoch, majority) = (node.now, ring.epoch(), request.consistent.then(|| ring.replicas() / 2 + 1));
+        let began = node.now;
+        let epoch = ring.epoch();
+        let majority = request.consistent.then(|| ring.replicas() / 2 + 1);
         self.0.insert(id, Search { caller, began, run, epoch, majority, awaited, views: Vec::new() });
     }
 

@@ -72,7 +72,8 @@ impl Peers {
             backlog: 0,
         };
         let peer = self.peers.entry(node).or_insert(new);
-        (peer.used_at, peer.backlog) = (now, peer.backlog + bytes);
+        peer.used_at = now;
+        peer.backlog += bytes;
     }
 
     pub fn on_closed(&mut self, node: NodeId, bytes: usize) {
@@ -119,7 +120,8 @@ impl Peers {
         self.peers.retain(|node, peer| self.neighbours.contains(node) || now < peer.used_at + UNUSED_US);
         let due = self.peers.iter_mut().filter(|(_, peer)| peer.silent_since.is_none() && now >= peer.ping_at);
         let ping = |(node, peer): (&NodeId, &mut Peer)| {
-            (peer.silent_since, peer.ping_at) = (Some(now), now + PING_US);
+            peer.silent_since = Some(now);
+            peer.ping_at = now + PING_US;
             *node
         };
         due.map(ping).collect()

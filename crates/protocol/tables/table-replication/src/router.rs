@@ -134,9 +134,11 @@ impl Tables {
         node.verified = maintenance.is_verified() && maintenance.knows_its_ring() && !is_over;
         let sealing = maintenance.is_sealing();
         let changed = (node.fitness, node.sealing) != (fitness, sealing);
-        (node.fitness, node.sealing) = (fitness, sealing);
+        node.fitness = fitness;
+        node.sealing = sealing;
         std::mem::take(&mut node.disconnected).into_iter().for_each(|peer| maintenance.doubt(peer));
-        (node.doubted, node.loss) = (maintenance.doubted().collect(), maintenance.possible_loss().cloned());
+        node.doubted = maintenance.doubted().collect();
+        node.loss = maintenance.possible_loss().cloned();
         node.has_logs = config.has_logs();
         node.had_loss = maintenance.accepted_losses() > 0;
         if node.extent_of_losses != maintenance.extent_of_losses() {
@@ -164,7 +166,8 @@ impl Tables {
         if self.config.replace(config.clone()).is_some_and(|before| Arc::ptr_eq(&before, config)) {
             return false;
         }
-        let (me, next_ring) = (self.node.me(), config.next_ring());
+        let me = self.node.me();
+        let next_ring = config.next_ring();
         let mut neighbours = BTreeSet::new();
         for partition in config.ring().partitions().iter() {
             let group = ReplicaGroup::new(config, next_ring.as_ref(), partition);
@@ -301,7 +304,8 @@ impl Tables {
     }
 
     fn answered(&mut self, call: &Call, response: Option<ReplicationResponse>, maybe_begun: bool) {
-        let (node, replica) = (&mut self.node, self.replicas.get_mut(&call.partition));
+        let node = &mut self.node;
+        let replica = self.replicas.get_mut(&call.partition);
         match (call.pending, response) {
             (PendingRequest::Ping, Some(ReplicationResponse::WallPong { clock, health, wall_ms })) => {
                 node.peers.on_clock(call.to, clock, node.now);
@@ -375,7 +379,8 @@ impl Tables {
             while empty.next_if(|(its, _)| its < partition).is_some() {}
             replica.view(empty.next_if(|(its, _)| its == partition).map(|(_, position)| *position), &self.node)
         }));
-        let (node, epoch) = (&mut self.node, self.config.as_ref().map_or(0, |config| config.ring().epoch()));
+        let node = &mut self.node;
+        let epoch = self.config.as_ref().map_or(0, |config| config.ring().epoch());
         match reply_to {
             ReplyTo::Here(search) => {
                 self.searches.on_response(search, Some((epoch, views)), &mut self.coordinator, node)

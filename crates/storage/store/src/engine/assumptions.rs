@@ -111,7 +111,8 @@ fn a_journal_is_synced_in_full_before_it_has_a_successor() {
         return child_fills_a_journal(order.as_ref());
     }
     let dir = tempfile::tempdir().unwrap();
-    let (library, log) = (file_operations::library(dir.path()), dir.path().join("log"));
+    let library = file_operations::library(dir.path());
+    let log = dir.path().join("log");
     let folder = dir.path().join("engine");
     let child = this_test(&folder)
         .env("LD_PRELOAD", &library)
@@ -200,7 +201,8 @@ fn a_filter_runs_on_the_merging_thread_without_locks_and_its_error_only_ends_the
     let dir = tempfile::tempdir().unwrap();
     let (keyspace, database) = tree(dir.path(), Some(Arc::new(Calls)));
     one_deleted(&keyspace, &database);
-    let (inner, inner_database) = (keyspace.clone(), database.clone());
+    let inner = keyspace.clone();
+    let inner_database = database.clone();
     IN_FILTER.set(Some(Box::new(move || {
         merge(&inner_database, &inner, Arc::new(PullDown(0, 1))).unwrap();
         merge(&inner_database, &inner, Arc::new(PullDown(5, 6))).expect("it declines files that are being merged");

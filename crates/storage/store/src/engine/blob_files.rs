@@ -35,7 +35,8 @@ fn stale_files(keyspace: &Keyspace, share_min: f64) -> Vec<StaleFile> {
         // The sum of a map is the only way to read an entry.
         let mut alone = FragmentationMap::default();
         alone.insert(*id, *dead);
-        let (dead, bytes) = (alone.stale_bytes(), version.blob_files.get(*id)?.path().metadata().ok()?.len());
+        let dead = alone.stale_bytes();
+        let bytes = version.blob_files.get(*id)?.path().metadata().ok()?.len();
         Some(StaleFile { id: *id, live_bytes: bytes.saturating_sub(dead), dead_share: dead as f64 / bytes as f64 })
     });
     let mut stale: Vec<_> = stale.filter(|file| file.dead_share >= share_min).collect();
@@ -45,7 +46,8 @@ fn stale_files(keyspace: &Keyspace, share_min: f64) -> Vec<StaleFile> {
 
 /// The keys of a level whose values are in these files. `None` if it has none.
 fn keys_in(keyspace: &Keyspace, level: u8, files: &BTreeSet<u64>) -> lsm_tree::Result<Option<MovedKeys>> {
-    let (version, mut keys) = (keyspace.tree.current_version(), None::<MovedKeys>);
+    let version = keyspace.tree.current_version();
+    let mut keys = None::<MovedKeys>;
     for table in version.level(level.into()).into_iter().flat_map(|level| level.iter()).flat_map(|run| run.iter()) {
         let linked = table.list_blob_file_references()?.unwrap_or_default();
         if !linked.iter().any(|file| files.contains(&file.blob_file_id)) {
@@ -81,7 +83,8 @@ impl Run {
             if !self.has_room(bytes)? {
                 return Ok(Some(bytes));
             }
-            let (most, mut files) = (self.allowance.ample().min(bytes + MOVED_BYTES_MAX), BTreeSet::from([first.id]));
+            let most = self.allowance.ample().min(bytes + MOVED_BYTES_MAX);
+            let mut files = BTreeSet::from([first.id]);
             while let Some(next) = stale.pop_if(|next| bytes + next.live_bytes <= most) {
                 bytes += next.live_bytes;
                 files.insert(next.id);

@@ -182,7 +182,8 @@ pub(super) fn relieve(open: &Open, keyspace: &Keyspace) -> Result<(), EngineErro
 
 /// The entries that all merges of a keyspace will write, if each marker removes one.
 fn planned_entries(keyspace: &Keyspace) -> u64 {
-    let (version, mut above) = (keyspace.tree.current_version(), 0u64);
+    let version = keyspace.tree.current_version();
+    let mut above = 0u64;
     let merged = version.iter_levels().map(|level| {
         let tables = level.iter().flat_map(|run| run.iter());
         above += tables.map(|table| table.metadata.item_count - table.tombstone_count()).sum::<u64>();
@@ -364,7 +365,9 @@ impl Run {
         moved: &MovedKeys,
     ) -> Result<bool, EngineError> {
         self.pace()?;
-        let (run, merged, mut began) = (self.clone(), keyspace.clone(), Instant::now());
+        let run = self.clone();
+        let merged = keyspace.clone();
+        let mut began = Instant::now();
         self.open.merging.deep.fetch_add(usize::from(upper > 1), Ordering::AcqRel);
         let checkpoint = move || run.checkpoint(&merged, upper, &mut began);
         let edits = Edits { moved: moved.clone(), drops_barrier_key: upper > 0 };
@@ -391,7 +394,8 @@ impl Run {
     /// Flushes the keyspace, and waits until no snapshot is older. The files that were replaced are then deleted.
     pub(super) fn release(&self, keyspace: &Keyspace) -> Result<(), EngineError> {
         let supervisor = &self.open.database.supervisor;
-        let (now, mut wait) = (supervisor.seqno.get(), WAIT);
+        let now = supervisor.seqno.get();
+        let mut wait = WAIT;
         loop {
             self.open.flush(keyspace)?;
             if supervisor.snapshot_tracker.get_seqno_safe_to_gc() >= now {

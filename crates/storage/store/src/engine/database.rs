@@ -137,7 +137,8 @@ impl Open {
         if let Err(error) = stored_settings::while_closed(path, |_| room::put_barrier_on_closed(settings)) {
             tracing::warn!(%error, "the engine's next merge may have too little room");
         }
-        let (merging, floor_bytes) = (Arc::<Merging>::default(), settings.floor_bytes);
+        let merging = Arc::<Merging>::default();
+        let floor_bytes = settings.floor_bytes;
         let checkpoints = Arc::new(Checkpoints { merging: merging.clone(), folder: path.clone(), floor_bytes });
         let database = Database::builder(path)
             .cache_size(settings.cache_bytes)

@@ -67,7 +67,8 @@ impl Gaps {
 
     /// Notes that a snapshot, which was taken during the watch, has no key in this range.
     pub(super) fn note(&mut self, empty: Range<Bytes>, snapshot: u64, watch: &Watch) {
-        let (mut start, mut gap) = (empty.start, Gap { end: empty.end, since: snapshot, last_use: self.uses });
+        let mut start = empty.start;
+        let mut gap = Gap { end: empty.end, since: snapshot, last_use: self.uses };
         if start >= gap.end {
             return;
         }
@@ -76,7 +77,9 @@ impl Gaps {
         {
             let first = first.clone();
             let other = self.remove(&first);
-            (gap.end, gap.since, start) = (gap.end.max(other.end), gap.since.max(other.since), start.min(first));
+            gap.end = gap.end.max(other.end);
+            gap.since = gap.since.max(other.since);
+            start = start.min(first);
         }
         self.insert(start, gap);
         watch.lock().iter().for_each(|key| self.split(key));

@@ -230,7 +230,8 @@ mod tests {
     #[test]
     fn what_was_deleted_goes_slice_by_slice_and_what_has_another_name_stays_whole() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, kept) = (dir.path().join("1.jnl"), dir.path().join("kept"));
+        let path = dir.path().join("1.jnl");
+        let kept = dir.path().join("kept");
         write(&path, 3);
         write(&dir.path().join("2.jnl"), 3);
         fs::hard_link(dir.path().join("2.jnl"), &kept).unwrap();

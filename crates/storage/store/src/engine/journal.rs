@@ -73,7 +73,8 @@ impl Active {
         match rustix::fs::openat(&self.folder, &self.next, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
             Ok(next) => {
                 self.id += 1;
-                (self.file, self.next) = (next.into(), name_of(self.id + 1));
+                self.file = next.into();
+                self.next = name_of(self.id + 1);
                 Ok(true)
             }
             Err(Errno::NOENT) => Ok(false),
@@ -146,7 +147,8 @@ impl JournalSync {
 
     fn sync_active(&self) -> io::Result<()> {
         let mut active = self.active.lock();
-        let (usual, now) = (&self.usual_sync_bytes, self.unsynced_bytes.swap(0, Ordering::Relaxed));
+        let usual = &self.usual_sync_bytes;
+        let now = self.unsynced_bytes.swap(0, Ordering::Relaxed);
         usual.store((usual.load(Ordering::Relaxed) * (SYNCS_AVERAGED - 1) + now) / SYNCS_AVERAGED, Ordering::Relaxed);
         let active = match &mut *active {
             Some(active) => active,
@@ -274,7 +276,8 @@ fn only_zeroes(path: &Path, from: u64) -> io::Result<bool> {
     let mut file = File::open(path)?;
     file.seek(io::SeekFrom::Start(from))?;
     // A comparison of slices is fast without optimisation, too. The store stands still meanwhile.
-    let (mut buffer, zeroes) = (vec![0; 1 << 20], vec![0; 1 << 20]);
+    let mut buffer = vec![0; 1 << 20];
+    let zeroes = vec![0; 1 << 20];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(true),

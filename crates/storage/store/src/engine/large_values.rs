@@ -65,7 +65,8 @@ impl LargeValues {
             compressed_options(memtable_bytes).with_kv_separation(Some(blobs))
         };
         let keyspace = database.keyspace(KEYSPACE, options).map_err(engine_error)?;
-        let (batches, expected) = (count_in(&keyspace)?, count_in(records)?);
+        let batches = count_in(&keyspace)?;
+        let expected = count_in(records)?;
         if batches != expected {
             return Err(EngineError::Damaged(format!(
                 "the large values have {batches} batches and their keys {expected}: a journal is damaged or missing"

@@ -240,7 +240,8 @@ pub trait Reading: Send + Sync {
         if backward {
             entries.reverse();
         }
-        let (mut taken, mut bytes) = (0, 0);
+        let mut taken = 0;
+        let mut bytes = 0;
         while taken < entries.len().min(scan.limit) && (taken == 0 || bytes < scan.bytes_max) {
             bytes += entries[taken].0.len() + entries[taken].1.len();
             taken += 1;

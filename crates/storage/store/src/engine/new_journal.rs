@@ -104,7 +104,8 @@ mod tests {
     /// Checks that earlier keys are there, writes a key, and exits at once, whatever its threads are doing.
     fn child_writes_and_ends_at_once(order: &str) {
         let (key, folder) = order.split_once(' ').unwrap();
-        let (key, folder) = (key.parse().unwrap(), Path::new(folder));
+        let key = key.parse().unwrap();
+        let folder = Path::new(folder);
         let before = journal::newest(folder).unwrap();
         let engine = open(folder);
         assert!((0..key).all(|key| engine.get(Space::Data, &[key]).unwrap().is_some()), "before {key}");

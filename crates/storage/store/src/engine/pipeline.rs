@@ -171,7 +171,8 @@ impl<E: Engine> Engine for Pipeline<E> {
         let _ = self.shared.wait(|_| true);
         self.shared.engine.reopen()?;
         let mut slot = self.shared.slot.lock();
-        (slot.changes, slot.failure) = (None, None);
+        slot.changes = None;
+        slot.failure = None;
         Ok(())
     }
 

@@ -187,7 +187,8 @@ impl<E: Engine> Engine for Recent<E> {
     }
 
     fn recent(&self) -> RecentStats {
-        let (found, missed) = (self.records.hits(), self.records.misses());
+        let found = self.records.hits();
+        let missed = self.records.misses();
         RecentStats { bytes: self.records.weight(), found, missed }
     }
 

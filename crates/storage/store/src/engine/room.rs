@@ -72,14 +72,18 @@ fn merge_bytes(levels: &[u64]) -> u64 {
         // Level 0 gets a new level to merge into.
         return levels[0];
     }
-    let (mut bytes, mut arriving, mut limit) = (levels[0] + levels[top], levels[0], TOP_LEVEL_BYTES);
+    let mut bytes = levels[0] + levels[top];
+    let mut arriving = levels[0];
+    let mut limit = TOP_LEVEL_BYTES;
     for pair in levels[top..].windows(2) {
-        let (upper, lower) = (pair[0] + arriving, pair[1]);
+        let upper = pair[0] + arriving;
+        let lower = pair[1];
         arriving = 0;
         if upper > limit {
             // One file of the upper level, the files below it, and one more at each end.
             let window = (lower / (upper / TABLE_BYTES) + 2 * TABLE_BYTES).min(WINDOW_TABLES * TABLE_BYTES).min(lower);
-            (bytes, arriving) = (bytes + TABLE_BYTES + window, TABLE_BYTES);
+            bytes = bytes + TABLE_BYTES + window;
+            arriving = TABLE_BYTES;
         }
         limit *= 10;
     }
@@ -144,7 +148,8 @@ pub(super) fn put_barrier_on_closed(settings: &FjallSettings) -> lsm_tree::Resul
     let config = Config::new(folder, SequenceNumberCounter::default(), SequenceNumberCounter::default());
     // This deletes unfinished files.
     let tree = config.data_block_compression_policy(CompressionPolicy::all(compression)).open()?;
-    let (levels, room) = (level_sizes(&tree), room()?);
+    let levels = level_sizes(&tree);
+    let room = room()?;
     if (1..room).contains(&levels[0]) && levels[1] == 0 && merge_bytes(&levels) > room {
         tree.compact(Arc::new(PullDown(0, 1)), SeqNo::MAX)?;
     }

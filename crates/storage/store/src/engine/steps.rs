@@ -108,7 +108,8 @@ impl Run {
     ) -> Result<Option<u64>, EngineError> {
         let tables = || keyspace.tree.level_table_count(level.into());
         // The files that steps have replaced. They go at a flush, which costs as much as a small step.
-        let (mut replaced, mut lacked) = (0, None);
+        let mut replaced = 0;
+        let mut lacked = None;
         while let Some(Step { strategy, bytes, .. }) = next_step(keyspace, level, table_bytes) {
             if replaced > 0 && replaced + bytes > self.allowance.ample() {
                 self.release(keyspace)?;
@@ -142,7 +143,8 @@ impl Run {
     /// Rewrites a level as narrow files. Only a step into the level can do that, so it brings a flush down to the level
     /// above. Each of our flushes has the lowest and the highest key, so this step takes the whole level.
     fn split(self: &Rc<Run>, keyspace: &Keyspace, level: u8) -> Result<(), EngineError> {
-        let (sizes, at) = (level_sizes(&keyspace.tree), usize::from(level));
+        let sizes = level_sizes(&keyspace.tree);
+        let at = usize::from(level);
         let is_wide = keyspace.tree.level_table_count(at) < Some(PIECES as usize / 2);
         if level < 3 || !is_wide || !self.has_room(sizes[..=at].iter().sum())? {
             return Ok(());

@@ -37,7 +37,8 @@ pub(super) const NO_BLOB_FILES: f32 = 0.0;
 
 /// Writes nothing if the database is new, is in use, or has these options already.
 pub(super) fn set(folder: &Path, memtable_bytes: u64, compressed: bool) -> lsm_tree::Result<()> {
-    let (size, share) = (memtable_bytes.to_le_bytes(), NO_BLOB_FILES.to_le_bytes());
+    let size = memtable_bytes.to_le_bytes();
+    let share = NO_BLOB_FILES.to_le_bytes();
     let blocks = [&[1][..], &COMPRESSED_BLOCK_BYTES.to_le_bytes()].concat();
     let partitioned = [&[PARTITIONED_LEVELS.len() as u8][..], &PARTITIONED_LEVELS.map(u8::from)].concat();
     let wanted = [

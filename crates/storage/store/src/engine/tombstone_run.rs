@@ -49,7 +49,8 @@ impl Memtables {
     }
 
     fn unflushed(&self, keyspace: &Keyspace) -> Vec<Arc<Memtable>> {
-        let (active, sealed) = (keyspace.tree.active_memtable(), keyspace.sealed_memtable_count());
+        let active = keyspace.tree.active_memtable();
+        let sealed = keyspace.sealed_memtable_count();
         let known = self.0.lock();
         let older = known.iter().filter_map(Weak::upgrade).filter(|older| older.id() != active.id());
         older.take(sealed).chain([active.clone()]).collect()

@@ -50,9 +50,12 @@ impl View {
     /// See [`Reading::range`](super::Reading::range).
     pub(super) fn range(&self, open: &Open, scan: &Scan<'_>, from: &[u8], backward: bool) -> Result<Page, EngineError> {
         let all = keys_of(scan, from);
-        let (mut page, mut bytes, mut rest) = (Page::default(), 0, all.clone());
+        let mut page = Page::default();
+        let mut bytes = 0;
+        let mut rest = all.clone();
         // The dead entries since the last one that was found, and the limit for the next stretch.
-        let (mut run, mut dead) = (0, FIRST_TOMBSTONE_RUN);
+        let mut run = 0;
+        let mut dead = FIRST_TOMBSTONE_RUN;
         loop {
             open.gaps.lock().jump(&mut rest, backward, self.snapshot.seqno());
             if rest.is_empty() {

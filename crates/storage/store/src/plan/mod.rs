@@ -101,8 +101,8 @@ impl<'a> Planner<'a> {
         sweeps: &'a mut Sweeps,
         bounds: Bounds<'a>,
     ) -> Planner<'a> {
-        let (totals, (leaves, fences, watermark, overlay, added, results_bytes, has_others)) =
-            (totals.clone(), Default::default());
+        let totals = totals.clone();
+        let (leaves, fences, watermark, overlay, added, results_bytes, has_others) = Default::default();
         Planner {
             live,
             settings,
@@ -143,7 +143,8 @@ impl<'a> Planner<'a> {
             }
             Op::Update { key, update, limit, wall_ms, hint_for, epoch, .. } => {
                 self.check_fence(&key, hint_for, epoch)?;
-                let (place, minter) = (self.place(&key, hint_for)?, self.minter());
+                let place = self.place(&key, hint_for)?;
+                let minter = self.minter();
                 let next =
                     apply::update(place.current.as_ref(), &update, limit, wall_ms, &minter, || self.epochs.take());
                 self.settle(place, &key, next).map(OpOutcome::Applied)
@@ -171,7 +172,8 @@ impl<'a> Planner<'a> {
     /// Ends the batch. `before` are the totals at its beginning, and `notes` those of earlier batches.
     pub fn finish(mut self, before: &Totals, notes: &Notes) -> Planned {
         // With room for the note of the leaves, and for the totals.
-        let (mut batch, mut hinted) = (Batch::with_capacity(self.overlay.len() + 2), BTreeSet::new());
+        let mut batch = Batch::with_capacity(self.overlay.len() + 2);
+        let mut hinted = BTreeSet::new();
         for ((space, key), value) in self.overlay {
             match value {
                 Some(value) => {

@@ -55,7 +55,9 @@ impl Planner<'_> {
         let prefix = &partition_prefix(partition);
         let (found, go_on) = self.some_records(Space::Data, prefix, limit.max(1))?;
         let end = go_on.is_none();
-        let (mut removals, mut copies, mut strays) = (Vec::with_capacity(found.len()), Vec::new(), Vec::new());
+        let mut removals = Vec::with_capacity(found.len());
+        let mut copies = Vec::new();
+        let mut strays = Vec::new();
         for (storage_key, value) in found {
             let Ok(key) = RecordKey::decode(&storage_key) else {
                 // This is not a key of ours. It is in no count and no tree.
@@ -111,7 +113,8 @@ impl Planner<'_> {
         let Some(set) = apply::pruned(&before, actors) else { return Ok(OpOutcome::Pruned(false)) };
         // If the record's own actor was just removed, the node must not go on counting under it, or a dot would be
         // used twice.
-        let (node, incarnation) = (self.settings.node, self.settings.incarnation);
+        let node = self.settings.node;
+        let incarnation = self.settings.incarnation;
         let known = |key_epoch: &u64| {
             let actor = Actor { node, incarnation, key_epoch: *key_epoch };
             set.causality().highest(&actor) == before.causality().highest(&actor)
@@ -134,7 +137,8 @@ impl Planner<'_> {
             return Ok(OpOutcome::Mended(false));
         };
         let removal = Removal::of(key.clone(), &value);
-        let (partition, leaf) = (key.partition(), self.leaf_of(key));
+        let partition = key.partition();
+        let leaf = self.leaf_of(key);
         let sum = match removal.digest {
             Some(_) => None,
             None => Some(self.leaf_sum(partition, leaf, |other| other == &storage_key[..])?),

@@ -156,7 +156,8 @@ fn hint_page(
 ) -> Result<OpOutcome, StoreError> {
     let prefix = target_prefix(target);
     let after = after.map(|key| hint_key(target, key));
-    let (after, bytes_max) = (after.as_deref(), HINT_PAGE_BYTES_MAX);
+    let after = after.as_deref();
+    let bytes_max = HINT_PAGE_BYTES_MAX;
     let scan = Scan { space: Space::Hints, prefix: &prefix, after, until: None, limit, bytes_max };
     let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
     let mut entries = Vec::with_capacity(page.entries.len());

@@ -44,13 +44,16 @@ pub(super) fn read(engine: &dyn Reading, counters: &Counters, range: &RangeRead)
         sources.push((Space::Data, Vec::new()));
     }
     let bytes_max = (range.bytes_max / sources.len().max(1)).max(1);
-    let (mut entries, mut cut) = (Vec::new(), None::<Bytes>);
+    let mut entries = Vec::new();
+    let mut cut = None::<Bytes>;
     for (space, head) in sources {
         // No key is longer, so the shortened bound selects the same keys.
         let bound = |key: &[u8], tail: &[u8]| [&head, &key[..key.len().min(ENCODED_BYTES_MAX)], tail].concat();
-        let (prefix, after) = (bound(&partition_prefix(range.partition), &[]), bound(&range.after, &[]));
+        let prefix = bound(&partition_prefix(range.partition), &[]);
+        let after = bound(&range.after, &[]);
         let until = cut.as_ref().or(range.until.as_ref()).map(|last| bound(last, &[0]));
-        let (after, until) = (Some(&after[..]), until.as_deref());
+        let after = Some(&after[..]);
+        let until = until.as_deref();
         let page = engine.scan(Scan { space, prefix: &prefix, after, until, limit: usize::MAX, bytes_max });
         let page = page.map_err(failed)?;
         if let Some((last, _)) = page.entries.last().filter(|_| !page.end) {

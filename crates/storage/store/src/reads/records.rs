@@ -30,7 +30,8 @@ pub(super) fn page(
     limit: usize,
     bytes_max: usize,
 ) -> Result<OpOutcome, StoreError> {
-    let (prefix, after) = (partition_prefix(partition), after.map(|key| &key.as_bytes()[..]));
+    let prefix = partition_prefix(partition);
+    let after = after.map(|key| &key.as_bytes()[..]);
     let scan = Scan { space: Space::Data, prefix: &prefix, after, until: None, limit, bytes_max };
     let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
     let mut entries = Vec::with_capacity(page.entries.len());
@@ -53,7 +54,8 @@ pub(super) fn leaf(
     entries_max: usize,
     bytes_max: usize,
 ) -> Result<OpOutcome, StoreError> {
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     if leaf >= shape.leaves() {
         return Ok(OpOutcome::Leaf { entries, end: true });
     }
@@ -63,7 +65,8 @@ pub(super) fn leaf(
     let mut last = Bytes::copy_from_slice(after.map_or(&from[..], |after| after.max(&from)));
     loop {
         let limit = entries_max.max(1) - entries.len();
-        let (after, bytes_read) = (Some(&last[..]), LEAF_READ_BYTES);
+        let after = Some(&last[..]);
+        let bytes_read = LEAF_READ_BYTES;
         let scan = Scan { space: Space::Data, prefix: &prefix, after, until, limit, bytes_max: bytes_read };
         let page = engine.scan(scan).map_err(|error| StoreError::running(&error))?;
         let read = page.entries.len();
@@ -96,7 +99,8 @@ pub(super) fn several(
     keys: &[RecordKey],
     bytes_max: usize,
 ) -> Vec<(RecordKey, RecordFound)> {
-    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut bytes = 0;
     for key in keys {
         let state = own(engine, key);
         count_corrupt(counters, &state);

@@ -114,7 +114,8 @@ pub(super) struct Compactor {
 
 impl Compactor {
     pub(super) fn new(shared: Arc<Shared>, engine: FjallEngine, directory: Arc<DataDir>) -> Compactor {
-        let (peak, now) = (Peak::load(directory.path()), Instant::now());
+        let peak = Peak::load(directory.path());
+        let now = Instant::now();
         shared.compaction.status.lock().is_compressed = engine.files().is_compressed;
         let deletions = Deletions::new(shared.settings.compaction_delay, now);
         Compactor {
@@ -145,9 +146,11 @@ impl Compactor {
 
     fn look(&mut self) -> Result<CompactionPhase, EngineError> {
         let shared = self.shared.clone();
-        let (control, counters) = (&shared.compaction, &shared.live.counters);
-        let (files, live, headroom) =
-            (self.engine.files(), counters.bytes() + counters.hint_bytes(), shared.headroom()?);
+        let control = &shared.compaction;
+        let counters = &shared.live.counters;
+        let files = self.engine.files();
+        let live = counters.bytes() + counters.hint_bytes();
+        let headroom = shared.headroom()?;
         let deleted = self.peak.above(live);
         self.residue = self.residue.min(files.avoidable_bytes);
         let reclaimable = deleted + files.avoidable_bytes - self.residue;
@@ -161,7 +164,9 @@ impl Compactor {
         let needs = to_begin.max(self.unfinished.unwrap_or_default().needs_bytes);
         {
             let mut status = control.status.lock();
-            (status.reclaimable_bytes, status.needs_bytes, status.percent) = (reclaimable, needs, 0);
+            status.reclaimable_bytes = reclaimable;
+            status.needs_bytes = needs;
+            status.percent = 0;
             status.is_compressed |= files.is_compressed;
         }
         let is_unfinished = self.unfinished.is_some() && headroom.is_short();
@@ -229,7 +234,8 @@ impl Compactor {
         info!(freed_bytes = freed, seconds = began.elapsed().as_secs(), is_whole, "the compaction has ended");
         self.blob_residue = after.dead_blob_bytes;
         let mut status = self.shared.compaction.status.lock();
-        (status.completed, status.reclaimed_bytes) = (status.completed + 1, status.reclaimed_bytes + freed);
+        status.completed += 1;
+        status.reclaimed_bytes += freed;
         if is_whole {
             self.peak.lower(deleted);
             self.deletions.on_compacted();

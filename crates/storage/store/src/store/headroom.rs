@@ -36,7 +36,8 @@ pub(super) struct Headroom {
 
 impl Shared {
     pub(super) fn headroom(&self) -> io::Result<Headroom> {
-        let (reserve, lead) = (self.settings.reserve_bytes, 2 * self.settings.memtable_bytes);
+        let reserve = self.settings.reserve_bytes;
+        let lead = 2 * self.settings.memtable_bytes;
         let needs = self.on_disk.as_ref().map(|engine| engine.needs()).unwrap_or_default();
         let mut headroom = Headroom { free: self.probe.lock().free_bytes()?, reserve, needs, stray: 0, lead };
         if let Some(engine) = self.on_disk.as_ref().filter(|_| headroom.is_short()) {
@@ -70,7 +71,8 @@ impl Headroom {
     /// it, because only they can make another one worthwhile.
     pub fn room_when_full(&self, is_compacting: bool) -> Room {
         let Needs { merge_bytes, is_merge_near, step_bytes, .. } = self.needs;
-        let (merge, step) = (if is_merge_near { merge_bytes } else { 0 }, if is_compacting { step_bytes } else { 0 });
+        let merge = if is_merge_near { merge_bytes } else { 0 };
+        let step = if is_compacting { step_bytes } else { 0 };
         let kept = book_keeping_bytes(self.reserve) + self.for_engine(merge.max(step));
         if self.free >= kept { Room::Deletions } else { Room::BookKeeping }
     }

@@ -163,7 +163,8 @@ impl<C: Completion> Store<C> {
     /// # Errors
     /// Returns the completion, and why the operation was not taken. Nothing was done.
     pub fn submit(&self, op: Op, completion: C) -> Result<(), (C, Busy)> {
-        let (bytes, engine) = (op.bytes(), &self.shared.live.engine);
+        let bytes = op.bytes();
+        let engine = &self.shared.live.engine;
         // The applying thread would wait for the disk once for each record, or search for it while processors idle.
         if engine.is_cold() || (self.shared.settings.has_many_processors() && !self.ops.is_empty()) {
             let mut storage_keys = Vec::new();

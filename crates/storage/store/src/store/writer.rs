@@ -76,7 +76,9 @@ pub(super) struct Health {
 
 impl Default for Health {
     fn default() -> Health {
-        let (headroom, reopen_at, reopen_wait) = (Headroom::default(), Instant::now(), REOPEN_WAIT_MIN);
+        let headroom = Headroom::default();
+        let reopen_at = Instant::now();
+        let reopen_wait = REOPEN_WAIT_MIN;
         Health { headroom, probed: None, bytes_since: 0, full: false, reopen_at, reopen_wait }
     }
 }
@@ -85,7 +87,8 @@ impl<C: Completion> Writer<C> {
     /// Runs until the store is closed. Returns true if the engine is healthy at the end.
     pub fn run(mut self) -> bool {
         let settings = self.shared.settings.clone();
-        let (mut ops, mut completions) = (Vec::new(), Vec::new());
+        let mut ops = Vec::new();
+        let mut completions = Vec::new();
         loop {
             let mut closing = false;
             let mut bytes = 0;
@@ -132,7 +135,8 @@ impl<C: Completion> Writer<C> {
     /// Refuses the operations that the disk can't take now.
     fn refuse(&mut self, ops: &mut Vec<Op>, completions: &mut Vec<(C, bool)>) {
         let Some(refusal) = self.refusal() else { return };
-        let (broken, room) = (self.core.is_broken(), self.room());
+        let broken = self.core.is_broken();
+        let room = self.room();
         let waiting = ops.drain(..).zip(completions.drain(..)).collect::<Vec<_>>();
         for (op, completion) in waiting {
             if broken || op.needs() > room {
@@ -154,7 +158,8 @@ impl<C: Completion> Writer<C> {
             let epochs_end = self.core.high_water().epochs_end;
             self.shared.update_high_water(|state| state.epochs_end = epochs_end);
         }
-        let (settings, mut waiting) = (&self.shared.settings, ops.drain(..));
+        let settings = &self.shared.settings;
+        let mut waiting = ops.drain(..);
         let bounds = Bounds {
             siblings_bytes_max: settings.siblings_bytes_max,
             results_bytes_max: 4 * settings.batch_bytes_max,
@@ -327,8 +332,11 @@ impl<C: Completion> Writer<C> {
                 return;
             }
         };
-        let (headroom, reserve) = (self.health.headroom, self.shared.settings.reserve_bytes);
-        let (free, reserved, full) = (headroom.free, headroom.reserved(), headroom.is_full(self.health.full));
+        let headroom = self.health.headroom;
+        let reserve = self.shared.settings.reserve_bytes;
+        let free = headroom.free;
+        let reserved = headroom.reserved();
+        let full = headroom.is_full(self.health.full);
         self.shared.live.counters.free.store(free, Ordering::Relaxed);
         self.shared.live.counters.reserved.store(reserved, Ordering::Relaxed);
         if full != self.health.full {

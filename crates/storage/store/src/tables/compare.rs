@@ -51,7 +51,8 @@ impl Reader<'_> {
     }
 
     pub fn list(&self, leaves: &[u32], after: Option<Bytes>) -> Result<Detail, Failure> {
-        let (mut items, mut bytes) = (Vec::new(), 0);
+        let mut items = Vec::new();
+        let mut bytes = 0;
         let end = self.walk(leaves, after, None, |storage_key, stored| {
             bytes += storage_key.len() + stored.len();
             let sum = Record::decode(storage_key, stored)
@@ -65,7 +66,8 @@ impl Reader<'_> {
     pub fn compare(&self, chunk: &Chunk) -> Result<Detail, Failure> {
         let mut read = Count::default();
         let mut unmatched: BTreeSet<u64> = chunk.sums.iter().copied().collect();
-        let (mut changes, mut bytes) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         let end = self.walk(&chunk.leaves, chunk.after.clone(), chunk.last.as_ref(), |storage_key, stored| {
             read.items += 1;
             read.bytes += (storage_key.len() + stored.len()) as u64;
@@ -210,7 +212,8 @@ impl Reader<'_> {
             }
             let Some((storage_key, _)) = page.entries.last().filter(|_| !page.end) else {
                 let Some(gap) = gap else { return Ok(true) };
-                (after, limit) = (Some(gap.end), FIRST_PAGE);
+                after = Some(gap.end);
+                limit = FIRST_PAGE;
                 continue;
             };
             (after, limit) = match (find(storage_key), layout::table_of(storage_key)) {

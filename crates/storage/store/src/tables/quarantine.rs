@@ -35,8 +35,10 @@ pub(crate) fn item_in(storage_key: &[u8], stored: Bytes) -> Option<Item> {
 }
 
 pub(crate) fn page(engine: &dyn Reading, after: Option<&[u8]>) -> Result<Vec<QuarantinedItem>, StoreError> {
-    let (prefix, after) = (node_meta_key(PREFIX), after.map(node_meta_key));
-    let (space, after) = (Space::Meta, after.as_deref());
+    let prefix = node_meta_key(PREFIX);
+    let after = after.map(node_meta_key);
+    let space = Space::Meta;
+    let after = after.as_deref();
     let scan = Scan { space, prefix: &prefix, after, until: None, limit: 256, bytes_max: 1 << 20 };
     let entries = engine.scan(scan).map_err(|error| StoreError::running(&error))?.entries;
     let read = |(place, stored): (Bytes, Bytes)| {

@@ -30,7 +30,8 @@ pub(super) fn serve(engine: &dyn Reading, live: &Live, request: &Request) -> Res
         Action::Scan { after, size } => {
             let prefix = &layout::table_prefix(partition, table);
             let after = after.as_ref().map(|key| layout::storage_key(partition, table, key));
-            let (after, (limit, bytes_max)) = (after.as_deref(), bounds(*size));
+            let after = after.as_deref();
+            let (limit, bytes_max) = bounds(*size);
             items_of(engine.scan(Scan { space: Space::Data, prefix, after, until: None, limit, bytes_max })?)
         }
         Action::Count => {
@@ -85,14 +86,16 @@ fn items_of(page: Page) -> Result<Response, Failure> {
 fn by_index(view: &dyn Reading, collection: &[u8], index: u8, query: &Query) -> Result<Response, Failure> {
     let (limit, bytes_max) = bounds(query.size);
     let mut range = Range::new(Space::Indexes, [collection, &[index]].concat().into(), query);
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     loop {
         let page = range.next(view, INDEX_PAGE.min(limit + 1), usize::MAX)?;
         for (entry, sort_key) in page.entries {
             if items.len() >= limit || bytes >= bytes_max {
                 return Ok(Response::Page { items, end: false });
             }
-            let (storage_key, order) = (Bytes::from([collection, &sort_key].concat()), &entry[collection.len() + 1..]);
+            let storage_key = Bytes::from([collection, &sort_key].concat());
+            let order = &entry[collection.len() + 1..];
             // The entries of a damaged record stay behind when it is replaced.
             let listed = |item: &Item| item.index_keys.iter().any(|key| key.index == index && key.order == order);
             if let Some(item) = get(view, &storage_key)?.filter(listed) {
@@ -118,12 +121,14 @@ struct Range {
 impl Range {
     fn new(space: Space, prefix: Bytes, query: &Query) -> Range {
         let key = |bound: &Bytes| Bytes::from([&prefix[..], bound].concat());
-        let (from, until) = (key(&query.from), query.until.as_ref().map(key));
+        let from = key(&query.from);
+        let until = query.until.as_ref().map(key);
         Range { space, prefix, from, until, backward: query.backward }
     }
 
     fn next(&mut self, engine: &dyn Reading, limit: usize, bytes_max: usize) -> Result<Page, Failure> {
-        let (space, until) = (self.space, self.until.as_deref());
+        let space = self.space;
+        let until = self.until.as_deref();
         let scan = Scan { space, prefix: &self.prefix, after: None, until, limit, bytes_max };
         let page = engine.range(scan, &self.from, self.backward)?;
         match page.entries.last().filter(|_| !page.end) {

@@ -129,7 +129,8 @@ impl TableStates {
 
     /// Replaces everything by what the engine has.
     pub fn load(&self, engine: &dyn Reading) -> Result<(), EngineError> {
-        let (limit, bytes_max) = (usize::MAX, usize::MAX);
+        let limit = usize::MAX;
+        let bytes_max = usize::MAX;
         let all = Scan { space: Space::Meta, prefix: PREFIX, after: None, until: None, limit, bytes_max };
         let mut found: BTreeMap<u16, PartitionTables> =
             self.0.iter().map(|(partition, _)| (partition.0, PartitionTables::default())).collect();

@@ -44,7 +44,8 @@ pub(super) fn partitions(engine: &dyn Reading) -> Result<Vec<u16>, EngineError> 
     loop {
         // No log position begins with these bytes.
         let behind = found.last().map(|last| [&all_of(*last)[..], &[0xff; 25]].concat());
-        let (space, after) = (Space::Meta, behind.as_deref());
+        let space = Space::Meta;
+        let after = behind.as_deref();
         let page = engine.scan(Scan { space, prefix: PREFIX, after, until: None, limit: 1, bytes_max: usize::MAX })?;
         match page.entries.first().and_then(|(key, _)| u16::take(&mut key.slice(PREFIX.len()..))) {
             Some(partition) if found.last() < Some(&partition) => found.push(partition),

@@ -50,7 +50,8 @@ impl PageId {
 
     /// The page's key in [`Space::Trees`].
     pub fn key(self) -> [u8; 4] {
-        let ([p, q], [a, b]) = (self.partition.0.to_be_bytes(), self.page.to_be_bytes());
+        let [p, q] = self.partition.0.to_be_bytes();
+        let [a, b] = self.page.to_be_bytes();
         [p, q, a, b]
     }
 

@@ -23,7 +23,8 @@ fn on_a_disk_of(mib: u64, test: impl FnOnce(&Path)) {
         return println!("small disk: passed");
     }
     let dir = tempfile::tempdir().unwrap();
-    let (script, child) = (format!("mount -t tmpfs -o size={mib}m tmpfs \"$0\" && exec \"$@\""), this_test(dir.path()));
+    let script = format!("mount -t tmpfs -o size={mib}m tmpfs \"$0\" && exec \"$@\"");
+    let child = this_test(dir.path());
     let mut unshare = Command::new("unshare");
     unshare.args(["-rm", "sh", "-c", &script]).arg(dir.path()).arg(child.get_program()).args(child.get_args());
     let output = run_to_end(unshare.envs(child.get_envs().map(|(name, value)| (name, value.unwrap()))));
@@ -58,7 +59,9 @@ fn is_taken(store: &Store<Tell>, ops: &[Op]) -> bool {
 
 /// Fills the disk with two sets of records, mixed 3:2. Deletes the smaller one, and overwrites the other.
 fn fills_deletes_and_overwrites(disk: &Path, length: usize) {
-    let (size, reserve_bytes, compaction_delay) = (free(disk), 16 * MIB, Duration::from_millis(100));
+    let size = free(disk);
+    let reserve_bytes = 16 * MIB;
+    let compaction_delay = Duration::from_millis(100);
     let settings = Settings { reserve_bytes, memtable_bytes: MIB, compaction_delay, ..small() };
     let (store, _) = Store::<Tell>::open(DataDir::take(disk.join("data")).unwrap(), settings, ME).unwrap();
     assert!(store.compaction().is_compressed);

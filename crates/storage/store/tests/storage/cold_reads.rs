@@ -26,7 +26,8 @@ fn two_reading_threads_get_helpers_and_the_store_still_closes() {
     let dir = tempfile::tempdir().unwrap();
     let settings = Settings { records_bytes: 0, cache_bytes: 1 << 20, memtable_bytes: 1 << 20, ..small() };
     let (store, _) = Store::open_with_probe(DataDir::take(dir.path()).unwrap(), settings, ME, plenty).unwrap();
-    let (done, met) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let done = Arc::new(AtomicUsize::new(0));
+    let met = Arc::new(AtomicUsize::new(0));
     assert!(store.submit(put(key("slow"), &noisy_text(4 << 20)), Meet(done.clone(), 0)).is_ok());
     until("it is in a file", || bytes_in(dir.path()) > 4 << 20 && store.engine_stats().flushes_waiting == 0);
     let ask = |meet| assert!(store.read(request(key("slow"), &[]), meet).is_ok());

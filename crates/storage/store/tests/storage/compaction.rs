@@ -74,9 +74,11 @@ fn writes_go_on_while_any_merge_is_paused() {
     let mut model: BTreeMap<u32, Bytes> = (0..300_000).map(|number| (number, noise(number.into(), 20))).collect();
     change(&engine, model.iter().map(|(number, value)| (*number, Some(value.clone()))));
     engine.compact(Allowance::default(), |_| Pace::Rest(0)).unwrap();
-    let (is_paused, has_written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let is_paused = Arc::new(AtomicBool::new(false));
+    let has_written = Arc::new(AtomicBool::new(false));
     std::thread::scope(|scope| {
-        let (pauses, goes_on) = (is_paused.clone(), has_written.clone());
+        let pauses = is_paused.clone();
+        let goes_on = has_written.clone();
         let pace = move |percent| {
             pauses.fetch_or(percent > 0, Ordering::SeqCst);
             if percent > 0 && !goes_on.load(Ordering::SeqCst) { Pace::Pause } else { Pace::Rest(0) }
@@ -166,7 +168,9 @@ fn a_compaction_waits_for_a_snapshot_and_ends_when_the_engine_is_opened_again() 
 fn every_read_has_the_last_write_while_compactions_run() {
     let seed = dynamo_test_support::chance::seed();
     let dir = tempfile::tempdir().unwrap();
-    let (engine, mut random, mut model) = (busy_engine(dir.path()), StdRng::seed_from_u64(seed), BTreeMap::new());
+    let engine = busy_engine(dir.path());
+    let mut random = StdRng::seed_from_u64(seed);
+    let mut model = BTreeMap::new();
     let compactions = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -246,7 +250,8 @@ fn wait_for(store: &Store<Tell>, phase: CompactionPhase) {
 #[long]
 #[test]
 fn a_store_that_has_shrunk_compacts_when_it_has_room_and_its_turn_even_after_a_restart() {
-    let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));
+    let dir = tempfile::tempdir().unwrap();
+    let free = Arc::new(AtomicU64::new(1 << 40));
     let store = open_with(dir.path(), &free);
     give_away_half(&store);
     wait_for(&store, CompactionPhase::Waiting);
@@ -273,7 +278,8 @@ fn a_store_that_has_shrunk_compacts_when_it_has_room_and_its_turn_even_after_a_r
 #[long]
 #[test]
 fn a_compaction_stops_when_the_disk_fills_up_and_runs_again_with_more_room() {
-    let (dir, free) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(1 << 40)));
+    let dir = tempfile::tempdir().unwrap();
+    let free = Arc::new(AtomicU64::new(1 << 40));
     let store = open_with(dir.path(), &free);
     give_away_half(&store);
     wait_for(&store, CompactionPhase::Waiting);

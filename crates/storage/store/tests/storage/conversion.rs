@@ -112,7 +112,8 @@ fn a_conversion_that_is_killed_at_any_step_loses_nothing_and_is_finished_later()
     let bytes = fs::read(&journal).unwrap();
     fs::write(journal, &bytes[..=bytes.iter().rposition(|byte| *byte != 0).unwrap()]).unwrap();
 
-    let (dir, log) = (work.path().join("data"), work.path().join("log"));
+    let dir = work.path().join("data");
+    let log = work.path().join("log");
     let convert_until = |step: usize| {
         let _ = (fs::remove_dir_all(&dir), fs::remove_file(&log));
         copy(original.path(), &dir);

@@ -11,7 +11,8 @@ use dynamo_store::{Core, CoreSettings, OpOutcome, OpenFacts, Opened, StoreError,
 use std::sync::Arc;
 
 fn settings() -> CoreSettings {
-    let (hints_bytes_max, siblings_max) = (1 << 30, 1_000);
+    let hints_bytes_max = 1 << 30;
+    let siblings_max = 1_000;
     CoreSettings { identity: ME, hints_bytes_max, siblings_max, tree_shape: Shape::default(), leaf_notes: 4 }
 }
 
@@ -26,7 +27,8 @@ fn start(engine: &MemoryEngine) -> Core {
 /// Builds a tree from the records that a scan finds.
 fn scanned(engine: &MemoryEngine, shape: Shape, partition: Partition) -> Tree {
     let prefix = partition.0.to_be_bytes();
-    let (limit, bytes_max) = (usize::MAX, usize::MAX);
+    let limit = usize::MAX;
+    let bytes_max = usize::MAX;
     let page = engine.scan(Scan { space: Space::Data, prefix: &prefix, after: None, until: None, limit, bytes_max });
     // Bytes 9 to 17 of a record's head are its digest.
     let digest = |record: &[u8]| u64::from_le_bytes(record[9..17].try_into().unwrap());
@@ -81,7 +83,8 @@ fn stored_leaves(engine: &MemoryEngine, partition: Option<u16>) -> Vec<(Bytes, B
         Some(partition) => (Space::Trees, partition.to_be_bytes().to_vec()),
         None => (Space::Meta, b"store/leaves/".to_vec()),
     };
-    let (limit, bytes_max) = (usize::MAX, usize::MAX);
+    let limit = usize::MAX;
+    let bytes_max = usize::MAX;
     engine.scan(Scan { space, prefix: &prefix, after: None, until: None, limit, bytes_max }).unwrap().entries
 }
 

@@ -125,11 +125,14 @@ fn a_key_that_is_stored_while_its_gap_is_being_found_is_not_hidden() {
 fn any_read_agrees_with_a_map_whatever_was_deleted_and_stored_again() {
     const KEYS: u32 = 6_000;
     let seed = dynamo_test_support::chance::seed();
-    let (mut random, dir) = (StdRng::seed_from_u64(seed), tempfile::tempdir().unwrap());
-    let (engine, mut model) = (busy_engine(dir.path()), BTreeMap::new());
+    let mut random = StdRng::seed_from_u64(seed);
+    let dir = tempfile::tempdir().unwrap();
+    let engine = busy_engine(dir.path());
+    let mut model = BTreeMap::new();
     for turn in 0..300 {
         let from = random.random_range(0..KEYS);
-        let (step, length) = (*[1, 1, 3, 400].choose(&mut random).unwrap(), random.random_range(0..2_000));
+        let step = *[1, 1, 3, 400].choose(&mut random).unwrap();
+        let length = random.random_range(0..2_000);
         let value = [None, None, Some(0), Some(30), Some(5_000)].choose(&mut random).unwrap();
         let step = if *value == Some(5_000) { 40 } else { step };
         let value = value.map(|length| noise(turn, length));
@@ -140,8 +143,10 @@ fn any_read_agrees_with_a_map_whatever_was_deleted_and_stored_again() {
             model.extend(value.map(|value| (number, value)));
         }
         for _ in 0..5 {
-            let (from, until) = (random.random_range(0..KEYS) / 500 * 500, random.random_range(1..KEYS + 999));
-            let (limit, backward) = (*[1, 7, 500].choose(&mut random).unwrap(), random.random());
+            let from = random.random_range(0..KEYS) / 500 * 500;
+            let until = random.random_range(1..KEYS + 999);
+            let limit = *[1, 7, 500].choose(&mut random).unwrap();
+            let backward = random.random();
             let within =
                 model.range(from..until.max(from)).map(|(number, value)| (storage_key(*number), value.clone()));
             let mut entries: Vec<_> = if backward { within.rev().collect() } else { within.collect() };

@@ -306,7 +306,8 @@ proptest! {
         engines[1].reopen().unwrap();
         for engine in &engines {
             for (space, key, _) in batches.iter().flatten() {
-                let (space, key) = (Space::ALL[*space], [&b"k"[..], key].concat());
+                let space = Space::ALL[*space];
+let key = [&b"k"[..], key].concat();
                 let expected = model.get(&(space, key.clone())).map(|value| Bytes::copy_from_slice(&[*value]));
                 prop_assert_eq!(&engine.get(space, &key).unwrap(), &expected);
                 let at_hand = engine.at_hand(space, &key);

@@ -36,7 +36,8 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let (client, replica) = (0..CLIENTS, 0..REPLICAS);
+    let client = 0..CLIENTS;
+    let replica = 0..REPLICAS;
     let value = prop_oneof![6 => (0..2u8).prop_map(Some), 1 => Just(None)];
     prop_oneof![
         6 => (client.clone(), replica.clone(), value, any::<bool>())
@@ -82,7 +83,8 @@ impl World {
                 let Next { record, dot, .. } =
                     apply::write(current, input(&context, value), &minter(replica), fresh).unwrap();
                 context.insert(dot.unwrap());
-                (self.records[replica], self.contexts[client]) = (Some(record), context);
+                self.records[replica] = Some(record);
+                self.contexts[client] = context;
             }
             Step::Read { client, replica } => {
                 self.contexts[client] = decoded(self.records[replica].as_ref()).causality().clone();
@@ -107,12 +109,14 @@ impl World {
 proptest! {
     #[test]
     fn what_readers_find_is_still_found_after_equal_versions_were_joined(steps in vec(step(), 0..60)) {
-        let (mut plain, mut joined) = (World::default(), World::default());
+        let mut plain = World::default();
+let mut joined = World::default();
         for step in steps {
             plain.take(step, false);
             joined.take(step, true);
             for replica in 0..REPLICAS {
-                let (kept, found) = (plain.values(replica), joined.values(replica));
+                let kept = plain.values(replica);
+let found = joined.values(replica);
                 prop_assert!(kept.is_subset(&found), "after {step:?} replica {replica} has {found:?}, without \
                     {kept:?}");
             }

@@ -73,7 +73,8 @@ enum Step {
 
 fn plan() -> impl Strategy<Value = Plan> {
     let key = 0u8..24;
-    let (target, partition) = (0u8..2, 0..PARTITIONS);
+    let target = 0u8..2;
+    let partition = 0..PARTITIONS;
     prop_oneof![
         8 => (key.clone(), 0u64..6, any::<bool>())
             .prop_map(|(key, epoch, over)| Plan::Put { key, epoch: epoch + 3, over }),
@@ -115,7 +116,8 @@ struct World {
 }
 
 fn everything(engine: &dyn Reading, space: Space) -> Vec<(Bytes, Bytes)> {
-    let (limit, bytes_max) = (usize::MAX, usize::MAX);
+    let limit = usize::MAX;
+    let bytes_max = usize::MAX;
     engine.scan(Scan { space, prefix: &[], after: None, until: None, limit, bytes_max }).unwrap().entries
 }
 
@@ -216,7 +218,8 @@ impl World {
             }
         }
         for partition in (0..PARTITIONS).map(Partition) {
-            let (before, now) = (self.fences.get(&partition).copied().unwrap_or(0), self.core.fence(partition));
+            let before = self.fences.get(&partition).copied().unwrap_or(0);
+            let now = self.core.fence(partition);
             assert!(now >= before, "the fence of {partition:?} fell from {before} to {now}");
             self.fences.insert(partition, now);
         }
@@ -236,7 +239,8 @@ impl World {
     fn check(&self) {
         let records = everything(&self.engine, Space::Data);
         let mut trees: BTreeMap<Partition, Tree> = BTreeMap::new();
-        let (mut bytes, mut tombstones) = (0, 0);
+        let mut bytes = 0;
+        let mut tombstones = 0;
         for (storage_key, value) in &records {
             let key = RecordKey::decode(storage_key).unwrap();
             let head = Head::decode(storage_key, value).unwrap();
@@ -305,7 +309,8 @@ proptest! {
         let results = world.core.apply(mends.chain(rebuilds).collect());
         prop_assert!(results.iter().all(Result::is_ok), "{:?}", results);
         let counters = world.core.counters();
-        let (found, records) = (counters.tombstones(), everything(&world.engine, Space::Data));
+        let found = counters.tombstones();
+let records = everything(&world.engine, Space::Data);
         let deleted = |(storage_key, value): &&(Bytes, Bytes)| {
             let record = Record::decode(storage_key, value.clone()).unwrap();
             SiblingSet::decode(record.set).unwrap().is_deleted()
@@ -402,7 +407,8 @@ fn a_core_over_files_comes_back_as_it_was() {
     let trees = |core: &Core| -> Vec<Tree> {
         (0..PARTITIONS).map(|partition| core.with_tree(Partition(partition), Tree::clone)).collect()
     };
-    let (before, clean) = (trees(&core), HighWater { clean: true, ..core.high_water() });
+    let before = trees(&core);
+    let clean = HighWater { clean: true, ..core.high_water() };
     drop(core);
     let (core, opened) = start(OpenFacts::Found(clean));
     assert!(opened.clean && !opened.lost_tail && opened.trees_rebuilt == 0, "{opened:?}");
@@ -431,7 +437,8 @@ fn once_a_fence_is_done_nothing_older_is_applied() {
                 std::thread::yield_now();
             }
             run(store, fence(&[partition], 1)).unwrap();
-            let (keys, tree) = (store.counters().keys(), store.with_tree(partition, Tree::clone));
+            let keys = store.counters().keys();
+            let tree = store.with_tree(partition, Tree::clone);
             let results = writers.into_iter().flat_map(|writer| writer.join().unwrap());
             let applied = results.filter(|told| match end_of(told).1 {
                 Ok(_) => true,

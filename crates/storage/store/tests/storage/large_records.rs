@@ -16,7 +16,8 @@ fn siblings_grow_only_up_to_their_size_and_can_always_be_merged() {
         let last = ['a', 'b', 'c'].map(|letter| applied(store, put(key("k"), &value(letter))))[2].clone();
         let refused = run(store, put(key("k"), &value('d')));
         assert!(matches!(refused, Err(StoreError::SiblingsTooLarge { .. })) && stored(store, "k").len() == 3);
-        let (state, seen) = ((last.set, last.digest), stored(store, "k").concat().repeat(2));
+        let state = (last.set, last.digest);
+        let seen = stored(store, "k").concat().repeat(2);
         assert!(matches!(run(store, hinted(merge(key("k"), &state), OTHER)), Err(StoreError::NoMemory)));
         assert_eq!(applied(store, put_over(key("k"), &seen, set_of(&state).causality().clone())).siblings, 1);
 

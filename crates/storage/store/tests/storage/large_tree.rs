@@ -166,7 +166,8 @@ fn early_steps_spare_a_fill_in_key_order_over_a_quarter_of_its_rewrites() {
         assert_holds(&engine, &expected);
         engine.merged_entries()
     };
-    let (with, without) = (rewrites(drain), rewrites(|_| ()));
+    let with = rewrites(drain);
+    let without = rewrites(|_| ());
     assert!(with < without / 4 * 3, "{with} and {without}");
 }
 
@@ -208,7 +209,8 @@ fn two_drains_a_compaction_and_writes_run_at_once() {
     let has_written = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for work in [drain, drain, compact] {
-            let (engine, has_written) = (&engine, &has_written);
+            let engine = &engine;
+            let has_written = &has_written;
             scope.spawn(move || {
                 while !has_written.load(Ordering::Relaxed) {
                     work(engine);

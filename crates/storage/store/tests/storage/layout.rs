@@ -62,7 +62,8 @@ proptest! {
     ) {
         let first = encode(&a);
         let second = encode(&(a.0, a.1.clone(), a.2.clone(), s));
-        let (low, high) = (first.clone().min(second.clone()), first.max(second));
+        let low = first.clone().min(second.clone());
+let high = first.max(second);
         let between = encode(&other);
         if low < between && between < high {
             prop_assert_eq!((other.0, other.1, other.2), (a.0, a.1, a.2));
@@ -75,7 +76,8 @@ proptest! {
         a in key(),
         s in prop::collection::vec(any::<u8>(), 0..4)
     ) {
-        let (one, other) = (encode(&a), encode(&(a.0, a.1.clone(), a.2.clone(), s)));
+        let one = encode(&a);
+let other = encode(&(a.0, a.1.clone(), a.2.clone(), s));
         prop_assert_eq!(one.tree_hash() >> 48, other.tree_hash() >> 48);
         prop_assert_eq!(one == other, one.tree_hash() == other.tree_hash());
         prop_assert_eq!(one.tree_hash(), tree_hash(one.as_bytes()));

@@ -24,14 +24,17 @@ use crate::support::*;
 /// Compacts with so much free space, and checks that it is never used up.
 fn compact_within(engine: &FjallEngine, folder: &Path, room: u64) -> Compacted {
     until("it has flushed", || engine.stats().flushes_waiting == 0);
-    let (size, most) = (bytes_in(folder) + room, Arc::new(AtomicU64::new(0)));
-    let (folder, seen) = (folder.to_owned(), most.clone());
+    let size = bytes_in(folder) + room;
+    let most = Arc::new(AtomicU64::new(0));
+    let folder = folder.to_owned();
+    let seen = most.clone();
     let free = move || {
         let used = bytes_in(&folder);
         seen.fetch_max(used, Ordering::SeqCst);
         size.saturating_sub(used)
     };
-    let (floor_bytes, reserve_bytes) = (MIB / 2, size);
+    let floor_bytes = MIB / 2;
+    let reserve_bytes = size;
     let allowance = Allowance { free: Box::new(free.clone()), floor_bytes, reserve_bytes, ..Allowance::default() };
     let compacted = engine.compact(allowance, move |_| if free() > 0 { Pace::Rest(0) } else { Pace::Stop }).unwrap();
     assert!(most.load(Ordering::SeqCst) < size);

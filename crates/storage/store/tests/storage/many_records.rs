@@ -73,7 +73,8 @@ fn pages_of_a_leaf_join_without_gap_or_overlap() {
         let whole = whole_leaf(store, 5);
         assert!(whole.len() > 8);
         for (entries_max, bytes_max) in [(1, usize::MAX), (3, usize::MAX), (usize::MAX, 1), (usize::MAX, 30), (0, 0)] {
-            let (mut joined, mut after) = (Vec::new(), None);
+            let mut joined = Vec::new();
+            let mut after = None;
             loop {
                 let (entries, end) = leaf(store, 5, after, entries_max, bytes_max);
                 assert!(entries.len() <= entries_max.max(1));

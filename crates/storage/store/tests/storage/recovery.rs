@@ -147,7 +147,8 @@ fn a_first_opening_that_was_cut_short_can_be_repeated() {
 
 /// A copy of the data directory after `count` acknowledged writes, while the store is still open.
 fn image(count: u64) -> tempfile::TempDir {
-    let (dir, copied) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let copied = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path(), settings(Durability::Fsync));
     for n in 0..count {
         applied(&store, put(key(&n.to_string()), &value(n)));

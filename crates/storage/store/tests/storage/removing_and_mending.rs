@@ -236,8 +236,10 @@ fn many_actors_without_a_version_go_whoever_they_are() {
     let state_by = |nodes: u128| {
         let mut set = SiblingSet::new();
         for node in 0..nodes {
-            let (seen, actor) = (set.causality().clone(), Actor { node, incarnation: 1, key_epoch: 1 });
-            let (dot, timestamp) = (Dot { actor, counter: 1 }, Timestamp(node as u64 + 1));
+            let seen = set.causality().clone();
+            let actor = Actor { node, incarnation: 1, key_epoch: 1 };
+            let dot = Dot { actor, counter: 1 };
+            let timestamp = Timestamp(node as u64 + 1);
             set.write(&seen, dot, timestamp, Payload::Value("v".into()), Mode::Siblings);
         }
         let encoded = set.encode();
@@ -332,7 +334,8 @@ fn a_damaged_record_is_mended_away_and_taken_again() {
     let (store, _) = in_memory(&engine, small());
     (0..30).for_each(|n| drop(applied(&store, put(in_partition(n), "v"))));
     for (n, at) in [(1, 3), (2, HEAD_BYTES + 3)] {
-        let (key, before) = (in_partition(n), tree(&store));
+        let key = in_partition(n);
+        let before = tree(&store);
         let good = state(&store, key.clone()).unwrap();
         assert!(!yes(&store, Op::Mend { key: key.clone() }), "it is whole");
         damage(&engine, &key, |_| at);

@@ -313,7 +313,8 @@ fn a_partition_is_scanned_in_pages_on_a_snapshot() {
         applied(store, put(RecordKey::new(Partition(4), b"b", b"x", None).unwrap(), "v"));
         let view = store.snapshot().unwrap();
         applied(store, put(in_partition(100), "later"));
-        let (mut found, mut after) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut after = None;
         loop {
             let scan = Read::Scan { partition: Partition(3), after: after.clone(), limit: 10, bytes_max: usize::MAX };
             let OpOutcome::Scan { entries, end } = store.read_from(&*view, &scan).unwrap() else { panic!() };

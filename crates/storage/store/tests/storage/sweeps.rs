@@ -93,7 +93,8 @@ fn record(number: u16) -> Op {
 }
 
 fn filled(write: fn(u16) -> Op) -> (Arc<Counting>, Core) {
-    let (engine, tree_shape) = (Arc::new(Counting::default()), Shape::default());
+    let engine = Arc::new(Counting::default());
+    let tree_shape = Shape::default();
     let settings =
         CoreSettings { identity: ME, hints_bytes_max: 0, siblings_max: 1, tree_shape, leaf_notes: LEAF_NOTES };
     let (mut core, _) = Core::open(engine.clone(), settings, OpenFacts::NothingKept).unwrap();

@@ -79,7 +79,8 @@ fn memory() -> (MemoryEngine, Store<Tell>) {
 }
 
 fn stored(engine: &MemoryEngine, space: Space) -> Vec<(Bytes, Bytes)> {
-    let (limit, bytes_max) = (usize::MAX, usize::MAX);
+    let limit = usize::MAX;
+    let bytes_max = usize::MAX;
     engine.scan(Scan { space, prefix: &[], after: None, until: None, limit, bytes_max }).unwrap().entries
 }
 
@@ -96,7 +97,8 @@ fn leaves(store: &Store<Tell>) -> BTreeSet<(u32, u64)> {
 /// Makes the follower equal to the leader in these leaves. Returns how many records travelled.
 fn copy(leader: &Store<Tell>, follower: &Store<Tell>, leaves: &[u32]) -> usize {
     apply(follower, TableOp::Follow(SECOND.at(0)));
-    let (mut after, mut travelled) = (None, 0);
+    let mut after = None;
+    let mut travelled = 0;
     loop {
         let list = TableRead::List { leaves: leaves.to_vec(), after: after.clone() };
         let Detail::Listed { items, end } = read(follower, list) else { panic!() };
@@ -132,7 +134,8 @@ fn the_format_on_disk_is_fixed() {
 
 #[test]
 fn a_follower_takes_writes_only_in_order_and_is_complete_only_without_a_gap() {
-    let ((_, leader), (_, follower)) = (memory(), memory());
+    let (_, leader) = memory();
+    let (_, follower) = memory();
     lead(&leader);
     let made: Vec<_> = (0..4).map(|n| changes(apply(&leader, write(TABLE, key(b"k", b""), Some(&[n]))))).collect();
     let append = |n: usize| {
@@ -191,7 +194,9 @@ fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
         let word = |chance: &mut StdRng| -> Vec<u8> {
             (0..chance.random_range(0..4)).map(|_| [0, 1, 0xFF][chance.random_range(0..3)]).collect()
         };
-        let (partition_keys, mut model, mut ops) = ([&b"a"[..], b"a\0", b"a\0\x01"], BTreeMap::new(), Vec::new());
+        let partition_keys = [&b"a"[..], b"a\0", b"a\0\x01"];
+        let mut model = BTreeMap::new();
+        let mut ops = Vec::new();
         for n in 0..400_u16 {
             let key = key(partition_keys[usize::from(n % 3)], &word(chance));
             let value = (n % 5 != 0).then(|| [&word(chance)[..], &n.to_be_bytes()].concat());
@@ -202,8 +207,10 @@ fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
         apply_all(store, ops);
 
         for n in 0..600 {
-            let (from, until) = (word(chance).into(), chance.random_bool(0.7).then(|| word(chance).into()));
-            let (index, backward) = (chance.random_bool(0.5).then_some(0), chance.random());
+            let from = word(chance).into();
+            let until = chance.random_bool(0.7).then(|| word(chance).into());
+            let index = chance.random_bool(0.5).then_some(0);
+            let backward = chance.random();
             let size = PageSize { items: chance.random_range(1..30), bytes: u32::MAX };
             let query = Query { partition_key: partition_keys[n % 3].into(), index, from, until, backward, size };
             let order = |(key, value): &(Key, Bytes)| if index.is_some() { value } else { &key.sort_key }.clone();
@@ -225,7 +232,8 @@ fn queries_by_sort_key_and_by_index_agree_with_a_sorted_map() {
 #[long]
 #[test]
 fn a_comparison_moves_only_what_differs_even_within_a_large_partition_key() {
-    let ((leader_disk, leader), (follower_disk, follower)) = (memory(), memory());
+    let (leader_disk, leader) = memory();
+    let (follower_disk, follower) = memory();
     let large =
         |n: u16, value: u8| write(TABLE, key(b"large", &n.to_be_bytes()), Some(&[value, (n >> 8) as u8, n as u8]));
     let single = |n: u16| write(TableId(u64::from(n % 9)), key(&n.to_be_bytes(), b""), Some(b"v"));
@@ -253,13 +261,15 @@ fn a_comparison_moves_only_what_differs_even_within_a_large_partition_key() {
 #[test]
 fn a_damaged_item_is_never_missing_and_a_comparison_replaces_it() {
     for damaged_byte in [3, 50] {
-        let ((_, leader), (disk, follower)) = (memory(), memory());
+        let (_, leader) = memory();
+        let (disk, follower) = memory();
         for store in [&leader, &follower] {
             lead(store);
             apply(store, write(TABLE, key(b"k", b""), Some(b"value")));
         }
         let (storage_key, record) = stored(&disk, Space::Data).remove(0);
-        let (mut record, mut batch) = (record.to_vec(), Batch::new());
+        let mut record = record.to_vec();
+        let mut batch = Batch::new();
         record[damaged_byte] ^= 1;
         batch.put(Space::Data, storage_key, record.into());
         disk.commit(batch).unwrap();
@@ -301,7 +311,8 @@ fn an_item_of_an_earlier_leader_is_quarantine_on_request_and_survives_a_power_fa
 
 #[test]
 fn an_item_with_an_unknown_part_is_stored_but_not_served() {
-    let ((_, leader), (_, follower)) = (memory(), memory());
+    let (_, leader) = memory();
+    let (_, follower) = memory();
     lead(&leader);
     let mut changes = changes(apply(&leader, write(TABLE, key(b"k", b""), Some(b"v"))));
     let locked = [&changes[0].record.take().unwrap().0[..], &[4, 0, 0, 0, 0]].concat();
@@ -319,7 +330,8 @@ fn an_item_with_an_unknown_part_is_stored_but_not_served() {
 #[test]
 fn a_table_is_not_empty_with_an_item_a_lock_or_a_drop_marker_nor_while_the_replica_catches_up() {
     let table = TableId(1 << 60);
-    let (leader, follower) = (memory().1, memory().1);
+    let leader = memory().1;
+    let follower = memory().1;
     let empty =
         |store| match read(store, TableRead::Emptiness { table, run: PartitionRun { first: PARTITION, count: 1 } }) {
             Detail::Empty(partitions) => partitions,
@@ -396,7 +408,8 @@ const THIRD: Ballot = Ballot { epoch: 1, number: 3 };
 /// Returns a replica that was complete with 600 items, and has since copied 600 others, half of them under the same
 /// keys. Also returns its items, index entries and leaves from before.
 fn half_caught_up() -> (MemoryEngine, Store<Tell>, Snapshot) {
-    let ((_, leader), (engine, follower)) = (memory(), memory());
+    let (_, leader) = memory();
+    let (engine, follower) = memory();
     for (store, numbers, value) in [(&follower, 0..600_u16, b"old"), (&leader, 300..900, b"new")] {
         lead(store);
         apply_all(store, numbers.map(|n| write(TABLE, key(&n.to_be_bytes(), b""), Some(value))));
@@ -469,7 +482,8 @@ fn a_damaged_undo_record_gives_a_damaged_item_and_a_blank_disk_keeps_none() {
     while revert(&store) {}
     assert_eq!(serve(&store, TABLE, Action::Get(key(&7_u16.to_be_bytes(), b""))), Err(Error::Damaged));
 
-    let ((_, leader), (engine, blank)) = (memory(), memory());
+    let (_, leader) = memory();
+    let (engine, blank) = memory();
     lead(&leader);
     apply(&leader, write(TABLE, key(b"k", b""), Some(b"v")));
     assert_eq!(copy(&leader, &blank, &Vec::from_iter(leaves(&leader).into_iter().map(|(leaf, _)| leaf))), 1);

@@ -9,7 +9,8 @@ use crate::authority::{Authority, Folder, Validity, node};
 
 #[test]
 fn what_fits_together_is_loaded_with_its_name_and_fingerprints_and_serves_both_sides() {
-    let (folder, authority) = (Folder::new(), Authority::new("one"));
+    let folder = Folder::new();
+    let authority = Authority::new("one");
     let files = folder.files(&authority, &node("a"));
     let material = Material::load(&files).unwrap();
     assert_eq!(material.names, [node("a")]);
@@ -23,7 +24,9 @@ fn what_fits_together_is_loaded_with_its_name_and_fingerprints_and_serves_both_s
 
 #[test]
 fn a_bundle_of_two_is_two_fingerprints_in_whatever_order() {
-    let (folder, one, other) = (Folder::new(), Authority::new("one"), Authority::new("other"));
+    let folder = Folder::new();
+    let one = Authority::new("one");
+    let other = Authority::new("other");
     let files = folder.files(&one, &node("a"));
     folder.put("trust", &format!("{}{}", one.pem, other.pem));
     let both = Material::load(&files).unwrap();
@@ -40,7 +43,8 @@ fn a_bundle_of_two_is_two_fingerprints_in_whatever_order() {
 
 #[test]
 fn a_key_of_another_pair_is_refused_until_its_certificate_is_there() {
-    let (folder, authority) = (Folder::new(), Authority::new("one"));
+    let folder = Folder::new();
+    let authority = Authority::new("one");
     let files = folder.files(&authority, &node("a"));
     let (certificate, key) = authority.sign(&node("a"), Validity::Now);
     folder.put("key", &key);
@@ -51,7 +55,8 @@ fn a_key_of_another_pair_is_refused_until_its_certificate_is_there() {
 
 #[test]
 fn what_is_missing_or_rubbish_is_told_with_its_file_and_no_key_is_repeated() {
-    let (folder, authority) = (Folder::new(), Authority::new("one"));
+    let folder = Folder::new();
+    let authority = Authority::new("one");
     let files = folder.files(&authority, &node("a"));
     let key = fs::read_to_string(&files.key).unwrap();
     for (name, text, says) in [
@@ -74,7 +79,8 @@ fn what_is_missing_or_rubbish_is_told_with_its_file_and_no_key_is_repeated() {
 
 #[test]
 fn a_caller_has_one_token_and_no_spaces_in_it() {
-    let (folder, authority) = (Folder::new(), Authority::new("one"));
+    let folder = Folder::new();
+    let authority = Authority::new("one");
     let files = |token: &str| CallerFiles {
         trust: folder.put("trust", &authority.pem),
         certificate: None,

@@ -64,7 +64,8 @@ const REQUIRED: server::Certificates = server::Certificates::Required;
 #[tokio::test]
 async fn nodes_of_one_authority_meet_by_name_wherever_they_are() {
     let ours = Authority::new("ours");
-    let (one, two) = (material(&ours, "one", false, &ours), material(&ours, "two", false, &ours));
+    let one = material(&ours, "one", false, &ours);
+    let two = material(&ours, "two", false, &ours);
     let met = meet(&two, as_node(&one, "two"), REQUIRED).await;
     assert_eq!((met.server, met.client), (Ok(vec![node("one")]), Ok(())));
     let met = meet(&two, as_node(&one, "three"), REQUIRED).await;
@@ -73,7 +74,8 @@ async fn nodes_of_one_authority_meet_by_name_wherever_they_are() {
 
 #[tokio::test]
 async fn another_authority_and_an_expired_certificate_are_refused_by_whichever_end_sees_it() {
-    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
+    let ours = Authority::new("ours");
+    let theirs = Authority::new("theirs");
     let one = material(&ours, "one", false, &ours);
     let met = meet(&one, as_node(&material(&theirs, "two", false, &ours), "one"), REQUIRED).await;
     assert!(met.server.unwrap_err().contains("not trusted here"));

@@ -6,7 +6,8 @@ use crate::history::{WriteId, WriteOutcome};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let (key, lost) = lost(evidence).next()?;
-    let (record, standing) = (evidence.history.write(lost), &evidence.ending(key).standing);
+    let record = evidence.history.write(lost);
+    let standing = &evidence.ending(key).standing;
     let what = format!(
         "write {lost} of client-{} was acknowledged at {:.3} s and is lost: {standing:?} stand, and none has seen it",
         record.client,

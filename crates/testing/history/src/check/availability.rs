@@ -48,7 +48,9 @@ mod tests {
         let found = |guarantee, outcome, took_us: Option<u64>| {
             let mut history = histories::history(&[&[]]);
             let write = &mut history.writes[0];
-            (write.guarantee, write.outcome, write.ended_us) = (guarantee, outcome, took_us);
+            write.guarantee = guarantee;
+            write.outcome = outcome;
+            write.ended_us = took_us;
             check(&Evidence::new(&terms, &history, &ending(&[0]))).is_some()
         };
         assert!(!found(Guarantee::Succeeds, WriteOutcome::Acknowledged, Some(9)));
@@ -59,7 +61,8 @@ mod tests {
         assert!(found(Guarantee::FailsAtOnce, WriteOutcome::NotWritten, Some(2 * AT_ONCE_US)));
         assert!(found(Guarantee::FailsAtOnce, WriteOutcome::Acknowledged, Some(9)));
         let mut history = histories::history(&[&[]]);
-        (history.writes[0].ended_us, history.writes[0].guarantee) = (None, Guarantee::Succeeds);
+        history.writes[0].ended_us = None;
+        history.writes[0].guarantee = Guarantee::Succeeds;
         void_guarantees(&mut history.writes);
         assert_eq!(history.writes[0].guarantee, Guarantee::None);
     }

@@ -6,7 +6,8 @@ use crate::history::{BackedUp, Collected, History, WriteId};
 
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     evidence.history.backed_up.iter().find_map(|saved| {
-        let (began, found) = (saved.began_us as f64 / 1e6, &saved.found);
+        let began = saved.began_us as f64 / 1e6;
+        let found = &saved.found;
         let what = format!("the backup that began at {began:.3} s has {found:?}: {}", fault(evidence, saved)?);
         Some(Violation::new("backup", Some(saved.key), what))
     })

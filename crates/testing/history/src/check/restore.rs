@@ -7,7 +7,8 @@ use crate::history::{Restored, WriteId};
 pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     let history = evidence.history;
     let guarantees = |restored: &&Restored| {
-        let (bucket, n) = (evidence.bucket(restored.key), evidence.terms.replication);
+        let bucket = evidence.bucket(restored.key);
+        let n = evidence.terms.replication;
         let (r, w) = bucket.quorums(n);
         bucket.strict && r + w > n && !evidence.terms.may_lose
     };

@@ -11,7 +11,8 @@ pub fn check(evidence: &Evidence<'_>) -> Option<Violation> {
     }
     let history = evidence.history;
     let guarantees = |key: u16| {
-        let (bucket, n) = (evidence.bucket(key), evidence.terms.replication);
+        let bucket = evidence.bucket(key);
+        let n = evidence.terms.replication;
         let (r, w) = bucket.quorums(n);
         bucket.strict && !bucket.last_write_wins && r + w > n
     };
@@ -49,7 +50,8 @@ mod tests {
 
     #[test]
     fn a_stale_read_is_noticed_where_none_may_be() {
-        let (strict, sloppy) = (terms(Bucket::STRICT), terms(Bucket::DEFAULT));
+        let strict = terms(Bucket::STRICT);
+        let sloppy = terms(Bucket::DEFAULT);
         let weak = terms(Bucket { r: Some(1), ..Bucket::STRICT });
         // The three writes are acknowledged at 5, 15 and 25.
         let mut history = histories::history(&[&[], &[0], &[]]);

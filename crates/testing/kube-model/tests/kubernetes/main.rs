@@ -50,7 +50,8 @@ struct Case {
 
 impl Case {
     fn new(name: &str, seed: u64, (client, is_newest): &Server) -> Self {
-        let (model, real) = (Model::new(name, seed, *is_newest), Real::new(name, client));
+        let model = Model::new(name, seed, *is_newest);
+        let real = Real::new(name, client);
         Self { name: name.to_owned(), model, real, before: Default::default(), done: vec![] }
     }
 
@@ -75,7 +76,8 @@ impl Case {
             self.model.act(act);
             if let Some(written) = self.real.act(act).await {
                 let written = Snapshot { set: Some(written), ..Snapshot::default() };
-                let (model, real) = (self.model.look().since(&self.before.0).set, written.since(&self.before.1).set);
+                let model = self.model.look().since(&self.before.0).set;
+                let real = written.since(&self.before.1).set;
                 assert_eq!(model, real, "{}: (the model, reality) just after the last of {:?}", self.name, self.done);
             }
         }

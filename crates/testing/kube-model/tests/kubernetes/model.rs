@@ -83,7 +83,8 @@ impl Model {
             }
             Act::Scale(to) => self.kube.edit_set(&name, |set| set.replicas = to),
             Act::Template(to) => self.kube.edit_set(&name, |set| {
-                (set.template, set.partition) = (to.to_owned(), dynamo_operator_planner::PARKED);
+                set.template = to.to_owned();
+                set.partition = dynamo_operator_planner::PARKED;
             }),
             Act::ByHand(to) => self.kube.edit_set(&name, |set| set.template = to.to_owned()),
             Act::Partition(to) => self.kube.edit_set(&name, |set| set.partition = to),

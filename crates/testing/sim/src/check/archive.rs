@@ -82,13 +82,15 @@ fn check_restore(
     undecided: &Range<u64>,
     history: &[Transaction],
 ) -> Result<(), String> {
-    let (mut items, mut replay) = (base.items.clone(), Replay::new(base.window, &base.mark, base.from_us, time_us));
+    let mut items = base.items.clone();
+    let mut replay = Replay::new(base.window, &base.mark, base.from_us, time_us);
     for segment in segments {
         for change in replay.take(segment).map_err(|gap| format!("meets {gap:?}"))? {
             items.insert(change.key.clone(), change.value.clone().expect("no account is deleted"));
         }
     }
-    let (mut sum, mut written) = (0, BTreeSet::new());
+    let mut sum = 0;
+    let mut written = BTreeSet::new();
     for value in items.values() {
         let mut text = Vec::new();
         item_to_json(value, &mut text).expect("it is an item");

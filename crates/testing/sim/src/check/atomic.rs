@@ -16,7 +16,8 @@ fn request(partition: u16, action: Action) -> Request {
 
 /// A write that moves an amount between two accounts.
 pub fn transfer(partition: u16, chance: &mut Chance) -> Request {
-    let (accounts, amount) = (chance.some_of(ACCOUNTS, 2), chance.between(1, 1 << 32) as i64);
+    let accounts = chance.some_of(ACCOUNTS, 2);
+    let amount = chance.between(1, 1 << 32) as i64;
     let key = |account: u8| Key { partition_key: format!("account-{account}").into(), sort_key: Bytes::new() };
     let writes = vec![(key(accounts[0]), Mutation::Add(-amount)), (key(accounts[1]), Mutation::Add(amount))];
     request(partition, Action::WriteMany(writes))

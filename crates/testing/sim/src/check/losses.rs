@@ -182,7 +182,8 @@ pub fn check_losses(kernel: &mut Kernel, endings: &[Ending], quarantine: &[i64])
 }
 
 fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
-    let (shape, losses) = (kernel.shape.clone(), &kernel.losses);
+    let shape = kernel.shape.clone();
+    let losses = &kernel.losses;
     let terms = shape.plan.terms();
     // A sloppy write may have been only at fallbacks. The report says that this holds for all partitions. Without a
     // report it is a documented limit.
@@ -210,7 +211,8 @@ fn excuse_keys(kernel: &mut Kernel, endings: &[Ending]) {
     kernel.history.reads.retain(|read| excused(read.key).is_none() && !unfenced.contains(&read.key));
     for write in &mut kernel.history.writes {
         if write.outcome == WriteOutcome::Acknowledged && Some(write.began_us) < excused(write.key) {
-            (write.outcome, write.guarantee) = (WriteOutcome::Unknown, Guarantee::None);
+            write.outcome = WriteOutcome::Unknown;
+            write.guarantee = Guarantee::None;
         }
     }
 }

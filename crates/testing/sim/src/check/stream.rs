@@ -15,14 +15,17 @@ pub fn check_stream(clients: &ApiClients, scan: &Json) -> Option<String> {
     }
     let mut replayed = BTreeMap::new();
     for record in stream.records.iter().map(|record| &record["dynamodb"]) {
-        let (key, old, new) = (record["Keys"]["k"].to_string(), &record["OldImage"], &record["NewImage"]);
+        let key = record["Keys"]["k"].to_string();
+        let old = &record["OldImage"];
+        let new = &record["NewImage"];
         match replayed.insert(key, new) {
             _ if old == new => return Some(format!("{record} changes nothing")),
             Some(before) if before != old => return Some(format!("{record} follows {before}")),
             _ => {}
         }
     }
-    let (from_us, until_us) = (stream.complete_from_us().unwrap_or(u64::MAX), stream.disabled_us.unwrap_or(u64::MAX));
+    let from_us = stream.complete_from_us().unwrap_or(u64::MAX);
+    let until_us = stream.disabled_us.unwrap_or(u64::MAX);
     let missing = stream.puts.iter().find(|(number, item)| {
         let put = &clients.calls[**number];
         let is_due =

@@ -86,7 +86,8 @@ impl TypedKey {
             Some(Made { id: *id, attempt, minted: write.minted?, acknowledged_us, takers: Vec::new() })
         }));
         let takes = |later: &Made, earlier: &Made| {
-            let (attempt, name) = (later.attempt, earlier.attempt.put);
+            let attempt = later.attempt;
+            let name = earlier.attempt.put;
             let [removes, puts] = [attempt.remove, attempt.put].map(|other| name.is_some() && other == name);
             // Without a context, the node reads for the client.
             let reads_all = is_strict
@@ -139,7 +140,8 @@ impl Judge<'_> {
 
     /// A map's value names its update.
     fn of_entries(&self, shown: &BTreeMap<u8, Option<WriteId>>) -> Option<String> {
-        let (possible, mut stamps) = (Vec::from_iter(self.may_show()), BTreeMap::new());
+        let possible = Vec::from_iter(self.may_show());
+        let mut stamps = BTreeMap::new();
         for (name, id) in shown {
             let fitting =
                 possible.iter().filter(|one| one.attempt.put == Some(*name) && id.is_none_or(|id| id == one.id));

@@ -25,8 +25,8 @@ const TOKENS_AT_ONCE: usize = 3;
 impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.
     pub fn operator_changes(&mut self, request: u64, change: &Change, kernel: &mut Kernel) {
-        let (version, ring_config) =
-            (self.maintenance.machine.version(), self.maintenance.machine.ring_config().clone());
+        let version = self.maintenance.machine.version();
+        let ring_config = self.maintenance.machine.ring_config().clone();
         let next = match change {
             Change::Cancel { id } => edits::cancelled(&ring_config, *id).map(|(ring_config, _)| Some(ring_config)),
             Change::Edits { version: planned, .. } if *planned != version => {
@@ -82,7 +82,8 @@ impl Node {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
         let proof =
             DecommissionProof::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
-        let (complete, incarnation) = (proof.is_complete(), proof.incarnation);
+        let complete = proof.is_complete();
+        let incarnation = proof.incarnation;
         Some(ProofView { complete, incarnation, missing: proof.missing })
     }
 
@@ -106,7 +107,8 @@ impl Node {
 
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
         let maintenance = &self.maintenance.machine;
-        let (ring_config, known) = (maintenance.ring_config(), self.known_nodes());
+        let ring_config = maintenance.ring_config();
+        let known = self.known_nodes();
         let view = View { version: maintenance.version(), ring_config, known: &known };
         let pod = |id: NodeId| shape.pod(index_of(id));
         let pods = |ids: &[NodeId]| ids.iter().map(|id| pod(*id)).collect();

@@ -24,8 +24,8 @@ const TOKENS_AT_ONCE: usize = 3;
 impl Node {
     /// Asks for a change of the ring as this node knows it. The kernel gets the result.
     pub fn edit(&mut self, request: u64, edit: Edit, kernel: &mut Kernel) -> Result<(), String> {
-        let (version, ring_config) =
-            (self.maintenance.machine.version(), self.maintenance.machine.ring_config().clone());
+        let version = self.maintenance.machine.version();
+        let ring_config = self.maintenance.machine.ring_config().clone();
         let next = match edit {
             Edit::CreateBucket { name, last_write_wins } => {
                 return self.create_bucket(request, name, last_write_wins, kernel);
@@ -57,7 +57,8 @@ impl Node {
     fn proposed(&self, edit: Edit, ring_config: &RingConfig) -> Result<Proposed, String> {
         let ring = ring_config.ring();
         let mut members = ring.members().to_vec();
-        let (mut lost, mut incarnations) = (Vec::new(), BTreeMap::new());
+        let mut lost = Vec::new();
+        let mut incarnations = BTreeMap::new();
         let mut takes_part = |info: &NodeInfo| {
             incarnations.insert(info.id, info.incarnation);
         };
@@ -85,7 +86,8 @@ impl Node {
                 planned(ring, &members)?
             }
             Edit::Replace { node, with } => {
-                let (old, new) = (self.dead(node, ring)?, self.newcomer(with, ring_config)?);
+                let old = self.dead(node, ring)?;
+                let new = self.newcomer(with, ring_config)?;
                 members.retain(|member| member.id != old.id);
                 members.push(member_of(&new));
                 lost.push(old.id);

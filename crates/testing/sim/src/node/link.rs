@@ -81,7 +81,8 @@ impl Node {
         link.waiting_since_us = 0;
         link.heard_us = 0;
         link.pause_us = if connected { RECONNECT_MIN_US } else { (link.pause_us * 2).min(RECONNECT_MAX_US) };
-        let (pause_us, number) = (link.pause_us, class as u8);
+        let pause_us = link.pause_us;
+        let number = class as u8;
         kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class: number });
         self.tables_lost(peer, class, lost, kernel);
         if class == Class::Foreground {

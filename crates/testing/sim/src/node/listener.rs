@@ -128,7 +128,8 @@ impl Node {
         let floods = client == 0 && kernel.load.is_flooded();
         let intent = if floods { Intent { dataset: "", ..intent } } else { intent };
         let caller = Caller::new(format!("client-{client}"), Arc::new(Rights::default()));
-        let (now_us, mut claim) = (kernel.clock_us(), Claim::new(&caller, &intent, usize::MAX));
+        let now_us = kernel.clock_us();
+        let mut claim = Claim::new(&caller, &intent, usize::MAX);
         match self.listener.queue.try_begin(now_us, &mut claim) {
             Some(seat) => self.enter(visit, Some(seat), kernel),
             None => {
@@ -213,13 +214,15 @@ impl Node {
 
     fn keep_ticking(&mut self, kernel: &mut Kernel) {
         if self.listener.ticks.is_none() && self.needs_ticks(kernel.clock_us()) {
-            (self.listener.ticks, self.listener.tick_due) = (Some(0), kernel.now + TICK_US);
+            self.listener.ticks = Some(0);
+            self.listener.tick_due = kernel.now + TICK_US;
             self.at_listener(TICK_US, ListenerEvent::Tick, kernel);
         }
     }
 
     fn listener_tick(&mut self, kernel: &mut Kernel) {
-        let (now_us, ticks) = (kernel.clock_us(), self.listener.ticks.take().expect("it ticks"));
+        let now_us = kernel.clock_us();
+        let ticks = self.listener.ticks.take().expect("it ticks");
         // A call's time also runs out while its node is paused.
         if kernel.now > std::mem::replace(&mut self.listener.tick_due, kernel.now + TICK_US) {
             self.listener.pause_counts_until_us = now_us + TIMEOUT_US;
@@ -252,7 +255,8 @@ impl Node {
     fn report_to(&self, peer: u8, asks: bool, kernel: &mut Kernel) {
         if kernel.network.connected(self.me, peer) {
             let report = ListenerEvent::Report { from: self.me, report: self.listener.queue.report(), asks };
-            let (after_us, boot) = (self.shape.plan.network.latency_us.into(), kernel.boots[usize::from(peer)]);
+            let after_us = self.shape.plan.network.latency_us.into();
+            let boot = kernel.boots[usize::from(peer)];
             kernel.node_after(after_us, peer, boot, NodeEvent::Listener(Box::new(report)));
         }
     }

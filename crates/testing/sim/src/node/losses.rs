@@ -67,7 +67,8 @@ impl Node {
 
     /// The numbers in the items that this node has set aside.
     pub fn quarantine(&self) -> Vec<i64> {
-        let (mut numbers, mut after) = (Vec::new(), None);
+        let mut numbers = Vec::new();
+        let mut after = None;
         while let Ok(OpOutcome::Quarantine(items)) = self.read_now(&Read::Quarantine { after })
             && let Some(last) = items.last()
         {

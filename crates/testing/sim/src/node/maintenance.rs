@@ -123,7 +123,9 @@ impl Node {
             cover!("maintenance.answer_late");
             self.maintenance_answered(call, None, kernel);
         }
-        let (reachable, needed, durable) = (self.background_open(kernel), self.needed(), self.store.durable());
+        let reachable = self.background_open(kernel);
+        let needed = self.needed();
+        let durable = self.store.durable();
         self.drive_maintenance(kernel, |maintenance, at, effects| {
             maintenance.on_durable(durable);
             maintenance.on_reachable(reachable, needed, at, effects);

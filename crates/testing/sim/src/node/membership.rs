@@ -50,7 +50,8 @@ fn configured(node: u8, shape: &Shape) -> NodeInfo {
 }
 
 fn as_gossip(at: usize, shape: &Shape) -> GossipBucket {
-    let (bucket, settings) = (&shape.buckets[at], shape.plan.buckets[at]);
+    let bucket = &shape.buckets[at];
+    let settings = shape.plan.buckets[at];
     let mode = BucketSettings { mode: bucket.mode, data_type: bucket.data_type, ..BucketSettings::default_bucket() }
         .gossip_mode();
     let created = (EPOCH_MS, id_of(0));
@@ -154,7 +155,8 @@ impl Node {
 
     /// Passes on what the links have seen since the last check: answers, or silence while requests wait.
     pub(super) fn look_at_links(&mut self, kernel: &mut Kernel) {
-        let (now, me) = (kernel.clock_us(), self.me);
+        let now = kernel.clock_us();
+        let me = self.me;
         for peer in (0..self.shape.nodes()).filter(|peer| *peer != me) {
             let (silent, heard) = self.silence(peer, Class::Foreground, now);
             if silent > self.requests.settings.replica_us {

@@ -184,18 +184,20 @@ impl Node {
         // A peer counts as down until its streams are open.
         let status =
             |node| PeerStatus { standing: if node == me { Standing::Up } else { Standing::Down }, latency_us: 0 };
-        let (peers, links) = ((0..shape.nodes()).map(status).collect(), link::links(&shape));
+        let peers = (0..shape.nodes()).map(status).collect();
+        let links = link::links(&shape);
         let now = (kernel.clock_us(), chance.next());
         let Identity { incarnation, boot, .. } = *identity;
         let started =
             Started { incarnation, boot, nonce: temporary_incarnation, found: opened.commit, durable: opened.commit };
-        let (replaces, wall_ms) =
-            (kernel.known_bad == Some(crate::known_bad::KnownBad::FirstDisksCounted), kernel.wall_ms(me));
+        let replaces = kernel.known_bad == Some(crate::known_bad::KnownBad::FirstDisksCounted);
+        let wall_ms = kernel.wall_ms(me);
         let start = Start { started, temporary_incarnation, born, empty: opened.new, replaces, wall_ms };
         let is_member = kernel.views().last().is_some_and(|view| view.walk(dynamo_ring::Partition(0)).contains(&me));
         kernel.losses.started(me, incarnation, is_member);
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
-        let (version, ring_config) = (maintenance.machine.version(), maintenance.machine.ring_config().clone());
+        let version = maintenance.machine.version();
+        let ring_config = maintenance.machine.ring_config().clone();
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }

@@ -175,7 +175,8 @@ impl Store {
 
     fn apply_batch(&mut self, waiting: Vec<(Op, Done)>, now: u64, news: &mut Vec<StoreNews>) {
         let refused = self.refusal();
-        let (mut ops, mut dones) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
+        let mut ops = Vec::with_capacity(waiting.len());
+        let mut dones = Vec::with_capacity(waiting.len());
         for (op, done) in waiting {
             if let Some(error) = refused.as_ref().filter(|_| self.core.is_broken() || op.needs() > self.room) {
                 news.push(StoreNews::Done { done, result: Err(error.clone()) });

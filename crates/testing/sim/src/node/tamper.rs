@@ -21,8 +21,11 @@ impl Node {
             (BadTypes::PlainDelete, &mut Op::Update { ref key, ref update, wall_ms, hint_for, epoch, sync, .. })
                 if update.clears =>
             {
-                let (key, context, context_ts) = (key.clone(), update.seen.clone(), update.seen_latest);
-                let (payload, mode) = (Payload::Tombstone, Mode::Siblings);
+                let key = key.clone();
+                let context = update.seen.clone();
+                let context_ts = update.seen_latest;
+                let payload = Payload::Tombstone;
+                let mode = Mode::Siblings;
                 *op = Op::Write { key, context, context_ts, payload, mode, wall_ms, hint_for, epoch, sync };
             }
             (_, Op::Update { key, update, hint_for, .. }) => {
@@ -58,7 +61,8 @@ impl Node {
             BadTypes::SharesTakenOver if !update.clears && update.increment.is_some() => {
                 let newest = dots(own).filter(|dot| dot.actor.node == self.id().0).last();
                 let earlier = || shares(own).filter(|(dot, _)| dot.actor.node == self.id().0 && Some(*dot) != newest);
-                (update.clears, update.seen) = (true, earlier().map(|(dot, _)| dot).collect());
+                update.clears = true;
+                update.seen = earlier().map(|(dot, _)| dot).collect();
                 update.increment = Some(earlier().map(|(_, total)| total).chain(update.increment).sum());
             }
             _ => {}
@@ -67,7 +71,8 @@ impl Node {
 
     pub(super) fn tamper_with_fetched(&self, fetched: &mut Fetched, set: &SiblingSet, key: u16, kernel: &Kernel) {
         if kernel.known_bad == Some(KnownBad::Types(BadTypes::OnlyReadDots)) {
-            let (bucket, key) = (&kernel.shape.bucket_of(key).name, kernel.shape.key(key).name.as_bytes());
+            let bucket = &kernel.shape.bucket_of(key).name;
+            let key = kernel.shape.key(key).name.as_bytes();
             fetched.context = self.contexts.seal(bucket, key, &dots(set).collect(), set.max_timestamp()).into();
         }
         if let (Some(KnownBad::Types(BadTypes::EqualSharesJoined)), Typed::Counter(sum)) =
@@ -78,7 +83,8 @@ impl Node {
     }
 
     fn state(&self, key: &RecordKey, hint_for: Option<NodeId>) -> SiblingSet {
-        let (key, hints) = (key.clone(), hint_for.into_iter().collect());
+        let key = key.clone();
+        let hints = hint_for.into_iter().collect();
         match self.read_now(&Read::State { key, hints, mode: Mode::Siblings, epoch: u64::MAX, digest_only: false }) {
             Ok(OpOutcome::State(Some((set, _)))) => SiblingSet::decode(set).unwrap_or_default(),
             _ => SiblingSet::new(),

@@ -121,7 +121,8 @@ pub fn number(value: &Json) -> Option<usize> {
 
 /// Failures are no news: the plan repeats what has to happen.
 pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, history: Arc<Mutex<History>>) {
-    let (other, order) = (name(about.into()), |event| place.call(place.region, None, Work::Order(event)));
+    let other = name(about.into());
+    let order = |event| place.call(place.region, None, Work::Order(event));
     let replicas = |verb: &str| json!({ "ReplicaUpdates": [{ verb: { "RegionName": other } }] });
     let describe = async || place.api(Operation::DescribeTable, json!({})).await.unwrap_or_default()["Table"].take();
     let has =
@@ -165,7 +166,8 @@ pub async fn carry_out(Act { what, about, at_ms, .. }: Act, place: Place, histor
 }
 
 async fn write(what: ActKind, item: u16, place: &Place, history: &Mutex<History>) {
-    let (began_us, first) = (place.now_us(), history.lock().writes.len());
+    let began_us = place.now_us();
+    let first = history.lock().writes.len();
     let items = item..=item + u16::from(what == ActKind::Transact);
     let is_lasting = matches!(what, ActKind::Put | ActKind::StalePut | ActKind::Transact);
     let begun = |item| Write {

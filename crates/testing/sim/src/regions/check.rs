@@ -54,7 +54,8 @@ async fn look(places: Vec<Place>) -> Result<Agreed, Violation> {
     };
     let first = replicas(&ask(0, Operation::DescribeTable, json!({})).await?);
     let is_member = |region: &usize| *region == 0 || first.iter().any(|value| value["RegionName"] == name(*region));
-    let (members, mut common) = (Vec::from_iter((0..places.len()).filter(is_member)), None);
+    let members = Vec::from_iter((0..places.len()).filter(is_member));
+    let mut common = None;
     for &region in &members {
         let table = ask(region, Operation::DescribeTable, json!({})).await?;
         let others = replicas(&table);
@@ -88,7 +89,8 @@ async fn look(places: Vec<Place>) -> Result<Agreed, Violation> {
         let settings = (table["Table"]["AttributeDefinitions"].clone(), values);
         let (known_settings, known) = common.get_or_insert_with(|| (settings.clone(), items.clone()));
         if let Some(item) = known.keys().chain(items.keys()).find(|item| known.get(item) != items.get(item)) {
-            let (one, other) = (known.get(item), items.get(item));
+            let one = known.get(item);
+            let other = items.get(item);
             return Err(differ(format!(
                 "item {item} has the write {one:?} in region-0, and {other:?} in {}",
                 name(region)
@@ -137,7 +139,8 @@ impl Regions {
         if let Some(violation) = self.follow_runbook(first, &places) {
             return Some(violation);
         }
-        let (until, mut equal_since) = (first.kernel.now + SETTLE_US, None);
+        let until = first.kernel.now + SETTLE_US;
+        let mut equal_since = None;
         let Agreed { members, items, settings } = loop {
             match self.await_here(first, look(places.clone())) {
                 Ok(found) if *equal_since.get_or_insert(first.kernel.now) + STEADY_US <= first.kernel.now => {
@@ -255,7 +258,8 @@ impl Regions {
 
     /// A last comparison has to end without differences. With right clocks no tombstone and no entry is left.
     fn untidy(&mut self, first: &mut World, members: &[usize], is_all_due: bool) -> Option<Violation> {
-        let (place, until) = (self.place(first, 0), first.kernel.now + SETTLE_US);
+        let place = self.place(first, 0);
+        let until = first.kernel.now + SETTLE_US;
         let asked = self
             .history
             .lock()

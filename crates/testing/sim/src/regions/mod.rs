@@ -89,7 +89,8 @@ impl Regions {
         let regions = plan.regions.as_ref()?;
         let others = regions.others.iter().map(|plan| World::new(plan.clone(), Trace::Off, first.kernel.known_bad));
         let acts = regions.acts.iter().rev().filter(|act| act.at_ms < plan.run_ms).copied().collect();
-        let (wire, begun) = (Arc::new(Mutex::new(Wire::new(plan.seed, regions.delay_ms))), regions.others.len());
+        let wire = Arc::new(Mutex::new(Wire::new(plan.seed, regions.delay_ms)));
+        let begun = regions.others.len();
         let (tasks, history, given_up, erased) = Default::default();
         Some(Self {
             others: others.collect(),
@@ -202,7 +203,8 @@ impl Regions {
     }
 
     fn act(&mut self, first: &mut World, act: Act) {
-        let (region, other) = (usize::from(act.region), usize::from(act.about));
+        let region = usize::from(act.region);
+        let other = usize::from(act.about);
         self.note_risk(act.what, region, other);
         match act.what {
             ActKind::Cut => drop(self.wire.lock().cuts.insert((region, other))),
@@ -224,7 +226,8 @@ impl Regions {
             }
             ActKind::Destroy => {
                 cover!("region.destroyed");
-                let (old, now) = (&self.others[region - 1].kernel, first.kernel.now);
+                let old = &self.others[region - 1].kernel;
+                let now = first.kernel.now;
                 let plan = Plan {
                     faults: Vec::new(),
                     edits: Vec::new(),
@@ -239,7 +242,8 @@ impl Regions {
                 self.start_replicator(first, region);
             }
             _ => {
-                let (place, history) = (self.place(first, region), self.history.clone());
+                let place = self.place(first, region);
+                let history = self.history.clone();
                 self.spawn_next(Box::pin(acts::carry_out(act, place, history)));
             }
         }

@@ -92,7 +92,8 @@ impl Work {
             }
             Work::Link(call) => regions::serve_link(api, backend, call, &AdmitAll, &drop).await,
             Work::Api(operation, body) => {
-                let (rights, setting) = (&Rights::all(), &Setting::of_region("sim"));
+                let rights = &Rights::all();
+                let setting = &Setting::of_region("sim");
                 api.call(backend, Call { operation, body, rights, meter: None, setting }).await.result
             }
             Work::Order(event) => regions::order(&api.database, backend, TABLE, &event).await.map(|()| Bytes::new()),
@@ -169,8 +170,8 @@ pub struct Wire {
 
 impl Wire {
     pub fn new(seed: u64, delay_ms: u32) -> Self {
-        let ((now_us, cuts, told, numbers, due, open), chance) =
-            (Default::default(), Chance::new(seed, For::Link, 1 << 31));
+        let (now_us, cuts, told, numbers, due, open) = Default::default();
+        let chance = Chance::new(seed, For::Link, 1 << 31);
         Self { now_us, cuts, told, delay_us: u64::from(delay_ms) * 1000, chance, numbers, due, open }
     }
 
@@ -226,7 +227,8 @@ pub struct Place {
 impl Place {
     pub async fn call(&self, region: usize, node: Option<usize>, work: Work) -> Result<Bytes, String> {
         let number = {
-            let (wire, way) = (&mut *self.wire.lock(), Some((self.region, region)).filter(|(from, to)| from != to));
+            let wire = &mut *self.wire.lock();
+            let way = Some((self.region, region)).filter(|(from, to)| from != to);
             let timeout_us = if matches!(work, Work::Api(..) | Work::Rejoin(_)) { API_TIMEOUT_US } else { TIMEOUT_US };
             let number = wire.begin(way.map(|(from, to)| (to, from)), timeout_us);
             let via = node.map(|node| node as u8).ok_or(wire.chance.below(64) as u8);

@@ -23,13 +23,15 @@ pub fn faults(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Adds the tables `numbers`, `sessions` and `scratch`.
 pub(super) fn with_tables(mut plan: Plan, seed: u64) -> Plan {
-    let (mut calls, mut chance) = (Vec::new(), Chance::new(seed, For::Api, 0));
+    let mut calls = Vec::new();
+    let mut chance = Chance::new(seed, For::Api, 0);
     plan.table.iter_mut().for_each(|table| table.requests.clear());
     // Faults may let any of these fail, so clients repeat them.
     for at_ms in (2_000..20_000).step_by(1_500) {
         calls.extend([(at_ms, CreateNumbers, 0), (at_ms, CreateSessions, 0), (at_ms + 700, EnableExpiry, 0)]);
     }
-    let (numbers, mut at_ms) = (*chance.pick(&[4, 16]), 3_000);
+    let numbers = *chance.pick(&[4, 16]);
+    let mut at_ms = 3_000;
     for item in 0.. {
         at_ms += chance.below(60);
         match chance.below(4) {
@@ -55,8 +57,10 @@ pub(super) fn with_tables(mut plan: Plan, seed: u64) -> Plan {
 
 /// In some plans one clock is wrong for a while, and in some most of them.
 fn add_clock_jumps(plan: &mut Plan, chance: &mut Chance) {
-    let (nodes, at_ms) = (plan.cluster.nodes, chance.between(1_000, 15_000));
-    let (count, by_ms) = (*chance.pick(&[0, 0, 0, 1, 1, nodes / 2 + 1, nodes]), *chance.pick(&[-7_200_000, 7_200_000]));
+    let nodes = plan.cluster.nodes;
+    let at_ms = chance.between(1_000, 15_000);
+    let count = *chance.pick(&[0, 0, 0, 1, 1, nodes / 2 + 1, nodes]);
+    let by_ms = *chance.pick(&[-7_200_000, 7_200_000]);
     for node in chance.some_of(nodes, count.into()) {
         add(plan, at_ms + chance.below(500), chance.between(2_000, 10_000), Fault::Clock { node, by_ms });
     }
@@ -64,7 +68,8 @@ fn add_clock_jumps(plan: &mut Plan, chance: &mut Chance) {
 
 /// All nodes stop. Just enough of them to serve the catalog come back soon, and the others later.
 fn add_partial_start(plan: &mut Plan, chance: &mut Chance) {
-    let (nodes, at_ms) = (plan.cluster.nodes, chance.between(10_000, 12_000));
+    let nodes = plan.cluster.nodes;
+    let at_ms = chance.between(10_000, 12_000);
     let ring = Shape::new(plan.clone()).ring;
     let replicas = ring.walk(Partition(partition_of(ring.partitions(), catalog::PARTITION_KEY)));
     let early = Vec::from_iter(replicas.take(ring.replicas() / 2 + 1).map(|member| index_of(member.id)));
@@ -85,7 +90,8 @@ pub fn indexes_and_losses(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 pub fn streams(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, mut chance) = (indexes(seed, shape), Chance::new(seed, For::Api, 1 << 32));
+    let mut plan = indexes(seed, shape);
+    let mut chance = Chance::new(seed, For::Api, 1 << 32);
     if chance.permille(300) {
         let clock =
             Fault::Clock { node: any_node(&plan, &mut chance), by_ms: *chance.pick(&[-86_400_000, 86_400_000]) };
@@ -103,7 +109,8 @@ pub(super) fn with_stream(plan: Plan, chance: &mut Chance) -> Plan {
     let create = *chance.pick(&[CreateStreamed, CreateTagged]);
     let kind = |call: &ApiCall| if call.what == CreateTagged { create } else { call.what };
     let mut calls = Vec::from_iter(plan.calls.iter().map(|call| (call.at_ms.into(), kind(call), call.item)));
-    let (first_ms, run_ms) = (chance.between(2_500, 6_000), u64::from(plan.run_ms));
+    let first_ms = chance.between(2_500, 6_000);
+    let run_ms = u64::from(plan.run_ms);
     for at_ms in (first_ms..15_000).step_by(1_500) {
         calls.extend([(at_ms, EnableStream, 0), (at_ms + 700, DescribeTagged, 0)]);
     }
@@ -175,7 +182,8 @@ pub(super) fn with_archiver(mut plan: Plan, seed: u64) -> Plan {
         add_partial_start(&mut plan, &mut chance);
     }
     let mut calls = Vec::from_iter(plan.calls.iter().map(|call| (call.at_ms.into(), call.what, call.item)));
-    let (first_ms, run_ms) = (chance.between(2_000, 6_000), u64::from(plan.run_ms));
+    let first_ms = chance.between(2_000, 6_000);
+    let run_ms = u64::from(plan.run_ms);
     calls.extend((first_ms..run_ms).step_by(*chance.pick(&[30, 100])).map(|at_ms| (at_ms, Archive, 0)));
     let crashes = Vec::from_iter((0..chance.below(4)).map(|_| chance.below(run_ms)));
     calls.extend(crashes.into_iter().chain([first_ms + chance.below(200)]).map(|at_ms| (at_ms, RestartArchiver, 0)));

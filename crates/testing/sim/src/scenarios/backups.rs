@@ -66,8 +66,11 @@ pub fn of_table(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Two nodes are cut off from three others, and keep hints for them. A sixth node reaches all, and so can scan.
 fn stranded_hints(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, mut chance) = (five(seed, shape, 45_000), faults(seed));
-    (plan.cluster.nodes, plan.cluster.partitions, plan.keys) = (6, 8, 32);
+    let mut plan = five(seed, shape, 45_000);
+    let mut chance = faults(seed);
+    plan.cluster.nodes = 6;
+    plan.cluster.partitions = 8;
+    plan.keys = 32;
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::LATEST, BucketPlan { w: Some(1), ..BucketPlan::DEFAULT }];
     fill(&mut plan, Mix { get: 10, put: 15, blind: 30, update: 25, anywhere: 100, ..Mix::USUAL });
     let shape = Shape::new(plan.clone());

@@ -16,7 +16,8 @@ pub fn one_fsync(seed: u64, shape: &mut Chance) -> Plan {
     let mut chance = faults(seed);
     let mut at = 3_000;
     while at < 45_000 {
-        let (node, lasts) = (chance.below(5) as u8, chance.between(500, 8_000));
+        let node = chance.below(5) as u8;
+        let lasts = chance.between(500, 8_000);
         let power = chance.permille(700);
         add(&mut plan, at, lasts, Fault::Crash { node, power });
         at += lasts + chance.between(500, 6_000);
@@ -73,7 +74,8 @@ pub fn wiped(seed: u64, shape: &mut Chance) -> Plan {
     fill(&mut plan, Mix { anywhere: 80, get: 30, blind: 27, ..Mix::USUAL });
     let mut chance = faults(seed);
     let node = chance.below(5) as u8;
-    let (at, lasts) = (chance.between(5_000, 35_000), chance.between(200, 10_000));
+    let at = chance.between(5_000, 35_000);
+    let lasts = chance.between(200, 10_000);
     add(&mut plan, at, lasts, Fault::Wipe { node });
     if chance.permille(600) {
         // Afterwards the node reaches only one other node, which may not have what the lost disk had. So it

@@ -23,16 +23,21 @@ enum Step {
 
 pub fn long_life(seed: u64, shape: &mut Chance) -> Plan {
     use Step::*;
-    let (mut plan, chance) = (cluster(seed, shape, &[FOUNDERS], FOUNDERS, SPARES), &mut faults(seed));
-    (plan.cluster.nodes, plan.keys) = (FOUNDERS + SPARES, 16);
+    let mut plan = cluster(seed, shape, &[FOUNDERS], FOUNDERS, SPARES);
+    let chance = &mut faults(seed);
+    plan.cluster.nodes = FOUNDERS + SPARES;
+    plan.keys = 16;
     plan.table.iter_mut().for_each(|table| table.requests.clear());
     let mut steps = vec![ReplaceFounder, ReplaceFounder, ReplaceFounder, LoseDisk, LoseDisk, GrowAndShrink, RestartAll];
-    let (mut members, mut spares, mut at_ms) = (Vec::from_iter(0..FOUNDERS), FOUNDERS..FOUNDERS + SPARES, 5_000);
+    let mut members = Vec::from_iter(0..FOUNDERS);
+    let mut spares = FOUNDERS..FOUNDERS + SPARES;
+    let mut at_ms = 5_000;
     for index in (1..steps.len()).rev() {
         steps.swap(index, chance.index(index + 1));
     }
     for step in steps {
-        let (any, begin_ms) = (*chance.pick(&members), at_ms + chance.below(500));
+        let any = *chance.pick(&members);
+        let begin_ms = at_ms + chance.below(500);
         match step {
             ReplaceFounder | GrowAndShrink => {
                 let joins = spares.next().expect("there is one for each such step");

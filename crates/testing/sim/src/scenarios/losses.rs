@@ -14,7 +14,8 @@ use crate::{
 };
 
 fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
-    (plan.buckets, plan.keys) = (vec![BucketPlan::DEFAULT, BucketPlan::STRICT], 24);
+    plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
+    plan.keys = 24;
     // Few writes replace others, because those hide what was lost.
     fill(&mut plan, Mix { clients: 3, per_second: 4, get: 40, put: 5, blind: 30, update: 15, anywhere: 50 });
     plan.table = plan.table.take().filter(|_| shape.permille(750));
@@ -24,12 +25,15 @@ fn with_buckets(mut plan: Plan, shape: &mut Chance) -> Plan {
 /// A node is away, or not. Then several others lose their disks, all but one at most.
 pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
     let members = *shape.pick(&[3, 3, 5, 6]);
-    let (plan, chance) = (cluster(seed, shape, &[1, 2, 3, 3, 3, 3, 3, 4, 5], members, 1), &mut faults(seed));
-    let (mut plan, at) = (with_buckets(plan, shape), chance.between(10_000, 13_000));
+    let plan = cluster(seed, shape, &[1, 2, 3, 3, 3, 3, 3, 4, 5], members, 1);
+    let chance = &mut faults(seed);
+    let mut plan = with_buckets(plan, shape);
+    let at = chance.between(10_000, 13_000);
     let spare = plan.cluster.nodes - 1;
     slow_down(&mut plan, chance);
     let roles = chance.some_of(spare, spare.into());
-    let (survivor, lost) = (roles[0], &roles[1..=chance.between(2, u64::from(spare) - 1) as usize]);
+    let survivor = roles[0];
+    let lost = &roles[1..=chance.between(2, u64::from(spare) - 1) as usize];
     let away = [Fault::Crash { node: survivor, power: false }, cut(vec![survivor], others(&plan, &[survivor]), true)];
     if chance.permille(800) {
         let missed = chance.between(1_000, 3_000);
@@ -57,8 +61,11 @@ pub fn most_disks(seed: u64, shape: &mut Chance) -> Plan {
 /// A minority misses a join, or its end. The other members lose their disks, while the new node is away.
 pub fn after_join(seed: u64, shape: &mut Chance) -> Plan {
     let members = *shape.pick(&[3, 5, 5]);
-    let (plan, chance) = (cluster(seed, shape, &[1, 1, 2, 3, 3], members, 1), &mut faults(seed));
-    let (mut plan, joins, at) = (with_buckets(plan, shape), 7_000, chance.between(9_000, 12_000));
+    let plan = cluster(seed, shape, &[1, 1, 2, 3, 3], members, 1);
+    let chance = &mut faults(seed);
+    let mut plan = with_buckets(plan, shape);
+    let joins = 7_000;
+    let at = chance.between(9_000, 12_000);
     let spare = plan.cluster.nodes - 1;
     let roles = chance.some_of(spare, spare.into());
     let (survivors, lost) = roles.split_at(1 + chance.below(u64::from(spare - 1) / 2) as usize);
@@ -81,13 +88,18 @@ pub fn after_join(seed: u64, shape: &mut Chance) -> Plan {
 
 /// One replica misses writes. An old copy of a second one starts and reaches only the first. The third comes back last.
 pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
-    (plan.cluster.nodes, plan.run_ms) = (3, 36_000);
+    let mut plan = cluster(seed, shape, &[3], 3, 0);
+    let chance = &mut faults(seed);
+    plan.cluster.nodes = 3;
+    plan.run_ms = 36_000;
     let table = plan.table.take();
     plan = Plan { table, ..with_buckets(plan, shape) };
     let roles = chance.some_of(3, 3);
-    let (behind, node, ahead) = (roles[0], roles[1], roles[2]);
-    let (copied, at) = (chance.between(5_000, 6_000), chance.between(13_000, 15_000));
+    let behind = roles[0];
+    let node = roles[1];
+    let ahead = roles[2];
+    let copied = chance.between(5_000, 6_000);
+    let at = chance.between(13_000, 15_000);
     add(&mut plan, copied - 500, at + 500 - copied + chance.below(500), Fault::Crash { node: behind, power: false });
     add(&mut plan, copied, 50, Fault::PutBack { node });
     add(&mut plan, at, chance.between(20, 1_000), Fault::PutBack { node });
@@ -114,9 +126,11 @@ pub fn old_copy(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Each partition keeps a majority at all times.
 pub fn borne(seed: u64, shape: &mut Chance) -> Plan {
-    let (members, chance) = (*shape.pick(&[3, 6]), &mut faults(seed));
+    let members = *shape.pick(&[3, 6]);
+    let chance = &mut faults(seed);
     let mut plan = cluster(seed, shape, &[3], members, 0);
-    (plan.cluster.zones, plan.run_ms) = (3, 45_000);
+    plan.cluster.zones = 3;
+    plan.run_ms = 45_000;
     let mut plan = with_buckets(plan, shape);
     for zone in 0..3 {
         let at = 4_000 + 14_000 * u64::from(zone);

@@ -26,7 +26,8 @@ pub fn cut_some(plan: &mut Plan, count: u64) {
         let (from, to) = two_sides(&mut chance, plan, size);
         let both = chance.permille(650);
         let flap_ms = if chance.permille(250) { chance.between(50, 3_000) as u32 } else { 0 };
-        let (at, lasts) = (chance.between(3_000, u64::from(plan.run_ms)), chance.between(100, 20_000));
+        let at = chance.between(3_000, u64::from(plan.run_ms));
+        let lasts = chance.between(100, 20_000);
         add(plan, at, lasts, Fault::Cut { from, to, both, flap_ms });
     }
 }

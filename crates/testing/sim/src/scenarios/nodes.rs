@@ -22,7 +22,8 @@ pub fn crash_some(plan: &mut Plan, count: u64) {
     let mut chance = faults(plan.seed ^ 0x63);
     for _ in 0..chance.between(count.div_ceil(2), count) {
         let node = chance.below(plan.cluster.nodes.into()) as u8;
-        let (at, lasts) = (chance.between(3_000, u64::from(plan.run_ms)), chance.between(20, 12_000));
+        let at = chance.between(3_000, u64::from(plan.run_ms));
+        let lasts = chance.between(20, 12_000);
         let power = chance.permille(500);
         add(plan, at, lasts, Fault::Crash { node, power });
     }
@@ -49,7 +50,8 @@ pub fn restarts(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = five(seed, shape, 50_000);
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
-    let (lasts, gap) = (chance.between(1_500, 4_000), chance.between(0, 4_000));
+    let lasts = chance.between(1_500, 4_000);
+    let gap = chance.between(0, 4_000);
     for node in 0..plan.cluster.nodes {
         add(&mut plan, 5_000 + u64::from(node) * (lasts + gap), lasts, Fault::Restart { node });
     }

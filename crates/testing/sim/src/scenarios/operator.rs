@@ -80,7 +80,8 @@ pub fn scale(seed: u64, shape: &mut Chance) -> Plan {
         // A change waits for each node that gets a partition by it.
         if chance.permille(350) {
             let node = founder(&plan, &mut chance);
-            let (soon, lasts) = (chance.between(8_000, 14_000), chance.between(20_000, 45_000));
+            let soon = chance.between(8_000, 14_000);
+            let lasts = chance.between(20_000, 45_000);
             add(&mut plan, at + soon, lasts, Fault::Crash { node, power: true });
         }
         // The next decision comes before there are new pods, or while the ring changes. A change of the ring begins
@@ -109,7 +110,8 @@ pub fn replace(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = in_kubernetes(seed, shape, 110_000, 1);
     let mut chance = faults(seed);
     for at in [16_000, 70_000] {
-        let (node, at) = (founder(&plan, &mut chance), at + chance.below(10_000));
+        let node = founder(&plan, &mut chance);
+        let at = at + chance.below(10_000);
         let what = match chance.below(4) {
             0 => Deed::GiveUp { node },
             1 => Deed::LoseMachine { node },
@@ -121,7 +123,8 @@ pub fn replace(seed: u64, shape: &mut Chance) -> Plan {
             operator_dies(&mut plan, &mut chance, at + soon);
         }
         if chance.permille(300) {
-            let (node, soon) = (founder(&plan, &mut chance), chance.below(20_000));
+            let node = founder(&plan, &mut chance);
+            let soon = chance.below(20_000);
             add(&mut plan, at + soon, chance.between(200, 6_000), Fault::Crash { node, power: false });
         }
     }
@@ -141,7 +144,8 @@ pub fn rollout(seed: u64, shape: &mut Chance) -> Plan {
             operator_dies(&mut plan, &mut chance, at + soon);
         }
         if chance.permille(300) {
-            let (node, soon) = (founder(&plan, &mut chance), chance.between(5_000, 30_000));
+            let node = founder(&plan, &mut chance);
+            let soon = chance.between(5_000, 30_000);
             let what = if chance.permille(500) { Deed::DeletePod { node } } else { Deed::HoldUp { node, for_s: 25 } };
             deed(&mut plan, at + soon, what);
         }
@@ -182,7 +186,8 @@ pub fn chaos(seed: u64, shape: &mut Chance) -> Plan {
         deed(&mut plan, chance.between(20_000, 100_000), Deed::DeleteAllPods);
     }
     for _ in 0..chance.below(3) {
-        let (node, at) = (founder(&plan, &mut chance), chance.between(15_000, 110_000));
+        let node = founder(&plan, &mut chance);
+        let at = chance.between(15_000, 110_000);
         let what = if chance.permille(600) {
             Fault::Crash { node, power: chance.permille(500) }
         } else {
@@ -193,7 +198,8 @@ pub fn chaos(seed: u64, shape: &mut Chance) -> Plan {
     if chance.permille(300) {
         let from = vec![founder(&plan, &mut chance)];
         let to = (0..plan.cluster.nodes).filter(|node| !from.contains(node)).collect();
-        let (at, lasts) = (chance.between(15_000, 90_000), chance.between(1_000, 20_000));
+        let at = chance.between(15_000, 90_000);
+        let lasts = chance.between(1_000, 20_000);
         add(&mut plan, at, lasts, Fault::Cut { from, to, both: chance.permille(700), flap_ms: 0 });
     }
     plan

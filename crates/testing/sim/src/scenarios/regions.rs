@@ -16,15 +16,17 @@ use crate::{
 /// Six nodes in three zones, with 100 ms between the zones in each direction.
 fn three_sites(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = cluster(seed, shape, &[3], 6, 0);
-    (plan.cluster.zones, plan.network.zone_us, plan.keys) = (3, 100_000, 16);
+    plan.cluster.zones = 3;
+    plan.network.zone_us = 100_000;
+    plan.keys = 16;
     plan
 }
 
 /// Without faults, nothing waits for another site unless its quorum needs that.
 pub fn sites(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = three_sites(seed, shape);
-    (plan.buckets, plan.cluster.collect_every_ms) =
-        (vec![BucketPlan { r: Some(1), w: Some(1), ..BucketPlan::DEFAULT }], 0);
+    plan.buckets = vec![BucketPlan { r: Some(1), w: Some(1), ..BucketPlan::DEFAULT }];
+    plan.cluster.collect_every_ms = 0;
     fill(&mut plan, Mix { clients: 3, anywhere: 100, ..Mix::USUAL });
     // A query is settled only if its whole partition is: a write that is not chosen yet may have deleted an item.
     let requests = plan.table.iter_mut().flat_map(|table| &mut table.requests);
@@ -35,7 +37,8 @@ pub fn sites(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 pub fn sites_apart(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (three_sites(seed, shape), &mut faults(seed));
+    let mut plan = three_sites(seed, shape);
+    let chance = &mut faults(seed);
     plan.buckets = vec![BucketPlan::DEFAULT, BucketPlan::STRICT];
     fill(&mut plan, Mix::USUAL);
     let zone = chance.below(3) as u8;
@@ -67,7 +70,9 @@ fn quiet(seed: u64, shape: &mut Chance) -> Plan {
 impl Story {
     /// The table is created, gets all regions, and takes writes in each of them.
     fn new(first: Plan, shape: &mut Chance, other: fn(u64, &mut Chance) -> Plan) -> Story {
-        let (seed, run_ms, count) = (first.seed, first.run_ms, shape.between(2, 3));
+        let seed = first.seed;
+        let run_ms = first.run_ms;
+        let count = shape.between(2, 3);
         let mut plans = vec![first];
         for region in 1..count {
             let mut plan = if region == 1 { other } else { quiet }(seed ^ region << 48, shape);
@@ -83,15 +88,18 @@ impl Story {
             story.act(at_ms, 0, Add, 1 + step as u64 % (count - 1));
         }
         // With many items, some get no write after a fault, which would hide it.
-        let ((items, pause_ms), mut at_ms) = (*story.chance.pick(&[(6, 120), (40, 120), (150, 80)]), 2_500);
+        let (items, pause_ms) = *story.chance.pick(&[(6, 120), (40, 120), (150, 80)]);
+        let mut at_ms = 2_500;
         while at_ms < run_ms.into() {
-            let (what, region) = (*story.chance.pick(&[Put, Put, Put, Delete, Delete, Lease, Transact]), story.any());
+            let what = *story.chance.pick(&[Put, Put, Put, Delete, Delete, Lease, Transact]);
+            let region = story.any();
             let item = story.chance.below(items);
             story.act(at_ms, region, what, item);
             // Another region writes the same item soon.
             if story.chance.permille(300) {
-                let (what, region, later_ms) =
-                    (*story.chance.pick(&[Put, Delete]), story.any(), story.chance.below(2_500));
+                let what = *story.chance.pick(&[Put, Delete]);
+                let region = story.any();
+                let later_ms = story.chance.below(2_500);
                 story.act(at_ms + later_ms, region, what, item);
             }
             at_ms += story.chance.below(pause_ms);
@@ -114,15 +122,20 @@ impl Story {
 
     fn now_and_then(&mut self, kinds: &[ActKind], most: u64) {
         for _ in 0..self.chance.below(most + 1) {
-            let (at_ms, region, what, partition) =
-                (self.time(), self.any(), *self.chance.pick(kinds), self.chance.below(8));
+            let at_ms = self.time();
+            let region = self.any();
+            let what = *self.chance.pick(kinds);
+            let partition = self.chance.below(8);
             self.act(at_ms, region, what, partition);
         }
     }
 
     fn cut_links(&mut self) {
         for _ in 0..self.chance.below(4) {
-            let (at_ms, one, other, for_ms) = (self.time(), self.any(), self.any(), self.chance.between(200, 12_000));
+            let at_ms = self.time();
+            let one = self.any();
+            let other = self.any();
+            let for_ms = self.chance.between(200, 12_000);
             for (from, to) in [(one, other), (other, one)].into_iter().take(*self.chance.pick(&[1, 2, 2])) {
                 self.act(at_ms, from, Cut, to);
                 self.act(at_ms + for_ms, from, Heal, 0);
@@ -132,8 +145,8 @@ impl Story {
 
     /// In some plans all clocks of a region are wrong from the start.
     fn set_clocks(&mut self) {
-        let (region, by_ms) =
-            (self.any() as usize, *self.chance.pick(&[0, 0, 0, -3_600_000, -1_500, 1_500, 3_600_000]));
+        let region = self.any() as usize;
+        let by_ms = *self.chance.pick(&[0, 0, 0, -3_600_000, -1_500, 1_500, 3_600_000]);
         let plan = &mut self.plans[region];
         (0..plan.cluster.nodes)
             .filter(|_| by_ms != 0)
@@ -143,7 +156,8 @@ impl Story {
     /// Regions leave in all ways, and are added again.
     fn change_members(&mut self, every_ms: u64) {
         for at_ms in (12_000..u64::from(self.plans[0].run_ms) - 3_000).step_by(every_ms as usize) {
-            let (region, at_ms) = (self.any().max(1), at_ms + self.chance.below(2_000));
+            let region = self.any().max(1);
+            let at_ms = at_ms + self.chance.below(2_000);
             let by = Some(self.any()).filter(|by| *by != region).unwrap_or(0);
             match self.chance.below(5) {
                 0 | 1 => self.act(at_ms, by, Remove, region),
@@ -158,7 +172,8 @@ impl Story {
                 }
             }
             for later_ms in [2_000, 5_000] {
-                let (by, at_ms) = (self.any(), at_ms + self.chance.below(later_ms));
+                let by = self.any();
+                let at_ms = at_ms + self.chance.below(later_ms);
                 self.act(at_ms, by, Add, region);
             }
         }

@@ -91,7 +91,8 @@ pub fn split(seed: u64, shape: &mut Chance) -> Plan {
     let mut chance = faults(seed);
     let mut few = chance.some_of(5, 2);
     let mut many: Vec<u8> = (0..5).filter(|node| !few.contains(node)).collect();
-    let (few_first, many_first) = (few[0], many[0]);
+    let few_first = few[0];
+    let many_first = many[0];
     few.push(6);
     many.push(5);
     let at = chance.between(5_000, 8_000);
@@ -143,7 +144,8 @@ pub fn cut_short(seed: u64, shape: &mut Chance) -> Plan {
         add(&mut plan, 2_500, 60_000, Fault::DiskSlow { node, times });
     }
     for (at, spare) in [(5_000, 5), (24_000, 6)] {
-        let (at, via) = (at + chance.below(2_000), chance.below(5) as u8);
+        let at = at + chance.below(2_000);
+        let via = chance.below(5) as u8;
         edit(&mut plan, at, via, Edit::Join { node: spare });
         let (off, soon) = if chance.permille(500) { (via, 250) } else { (spare, 1_200) };
         let others = (0..7).filter(|node| *node != off).collect();
@@ -185,7 +187,8 @@ pub fn left(seed: u64, shape: &mut Chance) -> Plan {
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     let pair = chance.some_of(5, 2);
-    let (leaves, dies) = (pair[0], pair[1]);
+    let leaves = pair[0];
+    let dies = pair[1];
     let others: Vec<u8> = (0..5).filter(|node| !pair.contains(node)).collect();
     edit(&mut plan, 4_000 + chance.below(2_000), others[0], Edit::Leave { node: leaves });
     let at = chance.between(14_000, 17_000);
@@ -216,7 +219,8 @@ pub fn refilled(seed: u64, shape: &mut Chance) -> Plan {
     let mut chance = faults(seed);
     let pair = chance.some_of(5, 2);
     let others: Vec<u8> = (0..5).filter(|node| !pair.contains(node)).collect();
-    let (at, apart) = (chance.between(6_000, 10_000), chance.between(1_000, 3_000));
+    let at = chance.between(6_000, 10_000);
+    let apart = chance.between(1_000, 3_000);
     let cut = Fault::Cut { from: pair.clone(), to: others.clone(), both: true, flap_ms: 0 };
     add(&mut plan, at, apart + 100, cut);
     let away = chance.between(18_000, 25_000);
@@ -230,7 +234,8 @@ pub fn refilled(seed: u64, shape: &mut Chance) -> Plan {
 /// Three nodes, one of them down for good. The two that are left replace it.
 pub fn three(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = with_spares(seed, shape, 50_000, 1);
-    (plan.cluster.nodes, plan.cluster.zones) = (4, 1);
+    plan.cluster.nodes = 4;
+    plan.cluster.zones = 1;
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);
     let node = chance.below(3) as u8;
@@ -254,7 +259,8 @@ pub fn troubled(seed: u64, shape: &mut Chance) -> Plan {
     edit(&mut plan, 12_000 + chance.below(20_000), chance.below(5) as u8, next);
     for _ in 0..chance.between(2, 6) {
         let node = chance.below(7) as u8;
-        let (at, lasts) = (chance.between(5_000, 45_000), chance.between(50, 10_000));
+        let at = chance.between(5_000, 45_000);
+        let lasts = chance.between(50, 10_000);
         add(
             &mut plan,
             at,
@@ -279,7 +285,8 @@ pub fn full_disks(seed: u64, shape: &mut Chance) -> Plan {
     edit(&mut plan, 20_000 + chance.below(10_000), chance.below(5) as u8, Edit::Join { node: 6 });
     for (number, node) in chance.some_of(7, 3).into_iter().enumerate() {
         let what = if chance.permille(500) { Fault::DiskFull { node } } else { Fault::DiskFailing { node } };
-        let (at, lasts) = (chance.between(4_000, 35_000), chance.between(300, 12_000));
+        let at = chance.between(4_000, 35_000);
+        let lasts = chance.between(300, 12_000);
         add(&mut plan, at, lasts, what);
         if number == 0 {
             // This node is asked for a change while its disk can't store a ballot.
@@ -307,7 +314,8 @@ pub fn wiped(seed: u64, shape: &mut Chance) -> Plan {
 pub fn bit_flips(seed: u64, shape: &mut Chance) -> Plan {
     let mut plan = five(seed, shape, 30_000);
     // There are several keys in each partition, so a wrong tree may lack some of them and know others.
-    (plan.keys, plan.cluster.partitions) = (40, 8);
+    plan.keys = 40;
+    plan.cluster.partitions = 8;
     plan.settle_ms = 4_500_000;
     fill(&mut plan, Mix::USUAL);
     let mut chance = faults(seed);

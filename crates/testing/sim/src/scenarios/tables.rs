@@ -26,8 +26,13 @@ pub(super) fn cluster(seed: u64, shape: &mut Chance, ns: &[u8], members_min: u8,
     let cluster = &mut plan.cluster;
     cluster.replication = *shape.pick(ns);
     cluster.nodes = (cluster.replication + shape.below(2) as u8).max(members_min) + spares;
-    (cluster.spares, cluster.zones, cluster.partitions, cluster.collect_every_ms) = (spares, 1, 8, 3_000);
-    (plan.buckets, plan.keys, plan.settle_ms) = (vec![BucketPlan::STRICT], 2, 150_000);
+    cluster.spares = spares;
+    cluster.zones = 1;
+    cluster.partitions = 8;
+    cluster.collect_every_ms = 3_000;
+    plan.buckets = vec![BucketPlan::STRICT];
+    plan.keys = 2;
+    plan.settle_ms = 150_000;
     add_requests(&mut plan, BEGIN_MS, 20);
     plan
 }
@@ -38,10 +43,13 @@ pub(super) fn add_requests(plan: &mut Plan, mut at_ms: u64, every_ms: u64) {
     const READS: &[RequestKind] = &[Get, Get, Get, Query, EventualGet, EventualGet, EventualQuery];
     const WRITES: &[RequestKind] = &[Add, Add, Add, Add, Add, PutIf, PutIf, PutIf, Put, Delete, DeleteIf];
     let mut chance = Chance::new(plan.seed, For::Tables, 0);
-    let (items, writes, mut requests) = (*chance.pick(&[4, 16, 48]), *chance.pick(&[150, 400, 650]), Vec::new());
+    let items = *chance.pick(&[4, 16, 48]);
+    let writes = *chance.pick(&[150, 400, 650]);
+    let mut requests = Vec::new();
     while at_ms < plan.run_ms.into() {
         let kinds = if chance.permille(writes) { WRITES } else { READS };
-        let (item, via) = (chance.below(u64::from(items)) as u16, any_node(plan, &mut chance));
+        let item = chance.below(u64::from(items)) as u16;
+        let via = any_node(plan, &mut chance);
         requests.push(TableRequest { at_ms: at_ms as u32, item, what: *chance.pick(kinds), via, must_succeed: false });
         at_ms += chance.below(2 * every_ms);
     }
@@ -76,14 +84,16 @@ pub(super) fn cut(from: Vec<u8>, to: Vec<u8>, both: bool) -> Fault {
 
 /// Makes disks and links slow in most runs, so that faults meet writes and elections that are half done.
 pub(super) fn slow_down(plan: &mut Plan, chance: &mut Chance) {
-    let (disks, links) = (*chance.pick(&[0, 500, 1000]), *chance.pick(&[0, 300, 700]));
+    let disks = *chance.pick(&[0, 500, 1000]);
+    let links = *chance.pick(&[0, 300, 700]);
     for node in 0..plan.cluster.nodes {
         if chance.permille(disks) {
             add(plan, BEGIN_MS, 60_000, Fault::DiskSlow { node, times: chance.between(5, 80) as u32 });
         }
         for to in others(plan, &[node]) {
             if chance.permille(links) {
-                let (slow_us, loss) = (chance.below(80_000) as u32, *chance.pick(&[0, 0, 0, 20]));
+                let slow_us = chance.below(80_000) as u32;
+                let loss = *chance.pick(&[0, 0, 0, 20]);
                 let bad = Fault::Bad { from: vec![node], to: vec![to], slow_us, loss, duplicate: 0, reorder: 0 };
                 add(plan, BEGIN_MS, 60_000, bad);
             }
@@ -95,7 +105,8 @@ pub(super) fn slow_down(plan: &mut Plan, chance: &mut Chance) {
 pub(super) fn scatter(plan: &mut Plan, chance: &mut Chance, apart_ms: u64, fault: fn(&Plan, &mut Chance) -> Fault) {
     let mut at = BEGIN_MS + chance.below(apart_ms);
     while at < plan.run_ms.into() {
-        let (what, longest) = (fault(plan, chance), *chance.pick(&[500, 4_000, 7_000]));
+        let what = fault(plan, chance);
+        let longest = *chance.pick(&[500, 4_000, 7_000]);
         add(plan, at, chance.between(20, longest), what);
         at += chance.below(apart_ms);
     }
@@ -107,7 +118,9 @@ fn node_fault(plan: &Plan, chance: &mut Chance) -> Fault {
 
 fn network_fault(plan: &Plan, chance: &mut Chance) -> Fault {
     let pair = chance.some_of(plan.cluster.nodes, 2);
-    let (one, rest, both) = (vec![pair[0]], others(plan, &pair[..1]), chance.permille(500));
+    let one = vec![pair[0]];
+    let rest = others(plan, &pair[..1]);
+    let both = chance.permille(500);
     match chance.below(9) {
         0 | 1 => Fault::Pause { node: pair[0] },
         2 => Fault::Reset { one: pair[0], other: pair[1] },
@@ -124,7 +137,8 @@ pub(super) fn any_fault(plan: &Plan, chance: &mut Chance) -> Fault {
 }
 
 pub fn crashes(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 1, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, ANY_N, 1, 0);
+    let chance = &mut faults(seed);
     // This setting must not weaken tables.
     plan.cluster.durability = *shape.pick(&[DurabilityPlan::Fsync, DurabilityPlan::Interval]);
     slow_down(&mut plan, chance);
@@ -170,14 +184,16 @@ fn with_retries(plan: Plan, retries: Retries) -> Plan {
 
 /// Disks are so slow that each step of a takeover can be interrupted.
 pub fn takeovers(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, &[3], 3, 0);
+    let chance = &mut faults(seed);
     plan.cluster.nodes = 3;
     add_requests(&mut plan, BEGIN_MS, 10);
     for node in 0..3 {
         add(&mut plan, BEGIN_MS, 60_000, Fault::DiskSlow { node, times: *chance.pick(&[10, 60, 120]) });
     }
     for round in 0..4 {
-        let (nodes, at) = (chance.some_of(3, 3), 4_000 + round * 6_500);
+        let nodes = chance.some_of(3, 3);
+        let at = 4_000 + round * 6_500;
         if chance.permille(250) {
             for node in nodes {
                 add(&mut plan, at, 100, Fault::Crash { node, power: true });
@@ -201,7 +217,8 @@ pub fn takeovers(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 pub fn network(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 3, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, ANY_N, 3, 0);
+    let chance = &mut faults(seed);
     add_barriers(&mut plan);
     slow_down(&mut plan, chance);
     scatter(&mut plan, chance, 4_000, network_fault);
@@ -211,7 +228,8 @@ pub fn network(seed: u64, shape: &mut Chance) -> Plan {
 
 /// Bits flip on one node only, so that each chosen write keeps a sound copy.
 pub fn disks(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 2, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, ANY_N, 2, 0);
+    let chance = &mut faults(seed);
     if shape.permille(250) {
         return at_reserve(plan, chance);
     }
@@ -249,14 +267,18 @@ fn at_reserve(mut plan: Plan, chance: &mut Chance) -> Plan {
 
 /// A replica misses writes. Then another loses them with its disk, and a third one is out of reach for a while.
 pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, &ANY_N[1..], 3, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, &ANY_N[1..], 3, 0);
+    let chance = &mut faults(seed);
     slow_down(&mut plan, chance);
     let roles = chance.some_of(plan.cluster.nodes, 3);
-    let (node, behind, ahead) = (roles[0], roles[1], roles[2]);
+    let node = roles[0];
+    let behind = roles[1];
+    let ahead = roles[2];
     let loss = chance.pick(&[Fault::Wipe { node }, Fault::RollBack { node }, Fault::PutBack { node }]).clone();
     // A rollback takes its copy here. All nodes hear of the next start, and so can tell that the copy is old.
     add(&mut plan, chance.between(3_000, 4_000), 50, loss.clone());
-    let (at, missed) = (chance.between(13_000, 16_000), chance.between(1_000, 4_000));
+    let at = chance.between(13_000, 16_000);
+    let missed = chance.between(1_000, 4_000);
     add(&mut plan, at - missed, missed, Fault::Crash { node: behind, power: false });
     add(&mut plan, at, chance.between(20, 1_000), loss.clone());
     let away = [Fault::Pause { node: ahead }, cut(vec![ahead], others(&plan, &[ahead]), true)];
@@ -271,10 +293,12 @@ pub fn lost_disks(seed: u64, shape: &mut Chance) -> Plan {
 }
 
 pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, ANY_N, 3, 2), &mut faults(seed));
+    let mut plan = cluster(seed, shape, ANY_N, 3, 2);
+    let chance = &mut faults(seed);
     slow_down(&mut plan, chance);
     scatter(&mut plan, chance, 8_000, any_fault);
-    let (spare, node) = (members(&plan), chance.below(members(&plan).into()) as u8);
+    let spare = members(&plan);
+    let node = chance.below(members(&plan).into()) as u8;
     let mut changes = [Edit::Join { node: spare }, Edit::Leave { node }, Edit::Join { node: spare + 1 }];
     match chance.below(3) {
         _ if plan.cluster.replication == 1 => {}
@@ -289,7 +313,8 @@ pub fn ring(seed: u64, shape: &mut Chance) -> Plan {
         _ => {}
     }
     for (at, change) in [3_000, 11_000, 18_000].into_iter().zip(changes) {
-        let (at, via) = (at + chance.below(3_000), chance.below(spare.into()) as u8);
+        let at = at + chance.below(3_000);
+        let via = chance.below(spare.into()) as u8;
         edit(&mut plan, at, via, change);
         if chance.permille(200) {
             edit(&mut plan, at + chance.between(50, 2_000), via, Edit::Cancel);
@@ -316,10 +341,12 @@ pub fn hundred(seed: u64, shape: &mut Chance) -> Plan {
 
 /// One node or link fails at a time. Soon afterwards, all requests to the other nodes succeed.
 pub fn failover(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, N_FROM_3, 3, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, N_FROM_3, 3, 0);
+    let chance = &mut faults(seed);
     for at in [4_000, 19_000] {
         let pair = chance.some_of(plan.cluster.nodes, 2);
-        let (node, at) = (pair[0], at + chance.below(1_000));
+        let node = pair[0];
+        let at = at + chance.below(1_000);
         let (fault, concerned) = match chance.below(6) {
             0 => (Fault::Crash { node, power: chance.permille(500) }, 1),
             1 => (Fault::Pause { node }, 1),
@@ -383,7 +410,8 @@ pub(super) fn any_faults(seed: u64, shape: &mut Chance) -> Plan {
 
 /// A leader's writes reach neither follower. One of them begins to catch up, and the leader dies before it is done.
 fn interrupted_catch_ups(seed: u64, shape: &mut Chance) -> Plan {
-    let (mut plan, chance) = (cluster(seed, shape, &[3], 3, 0), &mut faults(seed));
+    let mut plan = cluster(seed, shape, &[3], 3, 0);
+    let chance = &mut faults(seed);
     plan.cluster.nodes = 3;
     add_requests(&mut plan, BEGIN_MS, 8);
     for at in (4_000..28_000).step_by(4_000) {

@@ -136,7 +136,8 @@ pub fn deletes_apart(seed: u64, shape: &mut Chance) -> Plan {
     let mut chance = faults(seed);
     let few = chance.between(1, 2) as usize;
     let (from, to) = super::network::two_sides(&mut chance, &plan, few);
-    let (at, lasts) = (chance.between(5_000, 15_000), chance.between(90_000, 120_000));
+    let at = chance.between(5_000, 15_000);
+    let lasts = chance.between(90_000, 120_000);
     add(&mut plan, at, lasts, Fault::Cut { from, to, both: true, flap_ms: 0 });
     // A node that may hold hints loses power before it can deliver them, and comes back with them later.
     let node = chance.below(5) as u8;

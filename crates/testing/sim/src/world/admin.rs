@@ -35,7 +35,8 @@ impl World {
         };
         let Some(node) = asked.clone().find(running) else { return self.kernel.edit_again(number, tries) };
         say!(self.kernel, "an administrator asks node-{node}: {:?}", edit.edit);
-        let (host, kernel) = (&mut self.hosts[usize::from(node)], &mut self.kernel);
+        let host = &mut self.hosts[usize::from(node)];
+        let kernel = &mut self.kernel;
         let node = host.node.as_mut().expect("it runs");
         if edit.edit == Edit::AcceptLoss {
             if !node.accept_loss(kernel) {
@@ -51,7 +52,8 @@ impl World {
     /// Asks a node whether its ring is the newest. The nodes take turns, also those that do not run.
     pub(super) fn operator_looks(&mut self, number: u64) {
         let node = (number % u64::from(self.kernel.shape.nodes())) as usize;
-        let (host, kernel) = (&mut self.hosts[node], &mut self.kernel);
+        let host = &mut self.hosts[node];
+        let kernel = &mut self.kernel;
         let newest = kernel.newest().version;
         if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= kernel.now) {
             kernel.looks.insert(number, newest);
@@ -64,7 +66,8 @@ impl World {
 impl Kernel {
     /// The result of a change that an administrator asked for.
     pub fn edit_done(&mut self, request: u64, node: u8, result: Result<u64, ChangeError>) {
-        let (number, tries) = ((request >> 8) as u16, request as u8);
+        let number = (request >> 8) as u16;
+        let tries = request as u8;
         let edit = self.shape.plan.edits[usize::from(number)].edit;
         match &result {
             Ok(version) => {

@@ -230,7 +230,8 @@ impl World {
 
     /// Writes an item, and reads the indexes at the same node as soon as the write is answered.
     fn check_own_write(&mut self, item: u16) -> Option<Violation> {
-        let (write, until_us) = (self.kernel.api_clients.calls.len(), self.kernel.now + CALL_US);
+        let write = self.kernel.api_clients.calls.len();
+        let until_us = self.kernel.now + CALL_US;
         self.begin_calls([(CallKind::Tag, item)]);
         while !matches!(self.kernel.api_clients.calls[write].outcome, TableCallOutcome::Done(_)) {
             if self.kernel.now >= until_us {

@@ -34,7 +34,9 @@ impl World {
                 }
             }
             Fault::Bad { from, to, slow_us, loss, duplicate, reorder } => {
-                let (loss, duplicate, reorder) = (*loss, *duplicate, *reorder);
+                let loss = *loss;
+                let duplicate = *duplicate;
+                let reorder = *reorder;
                 self.set_bad(from, to, Badness { slow_us: *slow_us, loss, duplicate, reorder });
             }
             Fault::Reset { one, other } => {

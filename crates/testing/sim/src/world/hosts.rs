@@ -342,7 +342,8 @@ impl World {
         let state = self.kernel.network.stream(stream);
         state.generation += 1;
         state.open = true;
-        (state.there_at, state.back_at) = (0, 0);
+        state.there_at = 0;
+        state.back_at = 0;
         state.server_boot = server_boot;
         let kernel = &mut self.kernel;
         if let Some(node) = &mut self.hosts[usize::from(client)].node {
@@ -406,7 +407,8 @@ impl World {
     pub(super) fn stream_flush(&mut self, stream: u16, generation: u32) {
         let (client, server, _) = self.kernel.network.ends(stream);
         let network = &mut self.kernel.network;
-        let (there, back) = (!network.is_cut(client, server), !network.is_cut(server, client));
+        let there = !network.is_cut(client, server);
+        let back = !network.is_cut(server, client);
         let state = network.stream(stream);
         if state.generation != generation {
             return;

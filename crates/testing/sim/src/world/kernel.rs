@@ -102,7 +102,8 @@ impl Shape {
         let ring = Ring::bootstrap(cluster.replication, partitions, members).expect("a plan's cluster has a ring");
         let buckets: Vec<Bucket> = (0..plan.buckets.len()).map(|at| bucket(&plan, at)).collect();
         let key = |at: u16| {
-            let (name, bucket) = (format!("key-{at}"), plan.bucket_of(at.into()));
+            let name = format!("key-{at}");
+            let bucket = plan.bucket_of(at.into());
             let partition = partitions.partition_of(Position::of(name.as_bytes()));
             let record = RecordKey::new(partition, buckets[bucket].name.as_bytes(), name.as_bytes(), None)
                 .expect("a short name");
@@ -296,7 +297,8 @@ impl Kernel {
     fn note_view(&self, view: &View) {
         let before = self.views.range(..view.version).next_back().map(|(_, before)| before);
         let Some(before) = before else { return };
-        let (old, new) = (&before.ring_config, &view.ring_config);
+        let old = &before.ring_config;
+        let new = &view.ring_config;
         if new.ring().epoch() == old.ring().epoch() + 1 {
             let steps = |ring_config: &RingConfig| ring_config.change().map_or(0, |change| change.steps.len());
             match (old.change(), new.ring().owners() == old.ring().owners()) {

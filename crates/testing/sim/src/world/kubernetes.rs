@@ -67,7 +67,8 @@ pub struct Kubernetes {
 
 impl Kubernetes {
     pub fn new(shape: &Shape, known_bad: Option<KnownBad>) -> Option<Kubernetes> {
-        let (plan, cluster) = (shape.plan.kubernetes.as_ref()?, &shape.plan.cluster);
+        let plan = shape.plan.kubernetes.as_ref()?;
+        let cluster = &shape.plan.cluster;
         let zones: String = (0..cluster.zones).map(zone_letter).collect();
         let wanted = model::wanted(u32::from(cluster.nodes - cluster.spares), cluster.replication.into());
         let mut world = model::World::<Nodes>::new(shape.plan.seed, wanted, &zones, plan.operators.into());
@@ -134,7 +135,8 @@ impl World {
 
     /// Updates the model's picture of the nodes, for its judge and its kubelets.
     fn tell_the_truth(&mut self, kubernetes: &mut Kubernetes) {
-        let (newest, shape) = (self.kernel.newest().clone(), self.kernel.shape.clone());
+        let newest = self.kernel.newest().clone();
+        let shape = self.kernel.shape.clone();
         let nodes = &mut kubernetes.world.nodes;
         let ring_config = &newest.ring_config;
         if nodes.version != newest.version {
@@ -237,7 +239,8 @@ impl World {
 
     /// Tells an operator the ring, and the proofs of decommission of nodes that are not in it.
     fn tell(&self, kubernetes: &mut Kubernetes, operator: usize, heard: Option<Heard>) {
-        let (now, shape) = (self.kernel.now, &self.kernel.shape);
+        let now = self.kernel.now;
+        let shape = &self.kernel.shape;
         let proofs = heard.iter().filter(|(_, ring)| ring.confirmed).flat_map(|(_, ring)| {
             let running = self.hosts.iter().enumerate().filter(|(_, host)| host.paused_until <= now);
             let running = running.filter_map(|(number, host)| Some((shape.pod(number as u8), host.node.as_ref()?)));
@@ -288,7 +291,8 @@ impl World {
                 let request = kubernetes.request(operator);
                 kubernetes.changes.insert(operator, (request, self.kernel.now));
                 let Some(by) = kubernetes.asked.get(&operator) else { return };
-                let (host, kernel) = (&mut self.hosts[usize::from(*by)], &mut self.kernel);
+                let host = &mut self.hosts[usize::from(*by)];
+                let kernel = &mut self.kernel;
                 if let Some(node) = host.node.as_mut().filter(|_| host.paused_until <= kernel.now) {
                     say!(kernel, "operator {operator} asks node-{by} for {change:?}");
                     node.operator_changes(request, &change, kernel);
@@ -327,7 +331,8 @@ impl World {
                 say!(self.kernel, "node-{number} gets an empty disk");
                 let host = &mut self.hosts[usize::from(number)];
                 host.disk.wipe();
-                (host.beside, host.retired) = (Default::default(), false);
+                host.beside = Default::default();
+                host.retired = false;
             } else if number < self.kernel.shape.plan.cluster.nodes - self.kernel.shape.plan.cluster.spares {
                 self.give_buckets(number);
             }
@@ -348,7 +353,8 @@ impl World {
             say!(self.kernel, "node-{number}'s disk left in life {}, and is emptied", identity.incarnation);
             identity.begin_incarnation(now, (retired, 0));
             host.disk.wipe();
-            (host.beside.high_water, host.retired) = (None, false);
+            host.beside.high_water = None;
+            host.retired = false;
         }
     }
 
@@ -428,7 +434,8 @@ impl World {
 
 /// Applies an event to the model of Kubernetes.
 fn perform(world: &mut model::World<Nodes>, deed: &Deed, shape: &Shape, drained: bool) {
-    let (now, pod) = (world.now, |node: &u8| shape.pod(*node));
+    let now = world.now;
+    let pod = |node: &u8| shape.pod(*node);
     match deed {
         Deed::Scale { replicas } => world.wanted.replicas = *replicas,
         Deed::Roll { template } => world.wanted.template.clone_from(template),
@@ -465,7 +472,8 @@ fn perform(world: &mut model::World<Nodes>, deed: &Deed, shape: &Shape, drained:
             world.leaders[usize::from(*operator)].asleep_until = now + u64::from(*for_s);
         }
         Deed::RoughWeather { for_s } => {
-            (world.weather.rough, world.weather.until) = (true, now + u64::from(*for_s));
+            world.weather.rough = true;
+            world.weather.until = now + u64::from(*for_s);
         }
         Deed::DeleteClaim { .. } | Deed::LoseMachine { .. } => {}
     }

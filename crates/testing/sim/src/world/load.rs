@@ -67,10 +67,13 @@ impl World {
         if !self.active.contains(&fault) {
             return;
         }
-        let (nodes, now, load) = (usize::from(shape.nodes()), self.kernel.now, &mut self.kernel.load);
+        let nodes = usize::from(shape.nodes());
+        let now = self.kernel.now;
+        let load = &mut self.kernel.load;
         load.began.get_or_insert(now);
         load.calls += 1;
-        let (number, listener) = (load.calls, listeners[load.calls as usize % listeners.len()]);
+        let number = load.calls;
+        let listener = listeners[load.calls as usize % listeners.len()];
         let pause_us = WORK_US * COPIES.min(nodes) as u64 * 100 / (nodes as u64 * u64::from(*percent));
         self.kernel.after(pause_us.max(1), Event::Flood { fault });
         let host = &mut self.hosts[usize::from(listener)];
@@ -80,7 +83,8 @@ impl World {
     }
 
     pub(super) fn flood_ends(&mut self, listeners: &[u8]) {
-        let (kernel, nodes) = (&mut self.kernel, self.hosts.len() as u64);
+        let kernel = &mut self.kernel;
+        let nodes = self.hosts.len() as u64;
         let Some(began) = kernel.load.began.take() else { return };
         let percent = std::mem::take(&mut kernel.load.worked_us) * 100 / (nodes * (kernel.now - began).max(1));
         let plan = &kernel.shape.plan;

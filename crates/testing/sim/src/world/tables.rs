@@ -69,7 +69,8 @@ impl World {
     /// Reads each item for the checkers, and writes to each partition. In a settled cluster all of that must succeed.
     pub fn last_table_requests(&mut self, must_succeed: bool) -> Option<Violation> {
         let shape = self.kernel.shape.clone();
-        let (items, via) = (shape.plan.table.as_ref()?.items, self.kernel.newest().walk(Partition(0))[0]);
+        let items = shape.plan.table.as_ref()?.items;
+        let via = self.kernel.newest().walk(Partition(0))[0];
         for item in 0..items + shape.plan.cluster.partitions as u16 {
             let what = if item < items { RequestKind::Get } else { RequestKind::Add };
             self.table_request(TableRequest { at_ms: 0, item, what, via, must_succeed });
@@ -95,11 +96,13 @@ impl World {
         let what = newest.ring().partitions().iter().find_map(|partition| {
             let prefix = &(partition.0 | TABLE_PARTITIONS_MAX as u16).to_be_bytes();
             let items = |node: u8| {
-                let (limit, bytes_max) = (usize::MAX, usize::MAX);
+                let limit = usize::MAX;
+                let bytes_max = usize::MAX;
                 let scan = Scan { space: Space::Data, prefix, after: None, until: None, limit, bytes_max };
                 self.hosts[usize::from(node)].disk.scan(scan).expect("a simulated disk can be read").entries
             };
-            let (replicas, number) = (newest.replicas(partition), partition.0);
+            let replicas = newest.replicas(partition);
+            let number = partition.0;
             if let Some(other) = replicas.iter().find(|replica| items(**replica) != items(replicas[0])) {
                 return Some(format!("node-{} and node-{other} have different items in p{number}", replicas[0]));
             }

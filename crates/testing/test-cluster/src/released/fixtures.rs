@@ -83,7 +83,8 @@ pub fn unpack(archive: &Path, into: &Path) {
     let mut rest = &bytes[..];
     let mut take = |length: usize| &rest.split_off(..length.next_multiple_of(BLOCK)).unwrap()[..length];
     while let header @ [1..=u8::MAX, ..] = take(BLOCK) {
-        let (path, size) = (into.join(field(&header[..100])), octal(&header[124..136]));
+        let path = into.join(field(&header[..100]));
+        let size = octal(&header[124..136]);
         let (length, pieces) = match header[156] {
             b'5' => {
                 fs::create_dir_all(path).unwrap();

@@ -23,7 +23,8 @@ fn read(file: &str) -> Value {
 
 #[test]
 fn every_alert_is_tested() {
-    let (rules, tests) = (read("rules.yaml"), read("rules_test.yaml"));
+    let rules = read("rules.yaml");
+    let tests = read("rules_test.yaml");
     let groups = rules["groups"].as_array().unwrap().iter();
     let alerts =
         groups.flat_map(|group| group["rules"].as_array().unwrap()).map(|rule| rule["alert"].as_str().unwrap());

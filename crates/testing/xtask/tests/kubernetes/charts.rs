@@ -296,7 +296,8 @@ fn the_definition_is_installed_with_the_release_and_stays_without_it() {
 #[test]
 fn drills_may_create_and_delete_clusters_only_in_their_namespaces() {
     let helm = Helm::find();
-    let (without, drills) = (helm.template(OPERATOR, &[]).unwrap(), r#"drills.namespaces=["shop"]"#);
+    let without = helm.template(OPERATOR, &[]).unwrap();
+    let drills = r#"drills.namespaces=["shop"]"#;
     let mut added = helm.template(OPERATOR, &[drills]).unwrap();
     added.retain(|object| !without.contains(object));
     assert!(added.len() == 2 && added.iter().all(|object| object["metadata"]["namespace"] == "shop"), "{added:?}");

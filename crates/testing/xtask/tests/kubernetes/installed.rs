@@ -43,7 +43,8 @@ fn former_chart(folder: &Path) -> String {
 async fn the_definition_is_upgraded_with_the_release_and_outlives_it() {
     let helm = tools::kubernetes("helm");
     let plane = ControlPlane::start(Controllers::None).await;
-    let (kubeconfig, replica) = (plane.kubeconfig(ADMIN, Some("system:masters")), tempfile::tempdir().unwrap());
+    let kubeconfig = plane.kubeconfig(ADMIN, Some("system:masters"));
+    let replica = tempfile::tempdir().unwrap();
     let helm = |arguments: &[&str]| {
         let mut command = Command::new(&helm);
         command.args(arguments).args(["--namespace", "dynamo-system"]).env("HOME", replica.path());
@@ -88,7 +89,8 @@ async fn an_admin_of_a_namespace_installs_it_and_a_cluster_admin_makes_the_roles
         shell.env("PATH", path.unwrap()).env_remove("XDG_CACHE_HOME");
         ran(shell)
     };
-    let (admin, nina) = (plane.kubeconfig(ADMIN, Some("system:masters")), plane.kubeconfig("nina", None));
+    let admin = plane.kubeconfig(ADMIN, Some("system:masters"));
+    let nina = plane.kubeconfig("nina", None);
     // The API server applies a new role a moment later.
     let until_may = |user: &str, what: &str| {
         let asked = format!("kubectl auth can-i {what} --as={user} -q");

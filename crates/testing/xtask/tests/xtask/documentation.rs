@@ -47,7 +47,8 @@ fn every_dependency_is_some_crates() {
 
 #[test]
 fn every_dependency_has_its_reason_and_no_absent_one_is_listed() {
-    let (there, listed) = (dependencies(&text("Cargo.toml")), documented(&text("docs/internals/DEPENDENCIES.md")));
+    let there = dependencies(&text("Cargo.toml"));
+    let listed = documented(&text("docs/internals/DEPENDENCIES.md"));
     assert!(there.len() > 30, "the manifest was not understood: {there:?}");
     let missing: Vec<_> = there.difference(&listed).filter(|name| !name.starts_with("dynamo-")).collect();
     let absent: Vec<_> = listed.difference(&there).collect();

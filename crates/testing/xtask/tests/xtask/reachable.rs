@@ -17,7 +17,9 @@ fn text(file: &Path) -> String {
 
 /// A source file, and the files of all modules below it. `folder` has those of its own modules.
 fn modules(file: &Path, folder: &Path) -> Vec<PathBuf> {
-    let (source, mut found, mut named) = (text(file), vec![fs::canonicalize(file).unwrap()], None);
+    let source = text(file);
+    let mut found = vec![fs::canonicalize(file).unwrap()];
+    let mut named = None;
     for line in source.lines() {
         if let Some(path) = line.strip_prefix("#[path = \"") {
             named = Some(file.with_file_name(path.trim_end_matches("\"]")));
@@ -59,7 +61,8 @@ fn each_test_is_run_by_cargo_test_or_by_a_step_of_ci() {
     let steps = text(".ci/steps.sh".as_ref());
     let subjects = text(".ci/subjects".as_ref());
     let words: Vec<&str> = steps.split([' ', '\n', ';', '\'']).collect();
-    let (mut reached, mut faults) = (BTreeSet::new(), Vec::new());
+    let mut reached = BTreeSet::new();
+    let mut faults = Vec::new();
     for package in metadata["packages"].as_array().unwrap() {
         for target in package["targets"].as_array().unwrap() {
             let [name, kind, root] =

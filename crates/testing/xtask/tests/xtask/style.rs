@@ -89,7 +89,8 @@ fn resolved(path: &Path) -> PathBuf {
 fn links_of_pages_lead_to_files_and_headings() {
     let pages: BTreeMap<PathBuf, String> =
         files("*.md").into_iter().map(|name| (name.clone(), fs::read_to_string(top().join(name)).unwrap())).collect();
-    let (mut broken, mut seen) = (Vec::new(), 0);
+    let mut broken = Vec::new();
+    let mut seen = 0;
     for (name, page) in &pages {
         for (number, line) in prose(page) {
             for target in targets(line).filter(|target| !target.contains("://")) {
@@ -112,7 +113,8 @@ fn links_of_pages_lead_to_files_and_headings() {
 /// Messages, alerts, comments and manifests name a page from the top of the repository.
 #[test]
 fn pages_that_other_files_name_are_there_with_their_headings() {
-    let (mut broken, mut seen) = (Vec::new(), 0);
+    let mut broken = Vec::new();
+    let mut seen = 0;
     let is_recorded = |name: &PathBuf| name.iter().any(|part| part == "fixtures" || part == "stored");
     for name in files("*").into_iter().filter(|name| !is_recorded(name) && !name.ends_with(file!())) {
         let text = fs::read_to_string(top().join(&name)).unwrap_or_default();

@@ -12,7 +12,8 @@ const SCENARIOS_OF_A_FILE_MAX: usize = 2;
 fn each_scenario_declares_a_narrow_subject() {
     let mut scenarios_of: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
     for entry in fs::read_dir(top().join("e2e/scenarios")).unwrap().map(Result::unwrap) {
-        let (name, text) = (entry.file_name().into_string().unwrap(), fs::read_to_string(entry.path()).unwrap());
+        let name = entry.file_name().into_string().unwrap();
+        let text = fs::read_to_string(entry.path()).unwrap();
         let lines = text.lines().filter_map(|line| line.strip_prefix("# subject: "));
         let paths: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
         assert!(

@@ -49,7 +49,8 @@ pub struct ArchiveOptions {
 
 impl Default for ArchiveOptions {
     fn default() -> Self {
-        let (day, every) = (Duration::from_secs(24 * 3600), Duration::from_secs(10));
+        let day = Duration::from_secs(24 * 3600);
+        let every = Duration::from_secs(10);
         let (all_tables, new_cluster, is_fallback) = Default::default();
         Self {
             all_tables,

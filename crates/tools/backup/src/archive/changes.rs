@@ -47,7 +47,8 @@ pub(super) struct Pass<'a> {
 
 impl Changes {
     pub fn add(&mut self, contents: &Contents, &Reach { window, base, until_us, .. }: &Reach<'_>, time_us: u64) {
-        let (time_us, segments) = (time_us.min(until_us), contents.segments_from(window, base.first_segment));
+        let time_us = time_us.min(until_us);
+        let segments = contents.segments_from(window, base.first_segment);
         self.segments.extend(segments);
         self.sources.push(Source { window: window.clone(), base: base.clone(), time_us });
     }
@@ -85,7 +86,8 @@ impl Pass<'_> {
         let begun = self.replays.iter_mut().zip(self.sources).enumerate();
         for (at, (replay, source)) in begun.filter(|(_, (_, source))| name.last >= source.base.first_segment) {
             let changes = replay.take(&log_segment).map_err(|why| {
-                let (url, table) = (inner.url(&name.object()), &source.window.table);
+                let url = inner.url(&name.object());
+                let table = &source.window.table;
                 Error::Damaged(match why {
                     Break::Gap => format!("changes of {table} are missing before {url}: {advice}"),
                     Break::Rollback => {

@@ -41,7 +41,8 @@ struct Chooser<'a> {
 }
 
 pub(super) fn choose<'a>(contents: &'a Contents, options: &'a RecoverOptions, place: &'a str) -> Result<Choice<'a>> {
-    let (chooser, mut warnings) = (Chooser { contents, options, place }, Vec::new());
+    let chooser = Chooser { contents, options, place };
+    let mut warnings = Vec::new();
     let history = chooser.history(&mut warnings)?;
     let tables = chooser.tables(&history)?;
     let time_us = options.time.map_or_else(|| latest_us(&tables, !options.tables.is_empty()), microseconds);
@@ -98,7 +99,8 @@ impl<'a> Chooser<'a> {
 
     /// For a time: the newest history that has it. Otherwise the newest one, unless that has nothing yet.
     fn history(&self, warnings: &mut Vec<String>) -> Result<History> {
-        let (mut histories, location) = (self.contents.histories(), self.place);
+        let mut histories = self.contents.histories();
+        let location = self.place;
         if let Some(number) = self.options.history {
             let Some(named) = histories.into_iter().find(|history| history.number == number) else {
                 refuse!(
@@ -140,7 +142,8 @@ impl<'a> Chooser<'a> {
     }
 
     fn refuse_unknown<T>(&self, table: Option<&String>, history: u32) -> Result<T> {
-        let (location, what) = (self.place, table.map_or("any table".to_owned(), |name| format!("the table {name}")));
+        let location = self.place;
+        let what = table.map_or("any table".to_owned(), |name| format!("the table {name}"));
         let has_it = |window: &&RecoveryWindow| {
             table.is_none_or(|name| *name == window.table) && !self.contents.periods(window).is_empty()
         };
@@ -202,7 +205,8 @@ impl<'a> Chooser<'a> {
     }
 
     fn add_table(&self, name: &String, reaches: &[Reach<'a>], choice: &mut Choice<'a>) -> Result<()> {
-        let (time_us, is_named) = (choice.time_us, !self.options.tables.is_empty());
+        let time_us = choice.time_us;
+        let is_named = !self.options.tables.is_empty();
         // A deleted table does not change any more.
         let ends_in_time = |reach: &Reach<'_>| {
             time_us <= reach.until_us

@@ -156,7 +156,8 @@ impl Archive {
             objects.into_iter().map(|object| object.name).filter(|name| RecoveryWindow::is_object(name)),
         );
         let read = |name: String| async move { Ok((self.inner.get(&name).await?, name)) };
-        let (mut windows, mut unreadable) = (Vec::new(), Vec::new());
+        let mut windows = Vec::new();
+        let mut unreadable = Vec::new();
         for (content, name) in concurrently(SMALL, objects.into_iter().map(read)).await? {
             match content.as_deref().map(RecoveryWindow::decode) {
                 Some(Ok(window)) => windows.push(window),
@@ -181,7 +182,8 @@ impl Contents {
 
     /// The segments of a window from a number on, up to the first one that is missing.
     pub fn segments_from(&self, window: &RecoveryWindow, first: u64) -> &[LogSegmentName] {
-        let (rest, mut next) = (self.segments_in(first..window.end_segment()), first);
+        let rest = self.segments_in(first..window.end_segment());
+        let mut next = first;
         let mut follows = |name: &&LogSegmentName| {
             let follows = name.number <= next;
             next = next.max(name.last + 1);
@@ -218,7 +220,8 @@ impl Contents {
     /// day. So neither a long outage nor wrong clocks empty the archive, even if all of them are wrong.
     pub fn lived_until_us(&self) -> u64 {
         const DAY_US: u64 = 24 * 3600 * 1_000_000;
-        let (until_us, mut next_us) = (self.until_us(), self.until_us());
+        let until_us = self.until_us();
+        let mut next_us = self.until_us();
         for name in self.segments.names.iter().rev().filter(|name| name.until_us > 0) {
             if next_us + DAY_US < until_us {
                 break;

@@ -252,8 +252,9 @@ impl LogSegmentName {
         let (stem, _) = object.strip_prefix(SEGMENTS)?.strip_prefix('/')?.split_once('.')?;
         let words = Vec::from_iter(stem.split('-'));
         let (&[number, until_us, run], more) = words.split_first_chunk()?;
-        let (number, until_us, run) =
-            (number.parse().ok()?, until_us.parse().ok()?, u64::from_str_radix(run, 16).ok()?);
+        let number = number.parse().ok()?;
+        let until_us = until_us.parse().ok()?;
+        let run = u64::from_str_radix(run, 16).ok()?;
         let (last, bundle) = match more.iter().map(|word| word.parse().ok()).collect::<Option<Vec<u64>>>()?[..] {
             [last, from_us, plain_bytes] => (last, Some(Bundle { from_us, plain_bytes })),
             _ => (number, None),

@@ -33,7 +33,9 @@ impl History {
 /// Gives a history to each window of release 0.3.0, and returns the ids of these. The recovery windows are in the order
 /// of their beginnings. That release began a history with another cluster and with a possible loss.
 pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
-    let (mut numbered, mut highest, mut rest) = (Vec::new(), 0, windows);
+    let mut numbered = Vec::new();
+    let mut highest = 0;
+    let mut rest = windows;
     while let Some(first) = rest.first() {
         let mut known = first.history;
         let belongs = |window: &&RecoveryWindow| {
@@ -49,7 +51,8 @@ pub(super) fn number(windows: &mut [RecoveryWindow]) -> Vec<u64> {
             window.history = number;
             numbered.push(window.id);
         }
-        (highest, rest) = (highest.max(number), later);
+        highest = highest.max(number);
+        rest = later;
     }
     numbered
 }

@@ -89,8 +89,9 @@ impl Worker {
     pub async fn ordered_backup(self, ready: Ready) -> Result<Finished> {
         match Box::pin(self.archive.make_ordered(&ready)).await {
             Ok(backup) => {
-                let (items, bytes, time_ms) =
-                    (backup.keys(), backup.bytes(), Some(microseconds(backup.started).div_ceil(1000)));
+                let items = backup.keys();
+                let bytes = backup.bytes();
+                let time_ms = Some(microseconds(backup.started).div_ceil(1000));
                 Ok(Finished::Order(Done::Backup { id: ready.id, items, bytes, time_ms }))
             }
             Err(error @ (Error::Refused(Refusal::Incomplete, _) | Error::Damaged(_))) => {
@@ -131,7 +132,9 @@ impl Worker {
     }
 
     async fn fill(&self, target: &OrderedTable, Restore { table, source, time_us, .. }: Restore) -> Result<()> {
-        let (cluster, tables, rename) = (&self.cluster, vec![table], Some(target.name.clone()));
+        let cluster = &self.cluster;
+        let tables = vec![table];
+        let rename = Some(target.name.clone());
         // The client may have deleted the table since the order, or have created another one in its place.
         let check = |dataset: Dataset| {
             if dataset.dynamodb_table().is_none_or(|table| table.id != target.id) {
@@ -141,7 +144,8 @@ impl Worker {
         };
         match source {
             RestoreSource::RecoveryWindow(window) => {
-                let (time, recovery_window) = (Some(timestamp(time_us)), Some(window));
+                let time = Some(timestamp(time_us));
+                let recovery_window = Some(window);
                 // The call has refused a time in doubt, unless it has asked for the latest one.
                 let options = RecoverOptions {
                     time,
@@ -161,7 +165,8 @@ impl Worker {
                 result.map(drop)
             }
             RestoreSource::Backup(id) => {
-                let (name, selection) = (tables[0].clone(), Selection { tables, buckets: Vec::new() });
+                let name = tables[0].clone();
+                let selection = Selection { tables, buckets: Vec::new() };
                 let options = RestoreOptions { backup: Some(id), selection, rename, ..Default::default() };
                 let restore = self.archive.inner.plan_restore(cluster, &options).await?;
                 let result = async {

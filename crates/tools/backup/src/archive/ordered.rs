@@ -42,7 +42,8 @@ pub(super) struct Ready {
 impl Ready {
     /// `None` while the order has to wait for a round or a base.
     pub fn find(contents: &Contents, order: &OrderedBackup) -> Option<Ready> {
-        let (asked_us, newest) = (order.created_ms * 1000, contents.histories().pop()?);
+        let asked_us = order.created_ms * 1000;
+        let newest = contents.histories().pop()?;
         let windows = contents
             .windows
             .iter()
@@ -70,7 +71,8 @@ struct Replayed<'a> {
 #[async_trait::async_trait]
 impl Amendments for Replayed<'_> {
     async fn records(&self, partitions: Range<u32>) -> Result<Option<Vec<Record>>> {
-        let (mut pass, mut batch) = (self.ready.changes.pass(self.archive, ADVICE), Batch::default());
+        let mut pass = self.ready.changes.pass(self.archive, ADVICE);
+        let mut batch = Batch::default();
         let width = width(self.ready.source().window.partitions);
         let is_meant = |key: &[u8]| partitions.contains(&((position_of(key) / width) as u32));
         while !pass.is_complete() {
@@ -107,7 +109,8 @@ impl Archive {
                 timestamp(*time_us)
             );
         }
-        let (time, replayed) = (timestamp(*time_us), Replayed { archive: self, ready });
+        let time = timestamp(*time_us);
+        let replayed = Replayed { archive: self, ready };
         self.inner.amend(&base.backup, window.table_id, (&ready.id, time), &replayed).await
     }
 

@@ -94,7 +94,8 @@ impl Archive {
     }
 
     pub(super) async fn list_segments(&self) -> Result<Listing> {
-        let (mut listing, objects) = (Listing::default(), self.inner.location.list(SEGMENTS).await?);
+        let mut listing = Listing::default();
+        let objects = self.inner.location.list(SEGMENTS).await?;
         let mut found = Vec::from_iter(
             objects.iter().filter_map(|object| Some((LogSegmentName::parse(&object.name)?, object.bytes))),
         );
@@ -133,7 +134,9 @@ impl Archive {
 
     async fn bundle_group(&self, group: &[LogSegmentName]) -> Result<()> {
         let mut reads = self.read_all(group.to_vec());
-        let (mut names, mut joined, mut bytes) = (Vec::new(), LogSegment::default(), 0);
+        let mut names = Vec::new();
+        let mut joined = LogSegment::default();
+        let mut bytes = 0;
         for same in group.chunk_by(|one, next| next.number <= one.last).collect::<Vec<_>>() {
             let mut segments = Vec::new();
             for (_, segment) in reads.by_ref().take(same.len()).collect::<Vec<_>>().await {
@@ -176,16 +179,21 @@ fn groups(contents: &Contents) -> Vec<&[LogSegmentName]> {
     let borders = contents.windows.iter().flat_map(|window| {
         window.bases.iter().map(|base| base.first_segment).chain([window.first_segment, window.end_segment()])
     });
-    let (borders, names) = (BTreeSet::from_iter(borders), &contents.segments.names);
-    let (old_us, newest) = (contents.until_us().saturating_sub(HOUR_US), contents.histories().pop());
+    let borders = BTreeSet::from_iter(borders);
+    let names = &contents.segments.names;
+    let old_us = contents.until_us().saturating_sub(HOUR_US);
+    let newest = contents.histories().pop();
     let is_old = |name: &LogSegmentName| {
         name.until_us < old_us || newest.as_ref().is_some_and(|history| name.last < history.segments.start)
     };
     let old = names.iter().take_while(|name| is_old(name)).count().min(names.len().saturating_sub(1));
     let period = |us: u64| if us / DAY_US < old_us / DAY_US { us / DAY_US * DAY_US } else { us / HOUR_US * HOUR_US };
-    let (mut groups, mut start, mut time_us) = (Vec::new(), 0, names.first().map_or(0, |name| name.until_us));
+    let mut groups = Vec::new();
+    let mut start = 0;
+    let mut time_us = names.first().map_or(0, |name| name.until_us);
     for at in 1..=old {
-        let (before, name) = (names[at - 1], names[at]);
+        let before = names[at - 1];
+        let name = names[at];
         // Two segments with one number stay together. One in the middle of a round has no time.
         let is_repeat = name.number <= before.last;
         let leaps = name.until_us > 0

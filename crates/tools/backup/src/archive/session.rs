@@ -97,7 +97,8 @@ impl<'a> Session<'a> {
         cluster: ClusterIdentity,
         partitions: u32,
     ) -> Result<Self> {
-        let (contents, (done, failed, lanes, new_base)) = (archive.contents().await?, Default::default());
+        let contents = archive.contents().await?;
+        let (done, failed, lanes, new_base) = Default::default();
         Ok(Session {
             worker: Worker { archive: archive.clone(), cluster: archiver.cluster.clone() },
             archiver,
@@ -205,7 +206,8 @@ impl<'a> Session<'a> {
     }
 
     async fn report(&mut self) -> Result<Orders> {
-        let (done, failed) = (std::mem::take(&mut self.done), std::mem::take(&mut self.failed));
+        let done = std::mem::take(&mut self.done);
+        let failed = std::mem::take(&mut self.failed);
         let mut report = Report { is_loaded: self.is_working, done, failed, ..self.archiver.report.clone() };
         report.state.until_us = Some(self.contents.until_us()).filter(|us| *us > 0 && self.live().next().is_some());
         report.transfers = self.transfers.states();
@@ -258,7 +260,8 @@ impl<'a> Session<'a> {
             };
             window.is_for_backup &= keep_seconds.is_none();
             window.keep_seconds = keep_seconds.unwrap_or(window.keep_seconds);
-            (window.definition, window.encryption) = (table.template.clone(), table.encryption.clone());
+            window.definition = table.template.clone();
+            window.encryption = table.encryption.clone();
             if known.as_ref() != Some(&window) {
                 self.save(window).await?;
             }
@@ -271,7 +274,8 @@ impl<'a> Session<'a> {
         let (history, losses) = self.history().map_or((next, losses), |history| (history.number, history.losses));
         let id = TableId::of_span(rand::random());
         self.collector.follow(id, TableId(table.id), losses, true);
-        (self.round_at, self.quick_rounds) = (Instant::now(), QUICK_ROUNDS);
+        self.round_at = Instant::now();
+        self.quick_rounds = QUICK_ROUNDS;
         RecoveryWindow {
             id: id.0,
             history,
@@ -314,10 +318,8 @@ impl<'a> Session<'a> {
         let lead = history.map(|history| self.contents.uncertainty_of_lead(&history, round.clock_us, round.ahead_us));
         let mut newest = None;
         for mut window in Vec::from_iter(self.live().cloned()) {
-            let (before, begun_us) = (
-                window.uncertainties.clone(),
-                window.bases.first().map_or(round.segment.until_us, |base| base.from_us),
-            );
+            let before = window.uncertainties.clone();
+            let begun_us = window.bases.first().map_or(round.segment.until_us, |base| base.from_us);
             // The partitions report an open uncertainty again, or its end.
             let open = window.uncertainties.pop_if(|(_, until_us)| *until_us == OPEN).map(|(from_us, _)| from_us);
             let has_ended =
@@ -341,11 +343,12 @@ impl<'a> Session<'a> {
     /// Returns the round's clock.
     async fn round(&mut self) -> Result<u64> {
         self.check_is_not_replaced().await?;
-        let (mut waiting, mut calls) =
-            (VecDeque::from_iter((0..self.partitions).map(|it| it as u16)), FuturesUnordered::new());
+        let mut waiting = VecDeque::from_iter((0..self.partitions).map(|it| it as u16));
+        let mut calls = FuturesUnordered::new();
         loop {
             while let Some(partition) = waiting.pop_front_if(|_| calls.len() < CALLS) {
-                let (request, archived_us) = (self.collector.request(partition), self.collector.archived_us());
+                let request = self.collector.request(partition);
+                let archived_us = self.collector.archived_us();
                 calls.push(collect(self.worker.cluster.clone(), request, archived_us));
             }
             let Some((partition, collected)) = calls.next().await.transpose()? else { break };
@@ -382,7 +385,8 @@ impl<'a> Session<'a> {
             self.end(window.0, reason(why)).await?;
         }
         if self.quick_rounds > 0 && self.live().any(|window| self.collector.mark(TableId(window.id)).is_none()) {
-            (self.round_at, self.quick_rounds) = (Instant::now(), self.quick_rounds - 1);
+            self.round_at = Instant::now();
+            self.quick_rounds -= 1;
         }
         Ok(clock_us)
     }
@@ -464,13 +468,16 @@ impl<'a> Session<'a> {
     /// Forgets what is gone. The listing is older than the last segments and windows.
     fn on_pruned(&mut self, found: Contents) {
         let whole = Vec::from_iter(self.live().filter(|window| self.contents.usable_base(window).is_some()).cloned());
-        let (own, last) = (&mut self.contents, found.segments.names.last().map(|name| name.last));
+        let own = &mut self.contents;
+        let last = found.segments.names.last().map(|name| name.last);
         let newer = std::mem::replace(&mut own.segments, found.segments).names.into_iter();
         own.segments.names.extend(newer.filter(|name| Some(name.number) > last));
         own.windows.retain(|window| {
             window.end.is_none() || found.windows.iter().any(|recovery_window| recovery_window.id == window.id)
         });
-        (own.backups, own.good, self.are_ranges_new) = (found.backups, found.good, true);
+        own.backups = found.backups;
+        own.good = found.good;
+        self.are_ranges_new = true;
         for window in whole.iter().filter(|window| self.contents.usable_base(window).is_none()) {
             self.tell(format!(
                 "the archive of the table {} has lost objects, so it has a gap until a new backup has ended: find out \
@@ -503,7 +510,8 @@ impl<'a> Session<'a> {
                 self.round_at = self.round_at.min(Instant::now() + TICK_WORKING / 2);
             }
         }
-        let (worker, due) = (self.worker.clone(), self.due_for_base(orders));
+        let worker = self.worker.clone();
+        let due = self.due_for_base(orders);
         if let Some(ready) = ready.filter(|_| due.iter().all(|(_, (id, _))| self.has_base(*id))) {
             self.lanes[0].start(worker.ordered_backup(ready));
         } else if !due.is_empty() {

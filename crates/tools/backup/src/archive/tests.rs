@@ -40,9 +40,13 @@ impl Writer {
 
     /// A window whose table is new, and has a base at once.
     fn begin(&mut self, cluster: &str, table: &str, losses: u64) {
-        let (id, first_segment, from_us) = (self.windows.len() as u64, self.segments, self.now_s * SECOND);
+        let id = self.windows.len() as u64;
+        let first_segment = self.segments;
+        let from_us = self.now_s * SECOND;
         let bases = vec![Base { backup: "base".into(), first_segment, positions: vec![0], from_us }];
-        let (cluster, table, table_created_ms) = (cluster.to_owned(), table.to_owned(), from_us / 1000);
+        let cluster = cluster.to_owned();
+        let table = table.to_owned();
+        let table_created_ms = from_us / 1000;
         self.windows.push(RecoveryWindow {
             id,
             cluster,
@@ -64,12 +68,14 @@ impl Writer {
 
     /// A round after so many seconds. Each table may have one change, in the middle of them.
     async fn round(&mut self, seconds: u64, has_change: bool) {
-        let (time_us, until_us) = ((self.now_s + seconds / 2) * SECOND, (self.now_s + seconds) * SECOND);
+        let time_us = (self.now_s + seconds / 2) * SECOND;
+        let until_us = (self.now_s + seconds) * SECOND;
         let mut segment = LogSegment { until_us, windows: Vec::new() };
         for (window, position) in
             self.windows.iter().zip(&mut self.positions).filter(|(window, _)| window.end.is_none())
         {
-            let (after, key) = (*position, Key { partition_key: "k".into(), sort_key: "".into() });
+            let after = *position;
+            let key = Key { partition_key: "k".into(), sort_key: "".into() };
             *position += u64::from(has_change);
             let changes = vec![Archived { position: *position, time_us, key, value: None }];
             let runs = Vec::from_iter(has_change.then_some(Run { partition: 0, after, last: *position, changes }));
@@ -77,7 +83,8 @@ impl Writer {
         }
         let name = LogSegmentName::new(self.segments, until_us);
         self.archive.inner.put(&name.object(), name.pack(&segment)).await.unwrap();
-        (self.segments, self.now_s) = (self.segments + 1, self.now_s + seconds);
+        self.segments += 1;
+        self.now_s += seconds;
     }
 
     async fn contents(&self) -> Contents {
@@ -90,10 +97,11 @@ impl Writer {
 
     /// The history, its tables, and how many changes a restore replays.
     async fn restore(&self, contents: &Contents, options: &RecoverOptions) -> Result<(u32, String, usize), String> {
-        let (choice, mut changes) =
-            (choose(contents, options, "here").map_err(|error| error.to_string())?, Changes::default());
+        let choice = choose(contents, options, "here").map_err(|error| error.to_string())?;
+        let mut changes = Changes::default();
         choice.reaches.iter().for_each(|reach| changes.add(contents, reach, choice.time_us));
-        let (mut pass, mut count) = (changes.pass(&self.archive, "stop"), 0);
+        let mut pass = changes.pass(&self.archive, "stop");
+        let mut count = 0;
         while !pass.is_complete() {
             pass.step(|_, _| count += 1).await.map_err(|error| error.to_string())?;
         }
@@ -138,7 +146,8 @@ async fn latest_is_refused_if_one_table_would_cut_the_others_off() {
 
 #[tokio::test]
 async fn the_windows_of_0_3_0_fall_into_histories_by_their_cluster_and_its_losses() {
-    let (mut writer, latest) = (Writer::new(), RecoverOptions::default());
+    let mut writer = Writer::new();
+    let latest = RecoverOptions::default();
     writer.begin("a", "orders", 0);
     writer.round(10, true).await;
     writer.begin("a", "scratch", 0);

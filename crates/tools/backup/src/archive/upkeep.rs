@@ -36,17 +36,19 @@ pub struct ArchivePruned {
 impl Archive {
     /// Reads all backups and segments back, and checks that no window lacks a change. Adds the findings to `verified`.
     pub async fn verify(&self, affected: &(dyn Fn(AffectedKey) + Sync), verified: &mut Verified) -> Result<()> {
-        let (archive, contents) =
-            (Archive { inner: self.inner.with_new_counters(), ..self.clone() }, self.contents().await?);
+        let archive = Archive { inner: self.inner.with_new_counters(), ..self.clone() };
+        let contents = self.contents().await?;
         let has_base = contents.backups.iter().any(|backup| backup.state != State::Unfinished);
         let own = if has_base { self.inner.verify(None, affected).await? } else { self.inner.verify_ledger().await? };
         let inside = |damage: Damage| Damage { object: format!("archive/{}", damage.object), ..damage };
         verified.damage.extend(own.damage.into_iter().map(inside));
         verified.backups.extend(own.backups);
         verified.warnings.extend(own.warnings);
-        (verified.parts, verified.read_bytes) = (verified.parts + own.parts, verified.read_bytes + own.read_bytes);
+        verified.parts += own.parts;
+        verified.read_bytes += own.read_bytes;
         let mut note = |object: &str, problem: String| {
-            let (backup, object) = ("archive".to_owned(), format!("archive/{object}"));
+            let backup = "archive".to_owned();
+            let object = format!("archive/{object}");
             verified.damage.push(Damage { backup, object, problem, keys: 0, named: false, lost: true });
         };
         contents.unreadable.iter().for_each(|(object, corruption)| note(object, corruption.to_string()));
@@ -69,7 +71,8 @@ impl Archive {
         let meter = Meter::start(&self.inner.listener, Phase::CheckLog, contents.segments.names.len() as u64);
         let mut replays: Vec<(&RecoveryWindow, Option<Replay>)> =
             contents.windows.iter().map(|window| (window, None)).collect();
-        let (mut segments, mut next) = (Reader::new(self, contents.segments.names.clone()), 0);
+        let mut segments = Reader::new(self, contents.segments.names.clone());
+        let mut next = 0;
         while let Some((name, segment)) = segments.next().await? {
             meter.add(1, 0, 0);
             for (window, replay) in &mut replays {
@@ -137,7 +140,8 @@ impl Archive {
 
         // A base that a restore is reading keeps its segments too.
         let stays = |id: &String| pruned.backups.kept.iter().any(|kept| kept.id == *id);
-        let (mut ranges, mut objects) = (Vec::new(), Vec::new());
+        let mut ranges = Vec::new();
+        let mut objects = Vec::new();
         for window in &contents.windows {
             match window.bases.iter().find(|base| stays(&base.backup)) {
                 None if window.end.is_some() => objects.push(window.object()),

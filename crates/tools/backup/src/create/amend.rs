@@ -87,7 +87,9 @@ impl Repository {
         if let Some(finding) = self.recheck(std::slice::from_ref(&group)).await?.first() {
             return Err(self.unusable(&finding.object, finding.corruption, ADVICE));
         }
-        let (id, datasets, sequence) = (id.to_owned(), vec![dataset], self.next_sequence(&catalog, started).await?);
+        let id = id.to_owned();
+        let datasets = vec![dataset];
+        let sequence = self.next_sequence(&catalog, started).await?;
         let mut summary =
             Summary { id, sequence, started, finished: started, full: false, everything: false, datasets, ..old };
 
@@ -112,7 +114,8 @@ async fn amend_group(writer: &Writer<'_>, group: &mut Group, summary: &Summary, 
         let own = by_partition.entry(position_of(&record.key) / width * width).or_default();
         own.extend((!record.values.is_empty()).then(|| Record { digest: record.compute_digest(group.seed), ..record }));
     }
-    let (repository, names) = (writer.repository, [summary.datasets[0].name.clone()]);
+    let repository = writer.repository;
+    let names = [summary.datasets[0].name.clone()];
     for at in 0..group.segments.len() {
         let mut segment = group.segments[at].clone();
         let positions = segment.positions(summary.partitions);
@@ -130,12 +133,14 @@ async fn amend_group(writer: &Writer<'_>, group: &mut Group, summary: &Summary, 
         }
         // The first segment of a partition takes all its new values. A restore goes only by the partition.
         let fresh = Vec::from_iter(by_partition.range_mut(positions).flat_map(|(_, records)| std::mem::take(records)));
-        let (mut part, mut bytes) = (Vec::new(), 0);
+        let mut part = Vec::new();
+        let mut bytes = 0;
         for record in fresh {
             bytes += record.bytes() as u64;
             part.push(record);
             if repository.limits.is_full(part.len() as u64, bytes) {
-                (segment, bytes) = (writer.store(group, segment, &names, std::mem::take(&mut part)).await?, 0);
+                segment = writer.store(group, segment, &names, std::mem::take(&mut part)).await?;
+                bytes = 0;
             }
         }
         group.segments[at] = writer.store(group, segment, &names, part).await?;

@@ -58,7 +58,8 @@ impl Base {
                 }
                 if let Some(found) = manifests.get_mut(object).into_iter().flatten().find(|old| old.name == group.name)
                 {
-                    (group, sequence) = (std::mem::take(found), summary.sequence);
+                    group = std::mem::take(found);
+                    sequence = summary.sequence;
                     base.backup = base.backup.into_iter().chain([summary.clone()]).max_by_key(Summary::order);
                     break;
                 }
@@ -116,7 +117,8 @@ fn is_same_cluster(a: &Summary, b: &Summary) -> bool {
 /// The manifests that a group can build on. The first is the newest of those that have most of its data.
 fn candidates<'a>(catalog: &'a [Entry], wanted: &Summary, group: &str) -> Vec<(&'a str, &'a Summary)> {
     let names: HashSet<_> = wanted.members(group).into_iter().map(|dataset| &dataset.name).collect();
-    let (mut newest_bytes, mut found) = (HashMap::new(), Vec::new());
+    let mut newest_bytes = HashMap::new();
+    let mut found = Vec::new();
     for entry in catalog.iter().filter(|_| !wanted.full) {
         let Some(summary) = entry.summary.as_ref().ok().filter(|own| is_same_cluster(own, wanted)) else { continue };
         let shared = summary.members(group).into_iter().filter(|dataset| names.contains(&dataset.name));

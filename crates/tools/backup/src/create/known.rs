@@ -48,7 +48,9 @@ impl Known {
         for layer in layers {
             live.entry(&layer.part.name).or_insert((&layer.part, Vec::new())).1.extend(layer.live());
         }
-        let (mut known, mut seen, mut kept) = (Self::default(), HashSet::new(), Vec::new());
+        let mut known = Self::default();
+        let mut seen = HashSet::new();
+        let mut kept = Vec::new();
         for (_, (part, numbers)) in live {
             let Some(digests) = writer.read_digests(part).await? else { continue };
             let mut records = records_of(&digests, known.parts.len(), &numbers, datasets);
@@ -93,7 +95,8 @@ fn records_of(columns: &Digests, part: usize, numbers: &[usize], datasets: &[Str
     let records = numbers.iter().filter_map(|&number| {
         let dataset = indexes[*columns.datasets.get(number)? as usize]?;
         let fingerprint = fingerprint(&datasets[dataset], columns.digests[number]);
-        let (partition, bytes) = (columns.partitions[number], columns.bytes[number].into());
+        let partition = columns.partitions[number];
+        let bytes = columns.bytes[number].into();
         Some(KnownRecord { fingerprint, partition, part, number, dataset, bytes })
     });
     records.collect()

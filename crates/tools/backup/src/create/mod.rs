@@ -133,7 +133,9 @@ impl Repository {
             read_bytes: self.read_bytes.load(Relaxed),
             ..source.traffic()
         };
-        let (resumed, based_on, changed_keys) = (base.is_resumed, base.backup.map(|base| base.id), writer.keys());
+        let resumed = base.is_resumed;
+        let based_on = base.backup.map(|base| base.id);
+        let changed_keys = writer.keys();
         Ok(Created { backup, already_finished: false, resumed, based_on, changed_keys, traffic, warnings })
     }
 

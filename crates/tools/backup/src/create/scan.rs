@@ -66,8 +66,11 @@ impl<'a> Scanner<'a> {
 
     /// Scans each segment while it stores the one before.
     pub async fn run(mut self) -> Result<Vec<Segment>> {
-        let (writer, group, names) = (self.writer, self.group, self.members.names.clone());
-        let (mut segments, mut next) = (Vec::new(), self.next_segment().await?);
+        let writer = self.writer;
+        let group = self.group;
+        let names = self.members.names.clone();
+        let mut segments = Vec::new();
+        let mut next = self.next_segment().await?;
         while let Some((segment, fresh)) = next {
             let stored;
             (stored, next) = try_join(writer.store(group, segment, &names, fresh), self.next_segment()).await?;
@@ -78,7 +81,8 @@ impl<'a> Scanner<'a> {
 
     /// A segment with the layers that it keeps, and the records for its new layer.
     async fn next_segment(&mut self) -> Result<Option<(Segment, Vec<Record>)>> {
-        let (from, mut filling) = (self.at.clone(), Filling::default());
+        let from = self.at.clone();
+        let mut filling = Filling::default();
         while self.at < self.end && !self.is_full(&filling) {
             self.read_page(&mut filling).await?;
         }
@@ -87,7 +91,8 @@ impl<'a> Scanner<'a> {
     }
 
     fn is_full(&self, filling: &Filling) -> bool {
-        let (mut records, mut bytes) = (filling.fresh.len(), filling.fresh_bytes);
+        let mut records = filling.fresh.len();
+        let mut bytes = filling.fresh_bytes;
         if self.needs_split {
             records += filling.unchanged.len();
             bytes += filling.unchanged_bytes;
@@ -96,7 +101,8 @@ impl<'a> Scanner<'a> {
     }
 
     async fn read_page(&mut self, filling: &mut Filling) -> Result<()> {
-        let (position, width) = (self.at.position, width(self.source.summary.partitions));
+        let position = self.at.position;
+        let width = width(self.source.summary.partitions);
         let partition = (position / width) as u32;
         let request = ScanRequest {
             partition,
@@ -116,7 +122,8 @@ impl<'a> Scanner<'a> {
 
         let unchanged = self.known.confirm(partition, &page);
         let fresh = page.records.iter().map(|record| (record.dataset as usize, record.bytes() as u64));
-        let (fresh_bytes, unchanged_bytes) = (fresh.clone().map(|(_, bytes)| bytes).sum::<u64>(), bytes_of(&unchanged));
+        let fresh_bytes = fresh.clone().map(|(_, bytes)| bytes).sum::<u64>();
+        let unchanged_bytes = bytes_of(&unchanged);
         self.source.count(&self.members, fresh.chain(unchanged.iter().map(|record| (record.dataset, record.bytes))));
         let keys = (page.records.len() + unchanged.len()) as u64;
         self.meter.add(u64::from(self.at.position > position), keys, fresh_bytes + unchanged_bytes);

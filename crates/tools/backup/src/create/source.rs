@@ -85,7 +85,8 @@ impl<'a> Source<'a> {
         let datasets =
             asked.iter().map(|member| self.summary.datasets[members.indexes[*member]].to_dataset()).collect();
         let request = ScanRequest { scan: self.scan, coverage: self.coverage.into(), datasets, ..request };
-        let (after, sent_bytes) = (request.after.clone(), request.encoded_len());
+        let after = request.after.clone();
+        let sent_bytes = request.encoded_len();
         let mut page = self.cluster.scan(request).await?;
         check_page(&page, &after, asked.len())?;
         let mut seen = self.seen.lock();
@@ -137,7 +138,8 @@ impl<'a> Source<'a> {
         }
         let loss = check_loss(&description, self.coverage)?;
         self.forget_deleted(&description);
-        let (seen, mut warnings) = (self.seen.lock(), Vec::new());
+        let seen = self.seen.lock();
+        let mut warnings = Vec::new();
         let deleted = summary.labels().into_iter().zip(&seen.datasets).filter(|(_, now)| now.is_none());
         let deleted = enumerate(&Vec::from_iter(deleted.map(|(label, _)| label)));
         summary.datasets = seen.datasets.iter().flatten().cloned().collect();

@@ -92,7 +92,8 @@ impl<'a> Writer<'a> {
 
     /// The digests of an old part, unless they are damaged.
     pub async fn read_digests(&self, part: &Part) -> Result<Option<Digests>> {
-        let (object, digests) = (names::index(&part.name), self.repository.read_digests(part).await?);
+        let object = names::index(&part.name);
+        let digests = self.repository.read_digests(part).await?;
         if let Err(corruption) = digests {
             self.repository.mark(&object, corruption).await;
             self.state.lock().problems.insert(format!("{object} {corruption}"));
@@ -111,7 +112,8 @@ impl<'a> Writer<'a> {
         if records.is_empty() {
             return Ok(segment);
         }
-        let (name, datasets) = (self.next_part(), datasets.to_vec());
+        let name = self.next_part();
+        let datasets = datasets.to_vec();
         let hashing = Hashing { seed: group.seed, partitions: self.summary.partitions };
         let packed = compute(move || {
             let digests = Vec::from_iter(records.iter().map(|record| record.digest));
@@ -139,7 +141,8 @@ impl<'a> Writer<'a> {
     }
 
     fn check_space(&self, group: &Group, segment: &Segment, part: &Part) -> Result<()> {
-        let (place, mut needed) = (&self.repository.location, part.stored_bytes());
+        let place = &self.repository.location;
+        let mut needed = part.stored_bytes();
         if self.is_from_scratch && group.name == BUCKETS {
             needed += self.state.lock().sample.add(segment, part, self.summary.partitions);
         }
@@ -185,7 +188,8 @@ impl<'a> Writer<'a> {
     /// Finishes the backup. The manifest is first written as a commit record, whose parts `prune` spares. If the lock
     /// is intact after that, each `prune` sees the lock or the record, even if this process stands still afterwards.
     pub async fn commit(&self, mut manifest: Manifest) -> Result<Summary> {
-        let (repository, run) = (self.repository, &self.lock.run);
+        let repository = self.repository;
+        let run = &self.lock.run;
         manifest.summary.finished = Timestamp::now().max(manifest.summary.started);
         manifest.summary.stored_bytes = manifest.parts().into_iter().map(Part::stored_bytes).sum();
         let copy = manifest.clone();
@@ -217,7 +221,8 @@ impl<'a> Writer<'a> {
 
     /// Writes the receipt, and closes this run and those that it has resumed. `prune` does what this leaves undone.
     async fn clean_up(&self, backup: &Summary) -> Result<()> {
-        let (repository, own) = (self.repository, &self.lock.run);
+        let repository = self.repository;
+        let own = &self.lock.run;
         let receipt = names::receipt(&backup.id, own, backup.sequence);
         repository.put(&receipt, Bytes::new()).await?;
         // If this run stood still, `prune` may have removed the backup already.

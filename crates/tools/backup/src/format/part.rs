@@ -104,7 +104,8 @@ impl Row {
 impl Values {
     /// [`Record::dataset`] is an index into `names`. The part keeps only the names that it uses.
     pub fn new(names: &[String], records: Vec<Record>) -> Self {
-        let (mut part, mut numbers) = (Self::default(), HashMap::new());
+        let mut part = Self::default();
+        let mut numbers = HashMap::new();
         for Record { dataset, key, sort_key, values, .. } in records {
             let dataset = *numbers.entry(dataset).or_insert_with(|| {
                 part.names.push(names[dataset as usize].clone());
@@ -135,7 +136,8 @@ impl Values {
 impl Part {
     /// The part, and the content of its [`Part::objects`].
     pub fn pack(name: String, values: &Values, index: &Index) -> (Self, [Bytes; 2]) {
-        let (records, bytes) = (values.rows.len() as u32, index.digests.bytes.iter().copied().map(u64::from).sum());
+        let records = values.rows.len() as u32;
+        let bytes = index.digests.bytes.iter().copied().map(u64::from).sum();
         let (values, packed_values) = Frame::pack(values);
         let (digests, packed_digests) = Frame::pack(&index.digests);
         let (keys, packed_keys) = Frame::pack(&index.keys);

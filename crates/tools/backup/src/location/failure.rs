@@ -246,7 +246,9 @@ mod tests {
     use super::*;
 
     fn kind(status: u16, code: &str, message: &str) -> Kind {
-        let (status, code, message) = (status.try_into().unwrap(), code.to_owned(), message.to_owned());
+        let status = status.try_into().unwrap();
+        let code = code.to_owned();
+        let message = message.to_owned();
         of_response(
             "server",
             &ErrorResponse { status, code, region: String::new(), message, lists_buckets: false },

@@ -130,7 +130,8 @@ impl Location {
 
     /// A location in any store. Each call makes one attempt.
     pub fn of_store(store: Arc<dyn ObjectStore>, name: &str) -> Self {
-        let (name, versioned) = (name.into(), Arc::default());
+        let name = name.into();
+        let versioned = Arc::default();
         Self {
             store,
             name,

@@ -122,7 +122,8 @@ impl Signer {
         let failed = |error| HttpError::new(HttpErrorKind::Unknown, error);
         let (mut head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        let (credential, region) = (self.credentials.get_credential().await.map_err(failed)?, self.region.clone());
+        let credential = self.credentials.get_credential().await.map_err(failed)?;
+        let region = self.region.clone();
         let signed = compute(move || {
             let checksum = STANDARD.encode(Md5::digest(&body));
             head.headers.insert("content-md5", checksum.try_into().expect("base64 fits a header"));
@@ -161,9 +162,12 @@ impl Service {
         let lists = |query: &str| query.contains("list-type") || query.contains("comp=list");
         let is_listing = request.method() == Method::GET && request.uri().query().is_some_and(lists);
         let upload = Duration::from_secs(request.body().content_length() as u64 / UPLOAD_BYTES_PER_S);
-        let (silence, is_read, token) = (self.settings.silence, request.method() == Method::GET, token_of(&request));
+        let silence = self.settings.silence;
+        let is_read = request.method() == Method::GET;
+        let token = token_of(&request);
         let (head, body) = within(silence + upload, self.client.execute(request)).await?.into_parts();
-        let (mut chunks, mut body) = (body.bytes_stream(), Vec::new());
+        let mut chunks = body.bytes_stream();
+        let mut body = Vec::new();
         while let Some(chunk) = within(silence, chunks.try_next()).await? {
             body.extend_from_slice(&chunk);
         }
@@ -177,7 +181,8 @@ impl Service {
         }
         let region = head.headers.get("x-amz-bucket-region").and_then(|region| region.to_str().ok());
         let region = region.map_or_else(|| word(&start, "<Region>"), str::to_owned);
-        let (code, message) = (word(&start, "<Code>"), message(&String::from_utf8_lossy(&body), token.as_deref()));
+        let code = word(&start, "<Code>");
+        let message = message(&String::from_utf8_lossy(&body), token.as_deref());
         Err(How::Answered(ErrorResponse { status: head.status, code, region, message, lists_buckets }))
     }
 }

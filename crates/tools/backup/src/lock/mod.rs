@@ -122,7 +122,8 @@ impl Lock {
     }
 
     fn busy(&self, Holder { backup, process, .. }: &Holder) -> Error {
-        let (place, expiry_s) = (&self.repository.location, self.repository.limits.lock_expiry.as_secs());
+        let place = &self.repository.location;
+        let expiry_s = self.repository.limits.lock_expiry.as_secs();
         let process = process.as_ref().map(|Process { pid, host, .. }| format!(", process {pid} on {host}"));
         Error::Busy(format!(
             "another backup is running into {place} ({backup}{}): nothing was written; wait until it ends. If it was \

@@ -17,7 +17,8 @@ pub(super) struct Process {
 impl Process {
     pub fn current() -> Option<Self> {
         let kernel = |name| Some(fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim().to_owned());
-        let (namespace, user) = (fs::read_link("/proc/self/ns/pid").ok()?, fs::metadata("/proc/self").ok()?.uid());
+        let namespace = fs::read_link("/proc/self/ns/pid").ok()?;
+        let user = fs::metadata("/proc/self").ok()?.uid();
         let scope = format!("{} {} {user}", kernel("random/boot_id")?, namespace.display());
         let pid = std::process::id();
         Some(Self { host: kernel("hostname")?, pid, scope, start: start_of(pid).ok()?? })

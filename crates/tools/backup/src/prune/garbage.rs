@@ -39,7 +39,8 @@ impl Repository {
     ) -> Result<Option<Garbage>> {
         let Some(roots) = self.roots(ignored).await? else { return Ok(None) };
         let finished = HashSet::<&str>::from_iter(roots.iter().filter_map(|root| Some(names::parse_manifest(root)?.1)));
-        let (mut used, mut receipts) = (HashSet::new(), Vec::new());
+        let mut used = HashSet::new();
+        let mut receipts = Vec::new();
         for root in roots.iter().filter(|root| names::run_of_checkpoint(root).is_none()) {
             if let Some(receipt) = names::parse_receipt(root) {
                 receipts.extend((!finished.contains(receipt.run)).then(|| root.clone()));

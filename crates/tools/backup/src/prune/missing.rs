@@ -34,7 +34,8 @@ impl Repository {
 
     /// Whether a run has written parts that is neither unfinished nor in the catalog. Its backup is missing or pruned.
     pub(crate) async fn has_parts_of_unlisted(&self, catalog: &[Entry]) -> Result<bool> {
-        let (inventory, runs) = (self.inventory().await?, self.runs().await?);
+        let inventory = self.inventory().await?;
+        let runs = self.runs().await?;
         let known =
             BTreeSet::from_iter(catalog.iter().map(|entry| &*entry.run).chain(runs.iter().map(|run| &*run.name)));
         Ok(writers(&inventory).any(|writer| !known.contains(writer)))
@@ -51,7 +52,8 @@ impl Repository {
         let no_rule_keeps = PruneOptions { keep_last: Some(0), ..PruneOptions::default() };
         let is_last = retention::reasons(backups, &no_rule_keeps, Timestamp::now());
         for ((entry, pair), is_last) in catalog.iter().zip(backups.windows(2)).zip(is_last.iter().skip(1)) {
-            let (newer, older) = (&pair[0].0, &pair[1].0);
+            let newer = &pair[0].0;
+            let older = &pair[1].0;
             let has_receipt = entry.receipt().is_some_and(|receipt| ledger.iter().any(|object| object.name == receipt));
             if newer.sequence.saturating_sub(older.sequence) > 1 && !has_receipt && is_last.is_none() {
                 return Err(Error::Damaged(format!(

@@ -90,7 +90,8 @@ impl Repository {
         // A full store can't tell its time. A wrong time can make a running backup fail, but damages none.
         let clock = if options.dry_run { None } else { optional(self.clock()).await.flatten() };
         let now = clock.unwrap_or_else(Timestamp::now);
-        let (runs, ledger) = (self.runs().await?, self.ledger().await?);
+        let runs = self.runs().await?;
+        let ledger = self.ledger().await?;
         if catalog.is_empty() && !inventory.objects.is_empty() {
             self.check_only_unfinished(&inventory, &runs, &ledger)?;
             if !options.forget_missing {
@@ -107,9 +108,11 @@ impl Repository {
         let is_expired = |modified| age(modified, now) >= self.limits.run_expiry;
 
         let locks = Vec::from_iter(stale.iter().flat_map(|lock| [names::lock(&lock.run), names::heartbeat(&lock.run)]));
-        let (mut release, mut checkpoints) = (Release::default(), Vec::new());
+        let mut release = Release::default();
+        let mut checkpoints = Vec::new();
         for run in runs.into_iter().filter(|run| live.iter().all(|lock| lock.run != run.name)) {
-            let (name, is_expired) = (run.name.clone(), is_expired(run.modified));
+            let name = run.name.clone();
+            let is_expired = is_expired(run.modified);
             let objects = pruned.close_run(run, is_expired, &catalog);
             release.runs.extend((!objects.is_empty()).then_some(name));
             checkpoints.extend(objects);
@@ -193,7 +196,8 @@ impl Repository {
     /// The backups that still exist, and their states. Fails if a manifest can't be read: its parts are unknown.
     async fn states(&self, catalog: Vec<Entry>, inventory: &Inventory) -> Result<(Vec<Entry>, Vec<(Summary, State)>)> {
         let advice = "nothing was deleted, because its parts are unknown; put it back from a copy, or delete it";
-        let (mut entries, mut states) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut states = Vec::new();
         for entry in catalog {
             match self.read_manifest(&entry.object).await? {
                 Ok(manifest) => {
@@ -217,7 +221,8 @@ impl Pruned {
         reasons: Vec<Option<String>>,
         locks: &[Found],
     ) -> (Vec<&'a Entry>, Vec<&'a Entry>) {
-        let (mut kept, mut removed) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut removed = Vec::new();
         for (entry @ Entry { id, .. }, reason) in catalog.iter().zip(reasons).rev() {
             let mut holders = locks.iter().flat_map(|lock| &lock.holder);
             let is_read = holders.any(|holder| holder.purpose == Purpose::Restore && holder.backup == *id);

@@ -9,7 +9,8 @@ use crate::{PruneOptions, State, Summary, lock::age};
 /// Why each backup stays, or `None` if it goes. The newest backup is the first. `now` is the earlier one of this
 /// machine's time and the store's.
 pub(super) fn reasons(backups: &[(Summary, State)], options: &PruneOptions, now: Timestamp) -> Vec<Option<String>> {
-    let (mut reasons, mut newer_good) = (Vec::new(), 0);
+    let mut reasons = Vec::new();
+    let mut newer_good = 0;
     for (newer, (summary, state)) in backups.iter().enumerate() {
         // Partial and damaged backups do not push out good ones.
         let rank = if *state == State::Good { newer_good } else { newer };
@@ -58,8 +59,8 @@ mod tests {
     #[test]
     fn a_backup_that_a_wrong_clock_has_dated_neither_goes_early_nor_keeps_others() {
         let backup = |finished_s| {
-            let (finished, (id, sequence, cluster, partitions)) =
-                (Timestamp::from_second(finished_s).unwrap(), Default::default());
+            let finished = Timestamp::from_second(finished_s).unwrap();
+            let (id, sequence, cluster, partitions) = Default::default();
             let (partial, full, everything, stored_bytes, datasets) = Default::default();
             let started = finished;
             Summary {

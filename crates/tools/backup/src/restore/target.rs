@@ -69,7 +69,8 @@ impl Target {
     }
 
     pub fn plan(&self, counts: Counts) -> DatasetPlan {
-        let (source, target) = (self.source.label(), Label::of(&self.dataset));
+        let source = self.source.label();
+        let target = Label::of(&self.dataset);
         DatasetPlan { source, target, exists: self.exists, expires: Expiry::of(&self.dataset).is_some(), counts }
     }
 }
@@ -105,8 +106,10 @@ fn wanted(source: &DatasetSummary, options: &RestoreOptions) -> Result<DatasetSu
 
 /// Refuses another mode or other keys, and warns of other settings.
 fn check_fit(wanted: &DatasetSummary, existing: &Dataset) -> Result<Option<String>> {
-    let (label, dataset) = (wanted.label(), wanted.to_dataset());
-    let (ours, theirs) = (shape(&dataset), shape(existing));
+    let label = wanted.label();
+    let dataset = wanted.to_dataset();
+    let ours = shape(&dataset);
+    let theirs = shape(existing);
     let formats = item_format(&dataset).zip(item_format(existing));
     if !formats.map_or(ours == theirs, |(a, b)| a.is_compatible(&b)) {
         refuse!(

@@ -78,7 +78,8 @@ impl Memory {
     }
 
     pub fn add(&self, dataset: impl Into<Dataset>) -> CreateDatasetResponse {
-        let (mut dataset, mut state) = (dataset.into(), self.0.lock());
+        let mut dataset = dataset.into();
+        let mut state = self.0.lock();
         if let Some(found) = state.description.datasets.iter().find(|own| name_of(own) == name_of(&dataset)) {
             return CreateDatasetResponse { dataset: Some(found.clone()), created: false };
         }
@@ -172,11 +173,14 @@ impl Cluster for Memory {
         state.begin_call(&datasets)?;
         assert!(datasets.len() == 1 || (datasets.len() > 1 && !datasets.iter().any(Dataset::is_table)));
         assert!(known.len() <= KNOWN_MAX && partition < state.description.partitions);
-        let (names, mut unchanged) = (Vec::from_iter(datasets.iter().map(name_of)), vec![0; known.len().div_ceil(8)]);
+        let names = Vec::from_iter(datasets.iter().map(name_of));
+        let mut unchanged = vec![0; known.len().div_ceil(8)];
         let known: HashMap<u64, usize> = known.into_iter().zip(0..).collect();
         let end = if until.is_empty() { (partition + 1, Bytes::new()) } else { (partition, until.clone()) };
         let range = (Bound::Excluded((partition, after)), Bound::Included(end));
-        let (mut page, mut read, mut sent) = (ScanResponse { partial: state.partial, ..ScanResponse::default() }, 0, 0);
+        let mut page = ScanResponse { partial: state.partial, ..ScanResponse::default() };
+        let mut read = 0;
+        let mut sent = 0;
         for ((_, cursor), (name, record)) in state.records.range(range) {
             let Some(dataset) = names.iter().position(|own| own == name) else { continue };
             let record =
@@ -208,7 +212,8 @@ impl Cluster for Memory {
         records: Vec<Record>,
         keep_existing: bool,
     ) -> Result<Vec<Result<Stored, Error>>, Error> {
-        let (name, mut state) = (name_of(dataset), self.0.lock());
+        let name = name_of(dataset);
+        let mut state = self.0.lock();
         state.begin_call(std::slice::from_ref(dataset))?;
         let results = records.into_iter().map(|record| {
             if record.values.iter().any(|value| value.len() as u64 > state.description.value_bytes_max) {

@@ -41,8 +41,11 @@ fn digests_and_fingerprints_keep_their_released_values() {
 #[long]
 #[tokio::test]
 async fn after_one_percent_has_changed_less_than_three_percent_travel_besides_what_is_read_back() {
-    let (mut location, cluster, mut random) = (TestLocation::new(), Memory::shop(8, 0), StdRng::seed_from_u64(1));
-    (location.limits, cluster.0.lock().page_bytes) = (Limits::default(), 1 << 20);
+    let mut location = TestLocation::new();
+    let cluster = Memory::shop(8, 0);
+    let mut random = StdRng::seed_from_u64(1);
+    location.limits = Limits::default();
+    cluster.0.lock().page_bytes = 1 << 20;
     (0..32_768).for_each(|key| write_noise(&cluster, key, &mut random));
     let full = location.back_up(&cluster, "a").await;
     (0..328).for_each(|key| write_noise(&cluster, key, &mut random));
@@ -57,10 +60,15 @@ async fn after_one_percent_has_changed_less_than_three_percent_travel_besides_wh
 #[long]
 #[tokio::test]
 async fn a_year_of_daily_backups_stays_bounded() {
-    let (mut location, cluster, mut random) = (TestLocation::new(), Memory::shop(1, 0), StdRng::seed_from_u64(2));
-    (location.limits, cluster.0.lock().page_bytes) = (Limits::default(), 1 << 20);
+    let mut location = TestLocation::new();
+    let cluster = Memory::shop(1, 0);
+    let mut random = StdRng::seed_from_u64(2);
+    location.limits = Limits::default();
+    cluster.0.lock().page_bytes = 1 << 20;
     (0..400).for_each(|key| write_noise(&cluster, key, &mut random));
-    let (full, mut stored_keys, mut most_bytes) = (location.back_up(&cluster, "full").await.backup, 0, 0);
+    let full = location.back_up(&cluster, "full").await.backup;
+    let mut stored_keys = 0;
+    let mut most_bytes = 0;
     for day in 0..365 {
         (0..4).for_each(|_| write_noise(&cluster, random.random_range(0..400), &mut random));
         stored_keys += location.back_up(&cluster, &day.to_string()).await.changed_keys;
@@ -75,7 +83,8 @@ async fn a_year_of_daily_backups_stays_bounded() {
 
 #[tokio::test]
 async fn small_data_needs_few_objects_and_unchanged_data_none() {
-    let (mut location, cluster) = (TestLocation::new(), Memory::shop(256, 1000));
+    let mut location = TestLocation::new();
+    let cluster = Memory::shop(256, 1000);
     location.limits = Limits::default();
     (0..30).for_each(|number| drop(cluster.add(bucket(&format!("{number:064}")))));
     cluster.add(table("empty", "id"));
@@ -89,7 +98,8 @@ async fn small_data_needs_few_objects_and_unchanged_data_none() {
 
 #[tokio::test]
 async fn a_backup_of_one_bucket_does_not_make_the_next_one_of_all_expensive() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(4, 200));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(4, 200);
     cluster.add(bucket("small"));
     cluster.fill("small", 0..5, "first");
     location.back_up(&cluster, "a").await;
@@ -102,7 +112,8 @@ async fn a_backup_of_one_bucket_does_not_make_the_next_one_of_all_expensive() {
 async fn a_dataset_that_is_deleted_meanwhile_is_left_out() {
     for doomed in ["brief", "@brief"] {
         for call in 1.. {
-            let (location, cluster) = (TestLocation::new(), Memory::shop(4, 30));
+            let location = TestLocation::new();
+            let cluster = Memory::shop(4, 30);
             cluster.add(bucket("brief"));
             cluster.add(table("brief", "id"));
             cluster.fill(doomed, 0..30, "doomed");
@@ -119,8 +130,10 @@ async fn a_dataset_that_is_deleted_meanwhile_is_left_out() {
 
 #[tokio::test]
 async fn the_same_id_reports_the_finished_backup_unless_that_holds_other_data() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(4, 10));
-    let (first, again) = (location.back_up(&cluster, "a").await, location.back_up(&cluster, "a").await);
+    let location = TestLocation::new();
+    let cluster = Memory::shop(4, 10);
+    let first = location.back_up(&cluster, "a").await;
+    let again = location.back_up(&cluster, "a").await;
     assert!(again.already_finished && again.backup == first.backup);
     cluster.add(bucket("other"));
     let other = CreateOptions { selection: only("other"), ..named("a") };
@@ -129,7 +142,8 @@ async fn the_same_id_reports_the_finished_backup_unless_that_holds_other_data() 
 
 #[tokio::test]
 async fn wrong_options_and_foreign_folders_are_refused_before_anything_is_written() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(4, 10));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(4, 10);
     let repository = location.repository();
     for id in ["", "a/b", "..", &"a".repeat(101)] {
         assert_refused(repository.create(&cluster, &named(id)).await, Refusal::BadOption, "no ID");
@@ -146,7 +160,8 @@ async fn wrong_options_and_foreign_folders_are_refused_before_anything_is_writte
 
 #[tokio::test]
 async fn a_newer_format_is_refused() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(4, 10));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(4, 10);
     location.back_up(&cluster, "a").await;
     for object in ["FORMAT", &location.names("manifests").await[0]] {
         let test_location = location.copy();
@@ -160,7 +175,8 @@ async fn a_newer_format_is_refused() {
 
 #[tokio::test]
 async fn another_cluster_has_to_be_accepted_once() {
-    let (location, other) = (TestLocation::new(), Memory::shop(8, 20));
+    let location = TestLocation::new();
+    let other = Memory::shop(8, 20);
     other.0.lock().description.cluster = "other".into();
     location.back_up(&Memory::shop(4, 10), "a").await;
     assert_refused(location.repository().create(&other, &named("b")).await, Refusal::OtherCluster, "--new-cluster");
@@ -203,7 +219,8 @@ async fn a_cluster_of_the_same_name_is_another_unless_it_has_the_same_id() {
     };
     // A cluster that an earlier release has founded has no id.
     for (first, second) in [("01", "02"), ("", "02"), ("01", "")] {
-        let (location, emptied) = (TestLocation::new(), shop(second, 0));
+        let location = TestLocation::new();
+        let emptied = shop(second, 0);
         location.back_up(&shop(first, 10), "a").await;
         assert_eq!(location.back_up(&shop(first, 10), "b").await.changed_keys, 0);
         for id in ["b", "c"] {
@@ -223,7 +240,9 @@ async fn a_cluster_of_the_same_name_is_another_unless_it_has_the_same_id() {
 
 #[tokio::test]
 async fn a_cluster_of_the_same_name_goes_on_in_the_location_once_its_loss_is_accepted() {
-    let (location, emptied, other) = (TestLocation::new(), Memory::shop(4, 0), Memory::new("other", 4));
+    let location = TestLocation::new();
+    let emptied = Memory::shop(4, 0);
+    let other = Memory::new("other", 4);
     location.back_up(&Memory::shop(4, 10), "a").await;
     for cluster in [&emptied, &other] {
         let description = &mut cluster.0.lock().description;
@@ -237,7 +256,8 @@ async fn a_cluster_of_the_same_name_goes_on_in_the_location_once_its_loss_is_acc
 
 #[tokio::test]
 async fn a_cluster_that_reports_a_possible_loss_gets_no_backup_that_counts_as_good() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 10));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(2, 10);
     let report = |partitions| {
         let loss = PossibleLoss { id: "loss-1".to_owned(), partitions, ..PossibleLoss::default() };
         cluster.0.lock().description.possible_loss = Some(loss);

@@ -14,7 +14,8 @@ use crate::{
 
 /// Only the backup "b", which uses some of the records of an earlier one.
 async fn incremental() -> (TestLocation, Memory) {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 60));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(2, 60);
     location.back_up(&cluster, "a").await;
     cluster.fill("carts", 50..70, "second");
     location.back_up(&cluster, "b").await;
@@ -44,12 +45,14 @@ async fn verify_names_exactly_the_keys_that_a_damaged_part_loses_and_the_next_ba
     let mut named_keys = 0;
     for object in location.names("parts").await {
         for harm in 0..HARMS {
-            let (test_location, affected) = (harmed(&location, &object, harm).await, Mutex::new(Vec::new()));
+            let test_location = harmed(&location, &object, harm).await;
+            let affected = Mutex::new(Vec::new());
             let is_lost = object.ends_with("values");
             let planned = test_location.read_only().plan_restore(&Memory::new("new", 1), &from("b")).await;
             assert_eq!(matches!(planned, Err(Error::Damaged(_))), is_lost);
             let verified = test_location.repository().verify(None, &|key| affected.lock().push(key)).await.unwrap();
-            let (affected, mut rest) = (affected.into_inner(), cluster.content());
+            let affected = affected.into_inner();
+            let mut rest = cluster.content();
             let [damage] = &verified.damage[..] else { panic!("{verified:?}") };
             assert_eq!((&damage.object, damage.keys, damage.lost), (&object, affected.len() as u64, is_lost));
             named_keys += affected.len();
@@ -196,7 +199,8 @@ fn rewrite(manifest: &mut Vec<u8>, change: impl FnOnce(&mut Vec<u8>)) {
 #[long]
 #[tokio::test]
 async fn rubbish_in_a_manifest_causes_no_panic_even_with_right_checksums() {
-    let ((location, cluster), mut random) = (incremental().await, StdRng::seed_from_u64(3));
+    let (location, cluster) = incremental().await;
+    let mut random = StdRng::seed_from_u64(3);
     let object = &location.names("manifests").await[0];
     location.edit(object, |manifest| rewrite(manifest, |_| ())).await;
     assert_eq!(location.content("b").await, cluster.content());

@@ -21,11 +21,14 @@ fn change(cluster: &Memory, random: &mut StdRng) {
     [bucket("carts"), bucket("users"), Bucket::table("stock")].into_iter().for_each(|own| drop(cluster.add(own)));
     cluster.add(table("carts", "id"));
     for _ in 0..1 << random.random_range(2..9) {
-        let (dataset, number) = (DATASETS[random.random_range(0..4)], random.random_range(0..100u8));
+        let dataset = DATASETS[random.random_range(0..4)];
+        let number = random.random_range(0..100u8);
         let (key, sort_key) = if dataset == "@carts" { (number % 3, vec![number]) } else { (number, Vec::new()) };
         let values =
             (0..random.random_range(0..3)).map(|nth| vec![nth; 9 * random.random_range(nth..3) as usize].into());
-        let (key, sort_key, values) = (vec![0xff, key].into(), sort_key.into(), values.collect());
+        let key = vec![0xff, key].into();
+        let sort_key = sort_key.into();
+        let values = values.collect();
         cluster.0.lock().set(dataset, Record { key, sort_key, values, ..Record::default() });
     }
 }
@@ -34,8 +37,10 @@ fn change(cluster: &Memory, random: &mut StdRng) {
 async fn restore_over_data(location: &TestLocation, id: &str, saved: &Content, random: &mut StdRng) {
     let target = Memory::new("other", 1 << random.random_range(0..5));
     (0..2).for_each(|_| change(&target, random));
-    let (mut expected, winner) = (target.content(), if random.random() { Winner::Backup } else { Winner::Cluster });
-    let (restore, delete_new) = (location.read_only().plan_restore(&target, &from(id)).await.unwrap(), random.random());
+    let mut expected = target.content();
+    let winner = if random.random() { Winner::Backup } else { Winner::Cluster };
+    let restore = location.read_only().plan_restore(&target, &from(id)).await.unwrap();
+    let delete_new = random.random();
     for plan in &restore.plan().datasets {
         let name = format!("{}{}", if plan.target.dynamodb { "@" } else { "" }, plan.target.name);
         let is_new = |key: &(String, _, _)| key.0 == name && !saved.contains_key(key);
@@ -59,12 +64,14 @@ async fn restore_over_data(location: &TestLocation, id: &str, saved: &Content, r
 }
 
 async fn run_history(random: &mut StdRng) {
-    let (mut location, cluster) = (TestLocation::new(), Memory::new("shop", 1 << random.random_range(0..5)));
+    let mut location = TestLocation::new();
+    let cluster = Memory::new("shop", 1 << random.random_range(0..5));
     location.limits.compare_bytes = 1 << random.random_range(11..17);
     let mut model = BTreeMap::new();
     for step in 0..20 {
         change(&cluster, random);
-        let (id, mut content) = (step.to_string(), cluster.content());
+        let id = step.to_string();
+        let mut content = cluster.content();
         let selection = if random.random_ratio(1, 6) { only("users") } else { Selection::default() };
         content.retain(|key, _| selection.buckets.is_empty() || key.0 == "users");
         let options = CreateOptions { selection, full: random.random_ratio(1, 10), ..named(&id) };

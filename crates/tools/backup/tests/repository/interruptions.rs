@@ -9,7 +9,8 @@ use crate::{assert_refused, cluster::Memory, from, keep_last, named, store::Test
 
 /// A place with the backup "old", and a cluster that has changed since.
 async fn after_one_backup() -> (TestLocation, Memory) {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 50));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(2, 50);
     location.back_up(&cluster, "old").await;
     cluster.fill("carts", 40..90, "second");
     (location, cluster)
@@ -52,7 +53,8 @@ async fn a_backup_that_crashes_anywhere_is_resumed_with_the_writes_since() {
 
 #[tokio::test]
 async fn half_a_backup_is_refused_and_its_id_takes_over_its_lock() {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(4, 1000));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(4, 1000);
     let (repository, gate) = location.stopping_after(90);
     assert!(gate.stops(repository.create(&cluster, &full("a"))).await);
     assert_eq!(location.states().await, [State::Unfinished]);
@@ -117,7 +119,8 @@ async fn prune_at_any_point_of_a_running_backup_does_not_disturb_it() {
     cluster.0.lock().partial = false;
     cluster.fill("carts", 0..10, "third");
     for operations in 0.. {
-        let (test_location, options) = (location.copy(), named("new"));
+        let test_location = location.copy();
+        let options = named("new");
         let (repository, gate) = test_location.stopping_after(operations);
         let mut backup = pin!(repository.create(&cluster, &options));
         if !gate.stops(&mut backup).await {
@@ -135,7 +138,8 @@ async fn prune_at_any_point_of_a_running_backup_does_not_disturb_it() {
 async fn a_paused_backup_whose_lock_expires_fails_or_is_whole() {
     let (location, cluster) = after_one_backup().await;
     for operations in 0.. {
-        let (test_location, options) = (location.copy(), named("paused"));
+        let test_location = location.copy();
+        let options = named("paused");
         let (repository, gate) = test_location.stopping_after(operations);
         let mut backup = pin!(repository.create(&cluster, &options));
         if !gate.stops(&mut backup).await {
@@ -163,7 +167,8 @@ async fn a_prune_that_stands_still_anywhere_deletes_nothing_that_a_later_backup_
     gate.open();
     crashed.unlock().await;
     for operations in 0.. {
-        let (mut test_location, rules) = (location.copy(), keep_last(1));
+        let mut test_location = location.copy();
+        let rules = keep_last(1);
         test_location.limits.run_expiry = std::time::Duration::ZERO;
         let (repository, gate) = test_location.stopping_after(operations);
         let mut prune = pin!(repository.prune(&rules));
@@ -181,7 +186,8 @@ async fn a_prune_that_stands_still_anywhere_deletes_nothing_that_a_later_backup_
 #[tokio::test]
 async fn a_backup_fails_if_a_part_disappears_while_it_runs() {
     let (location, cluster) = after_one_backup().await;
-    let (old_parts, options) = (location.names("parts").await, named("new"));
+    let old_parts = location.names("parts").await;
+    let options = named("new");
     let (repository, gate) = location.stopping_after(16);
     let mut backup = pin!(repository.create(&cluster, &options));
     assert!(gate.stops(&mut backup).await);

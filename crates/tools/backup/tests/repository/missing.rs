@@ -11,7 +11,8 @@ fn forgetting(count: usize) -> PruneOptions {
 
 /// The backups a to e. Only d is full, and b has no part of its own.
 async fn five_backups() -> (TestLocation, Memory) {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 60));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(2, 60);
     for (id, changed) in [("a", 0..0), ("b", 0..0), ("c", 55..70), ("d", 0..0), ("e", 0..5)] {
         cluster.fill("carts", changed, id);
         location.repository().create(&cluster, &CreateOptions { full: id == "d", ..named(id) }).await.unwrap();
@@ -77,7 +78,8 @@ async fn whichever_manifests_are_missing_their_backups_are_whole_when_they_come_
 #[tokio::test]
 async fn a_backup_that_is_made_meanwhile_prunes_no_data_and_stays_the_newest() {
     let (whole, cluster) = five_backups().await;
-    let (location, manifests) = (whole.copy(), whole.names("manifests").await);
+    let location = whole.copy();
+    let manifests = whole.names("manifests").await;
     delete(&location, &manifests).await;
     let created = location.back_up(&cluster, "new").await;
     let pruned = location.repository().prune(&keep_last(7)).await.unwrap();

@@ -12,7 +12,8 @@ use crate::{
 
 /// The backups a, b and c, which share no part.
 async fn three_backups() -> (TestLocation, Memory) {
-    let (location, cluster) = (TestLocation::new(), Memory::shop(2, 0));
+    let location = TestLocation::new();
+    let cluster = Memory::shop(2, 0);
     for id in ["a", "b", "c"] {
         cluster.fill("carts", 0..20, id);
         location.back_up(&cluster, id).await;
@@ -26,7 +27,8 @@ async fn any_rule_keeps_a_backup_and_a_dry_run_tells_the_same() {
     let cases: [(_, _, &[&str]); 4] =
         [(None, None, &[]), (Some(1), Some(3600), &[]), (Some(2), Some(0), &["a"]), (None, Some(0), &["a", "b"])];
     for (keep_last, seconds, removed) in cases {
-        let (test_location, before) = (location.copy(), location.part_bytes().await);
+        let test_location = location.copy();
+        let before = location.part_bytes().await;
         let rules = PruneOptions {
             keep_last,
             keep_within: seconds.map(Duration::from_secs),
@@ -87,7 +89,8 @@ async fn foreign_files_stay() {
 
 #[tokio::test]
 async fn a_backup_stays_while_it_is_restored() {
-    let ((location, _), target) = (three_backups().await, Memory::new("new", 4));
+    let (location, _) = three_backups().await;
+    let target = Memory::new("new", 4);
     let restore = location.repository().plan_restore(&target, &from("a")).await.unwrap();
     assert_eq!(location.repository().prune(&keep_last(1)).await.unwrap().removed, ["b"]);
     assert_eq!(restore.apply(&target, None, false).await.unwrap().keys, 20);

@@ -37,7 +37,8 @@ async fn a_restore_over_data_shows_the_differences_and_needs_a_winner() {
 
 #[tokio::test]
 async fn an_interrupted_restore_writes_only_the_rest() {
-    let (cluster, target) = (Memory::shop(4, 200), Memory::new("new", 16));
+    let cluster = Memory::shop(4, 200);
+    let target = Memory::new("new", 16);
     let location = saved(&cluster).await;
     for fails_from in [Some(5), None] {
         target.0.lock().fails_from = fails_from;
@@ -55,7 +56,8 @@ async fn one_bucket_is_restored_under_another_name_with_its_settings() {
     let users = Bucket { name: "users".into(), mode: BucketMode::LastWriteWins.into(), r: 1, w: 3, strict: true };
     cluster.add(users.clone());
     cluster.fill("users", 0..10, "user");
-    let (location, renamed) = (saved(&cluster).await, RestoreOptions { rename: Some("old".into()), ..from("a") });
+    let location = saved(&cluster).await;
+    let renamed = RestoreOptions { rename: Some("old".into()), ..from("a") };
     assert_refused(location.restore(&renamed).await, Refusal::BadOption, "exactly one");
     let options = RestoreOptions { selection: only("users"), ..renamed };
     let restore = location.read_only().plan_restore(&cluster, &options).await.unwrap();
@@ -67,7 +69,8 @@ async fn one_bucket_is_restored_under_another_name_with_its_settings() {
 
 #[tokio::test]
 async fn the_default_is_the_newest_backup_that_has_the_bucket_and_a_partial_one_has_to_be_named() {
-    let (cluster, newest) = (Memory::shop(4, 10), RestoreOptions::default());
+    let cluster = Memory::shop(4, 10);
+    let newest = RestoreOptions::default();
     cluster.0.lock().partial = true;
     let location = saved(&cluster).await;
     assert_refused(location.restore(&newest).await, Refusal::Incomplete, "--backup a");
@@ -114,7 +117,8 @@ async fn a_target_that_does_not_fit_is_refused_in_the_plan() {
 
 #[tokio::test]
 async fn a_refused_key_is_named_and_does_not_stop_the_others() {
-    let (location, target) = (saved(&Memory::shop(4, 101)).await, Memory::new("new", 2));
+    let location = saved(&Memory::shop(4, 101)).await;
+    let target = Memory::new("new", 2);
     target.add(Bucket { w: 1, ..bucket("carts") });
     let restore = location.read_only().plan_restore(&target, &from("a")).await.unwrap();
     assert!(restore.plan().warnings[0].contains("keeps its settings"));
@@ -125,7 +129,8 @@ async fn a_refused_key_is_named_and_does_not_stop_the_others() {
 
 #[tokio::test]
 async fn a_copy_has_no_ttl_and_only_items_whose_ttl_has_passed_may_be_missing_afterwards() {
-    let (cluster, mut sessions) = (Memory::new("shop", 2), table("sessions", "id"));
+    let cluster = Memory::new("shop", 2);
+    let mut sessions = table("sessions", "id");
     let mut definition: Value = serde_json::from_str(&sessions.definition).unwrap();
     definition["TimeToLiveSpecification"] = json!({ "Enabled": true, "AttributeName": "until" });
     sessions.definition = definition.to_string();
@@ -137,7 +142,8 @@ async fn a_copy_has_no_ttl_and_only_items_whose_ttl_has_passed_may_be_missing_af
         cluster.set("@sessions", key.partition_key.clone(), vec![value]);
         key.partition_key
     });
-    let (repository, target) = (saved(&cluster).await.read_only(), Memory::new("new", 4));
+    let repository = saved(&cluster).await.read_only();
+    let target = Memory::new("new", 4);
     let no_ttl = RestoreOptions { no_ttl: true, ..from("a") };
     assert!(!repository.plan_restore(&target, &no_ttl).await.unwrap().plan().datasets[0].expires);
     assert_refused(repository.plan_restore(&cluster, &no_ttl).await, Refusal::Conflict, "--no-ttl");

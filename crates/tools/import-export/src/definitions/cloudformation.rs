@@ -89,7 +89,8 @@ struct Template<'a> {
 
 impl Template<'_> {
     fn add_table(&self, found: &mut Definitions, name: &str, resource: &Value) -> Result<(), String> {
-        let (in_resource, misses) = (|why| format!("the resource {name}: {why}"), self.references.misses());
+        let in_resource = |why| format!("the resource {name}: {why}");
+        let misses = self.references.misses();
         if let Some(condition) = resource["Condition"].as_str()
             && !self.holds(condition).map_err(in_resource)?
             && self.references.misses() == misses
@@ -228,7 +229,8 @@ impl Template<'_> {
             }
             "Split" => self.list_of(self.text(&argument[1])?.split(&self.text(&argument[0])?))?,
             "Select" => {
-                let (at, all) = (self.text(&argument[0])?, self.evaluate(&argument[1])?);
+                let at = self.text(&argument[0])?;
+                let all = self.evaluate(&argument[1])?;
                 at.parse()
                     .ok()
                     .and_then(|at: usize| all.get(at).cloned())
@@ -249,7 +251,8 @@ impl Template<'_> {
             "GetAtt" if argument.is_array() => self.supplied("the attribute", &texts(argument)?.join(".")),
             "GetAtt" => self.supplied("the attribute", &self.text(argument)?),
             "ImportValue" => {
-                let (misses, name) = (self.references.misses(), self.text(argument)?);
+                let misses = self.references.misses();
+                let name = self.text(argument)?;
                 if self.references.misses() > misses { name.into() } else { self.supplied("the export", &name) }
             }
             "Missing" => {
@@ -271,7 +274,8 @@ impl Template<'_> {
     }
 
     fn reference(&self, name: &str) -> Evaluated {
-        let (parameter, resource) = (&self.document["Parameters"][name], &self.document["Resources"][name]);
+        let parameter = &self.document["Parameters"][name];
+        let resource = &self.document["Resources"][name];
         let kind = parameter["Type"].as_str().unwrap_or_default();
         // The default of a parameter from SSM is the name of its value.
         let default = parameter.get("Default").filter(|_| !kind.starts_with("AWS::SSM::Parameter::Value"));

@@ -58,7 +58,8 @@ impl Definitions {
     /// # Errors
     /// A definition is wrong, or has a reference without a value.
     pub fn read(paths: &[PathBuf], parameters: &[(String, String)]) -> Result<Self, Failure> {
-        let (mut found, references) = (Self::default(), References::new(parameters));
+        let mut found = Self::default();
+        let references = References::new(parameters);
         let read = paths.iter().try_for_each(|path| found.add_path(path, &references));
         // A missing value makes other things wrong, so it is named first.
         let checked =
@@ -93,8 +94,10 @@ impl Definitions {
     }
 
     fn add_file(&mut self, path: &Path, references: &References) -> Result<(), String> {
-        let (before, in_file) = (self.tables.len(), |why: String| format!("{}: {why}", input::name(path)));
-        let (documents, notes) = (document::read_if_definition(path)?, self.notes.len());
+        let before = self.tables.len();
+        let in_file = |why: String| format!("{}: {why}", input::name(path));
+        let documents = document::read_if_definition(path)?;
+        let notes = self.notes.len();
         // A later table may have a missing reference, too.
         let added = Vec::from_iter(documents.iter().map(|document| self.add(document, path, references)));
         added.into_iter().collect::<Result<(), _>>().map_err(in_file)?;

@@ -27,7 +27,8 @@ pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &Refe
     let folder = path.parent().unwrap_or(Path::new(""));
     let service =
         Service { root, folder, references, open: RefCell::default(), depth: Cell::new(0), files: RefCell::default() };
-    let (before, text) = (found.tables.len(), |variable: &str| service.interpolate(variable));
+    let before = found.tables.len();
+    let text = |variable: &str| service.interpolate(variable);
     let stack = text("${self:provider.stackName, '${self:service}-${sls:stage}'}")?;
     let pseudo = json!({ "AWS::StackName": stack, "AWS::Region": text("${aws:region}")? });
     let others = text("${self:custom.additionalStacks, null}")?;
@@ -152,7 +153,8 @@ impl Service<'_> {
     /// A text that is one variable gets that variable's value, of any type.
     fn interpolate(&self, whole: &str) -> Result<Value, String> {
         self.references.spend(whole.len())?;
-        let (mut result, mut rest) = (String::new(), whole);
+        let mut result = String::new();
+        let mut rest = whole;
         while let Some((before, after)) = rest.split_once("${") {
             let Some(end) = outside_brackets(after, '}') else { break };
             let inner = &after[..end];
@@ -171,7 +173,8 @@ impl Service<'_> {
 
     /// Takes the first of a variable's sources that has a value.
     fn variable(&self, inner: &str) -> Result<Value, String> {
-        let (mut rest, mut missing) = (Some(inner), None);
+        let mut rest = Some(inner);
+        let mut missing = None;
         while let Some(sources) = rest {
             let end = outside_brackets(sources, ',');
             let source = sources[..end.unwrap_or(sources.len())].trim();
@@ -275,8 +278,8 @@ impl Service<'_> {
                 .map(known);
         }
         let resolved = value.as_str().map(|text| self.interpolate(text)).transpose()?;
-        let (value, (name, rest)) =
-            (resolved.as_ref().unwrap_or(value), address.split_once('.').unwrap_or((address, "")));
+        let value = resolved.as_ref().unwrap_or(value);
+        let (name, rest) = address.split_once('.').unwrap_or((address, ""));
         let inner = value.get(name).or_else(|| value.get(name.parse::<usize>().ok()?));
         inner.map_or(Ok(None), |inner| self.deeper(0, || self.at(inner, rest)))
     }
@@ -297,7 +300,8 @@ fn marker(source: &str) -> Value {
 
 /// The position of the first `wanted` that is in no braces, parentheses or quotes.
 fn outside_brackets(text: &str, wanted: char) -> Option<usize> {
-    let (mut depth, mut quote) = (0u32, None);
+    let mut depth = 0u32;
+    let mut quote = None;
     let is_it = |(_, letter): &(usize, char)| {
         match (*letter, quote) {
             (letter, Some(open)) => quote = Some(open).filter(|_| letter != open),

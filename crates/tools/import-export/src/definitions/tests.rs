@@ -137,11 +137,14 @@ fn a_description_and_a_manifest_give_the_table_that_they_came_from() {
         "BillingMode": "PAY_PER_REQUEST",
         "StreamSpecification": { "StreamEnabled": true, "StreamViewType": "KEYS_ONLY" },
     });
-    (index["ProvisionedThroughput"], index["IndexStatus"]) = (zero.clone(), "ACTIVE".into());
+    index["ProvisionedThroughput"] = zero.clone();
+    index["IndexStatus"] = "ACTIVE".into();
     let mut described = wanted.clone();
-    (described["GlobalSecondaryIndexes"][0], described["ProvisionedThroughput"]) = (index, zero);
-    (described["BillingMode"], described["TableStatus"], described["ItemCount"]) =
-        (Value::Null, "ACTIVE".into(), 7.into());
+    described["GlobalSecondaryIndexes"][0] = index;
+    described["ProvisionedThroughput"] = zero;
+    described["BillingMode"] = Value::Null;
+    described["TableStatus"] = "ACTIVE".into();
+    described["ItemCount"] = 7.into();
     let found = read(&[("t.json", &json!({ "Table": described }).to_string())], &[]).unwrap();
     assert_eq!((&found.tables[0].settings, found.notes.len()), (&wanted, 0));
     let manifest = found.tables[0].manifest("shop");

@@ -48,7 +48,9 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
         "ProvisionedThroughput": given["ProvisionedCapacitySettings"]["ProvisionedThroughput"],
     });
     let table = found.add_table(&settings, None)?;
-    let (format, mut lines, mut replaced) = (table.format()?, BTreeMap::new(), 0);
+    let format = table.format()?;
+    let mut lines = BTreeMap::new();
+    let mut replaced = 0;
     let facets = [given].into_iter().chain(list(&given["TableFacets"]));
     let items =
         facets.flat_map(|facet| (1..).zip(list(&facet["TableData"])).map(move |its| (&facet["FacetName"], its)));

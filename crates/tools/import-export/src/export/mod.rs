@@ -134,7 +134,8 @@ impl Export {
                 counted(resumed_keys, "key")
             ));
         }
-        let (datasets, prefix) = (vec![dataset.clone()], self.prefix.clone());
+        let datasets = vec![dataset.clone()];
+        let prefix = self.prefix.clone();
         let request = ScanRequest { scan: rand::random(), datasets, prefix, ..ScanRequest::default() };
         let pages = Pages::new(store, request, encoding, self.concurrency);
         let advice = sink.advice();

@@ -73,7 +73,8 @@ impl Pages {
 
 async fn fetch(store: Arc<dyn Store>, request: ScanRequest, encoding: Encoding) -> Result<Page, Failure> {
     let response = store.scan(request).await?;
-    let (mut lines, mut counts) = (Vec::new(), Counts::default());
+    let mut lines = Vec::new();
+    let mut counts = Counts::default();
     for record in &response.records {
         let refusal = |why| Failure::usage(format!("the key {} can't be exported: {why}", shown(&record.key)));
         counts.bytes += record.bytes() as u64;

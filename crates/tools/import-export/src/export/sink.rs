@@ -277,7 +277,9 @@ impl Sink for Folder {
             self.close_data(state)?;
         }
         let files: Vec<_> = state.parts.iter().map(|part| (part.keys, part.md5)).collect();
-        let (header, started, bytes) = (&state.header, state.started, state.counts.billed_bytes);
+        let header = &state.header;
+        let started = state.started;
+        let bytes = state.counts.billed_bytes;
         let key =
             |number| format!("{}/{}/{}", manifest::ROOT, manifest::export_id(started), manifest::data_file(number));
         let files =

@@ -489,7 +489,8 @@ impl<R> Watched<R> {
             _ => At::Plain,
         };
         self.line += u64::from(byte == b'\r' || (byte == b'\n' && self.last != b'\r'));
-        (self.last, self.row_bytes) = (byte, self.row_bytes + 1);
+        self.last = byte;
+        self.row_bytes += 1;
     }
 
     fn spoil_row(&mut self) {

@@ -53,7 +53,8 @@ pub struct Decoder<'a> {
 
 impl<'a> Decoder<'a> {
     pub fn new(import: &'a Import, source: &Source, target: &'a Target) -> Self {
-        let (is_full_export, keys) = (source.manifest.is_some(), BTreeSet::new());
+        let is_full_export = source.manifest.is_some();
+        let keys = BTreeSet::new();
         Self {
             import,
             target,
@@ -90,14 +91,17 @@ impl<'a> Decoder<'a> {
                 return own.map(|()| Ok(None)).map_err(|why| format!("{position}: {why}"));
             }
             Ok(Line::End { keys }) => {
-                (self.ends, self.announced) = (self.ends + 1, self.announced.saturating_add(keys));
+                self.ends += 1;
+                self.announced = self.announced.saturating_add(keys);
                 return Ok(Ok(None));
             }
             Ok(Line::Key { record, .. }) if !record.key.starts_with(&self.import.prefix) => Ok(None),
             Ok(Line::Key { data_type: own, .. }) if own != data_type(&self.target.dataset) => {
                 let held =
                     |its: Option<DataType>| its.map_or("plain value".to_owned(), |data_type| data_type.to_string());
-                let (own, name, other) = (held(own), &self.target.name, held(data_type(&self.target.dataset)));
+                let own = held(own);
+                let name = &self.target.name;
+                let other = held(data_type(&self.target.dataset));
                 Err(format!("it is a {own}, and the {name} holds {other}s: name a bucket for {own}s with --bucket"))
             }
             Ok(Line::Key { record, bucket, .. }) => self.check(&record, bucket).map(|()| Some(record)),
@@ -150,7 +154,8 @@ impl<'a> Decoder<'a> {
     }
 
     fn repeat_warning(&self, lines: u64) -> Option<String> {
-        let (first, lines) = (self.first_repeat.as_ref()?, counted(lines, "line"));
+        let first = self.first_repeat.as_ref()?;
+        let lines = counted(lines, "line");
         let stays = if self.import.winner == Some(Winner::File) { "last" } else { "first" };
         let advice = self
             .target
@@ -203,7 +208,8 @@ impl<'a> Decoder<'a> {
                 .and_then(|format| format.misfit(record.values.first()?))
                 .map_or(Ok(()), |fault| Err(fault.message().to_owned()));
         };
-        let (key, value) = (record.key.len() as u64, record.values.iter().map(|value| value.len() as u64).max());
+        let key = record.key.len() as u64;
+        let value = record.values.iter().map(|value| value.len() as u64).max();
         if !(1..=*key_bytes_max).contains(&key) {
             return Err(format!("the key has {key} bytes, and the cluster takes 1 to {key_bytes_max}"));
         }
@@ -214,7 +220,8 @@ impl<'a> Decoder<'a> {
             ));
         }
         if record.values.len() > 1 && !keeps_siblings(dataset) {
-            let (key, count) = (self.target.show_key(record), record.values.len());
+            let key = self.target.show_key(record);
+            let count = record.values.len();
             return Err(format!(
                 "the key {key} has {count} siblings, and the {name} keeps only one value: merge them, or use a bucket \
                  of mode siblings"

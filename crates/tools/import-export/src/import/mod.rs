@@ -184,7 +184,8 @@ impl Import {
     }
 
     async fn tables_in_requests(&self) -> Result<BTreeSet<String>, Failure> {
-        let (mut tables, silent) = (BTreeSet::new(), Progress::default());
+        let mut tables = BTreeSet::new();
+        let silent = Progress::default();
         if !self.paths.iter().all(|path| path.is_file() && path != "/dev/stdin") {
             return Ok(tables);
         }
@@ -249,7 +250,9 @@ impl Import {
         progress: &Progress,
     ) -> Result<(Counts, u64), String> {
         progress.stage(format!("checking {}", source.name));
-        let (mut decoder, mut counts, mut listed) = (Decoder::new(self, source, target), Counts::default(), Vec::new());
+        let mut decoder = Decoder::new(self, source, target);
+        let mut counts = Counts::default();
+        let mut listed = Vec::new();
         while (decoder.has_understood() || counts.failures < HOPELESS)
             && let Some(batch) = batches.next(progress).await?
         {
@@ -293,7 +296,8 @@ impl Import {
         writer: &mut Writer<'_>,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        let (mut decoder, mut read) = (Decoder::new(self, source, target), Ok(()));
+        let mut decoder = Decoder::new(self, source, target);
+        let mut read = Ok(());
         while read.is_ok()
             && let Some(batch) = batches.next(progress).await.transpose()
         {

@@ -72,7 +72,8 @@ impl Resume {
 
     /// An import from a read-only folder goes on without notes.
     pub fn advance(&mut self, lines: u64, counts: Counts, progress: &Progress) {
-        (self.state.lines, self.state.counts) = (lines, counts);
+        self.state.lines = lines;
+        self.state.counts = counts;
         if self.is_writable
             && self.pace.is_due()
             && let Err(error) = self.checkpoint.save(&self.state)

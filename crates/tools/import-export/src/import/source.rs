@@ -105,7 +105,8 @@ impl Source {
     /// `notes` what it leaves out.
     pub fn read(&self, declared: Option<Declared>, notes: Option<Progress>) -> Batches {
         let (sender, receiver) = mpsc::channel(2);
-        let (files, listed) = (self.files.clone(), self.manifest.as_ref().map(|manifest| manifest.files.clone()));
+        let files = self.files.clone();
+        let listed = self.manifest.as_ref().map(|manifest| manifest.files.clone());
         tokio::task::spawn_blocking(move || {
             let mut reader = Reader { sender, bytes_done: 0, declared, notes, pages: Pages::default() };
             let ended = match listed {
@@ -214,7 +215,10 @@ impl Reader {
         }
         let file: Option<Arc<Path>> = is_one_of_several.then(|| path.into());
         let input = Input::open(path).map_err(|error| unreadable(path, &error))?;
-        let (position, mut batch, mut bytes, mut count) = (input.position(), Batch::new(), 0, 0);
+        let position = input.position();
+        let mut batch = Batch::new();
+        let mut bytes = 0;
+        let mut count = 0;
         let send = |batch| {
             let message = Message::Lines { batch, position: self.bytes_done + position.get() };
             match self.sender.blocking_send(Ok(message)) {
@@ -223,7 +227,8 @@ impl Reader {
             }
         };
         let mut add = |place, text: Text| {
-            (bytes, count) = (bytes + text.as_ref().map_or(0, |text| text.len()), count + 1);
+            bytes = bytes + text.as_ref().map_or(0, |text| text.len());
+            count += 1;
             batch.push((place, text));
             // The first line goes alone, so that a slow stream is refused at once if its header is.
             if count > 1 && batch.len() < BATCH_LINES && bytes < BATCH_BYTES {

@@ -53,7 +53,8 @@ impl Target {
             if let (Some(own), Some(other)) = (&format, item_format(&wanted)?)
                 && !own.is_compatible(&other)
             {
-                let (own, other) = (own.show_schema(), other.show_schema());
+                let own = own.show_schema();
+                let other = other.show_schema();
                 return Err(refusal(format!("the {name} has the key {own}, not {other}: name another with --table")));
             }
             progress.note(format_args!("note: the {name} exists with other settings, and keeps them"));

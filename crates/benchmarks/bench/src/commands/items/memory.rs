@@ -37,13 +37,17 @@ impl Command {
     pub(super) async fn memory(&self, session: &mut Session, cell: Cell) -> Result<String> {
         let load = session.load(cell);
         session.stores[0].start_empty(load).await?;
-        let (asking, nodes) = (session.stores[0].asking(load).await?, session.stores[0].pids());
+        let asking = session.stores[0].asking(load).await?;
+        let nodes = session.stores[0].pids();
         let Connected::DynamoDb(api) = &asking.driver else { unreachable!("the subject uses the API") };
-        let (mut rows, mut began) = (Vec::new(), Instant::now());
+        let mut rows = Vec::new();
+        let mut began = Instant::now();
         let mut note = |during, items| {
-            let (peak_rss_mib, seconds) = (rounded(take_peak_mib(&nodes)?), rounded(began.elapsed().as_secs_f64()));
+            let peak_rss_mib = rounded(take_peak_mib(&nodes)?);
+            let seconds = rounded(began.elapsed().as_secs_f64());
             session.say(format!("{during}, {items} items: {seconds} s, at most {peak_rss_mib} MiB a node"));
-            let (value_bytes, memory_mib) = (cell.value_bytes, self.memory_mib);
+            let value_bytes = cell.value_bytes;
+            let memory_mib = self.memory_mib;
             let row = Row { during, items, value_bytes, memory_mib, peak_rss_mib, seconds };
             append(&self.output.out.join("items-memory.jsonl"), &row)?;
             rows.push(row);
@@ -71,10 +75,14 @@ impl Command {
 async fn fill(api: &DynamoDb, asking: &Arc<SharedLoad<Connected>>, items: Range<u64>) -> Result<()> {
     let mut clients = JoinSet::new();
     for client in 0..asking.load.clients {
-        let (api, asking, items) = (api.clone(), asking.clone(), items.clone());
+        let api = api.clone();
+        let asking = asking.clone();
+        let items = items.clone();
         clients.spawn(async move {
             for first in items.clone().step_by(BATCH).skip(client).step_by(asking.load.clients) {
-                let (mut draws, mut writes, mut batch) = (Draws::new(first), Vec::new(), Vec::new());
+                let mut draws = Draws::new(first);
+                let mut writes = Vec::new();
+                let mut batch = Vec::new();
                 for number in (first..items.end).take(BATCH) {
                     let write = asking.ledger.begin(number);
                     batch.push((number, asking.values.stamped(&mut draws, number, write.stamp())));
@@ -91,7 +99,8 @@ async fn fill(api: &DynamoDb, asking: &Arc<SharedLoad<Connected>>, items: Range<
 
 /// Reads all pages, from each node in turn. Every item has to come once, and in order.
 async fn read_all(ledger: &Ledger, read: impl AsyncFn(usize, Option<&Value>) -> Result<Page>) -> Result<()> {
-    let (mut found, mut after) = (0, None);
+    let mut found = 0;
+    let mut after = None;
     for client in 0.. {
         let page = with_retries(|| read(client, after.as_ref())).await?;
         for value in page.values {

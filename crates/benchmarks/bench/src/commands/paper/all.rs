@@ -39,7 +39,8 @@ impl Command {
         let mut experiment = Experiment::from_arg_matches(&command.try_get_matches_from(["paper", name])?)?;
         match &mut experiment {
             Experiment::Fig4(one) | Experiment::Fig5(one) => {
-                (one.measured, one.rate) = (self.measured.clone(), self.rate);
+                one.measured = self.measured.clone();
+                one.rate = self.rate;
             }
             Experiment::Table2(one) => (one.measured, one.rate) = (self.measured.clone(), self.rate),
             Experiment::Versions(one) => one.measured = self.measured.clone(),

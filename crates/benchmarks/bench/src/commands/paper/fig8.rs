@@ -235,7 +235,8 @@ mod tests {
         for size in (Command { seed: 1, samples: 25 }).rows().unwrap().chunks(4) {
             let mut line = format!("| {} |", size[0].metadata_units);
             for row in &size[..3] {
-                let (ours, paper) = (format!("{:.3}", row.efficiency), format!("{:.2}", row.paper.unwrap()));
+                let ours = format!("{:.3}", row.efficiency);
+                let paper = format!("{:.2}", row.paper.unwrap());
                 line += &format!(" {} | {} |", short(ours), short(paper));
             }
             line += &format!(" {} | {} |", size[3].metadata_units, short(format!("{:.3}", size[3].efficiency)));

@@ -218,7 +218,8 @@ fn text(figure: Figure, all: &[Series]) -> String {
     text += &show::table(&format!("DURABILITY|{COLUMNS}"), all.iter().map(|series| whole(series).concat()));
     match (figure, all) {
         (Figure::Fig5, [direct, buffered]) => {
-            let (direct, buffered) = (Latencies::of(&direct.whole), Latencies::of(&buffered.whole));
+            let direct = Latencies::of(&direct.whole);
+            let buffered = Latencies::of(&buffered.whole);
             let factor = direct.write_p999_ms / buffered.write_p999_ms;
             let (told, least, most) = FIG5_FACTOR;
             text += &format!(

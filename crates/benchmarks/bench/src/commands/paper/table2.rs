@@ -74,7 +74,8 @@ impl Command {
         let settings =
             |(_, routing)| Settings { routing, nodes: self.nodes as usize, ..self.measured.loading.launch.settings() };
         let mut session = self.measured.session(KINDS.map(settings)).await?;
-        let (mut rows, mut wholes) = (Vec::new(), [Tally::default(), Tally::default()]);
+        let mut rows = Vec::new();
+        let mut wholes = [Tally::default(), Tally::default()];
         for round in 0..self.measured.loading.rounds {
             for turn in 0..KINDS.len() {
                 let store = (turn + round as usize) % KINDS.len();
@@ -146,7 +147,8 @@ fn draw(output: &Output, wholes: &[Tally; 2]) -> Result<()> {
             ("reads", &wholes[place].reads, TABLE2[place].read_p999_ms),
             ("writes", &wholes[place].writes, TABLE2[place].write_p999_ms),
         ] {
-            let (colour, name) = (curves.len() / 2, format!("{what}, {kind}-driven"));
+            let colour = curves.len() / 2;
+            let name = format!("{what}, {kind}-driven");
             curves.push(Curve { name: name.clone(), points: plots::nines(latencies), colour, dashed: false });
             let points = vec![(3.0, paper_ms)];
             curves.push(Curve { name: format!("{name}, the paper"), points, colour, dashed: true });

@@ -106,7 +106,8 @@ impl Command {
                 read_percent: self.measured.reads,
                 think: Duration::from_millis(self.think_ms),
             });
-            let (editors, seed) = (self.editors as usize, u64::from(round) * 2);
+            let editors = self.editors as usize;
+            let seed = u64::from(round) * 2;
             editors::run(editing.clone(), editors, session.warmup(round), seed).await?;
             let pids = session.stores[0].pids();
             let before = Snapshot::take(&pids);

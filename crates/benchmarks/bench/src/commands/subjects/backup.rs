@@ -42,7 +42,8 @@ struct S3 {
 
 impl S3 {
     async fn start(lab: &Lab, flags: &Flags) -> Result<Self> {
-        let (address, dir) = (dynamo_test_support::ports::reserve(), tempfile::tempdir_in(lab.settings().dir)?);
+        let address = dynamo_test_support::ports::reserve();
+        let dir = tempfile::tempdir_in(lab.settings().dir)?;
         let mut minio = tool(&flags.minio, &format!("server --address {address}"));
         minio.envs(["MINIO_UPDATE", "MINIO_CALLHOME_ENABLE", "MINIO_BROWSER"].map(|name| (name, "off")));
         minio.env("MINIO_ROOT_USER", KEY).env("MINIO_ROOT_PASSWORD", SECRET).env("HOME", dir.path());
@@ -72,12 +73,14 @@ impl S3 {
 
 /// Times a step, and reports the figures that it returns.
 async fn step(lab: &Lab, what: &str, work: impl Future<Output = Result<Value>>) -> Result<()> {
-    let (watch, figures) = (Stopwatch::start(Vec::new()), work.await?);
+    let watch = Stopwatch::start(Vec::new());
+    let figures = work.await?;
     lab.report(merged(json!({ "what": what, "seconds": watch.seconds() }), figures))
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    let (bed, s3) = (lab.start(3).await?, S3::start(lab, flags).await?);
+    let bed = lab.start(3).await?;
+    let s3 = S3::start(lab, flags).await?;
     let [records, changes, copy] = ["records.jsonl", "changes.jsonl", "copy"].map(|name| s3.dir.path().join(name));
     let record = |number: u64| json!({ "id": format!("{number:016}"), "data": draw::base64_text(989) });
     write_lines(&records, (0..flags.keys).map(record))?;

@@ -34,7 +34,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let arn = &bed.api.call(0, "DescribeTable", &json!({ "TableName": "streamed" })).await?["Table"]["LatestStreamArn"];
     let mut rates = Vec::new();
     for table in ["plain", "streamed"].repeat(flags.rounds as usize) {
-        let (watch, items) = (bed.stopwatch(), count(writers(&bed.api, table, 1), flags.seconds).await?);
+        let watch = bed.stopwatch();
+        let items = count(writers(&bed.api, table, 1), flags.seconds).await?;
         bed.settle().await?;
         lab.report(json!({ "what": table, "items": items, "us_per_item": watch.cpu_us_each(items) }))?;
         rates.extend((table == "streamed").then_some(items as f64 / flags.seconds as f64));
@@ -53,7 +54,8 @@ async fn lag(api: &Api, arn: &Value, rate: f64, seconds: u64) -> Result<Value> {
     let stream = &api.call(1, "DescribeStream", &json!({ "StreamArn": arn })).await?["StreamDescription"];
     ensure!(stream["Shards"][1].is_null(), "the stream has several shards, and the reader follows only one");
     let latest = json!({ "StreamArn": arn, "ShardId": stream["Shards"][0]["ShardId"], "ShardIteratorType": "LATEST" });
-    let (mut next, read) = (api.call(1, "GetShardIterator", &latest).await?, RefCell::new(HashMap::new()));
+    let mut next = api.call(1, "GetShardIterator", &latest).await?;
+    let read = RefCell::new(HashMap::new());
     let poll = async || {
         pause(0.01).await;
         let page = api.call(1, "GetRecords", &next).await?;
@@ -64,7 +66,8 @@ async fn lag(api: &Api, arn: &Value, rate: f64, seconds: u64) -> Result<Value> {
         Ok(())
     };
     let write = async {
-        let (note, mut lags) = (async |item: &Value| Ok((item["g"]["S"].clone(), Instant::now())), Vec::new());
+        let note = async |item: &Value| Ok((item["g"]["S"].clone(), Instant::now()));
+        let mut lags = Vec::new();
         for (group, written) in probed(api, "streamed", rate, seconds, note).await? {
             until("a stream record", 0.01, async || Ok(read.borrow().contains_key(&group))).await?;
             lags.push(read.borrow()[&group] - written);
@@ -87,7 +90,8 @@ async fn archive(lab: &Lab, bed: &Testbed, pids: Vec<u32>, seconds: u64) -> Resu
     let update = json!({ "TableName": "archived", "PointInTimeRecoverySpecification": enabled });
     bed.api.call(0, "UpdateContinuousBackups", &update).await?;
     reach(now()).await?;
-    let (watch, mut age) = (Stopwatch::start(pids), 0.0);
+    let watch = Stopwatch::start(pids);
+    let mut age = 0.0;
     let look = async || {
         age = rounded(-archived_until().await? + now()).max(age);
         pause(0.25).await;

@@ -60,7 +60,8 @@ pub(super) async fn signals(lab: &Lab, flags: &Signals) -> Result<()> {
         let first = Config::new(cluster.endpoints()[..1].to_vec());
         let client = Client::connect(Config { routing: Routing::Server, ..first }).await?;
         with_retries(|| async { Ok(client.create_table("bench").await?) }).await?;
-        let (keys, failed) = (<[Gaps; 24]>::default(), Cell::new(0));
+        let keys = <[Gaps; 24]>::default();
+        let failed = Cell::new(0);
         let write = async |key: usize| {
             match client.put(Put::new("bench", format!("key-{key}").into_bytes(), vec![b'x'; 64])).await {
                 Ok(_) => keys[key].acknowledged(),

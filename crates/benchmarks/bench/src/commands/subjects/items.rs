@@ -78,7 +78,8 @@ pub async fn probed<T>(
     seconds: u64,
     then: impl AsyncFn(&Value) -> Result<T>,
 ) -> Result<Vec<T>> {
-    let (began, load) = (Instant::now(), writers(api, table, 1));
+    let began = Instant::now();
+    let load = writers(api, table, 1);
     let probe = async || {
         let mut found = Vec::new();
         while found.is_empty() || began.elapsed().as_secs() < seconds {

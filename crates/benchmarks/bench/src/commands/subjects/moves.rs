@@ -44,7 +44,8 @@ fn copy(table: &str, from: &Testbed, to: &Testbed, goal: &str) -> tokio::process
 }
 
 pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
-    let (from, settings) = (lab.start(3).await?, lab.settings());
+    let from = lab.start(3).await?;
+    let settings = lab.settings();
     let rate = trigger(lab, &from, flags.seconds).await?;
     slow_handler(lab, &from, flags.seconds).await?;
     let to = lab.start_cluster(Cluster::make(Settings { port: settings.port + 1, ..settings })?).await?;
@@ -56,7 +57,9 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         let import_s = since(began);
         tokio::try_join!(from.settle(), to.settle())?;
 
-        let (began, mut mib, mut scan_s) = (Instant::now(), 0, None);
+        let began = Instant::now();
+        let mut mib = 0;
+        let mut scan_s = None;
         let mut child = copy(table, &from, &to, "--follow").stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
         let is_following = async || {
@@ -90,8 +93,10 @@ async fn trigger(lab: &Lab, bed: &Testbed, seconds: u64) -> Result<f64> {
     bed.api.create("watched", false, stream).await?;
     let rate = count(writers(&bed.api, "watched", 1), seconds).await? as f64 / seconds as f64 / 2.0;
     bed.settle().await?;
-    let (seen, socket) = (Arc::new(Mutex::new(BTreeSet::new())), TcpListener::bind("127.0.0.1:0").await?);
-    let (noted, url) = (seen.clone(), format!("http://{}", socket.local_addr()?));
+    let seen = Arc::new(Mutex::new(BTreeSet::new()));
+    let socket = TcpListener::bind("127.0.0.1:0").await?;
+    let noted = seen.clone();
+    let url = format!("http://{}", socket.local_addr()?);
     let handle = async move |body: Bytes| {
         let event: Value = serde_json::from_slice(&body).unwrap_or_default();
         let records = event["Records"].as_array().into_iter().flatten();
@@ -106,7 +111,8 @@ async fn trigger(lab: &Lab, bed: &Testbed, seconds: u64) -> Result<f64> {
     };
     until("the trigger", 0.2, has_begun).await?;
     let arrival = async |item: &Value| {
-        let (written, key) = (Instant::now(), item["p"].to_string());
+        let written = Instant::now();
+        let key = item["p"].to_string();
         until("a record", 0.005, async || Ok(seen.lock().contains(&key))).await?;
         Ok(written.elapsed())
     };

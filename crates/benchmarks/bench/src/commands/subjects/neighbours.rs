@@ -122,7 +122,8 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
             apart(tables.quiet(), FIRST_S).await
         };
         let (_, first) = tokio::try_join!(flat_out(&busy, FORGET_S + FIRST_S), anew)?;
-        let (rate, failed) = (beside.rate().round(), alone.tally.errors() + beside.tally.errors());
+        let rate = beside.rate().round();
+        let failed = alone.tally.errors() + beside.tally.errors();
         let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
         report(format!("{load:?}").to_lowercase(), &quiet, &first, busy)?;
     }
@@ -170,7 +171,8 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
     let alone = |bytes| ("PutItem", json!({ "TableName": "busy", "Item": write(bytes)["PutRequest"]["Item"].take() }));
     let call = || match load {
         Busy::Scans => {
-            let (segment, filter) = (fresh() % scanned_mib, "attribute_exists(absent)");
+            let segment = fresh() % scanned_mib;
+            let filter = "attribute_exists(absent)";
             let scan = json!({
                 "TableName": "scanned", "Segment": segment, "TotalSegments": scanned_mib, "FilterExpression": filter,
             });
@@ -209,7 +211,8 @@ impl Tables for Neighbours {
 
     fn busy(&self, load: Busy, flags: &Flags) -> Result<Arc<impl Counted>> {
         let bytes = if load == Busy::Large { LARGE_BYTES } else { TEXT_BYTES };
-        let (together, parts) = (if load == Busy::Batches { BATCH as u64 } else { 1 }, flags.scanned_mib);
+        let together = if load == Busy::Batches { BATCH as u64 } else { 1 };
+        let parts = flags.scanned_mib;
         let shared = (self.clone(), Arc::<str>::from(base64_text(bytes)));
         Ok(repeated(flags.clients as usize, shared, move |(tables, value), client| async move {
             let first = (client as u64 % 3 * PREPARED + fresh() % PREPARED) * together;

@@ -103,7 +103,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         )?;
     }
     let arrival = async |item: &serde_json::Value| {
-        let (written, get) = (Instant::now(), json!({ "TableName": "global", "Key": { "p": item["p"] } }));
+        let written = Instant::now();
+        let get = json!({ "TableName": "global", "Key": { "p": item["p"] } });
         until("an item", 0.01, async || Ok(!us.api.call(0, "GetItem", &get).await?["Item"].is_null())).await?;
         Ok(written.elapsed())
     };

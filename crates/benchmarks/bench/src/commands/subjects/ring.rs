@@ -33,7 +33,9 @@ pub(super) async fn join(lab: &Lab, &Join { keys, rate, seconds, before }: &Join
     let load =
         bed.bucket(Bucket::LastWriteWins, Load { keys, value_bytes: 1024, read_percent: 50, clients: 64 }).await?;
     bed.settle().await?;
-    let (mut quiet, mut joining, joined) = (Vec::new(), Vec::new(), Cell::new(false));
+    let mut quiet = Vec::new();
+    let mut joining = Vec::new();
+    let joined = Cell::new(false);
     while rate > 0 && quiet.len() < before as usize {
         quiet.push(at_rate(&load, rate.into(), seconds).await?);
     }
@@ -73,8 +75,11 @@ pub(super) async fn join(lab: &Lab, &Join { keys, rate, seconds, before }: &Join
 
 /// What copying alone costs: from memory over loopback into a file, which is synced at the end.
 fn copying_seconds(bed: &Testbed, mib: u64) -> Result<f64> {
-    let (listener, mut file) = (TcpListener::bind("127.0.0.1:0")?, fs::File::create(bed.cluster.file("copy"))?);
-    let (mut sender, block, watch) = (TcpStream::connect(listener.local_addr()?)?, vec![1; 1 << 20], bed.stopwatch());
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut file = fs::File::create(bed.cluster.file("copy"))?;
+    let mut sender = TcpStream::connect(listener.local_addr()?)?;
+    let block = vec![1; 1 << 20];
+    let watch = bed.stopwatch();
     thread::spawn(move || (0..mib).try_for_each(|_| sender.write_all(&block)));
     io::copy(&mut io::BufReader::with_capacity(1 << 20, listener.accept()?.0), &mut file)?;
     file.sync_all()?;

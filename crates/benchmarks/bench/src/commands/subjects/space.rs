@@ -105,13 +105,17 @@ pub(super) async fn freeing(lab: &Lab, flags: &Freeing) -> Result<()> {
 /// No client writes meanwhile. With a handover, the time counts from the join's end.
 async fn free(lab: &Lab, bed: &mut Testbed, way: &str, mib: u64) -> Result<Value> {
     bed.api.create("doomed", false, json!({})).await?;
-    let (before, watch, past) = (disks(bed), bed.stopwatch(), UNIX_EPOCH.elapsed()?.as_secs() - 60);
+    let before = disks(bed);
+    let watch = bed.stopwatch();
+    let past = UNIX_EPOCH.elapsed()?.as_secs() - 60;
     let expired = |mut put: Value| {
         put["PutRequest"]["Item"]["e"] = json!({ "N": past.to_string() });
         put
     };
     bed.api.write_all("doomed", filling(mib).map(expired)).await?;
-    let (fill_s, settled, filled) = (watch.seconds(), observe(lab, bed, &mut Vec::new(), is_quiet).await, disks(bed));
+    let fill_s = watch.seconds();
+    let settled = observe(lab, bed, &mut Vec::new(), is_quiet).await;
+    let filled = disks(bed);
     let grown: [u64; 3] = array::from_fn(|node| filled[node].files.saturating_sub(before[node].files));
     ensure!(!grown.contains(&0), "a node has the whole table in memory, so it has no files to free. Raise --space-mib");
     let ttl = json!({ "TableName": "doomed", "TimeToLiveSpecification": { "AttributeName": "e", "Enabled": true } });
@@ -123,7 +127,8 @@ async fn free(lab: &Lab, bed: &mut Testbed, way: &str, mib: u64) -> Result<Value
     };
     let limits = Vec::from_iter(filled.iter().zip(lost).map(|(disk, lost)| disk.files - lost * 9 / 10));
     let is_free = |now: &[DiskUse; 3]| now.iter().zip(&limits).all(|(disk, limit)| disk.files <= *limit);
-    let (watch, mut samples) = (bed.stopwatch(), vec![filled]);
+    let watch = bed.stopwatch();
+    let mut samples = vec![filled];
     let freed_s = observe(lab, bed, &mut samples, |new| new.iter().any(is_free)).await.then(|| watch.seconds());
     if freed_s.is_some() {
         observe(lab, bed, &mut samples, is_quiet).await;
@@ -142,16 +147,21 @@ pub(super) async fn text(lab: &Lab, flags: &Text) -> Result<()> {
     // A cut can split a character. Spaces replace its bytes, so that all pieces have one size.
     let whole = |part: std::str::Utf8Chunk| part.valid().to_owned() + &" ".repeat(part.invalid().len());
     let mut pieces = text.chunks_exact(TEXT_BYTES).cycle().map(|cut| String::from_iter(cut.utf8_chunks().map(whole)));
-    let (bed, payload) = (lab.start(3).await?, flags.text_mib << 20);
-    let (items, times) = (payload / ITEM_BYTES, |bytes: u64| thousandths(bytes as f64 / payload as f64));
+    let bed = lab.start(3).await?;
+    let payload = flags.text_mib << 20;
+    let items = payload / ITEM_BYTES;
+    let times = |bytes: u64| thousandths(bytes as f64 / payload as f64);
     let mut row = json!({ "subject": "text", "items": items, "item_bytes": ITEM_BYTES, "payload_bytes": payload });
     row["passes_over_text"] = thousandths(1.5 * items as f64 / (text.len() / TEXT_BYTES) as f64).into();
     bed.api.create("text", false, json!({})).await?;
     let all = Vec::from_iter(0..items);
     for (stage, numbers) in [("filled", all.clone()), ("overwritten", draw::sample(all, items / 2))] {
-        let (watch, keys) = (bed.stopwatch(), numbers.into_iter().map(numbered_key));
+        let watch = bed.stopwatch();
+        let keys = numbers.into_iter().map(numbered_key);
         bed.api.write_all("text", keys.zip(&mut pieces).map(|(key, piece)| put(key, &piece))).await?;
-        let (write_s, settled, now) = (watch.seconds(), observe(lab, &bed, &mut vec![], is_quiet).await, disks(&bed));
+        let write_s = watch.seconds();
+        let settled = observe(lab, &bed, &mut vec![], is_quiet).await;
+        let now = disks(&bed);
         row[stage] = json!({
             "write_s": write_s, "settled": settled, "with_journals": now.map(|disk| times(disk.all)),
             "without_journals": now.map(|disk| times(disk.all - disk.journals)), "bytes": by_kind(now),

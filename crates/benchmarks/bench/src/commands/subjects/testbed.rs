@@ -76,7 +76,8 @@ impl Testbed {
         let contexts = Contexts::new(load.keys);
         let driver = Ours::connect(self.cluster.endpoints(), None, Routing::Coordinator, bucket, contexts).await?;
         with_retries(|| driver.create()).await?;
-        let (ledger, values) = (Arc::new(Ledger::new(load.keys)), draw::Values::new(load.value_bytes));
+        let ledger = Arc::new(Ledger::new(load.keys));
+        let values = draw::Values::new(load.value_bytes);
         let asking = Arc::new(SharedLoad { driver, ledger, values, load });
         preload(asking.clone(), || ()).await?;
         Ok(asking)
@@ -119,7 +120,8 @@ impl Testbed {
 
     /// A command of `dynamo`. It runs in the folder of [`Cluster::file`].
     pub fn dynamo(&self, words: &str) -> Command {
-        let (mut command, replica) = (tool(&self.dynamo, words), self.cluster.file(""));
+        let mut command = tool(&self.dynamo, words);
+        let replica = self.cluster.file("");
         command.env("DYNAMO_ENDPOINT", &self.cluster.endpoints()[0]).env("HOME", &replica);
         command.env("AWS_ACCESS_KEY_ID", KEY_ID).env("AWS_SECRET_ACCESS_KEY", SECRET).current_dir(replica);
         command
@@ -128,13 +130,16 @@ impl Testbed {
 
 /// Sends requests as fast as the store answers.
 pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed::RunResult> {
-    let (warmup, measured) = (Duration::ZERO, Duration::from_secs(seconds));
+    let warmup = Duration::ZERO;
+    let measured = Duration::from_secs(seconds);
     closed::run(load.clone(), &closed::Run { warmup, measured, servers: Vec::new(), seed: draw::fresh() }).await
 }
 
 /// Sends this many requests a second. Those without a response count as failed.
 pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
-    let (warmup, measured, seed) = (Duration::ZERO, Duration::from_secs(seconds), draw::fresh());
+    let warmup = Duration::ZERO;
+    let measured = Duration::from_secs(seconds);
+    let seed = draw::fresh();
     let offer = open::Offer { rate, warmup, measured, slices: 1, timeout: TIMEOUT, servers: Vec::new(), seed };
     let open::Arrived { tally, unanswered, .. } = open::run(load.clone(), &offer).await?;
     Ok(Tally { failed: tally.failed + unanswered, ..tally })

@@ -28,7 +28,8 @@ pub(super) async fn measure(lab: &Lab, &Flags { threads, keys, seconds }: &Flags
             let load = Load { keys, value_bytes: 1024, read_percent: 50, clients };
             let load = bed.bucket(bucket, load).await?;
             let before = Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, Costs::take(&[pid]))));
-            let (outcome, busiest) = (flat_out(&load, seconds).await?, busiest(&before)?);
+            let outcome = flat_out(&load, seconds).await?;
+            let busiest = busiest(&before)?;
             lab.report(json!({
                 "mode": name, "clients": clients, "threads": threads, "errors": outcome.tally.errors(),
                 "ops_per_s": outcome.rate().round(), "busiest": busiest.1, "busiest_percent": rounded(busiest.0),

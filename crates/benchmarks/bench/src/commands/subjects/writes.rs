@@ -58,9 +58,11 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
         for kind in &flags.kinds {
             bed.settle().await?;
             let before = Vec::from_iter(bed.cluster.pids().into_iter().map(|pid| (pid, Costs::take(&[pid]))));
-            let (watch, calls) = (bed.stopwatch(), count(load(&bed.api, *kind, WRITERS), flags.seconds).await?);
+            let watch = bed.stopwatch();
+            let calls = count(load(&bed.api, *kind, WRITERS), flags.seconds).await?;
             bed.settle().await?;
-            let (us, (percent, thread)) = (watch.cpu_us_each(calls), busiest(&before)?);
+            let us = watch.cpu_us_each(calls);
+            let (percent, thread) = busiest(&before)?;
             let alone = flat_out(&load(&bed.api, *kind, 1), 1).await?;
             lab.report(json!({
                 "what": format!("{kind:?}").to_lowercase(), "store": store, "threads": flags.threads,

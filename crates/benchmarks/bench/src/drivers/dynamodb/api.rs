@@ -105,7 +105,8 @@ pub fn put(attributes: Value, text: &str) -> Value {
 
 /// A Query for the items whose attribute has this text.
 pub fn query(table: &str, attribute: &str, text: &str, more: Value) -> Value {
-    let (test, values) = (format!("{attribute} = :k"), json!({ ":k": { "S": text } }));
+    let test = format!("{attribute} = :k");
+    let values = json!({ ":k": { "S": text } });
     merged(json!({ "TableName": table, "KeyConditionExpression": test, "ExpressionAttributeValues": values }), more)
 }
 

@@ -75,7 +75,8 @@ impl Cluster {
     /// # Errors
     /// The node does not start, or the others do not accept it.
     pub async fn join(&mut self) -> Result<()> {
-        let (node, endpoints) = (self.count(), self.endpoints());
+        let node = self.count();
+        let endpoints = self.endpoints();
         self.configure(node)?;
         self.joined += 1;
         self.nodes.push(self.launch(node)?);

@@ -42,7 +42,8 @@ pub(crate) async fn execute_batch(context: &mut Context<'_>) -> Result<Bytes> {
     let input: BatchInput = context.input()?;
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     all([detail.clone().map(drop)].into_iter().chain(checks_of_list(input.statements.as_ref(), "statements")))?;
-    let (inputs, detail) = (input.statements.map_or_else(Vec::new, |list| list.0), detail?);
+    let inputs = input.statements.map_or_else(Vec::new, |list| list.0);
+    let detail = detail?;
     let statements = Vec::from_iter(inputs.iter().map(StatementInput::parse_alone));
     let names = Vec::from_iter(statements.iter().map(|its| its.as_ref().ok().map(|statement| statement.table.clone())));
     let reads = statements.iter().flatten().filter(|statement| statement.is_read()).count();
@@ -107,7 +108,8 @@ fn check_distinct(plans: &[Result<(Arc<Table>, Single)>]) -> Result<()> {
 }
 
 async fn run(context: &Context<'_>, plan: Result<(Arc<Table>, Single)>, input: &StatementInput) -> Result<Done> {
-    let ((table, single), mut consumed) = (plan?, Consumed::default());
+    let (table, single) = plan?;
+    let mut consumed = Consumed::default();
     if !single.statement.is_read() {
         let written = single.write(context, &table, input).await?;
         consumed.add_write(&written.units);
@@ -122,7 +124,8 @@ async fn run(context: &Context<'_>, plan: Result<(Arc<Table>, Single)>, input: &
 }
 
 fn answer(context: &Context<'_>, results: &[Result<Done>], names: &[Option<String>], detail: Detail) -> Bytes {
-    let (mut json, mut sums) = (JsonWriter::object(), ConsumedByTable::default());
+    let mut json = JsonWriter::object();
+    let mut sums = ConsumedByTable::default();
     json.key("Responses").open(b'[');
     for (result, name) in results.iter().zip(names) {
         json.open(b'{');

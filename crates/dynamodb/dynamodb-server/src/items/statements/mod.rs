@@ -93,11 +93,12 @@ fn access_of(statement: &Statement) -> Access {
 
 pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     let input: StatementInput = context.input()?;
-    let ([on_failure, text, parameters], detail) =
-        (input.checks(""), Detail::parse(input.return_consumed_capacity.as_deref()));
+    let [on_failure, text, parameters] = input.checks("");
+    let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let limit = within(input.limit, "limit", 1..=i64::MAX).map(drop);
     all([on_failure, limit, text, detail.clone().map(drop), parameters])?;
-    let (statement, detail) = (input.parse_alone()?, detail?);
+    let statement = input.parse_alone()?;
+    let detail = detail?;
     let table = context.table(Some(&statement.table), access_of(&statement)).await?;
     if statement.is_read() {
         return select::select(context, &table, statement, &input, detail).await;
@@ -107,7 +108,8 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     single.check_types(&table.schema)?;
     let written = single.write(context, &table, &input).await?;
 
-    let (mut json, mut consumed) = (JsonWriter::object(), Consumed::default());
+    let mut json = JsonWriter::object();
+    let mut consumed = Consumed::default();
     consumed.add_write(&written.units);
     let returned = written.attributes.map(Document::open).transpose()?;
     returned.iter().fold(json.key("Items").open(b'['), JsonWriter::document).close(b']');

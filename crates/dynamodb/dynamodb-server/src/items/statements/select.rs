@@ -126,7 +126,8 @@ impl Plan {
         // DynamoDB reads backward if the clause names only the partition key.
         let backward = !order.is_empty() && sort.and_then(is_descending) != Some(false);
 
-        let (branches, mut ranges) = (branches(condition, partition, sort)?, Vec::new());
+        let branches = branches(condition, partition, sort)?;
+        let mut ranges = Vec::new();
         for branch in &branches {
             let Some(range) = range_of(branch, (partition, sort), page, backward)? else {
                 let needs = "Must have at least one non-optional hash key condition in WHERE clause";
@@ -191,7 +192,8 @@ fn range_of(
     for (test, sort) in branch.sort.iter().zip(sort.into_iter().cycle()) {
         check_type(sort, test.low.kind)?;
         let Query { from, until, .. } = range(&[equality, *test], page, backward)?;
-        (whole.from, whole.until) = (whole.from.max(from), whole.until.into_iter().chain(until).min());
+        whole.from = whole.from.max(from);
+        whole.until = whole.until.into_iter().chain(until).min();
     }
     Ok(Some(whole))
 }

@@ -69,7 +69,8 @@ impl Single {
     }
 
     pub async fn write(self, context: &Context<'_>, table: &Table, input: &StatementInput) -> Result<Written> {
-        let (is_insert, Single { subject, statement }) = (self.is_insert(), self);
+        let is_insert = self.is_insert();
+        let Single { subject, statement } = self;
         let written = to_write(&subject, statement, &table.schema, input).run(context, table).await;
         written.map_err(|error| if is_insert { error.of_insert() } else { error })
     }
@@ -88,7 +89,8 @@ pub(super) fn to_write<'a>(
     let mut item_on_failure = input.return_values_on_condition_check_failure.as_deref() == Some("ALL_OLD");
     let kind = match verb {
         Verb::Insert(_) => {
-            (steps, item_on_failure) = (vec![is_missing], false);
+            steps = vec![is_missing];
+            item_on_failure = false;
             WriteKind::Put
         }
         // Deleting a missing item succeeds, whatever the clause is.

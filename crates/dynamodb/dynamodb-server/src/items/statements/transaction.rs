@@ -37,7 +37,8 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let members = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
     all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
-    let (inputs, detail) = (input.transact_statements.as_ref().map_or(&[][..], |list| &list.0), detail?);
+    let inputs = input.transact_statements.as_ref().map_or(&[][..], |list| &list.0);
+    let detail = detail?;
     inputs.iter().try_for_each(|input| input.values().map(drop))?;
     let statements = inputs.iter().enumerate().map(|(at, input)| parsed(input).map_err(|error| placed(error, at)));
     let statements = statements.collect::<Result<Vec<_>>>()?;
@@ -47,7 +48,8 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
         "ExecuteTransaction API does not support both read and write operations in the same request."
     );
     let inserts = Vec::from_iter(statements.iter().map(|statement| matches!(statement.verb, Verb::Insert(_))));
-    let (plans, mut transaction) = (plan(context, statements).await?, Transaction::default());
+    let plans = plan(context, statements).await?;
+    let mut transaction = Transaction::default();
 
     if is_read {
         for plan in &plans {

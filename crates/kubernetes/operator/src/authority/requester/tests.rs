@@ -24,7 +24,9 @@ fn reviewed() -> TokenReviewStatus {
 }
 
 fn owner(kind: &str, name: &str, uid: &str) -> OwnerReference {
-    let (kind, name, uid) = (kind.to_owned(), name.to_owned(), uid.to_owned());
+    let kind = kind.to_owned();
+    let name = name.to_owned();
+    let uid = uid.to_owned();
     OwnerReference { kind, name, uid, controller: Some(true), ..OwnerReference::default() }
 }
 

@@ -79,7 +79,8 @@ impl World {
 
     fn read(&self) -> State {
         let mut state = State::read(&self.secret.of(), &self.trust.of());
-        (state.secret_version, state.trust_version) = (self.secret.version(), self.trust.version());
+        state.secret_version = self.secret.version();
+        state.trust_version = self.trust.version();
         state
     }
 
@@ -110,7 +111,8 @@ impl World {
             Observed { authorities: Some(state.observed(&self.cluster, self.wall_s)), ..Observed::default() };
         let mut ring = RingView::default();
         for (pod, node) in pods.zip(&self.nodes) {
-            let (trusts, signed_by) = (node.trusts.iter().cloned().collect(), node.signed_by.clone());
+            let trusts = node.trusts.iter().cloned().collect();
+            let signed_by = node.signed_by.clone();
             // A node starts only with a certificate.
             let ready = signed_by.is_some();
             observed.unstarted.extend((!ready).then(|| pod.clone()));
@@ -330,7 +332,8 @@ fn no_order_of_crashes_old_views_late_nodes_and_deleted_objects_cuts_a_node_off(
                 }
                 5..=9 => drop(world.reconcile(&world.read())),
                 _ => {
-                    let (number, loads) = (chance.below(NODES.into()), chance.below(2) == 0);
+                    let number = chance.below(NODES.into());
+                    let loads = chance.below(2) == 0;
                     world.node(usize::try_from(number).unwrap(), loads);
                 }
             }

@@ -24,7 +24,8 @@ fn signing(secret: &Secret) -> String {
 async fn an_authority_is_made_once_mended_where_it_was_touched_and_left_alone_otherwise() {
     let stage = Stage::set().await;
     stage.settle(NOW_S).await;
-    let (secret, trust) = (stage.secret().await.unwrap(), stage.trust().await.unwrap());
+    let secret = stage.secret().await.unwrap();
+    let trust = stage.trust().await.unwrap();
     assert!(secret.owner_references().is_empty(), "volumes are kept, and so is what their nodes believe");
     assert_eq!(trust.data.as_ref().unwrap()[SIGNER_KEY], stage.serving.bundle());
     assert!(!bundle(&trust).contains("PRIVATE KEY"), "a key stands where everybody reads");
@@ -86,7 +87,8 @@ async fn what_nodes_believe_goes_with_the_volumes_and_stays_with_them() {
 
 /// Deletes the resource with each subset of the objects that outlive it, and creates it again.
 async fn goes_on_with_whichever_objects_are_left(mut stage: Stage) {
-    let (clusters, secrets) = (stage.api::<DynamoCluster>(), stage.api::<Secret>());
+    let clusters = stage.api::<DynamoCluster>();
+    let secrets = stage.api::<Secret>();
     let kept = [names::authority("shop"), names::context_key("shop"), names::generated_keys("shop")];
     let mut former = Vec::new();
     for deleted in 0..16 {
@@ -123,7 +125,8 @@ async fn who_saw_an_old_authority_writes_nothing_and_what_is_somebody_else_s_sta
     let stage = Stage::set().await;
     let early = stage.authority.keep(&stage.cluster).await.unwrap();
     stage.settle(NOW_S).await;
-    let (secret, trust) = (stage.secret().await.unwrap(), stage.trust().await.unwrap());
+    let secret = stage.secret().await.unwrap();
+    let trust = stage.trust().await.unwrap();
     // An operator slept since before there was an authority.
     let step = dynamo_operator_planner::certificates::Step::Make;
     let late = stage.authority.step(&stage.cluster, &early, &step, NOW_S).await;

@@ -50,7 +50,8 @@ impl Port {
     async fn open(stage: &Stage) -> Port {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (serving, client) = (stage.serving.clone(), stage.client.clone());
+        let serving = stage.serving.clone();
+        let client = stage.client.clone();
         let serving = tokio::spawn(async move {
             signer::serve_at(listener, serving, client, std::future::pending()).await.unwrap();
         });

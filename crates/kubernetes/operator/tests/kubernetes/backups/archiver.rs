@@ -13,7 +13,8 @@ async fn one_field_runs_one_archiver_and_removing_it_ends_the_archive() {
     let _operator = world.operator().await;
     world.add_keys().await;
     world.add_account().await;
-    let (never, job) = ("0 0 29 2 *", own_settings());
+    let never = "0 0 29 2 *";
+    let job = own_settings();
     let spec = |name| json!({"cluster": "c", "schedule": never, "destination": s3(name), "archive": {}, "job": job});
     world.add::<Schedule>("first", spec("first")).await;
     world.reports::<Schedule>("first", "Archiving", "ClusterNotFound").await;
@@ -65,7 +66,8 @@ async fn hibernation_refuses_clients_and_waits_for_the_archiver_before_the_nodes
     let mut world = World::start().await;
     // The wait for the archiver has a limit, which a busy machine must not reach.
     world.speed = 2;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.add_keys().await;
     world.create(3, json!({"dynamodb": {}})).await;
     let spec = json!({"cluster": "c", "schedule": "0 0 29 2 *", "destination": s3("c"), "archive": {}});
@@ -91,7 +93,8 @@ async fn hibernation_refuses_clients_and_waits_for_the_archiver_before_the_nodes
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_archiver_whose_pod_runs_is_not_healthy_while_a_table_waits_for_it() {
     let world = World::start().await;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.add_keys().await;
     world.create(3, json!({"dynamodb": {}})).await;
     let spec = json!({"cluster": "c", "schedule": "0 0 29 2 *", "destination": s3("c"), "archive": {}});

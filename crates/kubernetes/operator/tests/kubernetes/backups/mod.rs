@@ -36,7 +36,8 @@ fn own_settings() -> Value {
 }
 
 fn assert_own_settings(pod: &Pod) {
-    let (wanted, spec) = (own_settings(), json!(pod.spec));
+    let wanted = own_settings();
+    let spec = json!(pod.spec);
     assert_eq!((pod.labels()["team"].as_str(), pod.annotations()["mesh"].as_str()), ("shop", "off"));
     for key in ["serviceAccountName", "priorityClassName"] {
         assert_eq!(spec[key], wanted[key]);
@@ -65,7 +66,8 @@ impl World {
 
     /// Waits for a new pod of a Job whose name begins like this.
     pub async fn job_pod(&self, prefix: &str) -> Pod {
-        let (pending, mut found) = (ListParams::default().labels("job-name").fields("status.phase=Pending"), None);
+        let pending = ListParams::default().labels("job-name").fields("status.phase=Pending");
+        let mut found = None;
         eventually(&format!("a pod of {prefix}"), async || {
             let mut pods = self.api::<Pod>().list(&pending).await.unwrap().into_iter();
             found = pods.find(|pod| pod.name_any().starts_with(prefix) && pod.metadata.deletion_timestamp.is_none());
@@ -77,7 +79,8 @@ impl World {
 
     /// Waits for a pod of a Deployment with this argument.
     pub async fn pod_of(&self, deployment: &str, argument: &str) -> Pod {
-        let (own, mut found) = (ListParams::default().labels(&format!("dynamo-k8s.io/job={deployment}")), None);
+        let own = ListParams::default().labels(&format!("dynamo-k8s.io/job={deployment}"));
+        let mut found = None;
         eventually(&format!("a pod of {deployment} with {argument}"), async || {
             found = self.api::<Pod>().list(&own).await.unwrap().into_iter().find(|pod| has_argument(pod, argument));
             found.is_some()

@@ -120,8 +120,10 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
     for name in names {
         world.succeed(&world.job_pod(name).await).await;
     }
-    let (passes, fails) = (world.host_drill("passes", 2).await, world.host_drill("fails", 3).await);
-    let (good, bad) = (world.job_pod(&passes.0).await, world.job_pod(&fails.0).await);
+    let passes = world.host_drill("passes", 2).await;
+    let fails = world.host_drill("fails", 3).await;
+    let good = world.job_pod(&passes.0).await;
+    let bad = world.job_pod(&fails.0).await;
     assert!(has_argument(&good, "--verify") && has_argument(&good, "--no-ttl"));
     assert_own_settings(&good);
     let last = world.schedule_status("passes").await.last_backup.unwrap().id.unwrap();
@@ -129,7 +131,8 @@ async fn a_drill_removes_its_own_cluster_however_it_ends_and_no_other() {
 
     let original = world.api::<DynamoCluster>().get(&passes.0).await.unwrap().metadata;
     let mut copy = resource("drill-copy-1", 3, &json!({"maintenance": {"planOnly": true}}));
-    (copy.metadata.labels, copy.metadata.owner_references) = (original.labels, original.owner_references);
+    copy.metadata.labels = original.labels;
+    copy.metadata.owner_references = original.owner_references;
     world.api().create(&PostParams::default(), &copy).await.unwrap();
     drop(operator);
     let recorder = dynamo_operator::metrics::builder().build_recorder();

@@ -79,7 +79,8 @@ async fn a_possible_loss_shows_and_holds_up_backups_until_the_spec_accepts_it_by
     world.create(3, json!({"maintenance": {"acceptLoss": "loss-earlier"}})).await;
     world.settles_at(3).await;
     eventually("the founding is recorded", async || world.config_map("c-founded").await.is_some()).await;
-    let (id, summary) = ("loss-1".to_owned(), "two disks were lost".to_owned());
+    let id = "loss-1".to_owned();
+    let summary = "two disks were lost".to_owned();
     *world.cluster.loss.lock().unwrap() =
         Some(PossibleLoss { id, summary, partitions: vec![3], ..PossibleLoss::default() });
     world.edit(json!({"maintenance": {"acceptLoss": "loss-another"}})).await;

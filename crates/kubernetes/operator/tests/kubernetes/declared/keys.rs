@@ -36,7 +36,8 @@ impl World {
 #[tokio::test]
 async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_use_it() {
     let world = World::secured().await;
-    let (operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     let spec = json!({
         "cluster": "c", "read": ["Users"], "readUnits": 50, "overlapSeconds": 0,
         "exportTo": ["s3://lake/shop"], "importFrom": ["s3://lake/shop/", "s3://incoming"],
@@ -100,7 +101,8 @@ async fn a_key_reaches_the_nodes_before_applications_and_stays_while_they_may_us
 #[tokio::test]
 async fn a_key_that_is_restored_without_owners_stays_valid() {
     let world = World::start().await;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     let spec = json!({"cluster": "c", "read": ["Users"]});
     world.create(3, json!({"dynamodb": {}})).await;
     world.add::<DynamoAccessKey>("web", spec.clone()).await;

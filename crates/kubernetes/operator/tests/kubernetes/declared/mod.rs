@@ -113,7 +113,8 @@ impl Engine {
             let entries = secret.and_then(|secret| secret.data).unwrap_or_default();
             let text: Vec<u8> =
                 entries.into_iter().filter(|(name, _)| name.starts_with("declared-")).flat_map(|it| it.1.0).collect();
-            let (new, file) = (self.dir.path().join("new"), self.dir.path().join("keys/declared"));
+            let new = self.dir.path().join("new");
+            let file = self.dir.path().join("keys/declared");
             fs::write(&new, &text).unwrap();
             fs::rename(new, &file).unwrap();
             if text.is_empty() {

@@ -134,7 +134,8 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
     let world = World::start().await;
     let recorder = PrometheusBuilder::new().build_recorder();
     let _of_this_thread = metrics::set_default_local_recorder(&recorder);
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.create(3, json!({"dynamodb": {}})).await;
     let create = json!({"AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}],
         "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "Tags": [{"Key": "team", "Value": "shop"}],
@@ -176,7 +177,8 @@ async fn only_one_resource_adopts_and_deletes_a_table_and_none_waits_for_a_delet
 #[tokio::test]
 async fn a_table_that_was_restored_without_its_ttl_keeps_its_items_until_they_are_released() {
     let world = World::start().await;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.add_keys().await;
     let bootstrap = json!({"restoreFrom": {"source": s3("c"), "disableTtl": true}});
     world.create(3, json!({"dynamodb": {}, "bootstrap": bootstrap})).await;
@@ -205,7 +207,8 @@ async fn a_table_that_was_restored_without_its_ttl_keeps_its_items_until_they_ar
 #[tokio::test]
 async fn a_table_that_a_client_has_deleted_stays_away_until_a_person_asks_for_an_empty_one() {
     let world = World::start().await;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.create(3, json!({"dynamodb": {}})).await;
     world.add::<DynamoTable>("users", table(&json!({}))).await;
     world.table_is("users", "Active").await;
@@ -227,7 +230,8 @@ async fn a_renamed_resource_keeps_its_table_in_any_order() {
     let mut world = World::start().await;
     // A busy machine must not reach the end of the grace period.
     world.speed = 2;
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     world.create(3, json!({"dynamodb": {}})).await;
     let spec = table(&json!({"deletionPolicy": "Delete", "tags": [{"key": "team", "value": "shop"}]}));
     world.add::<DynamoTable>("one", spec.clone()).await;

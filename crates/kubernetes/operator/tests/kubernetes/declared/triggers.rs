@@ -15,7 +15,8 @@ use crate::{
 fn table(name: &str, keys: &[&str]) -> Value {
     let schema = keys.iter().zip(["HASH", "RANGE"]).map(|(key, role)| json!({"AttributeName": key, "KeyType": role}));
     let types = keys.iter().map(|key| json!({"AttributeName": key, "AttributeType": "S"}));
-    let (schema, types) = (Value::from_iter(schema), Value::from_iter(types));
+    let schema = Value::from_iter(schema);
+    let types = Value::from_iter(types);
     json!({"TableName": name, "KeySchema": schema, "AttributeDefinitions": types, "BillingMode": "PAY_PER_REQUEST"})
 }
 
@@ -37,7 +38,8 @@ async fn a_trigger_gets_a_key_for_its_table_alone_and_shows_what_its_command_sto
     let _of_this_thread = metrics::set_default_local_recorder(&recorder);
     let labels = format!(r#"{{namespace="{}",cluster="c",name="mail"}}"#, world.namespace());
     let shows = |name, value| recorder.handle().render().contains(&format!("dynamo_trigger_{name}{labels} {value}\n"));
-    let (_operator, engine) = (world.operator().await, Engine::start(&world).await);
+    let _operator = world.operator().await;
+    let engine = Engine::start(&world).await;
     let is = async |kind, reason| world.reports::<DynamoTrigger>("mail", kind, reason).await;
     let filters = json!({"filters": [{"pattern": r#"{"a": ["$(AWS_SECRET_ACCESS_KEY)"]}"#}]});
     let spec = json!({"cluster": "c", "table": "Orders", "url": "http://mail/", "filterCriteria": filters});

@@ -160,7 +160,8 @@ impl Machine {
             let Some(machine) = self.room_for(id, pod) else { return Ok(()) };
             let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod.name_any()},
                 "target": {"apiVersion": "v1", "kind": "Node", "name": machine}});
-            let (pods, put) = (self.api::<Pod>(cluster), PostParams::default());
+            let pods = self.api::<Pod>(cluster);
+            let put = PostParams::default();
             let bound: Result<serde_json::Value, _> =
                 pods.create_subresource("binding", &pod.name_any(), &put, &binding).await;
             return bound.map(drop);

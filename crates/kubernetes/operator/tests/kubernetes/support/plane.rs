@@ -311,7 +311,8 @@ impl World {
     /// Waits until no operator has written anything for longer than it pauses between two reconciles of a settled
     /// cluster.
     pub async fn rests(&self) {
-        let (mut mark, mut since) = (self.plane.mark(), tokio::time::Instant::now());
+        let mut mark = self.plane.mark();
+        let mut since = tokio::time::Instant::now();
         eventually("nobody writes any more", async || {
             let written = self.plane.writes_since(std::mem::replace(&mut mark, self.plane.mark()));
             if !written.of(OPERATOR).is_empty() || !written.of(SECOND).is_empty() {
@@ -326,7 +327,8 @@ impl World {
     pub async fn is_left_alone(&self, looks: u64) {
         self.rests().await;
         let asked = || self.cluster.asked.load(Ordering::Relaxed);
-        let (mark, before) = (self.plane.mark(), asked());
+        let mark = self.plane.mark();
+        let before = asked();
         sleep(Duration::from_secs(60 * looks) / self.speed).await;
         eventually("the operator goes on looking", async || asked() >= before + looks).await;
         let written = self.plane.writes_since(mark).of(OPERATOR);
@@ -336,7 +338,8 @@ impl World {
     async fn what_is_not(&self, replicas: usize) -> Option<String> {
         let slot = format!("{}-turn", self.cluster.id.name);
         let slot = self.config_map(&slot).await.and_then(|map| map.data).unwrap_or_default();
-        let (pods, claims) = (self.pods().await, self.claims().await);
+        let pods = self.pods().await;
+        let claims = self.claims().await;
         what_is_not(&self.cluster, replicas, (&pods, claims.len()), &slot, &self.resource().await)
     }
 }

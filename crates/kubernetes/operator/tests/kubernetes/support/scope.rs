@@ -9,7 +9,8 @@ pub const LABEL: &str = "test";
 
 /// Adds a selector to a request that lists or watches a kind in the whole Kubernetes cluster.
 pub fn narrow(namespace: &str, mut request: Request<Body>) -> Request<Body> {
-    let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+    let path = request.uri().path();
+    let query = request.uri().query().unwrap_or_default();
     let (key, selector) = match path.split('/').collect::<Vec<_>>()[1..] {
         _ if request.method() != Method::GET => return request,
         ["api", _, "nodes" | "persistentvolumes"] => ("labelSelector", LABEL),

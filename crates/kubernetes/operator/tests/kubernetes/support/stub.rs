@@ -85,8 +85,11 @@ impl Cluster {
             servers: JoinSet::new(),
             applied: 0,
         };
-        let (inner, asked, began) = (Mutex::new(inner), AtomicU64::new(0), Instant::now());
-        let (name, is_older) = (OnceLock::new(), AtomicBool::new(false));
+        let inner = Mutex::new(inner);
+        let asked = AtomicU64::new(0);
+        let began = Instant::now();
+        let name = OnceLock::new();
+        let is_older = AtomicBool::new(false);
         let (loss, disk, engine) = Default::default();
         Arc::new(Cluster { id, port, net, speed, began, inner, tls, asked, name, is_older, loss, disk, engine })
     }
@@ -341,7 +344,8 @@ impl ring_admin_server::RingAdmin for Node {
 
     async fn cancel(&self, request: Request<CancelRequest>) -> Result<Response<CancelResponse>, Status> {
         let mut inner = self.up_for(&request)?;
-        let (now, change) = (self.cluster.now(), request.into_inner().change);
+        let now = self.cluster.now();
+        let change = request.into_inner().change;
         inner.nodes.cancel(change, now).map_err(Status::failed_precondition)?;
         Ok(Response::new(CancelResponse { change, steps: 1 }))
     }
@@ -355,7 +359,9 @@ impl ring_admin_server::RingAdmin for Node {
         let node = request.into_inner().node;
         assert_eq!(node, self.pod.to_string(), "a receipt is asked of the node itself");
         let proof = inner.nodes.proof(&self.pod).ok_or_else(|| Status::unavailable("it is down"))?;
-        let (complete, incarnation, missing) = (proof.complete, proof.incarnation, proof.missing);
+        let complete = proof.complete;
+        let incarnation = proof.incarnation;
+        let missing = proof.missing;
         Ok(Response::new(ReceiptResponse { node, complete, incarnation, missing, ..ReceiptResponse::default() }))
     }
 
@@ -374,7 +380,8 @@ impl ring_admin_server::RingAdmin for Node {
             let mut loaded = tls.all();
             for node in &mut response.nodes {
                 let has = loaded.remove(&node.name).unwrap_or_default();
-                (node.trusted, node.certificate_signed_by) = (has.trusts, has.signed_by.unwrap_or_default());
+                node.trusted = has.trusts;
+                node.certificate_signed_by = has.signed_by.unwrap_or_default();
             }
         }
         Ok(Response::new(response))

@@ -75,7 +75,8 @@ impl Tls {
         plain: SocketAddr,
     ) -> impl Future<Output = ()> + use<> {
         self.lock().entry(node.to_owned()).or_default();
-        let (tls, node) = (Arc::clone(self), node.to_owned());
+        let tls = Arc::clone(self);
+        let node = node.to_owned();
         async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();

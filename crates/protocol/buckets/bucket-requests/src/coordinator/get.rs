@@ -118,7 +118,8 @@ impl Get {
     /// Returns the size that the record had lately.
     fn prepare(&mut self, effects: &mut GetEffects, host: &mut impl Host) -> Result<usize, Refused> {
         let target = Target::new(&self.request.bucket, &self.request.key, host)?;
-        let (bucket, now) = (&target.bucket, host.now_us());
+        let bucket = &target.bucket;
+        let now = host.now_us();
         match (&self.purpose, bucket.data_type) {
             (Purpose::Values, None) | (Purpose::Fetch, Some(_)) => {}
             (Purpose::Update(update), _) => _ = types::check(update, false, bucket, host.settings())?,
@@ -138,7 +139,8 @@ impl Get {
             not_enough(&error)
         })?;
         quorum.start(now, effects);
-        let (epoch, known) = (host.ring().epoch(), host.known_size(&target.record));
+        let epoch = host.ring().epoch();
+        let known = host.known_size(&target.record);
         let (filling, held, met_busy, ends_us) = Default::default();
         self.state =
             State::Asking(GetAttempt { target, quorum, epoch, began_us: now, filling, held, met_busy, ends_us });
@@ -146,7 +148,8 @@ impl Get {
     }
 
     pub fn step<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let (mut effects, now) = (GetEffects::new(), host.now_us());
+        let mut effects = GetEffects::new();
+        let now = host.now_us();
         match (&mut self.state, event) {
             (State::Waiting { .. }, Event::Time) => return self.attempt(call, host),
             (State::Asking(asking), Event::Time) => {
@@ -172,7 +175,9 @@ impl Get {
 
     fn carry_out<H: Host>(&mut self, effects: &mut GetEffects, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         let State::Asking(asking) = &mut self.state else { return Progress::Pending };
-        let (mut next, mut progress, mut retry_us) = (0, Progress::Pending, None);
+        let mut next = 0;
+        let mut progress = Progress::Pending;
+        let mut retry_us = None;
         // An effect may add further ones.
         while let Some(effect) = effects.get_mut(next) {
             next += 1;
@@ -202,7 +207,8 @@ impl Get {
                     asking.ends_us = call.memory.is_held().then(|| host.now_us() + host.settings().replica_us);
                     match (asking.answer(response.found, host), &mut self.purpose) {
                         (Ok(ClientResponse::Fetched(fetched)), Purpose::Update(update)) => {
-                            (update.context, progress) = (fetched.context, Progress::Ended);
+                            update.context = fetched.context;
+                            progress = Progress::Ended;
                         }
                         (response, _) => call.answer(response.map(|found| with_memory(found, &call.memory)), host),
                     }
@@ -338,7 +344,8 @@ impl GetAttempt {
         let values: Vec<Bytes> = set.values().into_iter().cloned().collect();
         host.observe(Observation::Found { bucket, key, set: &set, values: values.len(), context_bytes: context.len() });
         if let Some(data_type) = bucket.data_type {
-            let (value, exists) = (types::value_of(data_type, &set), !set.is_empty() && !set.is_deleted());
+            let value = types::value_of(data_type, &set);
+            let exists = !set.is_empty() && !set.is_deleted();
             return Ok(ClientResponse::Fetched(Box::new(Fetched { value, context: context.into(), exists })));
         }
         Ok(ClientResponse::Get(GetResponse { values, context: context.into() }))

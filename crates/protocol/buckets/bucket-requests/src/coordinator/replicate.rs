@@ -101,25 +101,32 @@ impl Replication {
         call: &mut Call<H::Caller>,
         host: &mut H,
     ) -> Self {
-        let (hint_for, sync) = (quorum.local_hint(), quorum.local_sync());
+        let hint_for = quorum.local_hint();
+        let sync = quorum.local_sync();
         if hint_for.is_some() {
             host.observe(Observation::FallbackCoordinates);
         }
-        let (key, mode, context) = (target.record.clone(), target.bucket.mode, seen.clone());
-        let (epoch, wall_ms, began_us) = (host.ring().epoch(), host.wall_ms(), host.now_us());
+        let key = target.record.clone();
+        let mode = target.bucket.mode;
+        let context = seen.clone();
+        let epoch = host.ring().epoch();
+        let wall_ms = host.wall_ms();
+        let began_us = host.now_us();
         let deletes = minting.deletes();
         let op = match minting {
             Minting::Version(payload) => {
                 Op::Write { key, context, context_ts: latest, payload, mode, wall_ms, hint_for, epoch, sync }
             }
             Minting::Update(mut update, limit) => {
-                (update.seen, update.seen_latest) = (context, latest);
+                update.seen = context;
+                update.seen_latest = latest;
                 Op::Update { key, update, limit, wall_ms, hint_for, epoch, sync }
             }
         };
         call.did(Deed::Mint { hint_for }, host);
         host.submit(op, Waiter::Mint(call.attempt(), Written::new(host, sync, hint_for)));
-        let (version, stage) = (Version::default(), Stage::Minting { seen, latest });
+        let version = Version::default();
+        let stage = Stage::Minting { seen, latest };
         Self { target, quorum, epoch, replicas: replicas(candidates), began_us, deletes, version, stage }
     }
 
@@ -148,7 +155,8 @@ impl Replication {
 
     /// Tells the quorum what happened.
     fn count<H: Host>(&mut self, event: Event<'_>, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let (effects, now) = (&mut PutEffects::new(), host.now_us());
+        let effects = &mut PutEffects::new();
+        let now = host.now_us();
         match event {
             Event::Growing { bytes, granted } => {
                 call.memory.note(&self.target.record, bytes, host);
@@ -182,13 +190,16 @@ impl Replication {
             host.observe(Observation::Minted { siblings: applied.siblings, context_bytes: context.len() });
             context.into()
         };
-        let (set, siblings) = (applied.set.clone(), applied.values as u32);
+        let set = applied.set.clone();
+        let siblings = applied.values as u32;
         self.version = Version { set, digest: applied.digest, dot: applied.dot, siblings, context };
         self.stage = Stage::Sending { again: false };
     }
 
     fn carry_out<H: Host>(&mut self, effects: &mut PutEffects, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let (mut next, mut progress, mut retry) = (0, Progress::Pending, None);
+        let mut next = 0;
+        let mut progress = Progress::Pending;
+        let mut retry = None;
         // An effect may add further ones.
         while let Some(&effect) = effects.get(next) {
             next += 1;
@@ -201,7 +212,8 @@ impl Replication {
                 PutEffect::KeepHint { hint_for } => self.keep_hint(hint_for, call, host),
                 PutEffect::Acknowledge { acks, hinted } => {
                     host.observe(Observation::Acknowledged { took_us: host.now_us() - self.began_us, acks, hinted });
-                    let (context, siblings) = (std::mem::take(&mut self.version.context), self.version.siblings);
+                    let context = std::mem::take(&mut self.version.context);
+                    let siblings = self.version.siblings;
                     call.answer(Ok(ClientResponse::Written { context, siblings }), host);
                     // A slow replica must not keep other requests waiting. The host bounds what it queues for each.
                     call.memory.release();
@@ -263,12 +275,14 @@ impl Replication {
 
     /// Decides what the next attempt may send.
     fn resend<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
-        let (epoch, replicas) = (host.ring().epoch(), host.ring().preference_list(self.target.record.partition()));
+        let epoch = host.ring().epoch();
+        let replicas = host.ring().preference_list(self.target.record.partition());
         match Resend::of((self.epoch, &self.replicas), (epoch, &replicas), host.me()) {
             Resend::AsMade => self.send_again(last, w, call, host),
             Resend::FromRecord => {
                 call.next_attempt();
-                let (key, mode) = (self.target.record.clone(), self.target.bucket.mode);
+                let key = self.target.record.clone();
+                let mode = self.target.bucket.mode;
                 let read = Read::State { key, hints: SmallVec::new(), mode, epoch: u64::MAX, digest_only: false };
                 host.read(read, Waiter::Read(call.attempt()));
                 self.stage = Stage::Reading { epoch, last };
@@ -300,7 +314,8 @@ impl Replication {
                 None => "the ring has changed once more; read the key",
             },
             Event::State { state: Some((set, digest)), .. } if Resend::knows(&set, self.version.dot) => {
-                (self.version.set, self.version.digest) = (set, digest);
+                self.version.set = set;
+                self.version.digest = digest;
                 return self.send_again(last, w, call, host);
             }
             Event::Time => "this node's disk did not answer in time; read the key",
@@ -313,7 +328,8 @@ impl Replication {
     fn send_again<H: Host>(&mut self, last: NotEnough, w: u32, call: &mut Call<H::Caller>, host: &mut H) -> Progress {
         call.next_attempt();
         host.observe(Observation::Resent { from_record: matches!(self.stage, Stage::Reading { .. }) });
-        let (bucket, now) = (&self.target.bucket, host.now_us());
+        let bucket = &self.target.bucket;
+        let now = host.now_us();
         let mut candidates = candidates(host, self.target.record.partition(), bucket.strict);
         if self.deletes {
             use_reserves(&mut candidates, &[]);
@@ -325,8 +341,9 @@ impl Replication {
             Ok(quorum) => quorum,
             Err(refused) => return call.fail(cut_short(&last, &refused.message), host),
         };
-        (self.epoch, self.replicas, self.stage) =
-            (host.ring().epoch(), replicas(&candidates), Stage::Sending { again: true });
+        self.epoch = host.ring().epoch();
+        self.replicas = replicas(&candidates);
+        self.stage = Stage::Sending { again: true };
         let effects = &mut PutEffects::new();
         self.quorum.start(now, effects);
         self.carry_out(effects, call, host)

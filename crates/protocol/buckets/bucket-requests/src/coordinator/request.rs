@@ -163,8 +163,10 @@ impl<C> Request<C> {
                 Kind::Write(Write::new(WriteRequest::of_update(update, restores, true)))
             }
         };
-        let (caller, timeline) = (Some(caller), wants_timeline.then(Box::default));
-        let (id, memory) = (RequestId(0), Claim::default());
+        let caller = Some(caller);
+        let timeline = wants_timeline.then(Box::default);
+        let id = RequestId(0);
+        let memory = Claim::default();
         Self { call: Call { id, attempts: 0, began_us: 0, deadline_us: 0, memory, caller, timeline }, kind }
     }
 
@@ -195,7 +197,8 @@ impl<C> Request<C> {
             return Progress::Pending;
         }
         // The end of a stream is told to all requests, also to those that do not use it.
-        let (sender, was_open) = (news.event.sender(host.me()), self.call.caller.is_some());
+        let sender = news.event.sender(host.me());
+        let was_open = self.call.caller.is_some();
         if self.call.has_timeline() && (news.attempt.is_some() || sender.is_some_and(|id| self.awaited().contains(&id)))
         {
             self.call.heard(&news.event, host);
@@ -297,7 +300,8 @@ impl<C> Call<C> {
 
     /// How long the request has lasted. `None` if it may not wait for memory any more.
     pub fn patient_for_us<H: Host<Caller = C>>(&self, host: &H) -> Option<u64> {
-        let (caller, passed_us) = (self.caller.as_ref()?, host.now_us() - self.began_us);
+        let caller = self.caller.as_ref()?;
+        let passed_us = host.now_us() - self.began_us;
         let is_answered = self.timeline.as_ref().is_some_and(|timeline| timeline.response.is_some());
         (!is_answered && passed_us < H::timeout_us(caller)).then_some(passed_us)
     }

@@ -34,7 +34,8 @@ impl Target {
 
     /// The operation that merges a state into this node's record, or into its hint for a replica.
     pub fn merge_here(&self, state: Found, hint_for: Option<NodeId>, sync: bool, epoch: u64) -> Op {
-        let (key, mode) = (self.record.clone(), self.bucket.mode);
+        let key = self.record.clone();
+        let mode = self.bucket.mode;
         Op::Merge { key, set: state.encoded, digest: state.digest, mode, hint_for, epoch, sync }
     }
 

@@ -91,12 +91,13 @@ impl Timeline {
     fn push(&mut self, kind: &str, about: Option<NodeId>, note: String, node: &dyn Surroundings) {
         if self.events.len() == EVENTS_MAX {
             self.left_out += 1;
-            let (at_us, note) =
-                (self.events.remove(EVENTS_MAX / 2).at_us, format!("{} more events", self.left_out + 1));
+            let at_us = self.events.remove(EVENTS_MAX / 2).at_us;
+            let note = format!("{} more events", self.left_out + 1);
             self.events[EVENTS_MAX / 2] = TimelineEvent { at_us, kind: "gap".to_owned(), node: String::new(), note };
         }
         let now_us = node.now_us();
-        let (at_us, node) = (now_us - *self.began_us.get_or_insert(now_us), about.map(|id| name(id, node)));
+        let at_us = now_us - *self.began_us.get_or_insert(now_us);
+        let node = about.map(|id| name(id, node));
         self.events.push(TimelineEvent { at_us, kind: kind.to_owned(), node: node.unwrap_or_default(), note });
     }
 }

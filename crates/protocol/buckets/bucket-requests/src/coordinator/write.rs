@@ -145,7 +145,8 @@ impl Write {
     }
 
     fn route<H: Host>(&mut self, full: &[NodeId], call: &mut Call<H::Caller>, host: &mut H) -> Result<Next, Refused> {
-        let (request, me) = (&self.request, host.me());
+        let request = &self.request;
+        let me = host.me();
         let target = Target::new(&request.bucket, &request.key, host)?;
         let settings = put_settings(&target.bucket, request.w, host.settings().deadline_us, host)?;
         let mut minting = request.check(&target, host)?;
@@ -219,7 +220,9 @@ fn no_member(host: &mut impl Host) -> Refused {
 
 impl WriteRequest {
     pub fn of_update(mut update: Box<UpdateRequest>, restores: bool, forwarded: bool) -> Self {
-        let (bucket, key, context) = (take(&mut update.bucket), take(&mut update.key), take(&mut update.context));
+        let bucket = take(&mut update.bucket);
+        let key = take(&mut update.key);
+        let context = take(&mut update.context);
         Self { bucket, key, context, w: update.w, change: Change::Update { update, restores }, forwarded }
     }
 
@@ -239,7 +242,10 @@ impl WriteRequest {
 
     /// The message that makes a replica coordinate it.
     pub fn for_replica(&self) -> Request {
-        let (bucket, key, context, w) = (self.bucket.clone(), self.key.clone(), self.context.clone(), self.w);
+        let bucket = self.bucket.clone();
+        let key = self.key.clone();
+        let context = self.context.clone();
+        let w = self.w;
         let (value, tombstone) = match &self.change {
             Change::Put(value) => (value.clone(), false),
             Change::Delete => (Bytes::new(), true),

@@ -52,7 +52,8 @@ fn a_timeline_names_the_silent_replica_that_a_hedge_has_replaced() {
 #[test]
 fn a_long_timeline_keeps_its_beginning_and_its_end() {
     let (mut cluster, [first, second, third, ..]) = cluster();
-    (cluster.nodes[second].connected, cluster.nodes[third].connected) = (false, false);
+    cluster.nodes[second].connected = false;
+    cluster.nodes[third].connected = false;
     cluster.begin_explained(first, get(STRICT, 2));
     assert_eq!(cluster.finish(), Err(ErrorCode::NotEnoughReplicas));
     assert_eq!(cluster.timeline.len(), 64);

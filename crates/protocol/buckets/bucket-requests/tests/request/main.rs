@@ -79,7 +79,8 @@ impl Cluster {
     /// Lets time pass until the only request is due. Returns how long that took.
     fn wait(&mut self) -> u64 {
         let [(id, _, request)] = &self.requests[..] else { panic!("{} requests", self.requests.len()) };
-        let (id, pause) = (*id, request.next_time() - self.now_us);
+        let id = *id;
+        let pause = request.next_time() - self.now_us;
         self.now_us += pause;
         self.step(id, News::time());
         pause
@@ -99,7 +100,8 @@ impl Cluster {
 
     /// The number of versions that a node has of the key, as a replica or in its hints.
     fn versions(&self, node: usize, bucket: &str) -> usize {
-        let (key, hints) = (self.record(bucket), (0..5).map(|node| self.id(node)).collect());
+        let key = self.record(bucket);
+        let hints = (0..5).map(|node| self.id(node)).collect();
         let read = Read::State { key, hints, mode: Mode::Siblings, epoch: u64::MAX, digest_only: false };
         let Ok(OpOutcome::State(state)) = self.nodes[node].store.read(&read) else { panic!("the store fails") };
         state.map_or(0, |(set, _)| SiblingSet::decode(set).unwrap().siblings().len())
@@ -107,7 +109,8 @@ impl Cluster {
 
     /// Makes a replica refuse the present epoch.
     fn seal(&mut self, node: usize) {
-        let (partitions, epoch) = (vec![self.record(STRICT).partition()], self.ring().epoch() + 1);
+        let partitions = vec![self.record(STRICT).partition()];
+        let epoch = self.ring().epoch() + 1;
         let fence = Op::Fence { partitions, epoch, watermark: Default::default() };
         self.nodes[node].store.apply(vec![fence]).pop().unwrap().unwrap();
     }

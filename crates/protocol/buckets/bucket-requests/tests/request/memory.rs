@@ -36,7 +36,8 @@ fn a_get_waits_without_memory_until_an_earlier_answer_is_dropped() {
         let (mut cluster, list) = with_large_record();
         cluster.memory_bytes = 3 * LARGE;
         cluster.begin(list[coordinator], get(SLOPPY, 0));
-        let (unread, reserved) = (cluster.run(), cluster.reserved_bytes());
+        let unread = cluster.run();
+        let reserved = cluster.reserved_bytes();
         assert!(unread.is_some() && reserved >= 2 * LARGE);
         cluster.begin(list[coordinator], get(SLOPPY, 0));
         assert!(cluster.run().is_none());

@@ -8,7 +8,8 @@ use crate::*;
 fn a_request_waits_for_a_stream_and_a_write_keeps_its_one_version() {
     let (mut cluster, [first, second, third, ..]) = cluster();
     for request in [put(STRICT), get(STRICT, 0)] {
-        (cluster.nodes[second].connected, cluster.nodes[third].connected) = (false, false);
+        cluster.nodes[second].connected = false;
+        cluster.nodes[third].connected = false;
         cluster.begin(first, request);
         assert!(cluster.run().is_none());
         cluster.nodes[second].connected = true;
@@ -20,7 +21,8 @@ fn a_request_waits_for_a_stream_and_a_write_keeps_its_one_version() {
 #[test]
 fn pauses_grow_and_the_client_hears_before_the_deadline_that_it_may_be_written() {
     let (mut cluster, [first, second, third, ..]) = cluster();
-    (cluster.nodes[second].connected, cluster.nodes[third].connected) = (false, false);
+    cluster.nodes[second].connected = false;
+    cluster.nodes[third].connected = false;
     cluster.begin(first, put(STRICT));
     let mut pauses = Vec::new();
     let response = loop {

@@ -43,7 +43,8 @@ pub(super) struct Replica {
 
 impl Replica {
     pub fn idle(node: NodeId) -> Replica {
-        let (phase, stable) = (Phase::Idle, Stable::NotAsked);
+        let phase = Phase::Idle;
+        let stable = Stable::NotAsked;
         Replica { node, due: NEVER, phase, stable, slot: 0, counts: false, spare: false }
     }
 }

@@ -18,7 +18,8 @@ impl Put {
         // A node that has the write already and refuses to sync it still has it.
         if replica.phase == Phase::InFlight {
             replica.phase = Phase::Refused;
-            let (slot, spare) = (replica.slot, replica.spare);
+            let slot = replica.slot;
+            let spare = replica.spare;
             if self.started && !spare {
                 self.replace(slot, now, effects);
             }

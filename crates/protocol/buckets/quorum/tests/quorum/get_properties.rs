@@ -23,7 +23,8 @@ fn written(onto: &SiblingSet, node: u128, counter: u64) -> SiblingSet {
 /// Never written; a first write; two concurrent writes over it; a write over the first of these.
 fn states() -> Vec<Option<SiblingSet>> {
     let first = written(&SiblingSet::new(), 1, 1);
-    let (left, right) = (written(&first, 1, 2), written(&first, 2, 1));
+    let left = written(&first, 1, 2);
+    let right = written(&first, 2, 1);
     let newest = written(&left, 2, 2);
     vec![None, Some(first), Some(left), Some(right), Some(newest)]
 }
@@ -221,7 +222,8 @@ proptest! {
     ) {
         let Ok(mut get) = Get::new(NodeId(me), &candidates, settings, 0) else { return Ok(()) };
         let mut observer = observer(candidates, settings, &held);
-        let (mut now, mut effects) = (0, GetEffects::new());
+        let mut now = 0;
+let mut effects = GetEffects::new();
         get.start(now, &mut effects);
         observer.see(&mut effects);
         for event in events {
@@ -267,7 +269,8 @@ proptest! {
         };
         let enough = candidates.iter().filter(alive).count() >= usize::from(settings.r);
         let mut observer = observer(candidates, settings, &held);
-        let (mut now, mut effects) = (0, GetEffects::new());
+        let mut now = 0;
+let mut effects = GetEffects::new();
         get.start(now, &mut effects);
         observer.see(&mut effects);
         while !observer.finished {

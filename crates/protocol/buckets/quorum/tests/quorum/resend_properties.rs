@@ -136,7 +136,8 @@ proptest! {
 #[test]
 fn a_set_crosses_one_turn_that_changed_replicas_and_no_other() {
     let ids = |ids: &[u128]| ids.iter().map(|id| NodeId(*id)).collect::<Vec<_>>();
-    let (before, after) = (ids(&[1, 2, 3]), ids(&[4, 1, 2]));
+    let before = ids(&[1, 2, 3]);
+    let after = ids(&[4, 1, 2]);
     let of = |epoch, replicas: &[NodeId], me| Resend::of((7, &before), (epoch, replicas), NodeId(me));
     for me in [1, 3, 77] {
         assert_eq!(of(7, &before, me), Resend::AsMade, "still sealed");

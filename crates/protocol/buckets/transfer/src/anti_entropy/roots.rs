@@ -75,7 +75,9 @@ impl RootsRequest {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
             ASK_DIGEST => {
-                let (round, epoch, digest) = (reader.input.narrow()?, reader.input.varint()?, reader.input.u64()?);
+                let round = reader.input.narrow()?;
+                let epoch = reader.input.varint()?;
+                let digest = reader.input.u64()?;
                 reader.input.end().map(|()| RootsRequest::Digest { round, epoch, digest })
             }
             ASK_EACH => match Message::decode(reader.input.rest())? {
@@ -111,7 +113,9 @@ impl RootsReply {
         let (kind, mut reader) = MessageReader::begin(bytes)?;
         match kind {
             DIGEST => {
-                let (round, epoch, same) = (reader.input.narrow()?, reader.input.varint()?, reader.flag()?);
+                let round = reader.input.narrow()?;
+                let epoch = reader.input.varint()?;
+                let same = reader.flag()?;
                 reader.input.end().map(|()| RootsReply::Digest { round, epoch, same })
             }
             EACH => match Message::decode(reader.input.rest())? {

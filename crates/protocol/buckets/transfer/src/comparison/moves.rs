@@ -213,7 +213,8 @@ impl Moves {
         let weights = unit.items.iter().zip(&states).map(|(item, stored)| item.key.len() as u64 + stored.set_bytes());
         let later = unit.items.split_off(fitting(weights, reserved));
         self.put_back(later);
-        let (mut records, mut damaged) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut damaged = 0;
         for (item, stored) in unit.items.drain(..).zip(states) {
             match stored {
                 Stored::State { digest, .. } if item.theirs == Some(digest) => {}

@@ -144,7 +144,8 @@ impl Cluster {
                 if ended == COMPLETE {
                     let at = usize::from(partition);
                     let joined = self.roots[by][at].max(self.roots[with][at]);
-                    (self.roots[by][at], self.roots[with][at]) = (joined, joined);
+                    self.roots[by][at] = joined;
+                    self.roots[with][at] = joined;
                 }
                 self.told(by, |schedule, now, _, effects| {
                     schedule.on_compared(partition, id(with), &ended, now, effects);
@@ -296,7 +297,8 @@ impl Alone {
             panic!("{effects:?}");
         };
         assert_eq!(roots.roots, self.roots.clone().into_iter().collect::<Vec<_>>());
-        let (differing, refused) = (differing.to_vec(), refused.to_vec());
+        let differing = differing.to_vec();
+        let refused = refused.to_vec();
         self.reply(RootsReply::Each(RootsResponse { round: roots.round, epoch: 5, differing, refused }), now)
     }
 

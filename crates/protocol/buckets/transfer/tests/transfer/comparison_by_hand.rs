@@ -37,7 +37,9 @@ impl Asking {
         let mut store = Store::new(shape(), union);
         (0..keys).for_each(|number| store.merge(&key(number), &bits(number, 1)));
         let comparison = Comparison::new(9, PARTITION, EPOCH, purpose, settings);
-        let (requests, merges, reads) = (Vec::new(), Vec::new(), Vec::new());
+        let requests = Vec::new();
+        let merges = Vec::new();
+        let reads = Vec::new();
         let mut asking = Asking { comparison, store, requests, merges, reads, hungry: false, outcome: None };
         asking.told(|comparison, _, effects| comparison.grant(granted, 0, effects));
         asking.told(|comparison, store, effects| comparison.start(&store.tree, 0, effects));

@@ -39,7 +39,8 @@ proptest! {
         choices in vec(0usize..1_000, 1..40),
     ) {
         let shape = Shape::new(2).expect("a depth in range");
-        let (mut mine, mut theirs) = (Store::new(shape, join), Store::new(shape, join));
+        let mut mine = Store::new(shape, join);
+let mut theirs = Store::new(shape, join);
         for (here, number, seen, delete) in writes {
             let (store, node) = if here { (&mut mine, 1) } else { (&mut theirs, 2) };
             write(store, node, number, seen, delete);

@@ -79,7 +79,8 @@ proptest! {
         writes in writes(),
     ) {
         world.quiet = false;
-        let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
+        let mine = world.mine.states.clone();
+let theirs = world.theirs.states.clone();
         world.begin(1, purpose, None, false);
         for step in 0..world.steps_max() {
             let choice = choices[step % choices.len()];
@@ -106,7 +107,8 @@ proptest! {
         purpose in purpose(),
         choices in choices(),
     ) {
-        let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
+        let mine = world.mine.states.clone();
+let theirs = world.theirs.states.clone();
         world.begin(1, purpose, None, false);
         let outcome = world.run(&choices);
         prop_assert_eq!(outcome.ended, Ended::Complete { sealed: false, whole: true, equal: mine == theirs });
@@ -133,7 +135,8 @@ proptest! {
         (merges_survive, resumes) in (any::<bool>(), any::<bool>()),
     ) {
         let weight = |key: &merkle::Key, set: &bytes::Bytes| (key.len() + set.len()) as u64;
-        let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
+        let mine = world.mine.states.clone();
+let theirs = world.theirs.states.clone();
         let wanted = theirs.iter().filter(|(key, set)| mine.get(*key) != Some(*set)).map(|(key, set)| weight(key, set));
         let offered =
             mine.iter().filter(|(key, set)| theirs.get(*key) != Some(*set)).map(|(key, set)| weight(key, set));
@@ -152,7 +155,8 @@ proptest! {
             Purpose::Pull => again(&theirs, &mine),
             _ => 0,
         };
-        let (mut travelled, mut resume) = (0, None);
+        let mut travelled = 0;
+let mut resume = None;
         for (id, &cut) in cuts.iter().enumerate() {
             world.begin(id as u32, purpose, resume.take(), merges_survive);
             for step in 0..cut {
@@ -182,7 +186,8 @@ proptest! {
     ) {
         let damaged = damaged.into_iter().map(key).filter(|key| world.theirs.states.contains_key(key));
         world.theirs.damaged = damaged.collect();
-        let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
+        let mine = world.mine.states.clone();
+let theirs = world.theirs.states.clone();
         let differing = |key: &&merkle::Key| mine.get(*key) != theirs.get(*key);
         let bulk = pulls(purpose) && mine.is_empty();
         let met = world.theirs.damaged.iter().filter(differing);
@@ -199,7 +204,8 @@ proptest! {
     #[test]
     fn what_is_damaged_here_is_not_taken_for_sent(mut world in world(), purpose in purpose(), choices in choices()) {
         world.mine.damaged = world.mine.states.keys().take(2).cloned().collect();
-        let (mine, theirs) = (world.mine.states.clone(), world.theirs.states.clone());
+        let mine = world.mine.states.clone();
+let theirs = world.theirs.states.clone();
         let differing = |key: &&merkle::Key| mine.get(*key) != theirs.get(*key);
         let met =
             world.mine.damaged.iter().filter(differing).filter(|key| pushes(purpose) || theirs.contains_key(*key));

@@ -169,7 +169,8 @@ fn requests_that_wait_for_the_store_are_bounded_in_all_and_for_each_peer() {
 fn a_refused_merge_tells_why() {
     let store = store();
     let told = |merged: Result<(), MergeRefusal>| {
-        let (mut responder, mut effects) = (SyncResponder::new(SETTINGS), ResponderEffects::new());
+        let mut responder = SyncResponder::new(SETTINGS);
+        let mut effects = ResponderEffects::new();
         ask(&mut responder, 1, push(), view(&store.tree));
         responder.on_merged(1, merged, &mut effects);
         let SyncResponse { epoch, body: reply, .. } = reply(&effects).clone();
@@ -204,14 +205,16 @@ fn a_store_that_cannot_be_read_is_told_as_such() {
 fn no_answer_is_larger_than_was_asked_for_or_than_this_node_allows() {
     let store = store();
     let large = || Stored::State { set: Bytes::from(vec![7; 60]), digest: 1 };
-    let (mut responder, mut effects) = (SyncResponder::new(SETTINGS), ResponderEffects::new());
+    let mut responder = SyncResponder::new(SETTINGS);
+    let mut effects = ResponderEffects::new();
     let asked = request(SyncRequestBody::Fetch { keys: (0..4).map(key).collect(), bytes_max: u32::MAX });
     ask(&mut responder, 1, asked, view(&store.tree));
     responder.on_records(1, Ok(vec![large(), large(), large()]), &mut effects);
     assert_eq!(reply(&effects).body, SyncResponseBody::Fetched(vec![large(), large()]));
 
     let record = |number: usize| Record { key: key(number), set: Bytes::from(vec![7; 60]), digest: 1 };
-    let (mut responder, mut effects) = (SyncResponder::new(SETTINGS), ResponderEffects::new());
+    let mut responder = SyncResponder::new(SETTINGS);
+    let mut effects = ResponderEffects::new();
     let asked = request(SyncRequestBody::Page { after: None, bytes_max: 10 });
     ask(&mut responder, 1, asked, view(&store.tree));
     let page = Page { records: (0..4).map(record).collect(), damaged: 0, go_on: None };
@@ -224,7 +227,8 @@ fn no_answer_is_larger_than_was_asked_for_or_than_this_node_allows() {
 fn an_answer_has_at_least_one_state_and_none_begins_at_its_bound() {
     let store = store();
     let fetched = |bytes_max: u32| {
-        let (mut responder, mut effects) = (SyncResponder::new(SETTINGS), ResponderEffects::new());
+        let mut responder = SyncResponder::new(SETTINGS);
+        let mut effects = ResponderEffects::new();
         ask(
             &mut responder,
             1,
@@ -294,7 +298,8 @@ proptest! {
 
     #[test]
     fn each_request_gets_one_answer_or_is_an_error(asks in vec(rubbish(), 1..20)) {
-        let (store, mut responder) = (store(), SyncResponder::new(SETTINGS));
+        let store = store();
+let mut responder = SyncResponder::new(SETTINGS);
         for body in asks {
             let mut pending = ResponderEffects::new();
             let told = responder.on_request(NodeId(1), 8, request(body), view(&store.tree), &mut pending);

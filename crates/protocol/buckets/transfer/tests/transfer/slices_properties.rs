@@ -53,10 +53,13 @@ proptest! {
 
     #[test]
     fn in_no_span_of_time_more_is_taken_than_the_rate_and_the_burst_allow(ops in ops()) {
-        let (mut slices, mut now) = (Slices::new(SETTINGS, 0), 0);
+        let mut slices = Slices::new(SETTINGS, 0);
+let mut now = 0;
         // In byte-microseconds: how much was taken beyond what the rate allowed so far, and the least that this ever
         // was. The rise from there is the worst of all spans that end now.
-        let (mut ahead, mut least, mut taken) = (0i128, 0i128, 0);
+        let mut ahead = 0i128;
+let mut least = 0i128;
+let mut taken = 0;
         for (elapsed, op) in ops {
             ahead -= i128::from(elapsed) * i128::from(rate(&slices, now));
             least = least.min(ahead);
@@ -80,8 +83,11 @@ proptest! {
     fn the_rate_falls_while_the_foreground_suffers_and_rises_when_it_is_well(
         samples in vec((option::of(0..2 * TARGET), 0u32..1_000, 0u64..250_000), 1..30),
     ) {
-        let (mut slices, mut now) = (Slices::new(SETTINGS, 0), 0);
-        let (mut with_traffic, mut changed_at, mut worst) = (SETTINGS.rate_min_bytes_per_s, 0, 0);
+        let mut slices = Slices::new(SETTINGS, 0);
+let mut now = 0;
+        let mut with_traffic = SETTINGS.rate_min_bytes_per_s;
+let mut changed_at = 0;
+let mut worst = 0;
         for (p99, busy, elapsed) in samples {
             now += elapsed;
             sample(&mut slices, p99, Some(busy), now);
@@ -91,7 +97,8 @@ proptest! {
             };
             worst = p99.max(worst);
             let seen = rate(&slices, now);
-            let (min, max) = (SETTINGS.rate_min_bytes_per_s, SETTINGS.rate_max_bytes_per_s);
+            let min = SETTINGS.rate_min_bytes_per_s;
+let max = SETTINGS.rate_max_bytes_per_s;
             prop_assert!((min..=max).contains(&seen));
             if now < changed_at + SETTINGS.window_us {
                 prop_assert_eq!(seen, with_traffic, "once a window, and as before the pause");
@@ -105,7 +112,9 @@ proptest! {
             } else {
                 prop_assert_eq!(seen, with_traffic);
             }
-            (with_traffic, changed_at, worst) = (seen, now, 0);
+            with_traffic = seen;
+changed_at = now;
+worst = 0;
         }
     }
 
@@ -123,9 +132,12 @@ proptest! {
         p99 in option::of(Just(TARGET)),
     ) {
         let settings = SliceSettings { weights, rate_min_bytes_per_s: 100_000, ..SETTINGS };
-        let (mut slices, mut taken, mut next) = (Slices::new(settings, 0), [0u64; CLASSES], [0u64; CLASSES]);
+        let mut slices = Slices::new(settings, 0);
+let mut taken = [0u64; CLASSES];
+let mut next = [0u64; CLASSES];
         slices.on_sample(p99, None, settings.window_us);
-        let (from, until) = (settings.window_us, settings.window_us + 5_000_000);
+        let from = settings.window_us;
+let until = settings.window_us + 5_000_000;
         let whole: u64 =
             wants.iter().zip(weights).filter(|((wants, _), _)| *wants).map(|(_, weight)| u64::from(weight)).sum();
         let rate = rate(&slices, from);

@@ -129,7 +129,8 @@ fn values_are_slices_of_the_encoding() {
 
 #[test]
 fn a_digest_names_the_encoding_and_is_never_that_of_a_key_never_written() {
-    let (one, mut other) = (sample(), sample());
+    let one = sample();
+    let mut other = sample();
     assert_eq!(SiblingSet::digest(&one.encode()), SiblingSet::digest(&other.encode()));
     other.write(&Causality::new(), dot(9, 1), Timestamp(1), Payload::Tombstone, Mode::Siblings);
     assert_ne!(SiblingSet::digest(&one.encode()), SiblingSet::digest(&other.encode()));

@@ -34,7 +34,8 @@ fn actor(node: u128, key_epoch: u64) -> Actor {
 }
 
 fn state() -> SiblingSet {
-    let (first, second) = (actor(1, 300), actor(2, 1));
+    let first = actor(1, 300);
+    let second = actor(2, 1);
     let mut set = SiblingSet::new();
     let context: Causality = [Dot { actor: first, counter: 1 }].into_iter().collect();
     let value = Payload::Value(Bytes::from_static(b"hello"));
@@ -98,7 +99,8 @@ fn refusal_of(piece: &str, by: &str) -> &'static str {
 
 #[test]
 fn a_second_way_to_write_the_same_state_is_refused() {
-    let (first, second) = (format!("{:032x}01ac0201", 1), format!("{:032x}010101", 2));
+    let first = format!("{:032x}01ac0201", 1);
+    let second = format!("{:032x}010101", 2);
     let swapped = refusal_of(&format!("{first}{second}"), &format!("{second}{first}"));
     assert_eq!(swapped, "a version vector out of order");
     assert_eq!(refusal_of("01ac0201", "01ac820001"), "a number with leading zeroes");

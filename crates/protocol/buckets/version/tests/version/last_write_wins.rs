@@ -39,8 +39,9 @@ fn a_write_supersedes_what_it_read_though_its_clock_is_behind() {
 #[test]
 fn of_concurrent_writes_the_later_stays_and_a_tie_goes_to_the_higher_dot() {
     let empty = SiblingSet::new();
-    let (late, early, tied) =
-        (written(&empty, 1, Timestamp(9)), written(&empty, 2, Timestamp(8)), written(&empty, 3, Timestamp(9)));
+    let late = written(&empty, 1, Timestamp(9));
+    let early = written(&empty, 2, Timestamp(8));
+    let tied = written(&empty, 3, Timestamp(9));
     assert_eq!(merged([&late, &early, &empty]).siblings(), late.siblings());
     assert_eq!(merged([&early, &late, &empty]).siblings(), late.siblings());
     assert_eq!(merged([&late, &early, &tied]).siblings(), tied.siblings());
@@ -59,8 +60,8 @@ fn a_concurrent_delete_that_is_later_wins_over_a_value() {
 fn without_rising_stamps_replicas_would_end_apart() {
     // The third version supersedes the second with an earlier timestamp, which `stamp` forbids. Merged in one order,
     // the first version beats the third. In the other order it had already lost against the second.
-    let (first, second) =
-        (written(&SiblingSet::new(), 1, Timestamp(50)), written(&SiblingSet::new(), 2, Timestamp(90)));
+    let first = written(&SiblingSet::new(), 1, Timestamp(50));
+    let second = written(&SiblingSet::new(), 2, Timestamp(90));
     let ends = |third: &SiblingSet| (merged([&first, &second, third]), merged([&second, third, &first]));
     let (one, other) = ends(&written(&second, 3, Timestamp(10)));
     assert_ne!(one, other);
@@ -82,7 +83,8 @@ fn the_clock_counts_within_a_millisecond_and_never_goes_back() {
 
 #[test]
 fn a_state_that_was_joined_without_regard_to_the_mode_is_resolved_when_merged() {
-    let (early, late) = (written(&SiblingSet::new(), 1, Timestamp(5)), written(&SiblingSet::new(), 2, Timestamp(6)));
+    let early = written(&SiblingSet::new(), 1, Timestamp(5));
+    let late = written(&SiblingSet::new(), 2, Timestamp(6));
     let mut both = early.clone();
     both.merge(&late, Mode::Siblings);
     assert_eq!(both.siblings().len(), 2);

@@ -93,7 +93,8 @@ fn the_result_of_a_put_does_not_cover_a_sibling_that_the_writer_did_not_see() {
 /// The case of riak_kv 679: a fallback takes a write, hands it off, forgets the key, and takes another write.
 /// `own_epoch` is what it still remembers then.
 fn values_after_a_fallback_forgot(own_epoch: Option<u64>) -> usize {
-    let (mut replica, mut fallback) = (SiblingSet::new(), SiblingSet::new());
+    let mut replica = SiblingSet::new();
+    let mut fallback = SiblingSet::new();
     put(&mut fallback, &Causality::new(), dot(12, 1), "handed off");
     replica.merge(&fallback, Mode::Siblings);
     fallback = SiblingSet::new();

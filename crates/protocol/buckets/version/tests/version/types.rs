@@ -67,7 +67,8 @@ fn all_histories_of_three_updates_follow_the_model() {
             steps.extend([Read(at), Merge(at, (at + 1) % 3), Merge(at, (at + 2) % 3)]);
             steps.extend(changes.iter().map(|change| At(at, *change)));
         }
-        let (mut open, mut visited) = (vec![World::default()], BTreeSet::new());
+        let mut open = vec![World::default()];
+        let mut visited = BTreeSet::new();
         while let Some(world) = open.pop() {
             let possible = steps.iter().filter(|step| world.updates() < 3 || !matches!(step, At(..) | Read(_)));
             open.extend(
@@ -205,7 +206,8 @@ fn increment(amount: i64) -> Update {
 
 #[test]
 fn only_an_update_that_grows_a_key_is_refused() {
-    let (limit, none) = (Size { entries: 2, bytes: 4 }, SiblingSet::new());
+    let limit = Size { entries: 2, bytes: 4 };
+    let none = SiblingSet::new();
     let mut set = by(1, &none, &put("ab", "1"), limit).unwrap();
     assert_eq!(by(1, &set, &put("c", ""), limit), Err(UpdateError::TooManyEntries(2)));
     assert_eq!(by(1, &set, &put("a", "22"), limit), Err(UpdateError::TooManyBytes(4)));
@@ -216,7 +218,8 @@ fn only_an_update_that_grows_a_key_is_refused() {
 
 #[test]
 fn pending_removals_are_bounded_and_a_new_context_still_removes() {
-    let (limit, elsewhere) = (Size { entries: 2, bytes: 100 }, Causality::from_iter([dot(2, 1)]));
+    let limit = Size { entries: 2, bytes: 100 };
+    let elsewhere = Causality::from_iter([dot(2, 1)]);
     let mut set = by(1, &SiblingSet::new(), &put("d", ""), limit).unwrap();
     for name in ["a", "b", "c"].repeat(5) {
         set = by(1, &set, &remove(name, &elsewhere), limit).unwrap();
@@ -240,7 +243,8 @@ fn the_bytes_of_format_2_stay() {
     let head = |counter: u8| [1, counter, 0, 0, 0, 0, 0, 0, 0, 9];
     let history = [&[2, 1][..], &actor(1), &[3, 0, 3]].concat();
     let removal = [&head(1)[..], &[4, 0, 1, 0], &actor(2), &[7, 1, 1, b'a']].concat();
-    let (entry, share) = ([&head(2)[..], &[2, 3, 1], b"av"].concat(), [&head(3)[..], &[3], &[255; 7], &[254]].concat());
+    let entry = [&head(2)[..], &[2, 3, 1], b"av"].concat();
+    let share = [&head(3)[..], &[3], &[255; 7], &[254]].concat();
     assert_eq!(
         by(1, &SiblingSet::new(), &update, NO_LIMIT).unwrap().encode(),
         [history, removal, entry, share].concat()
@@ -251,10 +255,12 @@ fn the_bytes_of_format_2_stay() {
 #[long]
 #[test]
 fn a_key_stays_as_small_over_a_million_adds_and_removes() {
-    let (mut replicas, mut largest) = ([(); 3].map(|()| SiblingSet::new()), [0; 10]);
+    let mut replicas = [(); 3].map(|()| SiblingSet::new());
+    let mut largest = [0; 10];
     let name = |number: usize| Bytes::from(format!("{:07}", number / 2));
     for number in 0..1_000_000 {
-        let (at, last) = (number % 3, replicas[(number + 2) % 3].clone());
+        let at = number % 3;
+        let last = replicas[(number + 2) % 3].clone();
         let update = match number % 2 {
             0 => Update { puts: [(name(number + 6), Bytes::new())].into(), ..Update::default() },
             _ => remove(name(number), last.causality()),

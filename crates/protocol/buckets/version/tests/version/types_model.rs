@@ -94,7 +94,8 @@ impl World {
     }
 
     fn update(&mut self, at: usize, change: Change) {
-        let (number, none) = (self.made.len(), Replica::default());
+        let number = self.made.len();
+        let none = Replica::default();
         let context = if matches!(change, Change::Put(_)) { &none } else { &self.context };
         let mut update = Update { seen: context.set.causality().clone(), ..Update::default() };
         let each = |names: &'static str| names.as_bytes().chunks(1).map(Bytes::from_static);
@@ -136,7 +137,8 @@ impl World {
     }
 
     fn merge(&mut self, from: usize, to: usize) {
-        let (mut other, before) = (self.replicas[from].clone(), self.replicas[to].set.clone());
+        let mut other = self.replicas[from].clone();
+        let before = self.replicas[to].set.clone();
         let changed = self.replicas[to].set.merge(&other.set, Mode::Siblings);
         self.replicas[to].heard |= other.heard;
         other.set.merge(&before, Mode::Siblings);

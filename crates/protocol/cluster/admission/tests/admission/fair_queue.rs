@@ -68,13 +68,17 @@ fn claim_of(caller_name: &str, table: &str, kind: Kind, bytes: usize) -> Claim {
 }
 
 fn run(apps: &[App], world: &World) -> Vec<Got> {
-    let (mut queue, mut got) =
-        (FairQueue::new(TIMEOUT_US, 10_000), Vec::from_iter(apps.iter().map(|_| Got::default())));
-    let (mut events, mut busy_until_us, mut number) = (BTreeMap::from([((0, 0), Event::Tick)]), 0, 0);
+    let mut queue = FairQueue::new(TIMEOUT_US, 10_000);
+    let mut got = Vec::from_iter(apps.iter().map(|_| Got::default()));
+    let mut events = BTreeMap::from([((0, 0), Event::Tick)]);
+    let mut busy_until_us = 0;
+    let mut number = 0;
     let first = apps.iter().enumerate().flat_map(|(app, other)| (0..other.clients).map(move |_| app));
     events.extend((1..).zip(first).map(|(at_us, app)| ((apps[app].begins_us + at_us, 0), Event::Arrives(app))));
     while let Some(((now_us, _), event)) = events.pop_first().filter(|((at_us, _), _)| *at_us < SECONDS * 1_000_000) {
-        let (mut begun, mut later, counts) = (Vec::new(), Vec::new(), now_us >= 1_000_000);
+        let mut begun = Vec::new();
+        let mut later = Vec::new();
+        let counts = now_us >= 1_000_000;
         match event {
             Event::Arrives(app) => {
                 let kind = if apps[app].cost > 1 { Kind::Range } else { Kind::Read };
@@ -213,8 +217,11 @@ proptest! {
     fn each_call_begins_or_is_refused_exactly_once(
         steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..300_u32, 0..8_u32), 0..400),
     ) {
-        let (mut queue, mut now_us) = (FairQueue::new(TIMEOUT_US, 20), 0);
-        let (mut seats, mut ended, mut arrived) = (Vec::<Seat>::new(), Vec::new(), 0);
+        let mut queue = FairQueue::new(TIMEOUT_US, 20);
+let mut now_us = 0;
+        let mut seats = Vec::<Seat>::new();
+let mut ended = Vec::new();
+let mut arrived = 0;
         for (step, who, table, cost, pause) in steps {
             now_us += 8_u64.pow(pause);
             let mut claim = claim_of(["a", "b", "c"][who], ["x", "y", "z"][table], Kind::Read, cost as usize);

@@ -30,7 +30,8 @@ const FLOOD: Flood = Flood { units: 500, demand: Demand::Item(1), halves: 2, tar
 
 /// The units in each second, in percent of the limit.
 fn run(flood: &Flood, seconds: u64) -> Vec<u64> {
-    let (mut nodes, mut running) = ([(); 5].map(|()| Limits::new(SECOND_US)), Vec::new());
+    let mut nodes = [(); 5].map(|()| Limits::new(SECOND_US));
+    let mut running = Vec::new();
     let mut used = vec![0; seconds as usize];
     for ms in 0..seconds * 1000 {
         let now_us = ms * 1000;
@@ -93,8 +94,8 @@ fn nodes_that_were_cut_off_leave_no_debt_behind() {
 
 #[test]
 fn a_refusal_takes_nothing_and_a_call_without_usage_gets_its_units_back() {
-    let (mut node, key) =
-        (Limits::new(SECOND_US), Limit { id: LimitId::of_caller(&caller("a"), Direction::Read), units: 2 });
+    let mut node = Limits::new(SECOND_US);
+    let key = Limit { id: LimitId::of_caller(&caller("a"), Direction::Read), units: 2 };
     let [mut first, mut second] = [(); 2].map(|()| Tab::default());
     let both = [(key, Demand::Item(2)), (limit(1), Demand::Item(2))];
     assert_eq!(node.take(0, &both, &mut first), Ok(()));

@@ -35,7 +35,8 @@ fn exchange(asker: &mut Gossip, asked: &mut Gossip) -> Vec<usize> {
     let mut effects = Effects::new();
     asker.on_tick(1, 0, &mut effects);
     let asks = effects.into_iter().filter_map(message_of).find(|message| matches!(message, Message::Digest(_)));
-    let (mut sizes, mut said) = (Vec::new(), vec![asks.expect("a tick asks")]);
+    let mut sizes = Vec::new();
+    let mut said = vec![asks.expect("a tick asks")];
     for turn in 0.. {
         let (from, to) = if turn % 2 == 0 { (id(0), &mut *asked) } else { (id(1), &mut *asker) };
         let mut effects = Effects::new();

@@ -13,7 +13,8 @@ use dynamo_test_long::long;
 use proptest::prelude::*;
 
 pub fn bucket(name: &str, created_ms: u64, node: usize) -> Bucket {
-    let (name, created) = (name.to_owned(), (created_ms, id(node)));
+    let name = name.to_owned();
+    let created = (created_ms, id(node));
     Bucket {
         name,
         mode: BucketMode::Siblings,
@@ -72,7 +73,8 @@ proptest! {
     fn different_tables_have_different_digests(
         some in prop::collection::vec(any_bucket(), 0..4), others in prop::collection::vec(any_bucket(), 0..4),
     ) {
-        let (one, two) = (table(&some), table(&others));
+        let one = table(&some);
+let two = table(&others);
         prop_assert_eq!(one == two, one.digest() == two.digest());
     }
 }
@@ -239,7 +241,8 @@ fn a_difference_costs_one_table_each_way() {
 fn a_node_knows_that_there_is_no_other_bucket_once_a_peer_has_said_so_and_alone_at_once() {
     let start = |node, known| Gossip::new(info(node), 1, Vec::new(), known, SETTINGS);
     assert!(start(0, Vec::new()).knows_buckets());
-    let (mut old, mut effects) = (start(0, vec![info(1)]), Effects::new());
+    let mut old = start(0, vec![info(1)]);
+    let mut effects = Effects::new();
     assert!(!old.knows_buckets());
     old.restore_buckets(vec![bucket("carts", 1, 0)]);
     assert!(!old.knows_buckets(), "what its disk has may be old");

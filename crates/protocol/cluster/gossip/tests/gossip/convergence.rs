@@ -33,7 +33,8 @@ proptest! {
         seed in any::<u64>(), loss in 0..=30u64, doubled in 0..=30u64, late in any::<bool>(),
     ) {
         let mut world = World::of_strangers(5, &[0, 1], seed);
-        (world.loss, world.doubled) = (loss, doubled);
+        world.loss = loss;
+world.doubled = doubled;
         if late {
             world.delay = 2 * ROUND;
         }
@@ -74,7 +75,8 @@ proptest! {
 fn quiet_round(world: &mut World) -> (usize, usize) {
     world.sent.clear();
     world.run(1);
-    let (mut requests, mut responses) = (0, 0);
+    let mut requests = 0;
+    let mut responses = 0;
     for (from, to, message) in &world.sent {
         match (to, message) {
             (Target::Node(_), Message::Digest(_)) => requests += 1,

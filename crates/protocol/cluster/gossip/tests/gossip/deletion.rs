@@ -57,7 +57,8 @@ proptest! {
         steps in prop::collection::vec((0..3usize, 0..4u8, 0..3u64, any::<prop::sample::Index>()), 0..120),
     ) {
         let progress = |table: &BucketTable| table.entries().map(|entry| (entry.generation, entry.state)).max();
-        let (mut nodes, mut sent) = (vec![BucketTable::default(); 3], vec![BucketTable::default()]);
+        let mut nodes = vec![BucketTable::default(); 3];
+let mut sent = vec![BucketTable::default()];
         for (node, step, generation, earlier) in steps {
             let table = &mut nodes[node];
             let before = progress(table);

@@ -9,7 +9,8 @@ use proptest::prelude::*;
 /// What node `node` said at some version. Everything in it follows from the version.
 fn said(node: usize, version: Version) -> (NodeInfo, Version) {
     let mut info = info(node);
-    (info.load.keys, info.load.bytes) = (version.boot, version.number);
+    info.load.keys = version.boot;
+    info.load.bytes = version.number;
     (info, version)
 }
 
@@ -57,7 +58,9 @@ proptest! {
         seed in any::<u64>(), loss in 0..=30u64, changer in 0..8usize,
     ) {
         let mut world = World::of_members(8, seed);
-        (world.loss, world.doubled, world.delay) = (loss, 20, ROUND);
+        world.loss = loss;
+world.doubled = 20;
+world.delay = ROUND;
         world.run(3);
         for keys in 1..=5 {
             world.at(changer, |gossip, _, _| gossip.set_self(|info| info.load.keys = keys));

@@ -30,10 +30,12 @@ pub struct DecommissionProof {
 impl DecommissionProof {
     /// The proof of decommission of a node, from what the register (at this version) and gossip know.
     pub fn of(ring_config: &RingConfig, version: u64, known: &Known) -> DecommissionProof {
-        let (ring, id) = (ring_config.ring(), known.info.id);
+        let ring = ring_config.ring();
+        let id = known.info.id;
         let tokens = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id).count();
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, id)).count();
-        let (handed_off, hints) = (known.info.handed_off, known.info.load.hints_held);
+        let handed_off = known.info.handed_off;
+        let hints = known.info.load.hints_held;
         let incarnation = known.info.incarnation;
         let last_gone = ring_config.gone().iter().filter(|gone| gone.id == id).map(|gone| gone.incarnation).max();
         if known.state != PeerState::Up && !ring_config.takes_from(id) && (last_gone.is_some() || incarnation > 0) {

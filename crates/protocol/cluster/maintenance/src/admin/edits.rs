@@ -186,7 +186,8 @@ impl Edits<'_> {
     /// If all edits remove nodes that have already left, the cluster stops waiting for these. Nothing moves, and `lost`
     /// names the nodes. None for other edits.
     fn given_up(&self, edits: &[Edit]) -> Result<Option<Wanted>, EditError> {
-        let (mut lost, mut warnings) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut warnings = Vec::new();
         for edit in edits {
             let Edit::Remove { node } = edit else { return Ok(None) };
             // The node may be given by its id. `dynamo ring status` shows the id if no node remembers the name.
@@ -205,10 +206,13 @@ impl Edits<'_> {
             lost.push(known.info.id);
         }
         let ring = self.ring_config.ring();
-        let (what, members, incarnations) =
-            ("nodes that left are given up".to_owned(), ring.members().to_vec(), BTreeMap::new());
+        let what = "nodes that left are given up".to_owned();
+        let members = ring.members().to_vec();
+        let incarnations = BTreeMap::new();
         let proposed = Proposed { what, members, steps: vec![], lost, accept_loss: false, incarnations };
-        let (after, roles, blocked_by) = (ring.clone(), BTreeMap::new(), self.under_way());
+        let after = ring.clone();
+        let roles = BTreeMap::new();
+        let blocked_by = self.under_way();
         Ok(Some(Wanted { proposed, after, replicas: (0, 0), tokens: 0, roles, blocked_by, warnings }))
     }
 
@@ -281,9 +285,11 @@ impl Edits<'_> {
     fn replaced(&self, pairs: &[(&str, &str)]) -> Result<Wanted, EditError> {
         let ring = self.ring_config.ring();
         let mut members = ring.members().to_vec();
-        let (mut change, mut heirs) = (Change::default(), BTreeMap::new());
+        let mut change = Change::default();
+        let mut heirs = BTreeMap::new();
         for (old, new) in pairs {
-            let (old, new) = (self.dead(old)?, self.newcomer(new)?);
+            let old = self.dead(old)?;
+            let new = self.newcomer(new)?;
             let place = members.iter_mut().find(|member| member.id == old.info.id);
             let place = place.ok_or_else(|| twice(&old.info.name))?;
             *place = Member { weight: place.weight, ..member_of(&new.info, place.weight) };
@@ -357,7 +363,8 @@ impl Edits<'_> {
     /// Checks whether enough replicas are left so that one of them has each write that W nodes acknowledged. If a loss
     /// was accepted, returns the sentence that says what may be lost.
     fn check_sources(&self, lost: &[NodeId]) -> Result<Option<String>, EditError> {
-        let (ring, mut short) = (self.ring_config.ring(), 0);
+        let ring = self.ring_config.ring();
+        let mut short = 0;
         for partition in ring.partitions().iter() {
             let replicas = ring.preference_list(partition);
             let gone = replicas.iter().filter(|id| lost.contains(id)).count();
@@ -390,7 +397,8 @@ impl Edits<'_> {
         let n = usize::from(self.ring_config.ring().n());
         let zones =
             |members: &[Member]| members.iter().map(|member| member.zone.clone()).collect::<BTreeSet<_>>().len();
-        let (before, after) = (self.ring_config.ring().members(), members);
+        let before = self.ring_config.ring().members();
+        let after = members;
         let fewer = |what: &str, before: usize, after: usize| {
             if self.allow_fewer || after >= n.min(before) {
                 return Ok(());
@@ -487,7 +495,8 @@ pub fn is_blocked(what: &str) -> EditError {
 /// A sentence that says that a change is under way, and what to do about it.
 pub fn under_way(ring_config: &RingConfig) -> Option<String> {
     let change = ring_config.change()?;
-    let (id, what) = (change.id, &change.what);
+    let id = change.id;
+    let what = &change.what;
     Some(format!("change {id} is under way ({what}): wait for its end, or take it back with `dynamo ring cancel`"))
 }
 

@@ -87,7 +87,8 @@ impl View<'_> {
         let only = |these: &[Member], others: &[Member]| -> Vec<NodeId> {
             these.iter().map(|member| member.id).filter(|id| absent(others, *id)).collect()
         };
-        let (joins, leaves) = (only(&change.members, &change.origin), only(&change.origin, &change.members));
+        let joins = only(&change.members, &change.origin);
+        let leaves = only(&change.origin, &change.members);
         let lost = leaves.iter().copied().filter(|id| change.lost.contains(id));
         let heirs: Vec<(NodeId, Option<NodeId>)> =
             lost.map(|id| (id, heir(self.ring_config.ring(), change, id))).collect();

@@ -39,7 +39,8 @@ impl Refused {
     /// A write has ended.
     fn ended(&mut self, done: bool, now: u64) {
         if done {
-            (self.pause, self.until) = (0, 0);
+            self.pause = 0;
+            self.until = 0;
         } else {
             self.pause = (2 * self.pause).clamp(REFUSED_MIN_US, REFUSED_MAX_US);
             self.until = now.saturating_add(self.pause);
@@ -195,7 +196,8 @@ fn new_watermark(before: &RingConfig, after: &RingConfig, me: NodeId) -> u64 {
 fn changed(before: &Ring, after: &Ring, me: NodeId) -> Vec<u16> {
     let concerns = |partition: &Partition| before.is_replica(*partition, me) || after.is_replica(*partition, me);
     let differs = |partition: &Partition| {
-        let (mut old, mut new) = (before.preference_list(*partition), after.preference_list(*partition));
+        let mut old = before.preference_list(*partition);
+        let mut new = after.preference_list(*partition);
         old.sort();
         new.sort();
         old != new

@@ -466,7 +466,8 @@ impl Registry {
 
     fn vote_as(&mut self, incarnation: u64, effects: &mut Vec<RegistryEffect>) {
         self.acceptor = Acceptor::new(Voter { id: self.me, incarnation }, None);
-        (self.durable, self.attempt) = (None, None);
+        self.durable = None;
+        self.attempt = None;
         self.pending_states.clear();
         self.put_incarnations(effects);
     }
@@ -548,7 +549,8 @@ impl Registry {
         };
         let mut out = Vec::new();
         proposer.start(&mut out);
-        let (resend_at, give_up_at) = (now.saturating_add(RESEND_US), now.saturating_add(GIVE_UP_US));
+        let resend_at = now.saturating_add(RESEND_US);
+        let give_up_at = now.saturating_add(GIVE_UP_US);
         self.attempt = Some(Attempt::Running { proposer: Box::new(proposer), resend_at, give_up_at });
         // The attempt has a fresh ballot, so no random pause is needed yet.
         self.proposed(out, now, 0, effects);
@@ -582,7 +584,9 @@ impl Registry {
             AttemptOutcome::Preempted { by } => (wanted.beyond, wanted.not_before) = (Some(by), pause),
             AttemptOutcome::NoMajority { .. } => (wanted.last, wanted.not_before) = (Some(said), pause),
             AttemptOutcome::Unknown { by, .. } => {
-                (wanted.beyond, wanted.not_before, wanted.maybe) = (by.or(wanted.beyond), pause, true);
+                wanted.beyond = by.or(wanted.beyond);
+                wanted.not_before = pause;
+                wanted.maybe = true;
             }
         }
         self.advance(now, effects);

@@ -87,7 +87,9 @@ impl OnDisk {
     ) -> Result<Maintenance, String> {
         let Start { started, born, empty, replaces, wall_ms, .. } = *start;
         let mut maintenance = Maintenance::new(me, started.incarnation, first, &self.kept, settings, (now, random))?;
-        let (starts, clear, nonces) = (self.starts.as_ref(), self.clear.as_ref(), self.nonces.as_ref());
+        let starts = self.starts.as_ref();
+        let clear = self.clear.as_ref();
+        let nonces = self.nonces.as_ref();
         let found = Found { born, empty, starts, clear, nonces, losses: self.losses.as_ref(), replaces, wall_ms };
         maintenance.started(started, found, now)?;
         Ok(maintenance)

@@ -101,7 +101,8 @@ impl Census<'_> {
         earlier: impl Iterator<Item = &'a RingConfig>,
         now_ms: u64,
     ) -> BTreeMap<DiskId, Entry> {
-        let (mut found, blank) = (BTreeMap::new(), Entry { noticed_ms: now_ms, ..Entry::default() });
+        let mut found = BTreeMap::new();
+        let blank = Entry { noticed_ms: now_ms, ..Entry::default() };
         for config in earlier.chain([self.config]) {
             for partition in config.ring().partitions().iter() {
                 for disk in (Census { config, ..*self }).lost_replicas(partition).into_iter().flatten() {

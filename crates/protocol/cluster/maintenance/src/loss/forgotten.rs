@@ -45,7 +45,8 @@ fn is_forgotten(node: &NodeView, recovered: &RingConfig) -> bool {
 /// This node's partitions that have lost most of their replicas. A replica is lost if it is forgotten or has a new
 /// disk.
 fn lost_partitions(node: &NodeView, recovered: &RingConfig) -> Vec<u16> {
-    let (config, ring) = (&node.ring_config, node.ring_config.ring());
+    let config = &node.ring_config;
+    let ring = node.ring_config.ring();
     let is_lost = |partition: &Partition| {
         let replicas = ring.preference_list(*partition);
         let lost = replicas.iter().filter(|id| config.voter(**id) != recovered.voter(**id)).count();

@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn two_findings_merge_to_all_partitions_and_the_first_time() {
-        let (mut one, mut other) = (ledger(1, 20, &[3, 1]), ledger(1, 10, &[2]));
+        let mut one = ledger(1, 20, &[3, 1]);
+        let mut other = ledger(1, 10, &[2]);
         assert!(one.merge(&other) && other.merge(&one) && !one.merge(&other));
         assert_eq!(one, other);
         let loss = Ledger::decode(one.encode()).unwrap().open().unwrap();

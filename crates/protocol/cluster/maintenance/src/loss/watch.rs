@@ -229,7 +229,8 @@ impl LossWatch {
         // The tables have gone by the old ring until now.
         self.record_moved(node, now, out);
         self.moved.clear();
-        (self.has_items, self.lacks_majority) = (false, false);
+        self.has_items = false;
+        self.lacks_majority = false;
         self.note_served(node);
     }
 
@@ -411,7 +412,8 @@ impl LossWatch {
             out.ask(*id, PendingRequest::Disk, MaintenanceRequest::Disk(self.report(node, witnesses)));
         }
         let filled = witnesses.has_records && (self.has_items || !node.ring_config.has_tables());
-        let (version, until) = (node.version, now.saturating_add(TIMEOUT_US));
+        let version = node.version;
+        let until = now.saturating_add(TIMEOUT_US);
         self.round = Some(Round { version, until, filled, waits_for, reports: BTreeMap::new() });
         self.next_round = now.saturating_add(ROUND_US);
     }

@@ -26,7 +26,8 @@ impl AntiEntropy {
 
     /// The settled ring has changed, so other replicas have to be equal.
     pub(crate) fn schedule_ring(&mut self, node: &NodeView, now: u64) {
-        let (me, ring_config) = (node.me, node.ring_config.clone());
+        let me = node.me;
+        let ring_config = node.ring_config.clone();
         let ring = ring_config.ring();
         let replicas = ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me)).map(|partition| {
             let others = ring.preference_list(partition).into_iter().filter(|id| *id != me).collect();

@@ -77,7 +77,8 @@ impl Completeness {
 
     /// Plans a refill of each incomplete partition of which this node is a replica.
     pub(crate) fn plan_refills(&mut self, node: &NodeView) {
-        let (me, ring) = (node.me, node.ring_config.ring());
+        let me = node.me;
+        let ring = node.ring_config.ring();
         let mut refills = BTreeMap::new();
         for partition in ring.partitions().iter().filter(|partition| ring.is_replica(*partition, me)) {
             if !self.complete[usize::from(partition.0)] {

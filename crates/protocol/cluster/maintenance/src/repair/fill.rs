@@ -100,10 +100,12 @@ impl Fill {
             source.complete |= complete;
             source.drained |= sealed;
             source.not_before = if sealed { 0 } else { now.saturating_add(again_us) };
-            (self.error, self.failures) = (None, 0);
+            self.error = None;
+            self.failures = 0;
         } else {
             source.not_before = now.saturating_add(RETRY_US);
-            (self.error, self.failures) = (Some((node, ended)), self.failures + 1);
+            self.error = Some((node, ended));
+            self.failures += 1;
         }
     }
 

@@ -279,7 +279,10 @@ impl Jobs {
         effects: &mut Vec<JobEffect>,
     ) {
         let mut out = ResponderEffects::new();
-        let (epoch, sealed, complete, asked) = (view.epoch, view.sealed, view.whole, request.call);
+        let epoch = view.epoch;
+        let sealed = view.sealed;
+        let complete = view.whole;
+        let asked = request.call;
         if self.responder.on_request(from, call, request, view, &mut out).is_err() {
             // The request makes no sense, so nothing is done. The asking side gives up the comparison.
             let reply = dynamo_transfer::SyncResponseBody::Refused(dynamo_transfer::Refused::Failed);
@@ -392,7 +395,8 @@ impl Jobs {
                 }
                 ComparisonEffect::Hungry => running.hungry = true,
                 ComparisonEffect::Finished(outcome) => {
-                    let (job, left) = (running.job, running.comparison.budget_left());
+                    let job = running.job;
+                    let left = running.comparison.budget_left();
                     self.running.remove(&id);
                     effects.push(JobEffect::Ended { job, outcome, left });
                 }

@@ -101,7 +101,8 @@ impl Scrub {
             if next < partitions {
                 self.done = next as u16;
             } else {
-                (self.done, self.passes) = (0, self.passes + 1);
+                self.done = 0;
+                self.passes += 1;
                 // A large disk is not read all the time, as long as the next pass ends by its deadline.
                 let took_us = at.now.saturating_sub(self.began_at);
                 let rest_us = (6 * took_us).min((deadlines::SCRUB_S * 1_000_000).saturating_sub(took_us));

@@ -74,7 +74,8 @@ impl Maintenance {
     }
 
     pub(super) fn report_disk(&mut self, from: NodeId, call: u64, theirs: &DiskReport) {
-        let (node, has_records) = (self.view(), self.completeness.refilling() == 0);
+        let node = self.view();
+        let has_records = self.completeness.refilling() == 0;
         let witnesses = Witnesses { registry: &self.registry, rollback: &self.rollback, has_records };
         let report = self.losses.on_request(&node, &witnesses, (from, theirs), &mut self.outbox);
         self.outbox.push(Effect::Response {
@@ -84,7 +85,8 @@ impl Maintenance {
     }
 
     pub(super) fn watch_for_losses(&mut self, at: &DriverContext<'_>) {
-        let (node, has_records) = (self.view(), self.completeness.refilling() == 0);
+        let node = self.view();
+        let has_records = self.completeness.refilling() == 0;
         if self.quarantine.is_to_be_emptied() {
             self.losses.on_outlived(&node, at.now, &mut self.outbox);
         }

@@ -157,7 +157,8 @@ impl Quarantine {
         let said = |id: &NodeId| self.heard.get(id).is_some_and(|said| *said <= version);
         let all = self.other_members(node).iter().all(said);
         if all || self.newest.is_some_and(|newest| newest <= version) {
-            (self.suspect, self.unwritten) = (false, true);
+            self.suspect = false;
+            self.unwritten = true;
         }
     }
 

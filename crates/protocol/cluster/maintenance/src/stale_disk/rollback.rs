@@ -128,10 +128,12 @@ impl std::fmt::Display for Superseded {
                 started.incarnation
             )
         } else if mark.boot >= started.boot {
-            let (theirs, ours) = (mark.boot, started.boot);
+            let theirs = mark.boot;
+            let ours = started.boot;
             write!(f, "this disk is an old copy: it was started {theirs} times already, and here it is start {ours}")
         } else {
-            let (theirs, ours) = (mark.durable, started.found);
+            let theirs = mark.durable;
+            let ours = started.found;
             write!(f, "this disk is an old copy: it had {theirs} durable commits once, and has {ours} here")
         }
     }
@@ -322,7 +324,8 @@ impl RollbackDetector {
             let newest_incarnation = self.newest_incarnation;
             self.superseded = Some(Superseded { by: from, started, mark, newest_incarnation });
             // The node does nothing more under this incarnation, whatever was known before.
-            (self.verified, self.sure) = (false, false);
+            self.verified = false;
+            self.sure = false;
             return true;
         }
         self.noted_by.insert(from);
@@ -406,7 +409,10 @@ fn decode_marks(bytes: &[u8]) -> Option<BTreeMap<(NodeId, u64), Mark>> {
         let mut numbers = numbers.as_chunks::<8>().0.iter().map(|number| u64::from_be_bytes(*number));
         let mut next = || numbers.next().expect("four numbers");
         let id = NodeId(u128::from_be_bytes(*id));
-        let (incarnation, boot, nonce, durable) = (next(), next(), next(), next());
+        let incarnation = next();
+        let boot = next();
+        let nonce = next();
+        let durable = next();
         ((id, incarnation), Mark { boot, nonce, durable })
     };
     Some(marks.iter().map(mark).collect())

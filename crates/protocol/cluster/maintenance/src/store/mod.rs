@@ -153,7 +153,8 @@ impl Task {
 
     /// If an operation failed, the asking node tries again later, because the record is still there.
     fn collected(&self) -> StoreDone {
-        let (gone, pruned) = (self.gone, self.pruned);
+        let gone = self.gone;
+        let pruned = self.pruned;
         if self.refused > 0 { StoreDone::Failed } else { StoreDone::Collected { gone, pruned } }
     }
 }

@@ -79,7 +79,8 @@ fn scrubbed(entries: Vec<ScanEntry>, end: bool) -> StoreDone {
 /// A damaged record is not listed. The scrubber takes care of it.
 fn spent(entries: Vec<ScanEntry>, end: bool, retired: &[(u128, u64)]) -> StoreDone {
     let go_on = up_to(&entries, end);
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for ScanEntry { key, state } in entries {
         let Ok((set, digest)) = state else { continue };
         bytes += (key.as_bytes().len() + set.len()) as u64;

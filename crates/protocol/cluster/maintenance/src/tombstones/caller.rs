@@ -100,7 +100,9 @@ impl Caller {
     }
 
     fn begin(&mut self, stage: Stage, now: u64) {
-        (self.stage, self.next_ask, self.since) = (stage, 0, now);
+        self.stage = stage;
+        self.next_ask = 0;
+        self.since = now;
         self.replies.clear();
     }
 
@@ -236,7 +238,8 @@ impl Rounds {
                     self.give_up_round(&caller, BTreeSet::new(), at.now);
                     return None;
                 };
-                (caller.switching, caller.since) = (true, at.now);
+                caller.switching = true;
+                caller.since = at.now;
                 self.caller = Some(caller);
                 return Some(ring_config);
             }
@@ -285,7 +288,8 @@ impl Rounds {
                 return self.give_up_round(&caller, BTreeSet::new(), at.now);
             }
         } else if version == caller.version + 1 && node.ring_config.last_barrier().round == caller.round {
-            (caller.version, caller.switching) = (version, false);
+            caller.version = version;
+            caller.switching = false;
             caller.begin(Stage::Passed, at.now);
         } else {
             return self.give_up_round(&caller, BTreeSet::new(), at.now);

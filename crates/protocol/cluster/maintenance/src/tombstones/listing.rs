@@ -76,7 +76,9 @@ impl Listing {
 
     /// Writes into a reply how far the listing has come.
     pub(super) fn describe(&self, reply: &mut RoundReply) {
-        (reply.done, reply.found, reply.more) = (self.is_done(), self.found, self.more);
+        reply.done = self.is_done();
+        reply.found = self.found;
+        reply.more = self.more;
         reply.partitions = self.agreed.keys().copied().collect();
     }
 

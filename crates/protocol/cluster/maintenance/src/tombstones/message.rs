@@ -131,7 +131,8 @@ impl RoundReply {
         if flags > 3 {
             return Err(Malformed("flags of a round that this version does not know".into()));
         }
-        let (done, more) = (flags & 1 == 1, flags & 2 == 2);
+        let done = flags & 1 == 1;
+        let more = flags & 2 == 2;
         let found = input.u32()?;
         let partitions = read_partitions(&mut input)?;
         let read = RoundReply { round, version, stage, boot, done, found, more, partitions };

@@ -119,7 +119,8 @@ impl Participant {
             let ring = ring_config.ring();
             let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == node.me);
             let listing = Listing::new(round, node.version, owned.map(|partition| partition.0));
-            let (promise, passed) = (Promise::Not, Passed::Not);
+            let promise = Promise::Not;
+            let passed = Passed::Not;
             self.part = Some(Part { round, version: node.version, listing, promise, passed });
         }
         if let Some(part) = &self.part {

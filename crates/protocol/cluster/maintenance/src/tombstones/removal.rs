@@ -71,7 +71,8 @@ impl Removal {
         let Some((partition, items)) = sweep.pages.get(sweep.next).cloned() else {
             sweep.pass += 1;
             sweep.done = !std::mem::take(&mut sweep.again) || sweep.pass >= PASSES_MAX;
-            (sweep.next, sweep.not_before) = (0, at.now.saturating_add(PASS_PAUSE_US));
+            sweep.next = 0;
+            sweep.not_before = at.now.saturating_add(PASS_PAUSE_US);
             return;
         };
         sweep.next += 1;

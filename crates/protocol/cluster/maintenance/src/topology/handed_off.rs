@@ -169,7 +169,8 @@ impl HandedOffPartitions {
         }
         let ready = |entry: &HandedOff| entry.lacking.is_empty() && entry.not_before <= at.now;
         let next = self.partitions.iter().find(|(_, entry)| ready(entry)).map(|(partition, _)| *partition);
-        let (epoch, limit) = (ring_config.ring().epoch(), self.forget_max);
+        let epoch = ring_config.ring().epoch();
+        let limit = self.forget_max;
         let partition = next?;
         if !slices.take(Class::Forget, limit as u64 * FORGET_BYTES, at.now) {
             return None;

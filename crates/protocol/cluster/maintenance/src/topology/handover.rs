@@ -89,7 +89,8 @@ impl Handover {
     }
 
     pub(crate) fn on_tables(&mut self, report: TableReport, with_items: BTreeSet<u16>) {
-        (self.tables, self.with_items) = (report, with_items);
+        self.tables = report;
+        self.with_items = with_items;
     }
 
     /// The epoch switched, which ends all seals.

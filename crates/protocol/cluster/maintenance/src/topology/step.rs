@@ -38,7 +38,9 @@ pub struct Step {
 impl Step {
     /// The step that is under way in a ring configuration, if there is one.
     pub fn of(version: u64, ring_config: &RingConfig) -> Option<Step> {
-        let (ring, next, change) = (ring_config.ring(), ring_config.next_ring()?, ring_config.change()?);
+        let ring = ring_config.ring();
+        let next = ring_config.next_ring()?;
+        let change = ring_config.change()?;
         let mut affected = Vec::new();
         for partition in ring.partitions().iter() {
             let old = ring.preference_list(partition);
@@ -48,7 +50,9 @@ impl Step {
                 continue;
             }
             let sources = old.iter().copied().filter(|id| !change.lost.contains(id)).collect();
-            let (partition, old, accept_loss) = (partition.0, old.to_vec(), change.accept_loss);
+            let partition = partition.0;
+            let old = old.to_vec();
+            let accept_loss = change.accept_loss;
             affected.push(Affected { partition, old, sources, gained, accept_loss });
         }
         Some(Step { version, epoch: ring.epoch(), affected, tables: ring_config.has_tables() })
@@ -93,7 +97,8 @@ pub fn sources_needed(needed: usize, replicas: usize, lost: usize) -> usize {
 
 /// How many copies of partitions the remaining steps of a configuration's change make.
 pub fn copies(ring_config: &RingConfig) -> usize {
-    let (mut ring_config, mut copies) = (ring_config.clone(), 0);
+    let mut ring_config = ring_config.clone();
+    let mut copies = 0;
     while let (Some(step), Some(next)) = (Step::of(0, &ring_config), ring_config.switch_epoch()) {
         copies += step.copies();
         ring_config = next;

@@ -93,7 +93,10 @@ impl StepTracker {
     /// Decides what to do now. `alive` are the nodes that are believed to answer.
     pub fn decide(&mut self, step: &Step, needed: usize, alive: &BTreeSet<NodeId>, now: u64) -> Decision {
         if self.version != step.version {
-            (self.version, self.began, self.sealed_since, self.enough_since) = (step.version, now, None, None);
+            self.version = step.version;
+            self.began = now;
+            self.sealed_since = None;
+            self.enough_since = None;
         }
         self.late = now.saturating_sub(self.began) > LATE_US;
         let sealed = |report: &Report| report.sealed || report.tables.sealed;
@@ -181,7 +184,9 @@ impl StepTracker {
         alive: &BTreeSet<NodeId>,
         name: &impl Fn(NodeId) -> String,
     ) -> Vec<String> {
-        let (mut refilled, mut lost, mut gone) = (BTreeSet::new(), false, None);
+        let mut refilled = BTreeSet::new();
+        let mut lost = false;
+        let mut gone = None;
         for affected in step.affected.iter().filter(|affected| !affected.gained.is_empty()) {
             let enough = affected.needed(needed);
             let complete = |id: &&NodeId| self.is_complete(step, affected, **id);

@@ -58,7 +58,8 @@ impl Replicas {
     fn step(&mut self, node: usize) {
         let Some(rival) = self.all[node].asking.pop() else {
             let up = self.all[node].rivals.iter().copied().filter(|rival| !self.all[rival.0 as usize].is_down);
-            let (up, replica) = (up.collect(), &mut self.all[node]);
+            let up = up.collect();
+            let replica = &mut self.all[node];
             replica.asking = replica.turn.on_tick(&replica.store, || up, self.now);
             return;
         };
@@ -103,11 +104,13 @@ impl Replicas {
 
     fn complete(&mut self, node: usize, next: CompactionPhase) {
         let store = &mut self.all[node].store;
-        (store.completed, store.phase) = (store.completed + 1, next);
+        store.completed += 1;
+        store.phase = next;
     }
 
     fn restart(&mut self, node: usize) {
-        (self.all[node].turn, self.all[node].asking) = (CompactionTurn::new(id(node)), Vec::new());
+        self.all[node].turn = CompactionTurn::new(id(node));
+        self.all[node].asking = Vec::new();
     }
 }
 

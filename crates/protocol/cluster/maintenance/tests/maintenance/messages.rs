@@ -19,7 +19,8 @@ fn value() -> Value {
 }
 
 fn disk() -> DiskReport {
-    let (provenance, ledger) = (Provenance::Refilling, Ledger::default());
+    let provenance = Provenance::Refilling;
+    let ledger = Ledger::default();
     DiskReport { version: 1, incarnation: 2, voter: 3, provenance, other_disk: Some(1), noted: false, ledger }
 }
 
@@ -48,7 +49,8 @@ fn items() -> Items {
 }
 
 fn reply() -> RoundReply {
-    let (stage, partitions) = (Stage::Passed, [0, u16::MAX].into());
+    let stage = Stage::Passed;
+    let partitions = [0, u16::MAX].into();
     RoundReply { round: 1, version: 2, stage, boot: 3, done: true, found: 4, more: false, partitions }
 }
 

@@ -179,7 +179,8 @@ fn setting(name: &str, default: u64) -> u64 {
 #[long]
 #[test]
 fn no_rollback_resurrects_a_collected_key() {
-    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 5), setting("MAINTENANCE_FROM", 0));
+    let seeds = setting("MAINTENANCE_SEEDS", 5);
+    let from = setting("MAINTENANCE_FROM", 0);
     let mut emptied = 0;
     for seed in from..from + seeds {
         println!("seed {seed}");

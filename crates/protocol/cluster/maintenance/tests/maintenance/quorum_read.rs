@@ -117,7 +117,8 @@ fn a_quorum_read_never_confirms_a_stale_version_under_faults() {
         world.run_for(3 * S);
         world.weather = Weather { lost_percent: 10, slow_us: 60 * MS };
         for round in 0..30 {
-            let (by, at) = (1 + world.chance.below(5), 1 + world.chance.below(5));
+            let by = 1 + world.chance.below(5);
+            let at = 1 + world.chance.below(5);
             match world.chance.below(6) {
                 0 => world.crash(u128::from(by), 300 * MS),
                 1 => cut_off(&mut world, u128::from(by), 5),

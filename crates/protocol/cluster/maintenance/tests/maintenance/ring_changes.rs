@@ -306,7 +306,8 @@ fn setting(name: &str, default: u64) -> u64 {
 #[long]
 #[test]
 fn under_random_faults_no_acknowledged_write_is_lost_and_strict_reads_see_them() {
-    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 10), setting("MAINTENANCE_FROM", 0));
+    let seeds = setting("MAINTENANCE_SEEDS", 10);
+    let from = setting("MAINTENANCE_FROM", 0);
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = World::new(1000 + seed, 4);

@@ -70,7 +70,8 @@ fn an_isolated_node_gives_no_vote_and_one_answer_is_enough_after_a_while() {
 fn a_disk_that_was_started_since_the_copy_was_made_takes_a_new_incarnation() {
     let mut world = World::new(4, 3);
     settle(&mut world);
-    let (copy, incarnation) = (world.copy(2), world.incarnation(2));
+    let copy = world.copy(2);
+    let incarnation = world.incarnation(2);
     world.crash(2, S / 10);
     world.run_for(2 * S);
     world.roll_back(2, copy, S / 10);

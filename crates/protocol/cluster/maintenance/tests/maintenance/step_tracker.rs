@@ -46,7 +46,8 @@ fn fills(tracker: &mut StepTracker, caught_up: &[u128], drained: &[u128]) {
 
 #[test]
 fn replicas_seal_only_when_the_gaining_node_has_caught_up_with_all_that_answer() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 3, 4]), S), Decision::Wait);
     fills(&mut tracker, &[1, 2], &[]);
     says(&mut tracker, 9, &[1, 3]);
@@ -62,7 +63,8 @@ fn replicas_seal_only_when_the_gaining_node_has_caught_up_with_all_that_answer()
 
 #[test]
 fn the_epoch_switches_only_when_sealed_partitions_are_fully_copied() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     let all = alive(&[1, 2, 3, 4]);
     fills(&mut tracker, &[1, 2, 3], &[]);
     seals(&mut tracker, &[1, 2, 3]);
@@ -79,7 +81,8 @@ fn the_epoch_switches_only_when_sealed_partitions_are_fully_copied() {
 
 #[test]
 fn a_copy_from_an_unsealed_replica_does_not_count() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     fills(&mut tracker, &[1, 2, 3], &[1, 2, 3]);
     seals(&mut tracker, &[1]);
     assert_eq!(tracker.decide(&step, 2, &alive(&[1, 2, 3, 4]), 5 * S), Decision::Seal);
@@ -91,7 +94,8 @@ fn a_copy_from_an_unsealed_replica_does_not_count() {
 
 #[test]
 fn reports_of_another_version_say_nothing() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     let old = |report| Report { version: 8, ..report };
     let fill = FillReport { partition: 5, caught_up: nodes(&[1, 2, 3]), drained: nodes(&[1, 2, 3]) };
     tracker.on_report(NodeId(4), old(Report { fills: vec![fill], ..Report::default() }));
@@ -103,7 +107,8 @@ fn reports_of_another_version_say_nothing() {
 
 #[test]
 fn replicas_that_are_sealed_for_too_long_serve_again_and_the_step_is_tried_later() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     let all = alive(&[1, 2, 3, 4]);
     fills(&mut tracker, &[1, 2, 3], &[]);
     seals(&mut tracker, &[1, 2, 3]);
@@ -136,7 +141,8 @@ fn lacks(tracker: &mut StepTracker, id: u128) {
 
 #[test]
 fn a_replica_that_is_not_complete_is_not_counted() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     // Two of three are enough, and two are complete.
     fills(&mut tracker, &[1, 2, 3], &[]);
     seals(&mut tracker, &[1, 2]);
@@ -150,7 +156,8 @@ fn a_replica_that_is_not_complete_is_not_counted() {
     );
     // One of these is down. The other one is not enough, sealed or not.
     assert_eq!(tracker.progress(&step, 2, &alive(&[2, 3, 4]), |id| id.0.to_string()).blocked_by, ["1 does not answer"]);
-    let (mut tracker, mut step) = (StepTracker::default(), step);
+    let mut tracker = StepTracker::default();
+    let mut step = step;
     step.affected[0].sources = nodes(&[2, 3]);
     fills(&mut tracker, &[2, 3], &[]);
     says(&mut tracker, 9, &[2]);
@@ -165,7 +172,8 @@ fn a_replica_that_is_not_complete_is_not_counted() {
 
 #[test]
 fn two_lost_replicas_of_three_are_too_many_unless_a_loss_is_accepted() {
-    let (mut tracker, mut step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let mut step = step();
     step.affected[0].sources = nodes(&[1]);
     fills(&mut tracker, &[1], &[1]);
     seals(&mut tracker, &[1]);
@@ -211,7 +219,9 @@ fn seals_are_enough_when_no_node_gains() {
 /// The request for everything may overtake a seal that is on its way to the source's disk.
 #[test]
 fn a_source_that_has_not_sealed_yet_is_compared_again_soon() {
-    let (mut fill, source, both) = (Fill::new(5, nodes(&[1])), NodeId(1), alive(&[1]));
+    let mut fill = Fill::new(5, nodes(&[1]));
+    let source = NodeId(1);
+    let both = alive(&[1]);
     let compared = |fill: &mut Fill, sealed, now| {
         assert_eq!(fill.next(true, &both, now), [source]);
         fill.begun(source);
@@ -227,7 +237,8 @@ fn a_source_that_has_not_sealed_yet_is_compared_again_soon() {
 
 #[test]
 fn a_late_node_is_named_after_a_delay_and_an_unreachable_node_at_once() {
-    let (mut tracker, step) = (StepTracker::default(), step());
+    let mut tracker = StepTracker::default();
+    let step = step();
     let all = alive(&[1, 2, 3, 4]);
     let blocked = |tracker: &StepTracker, alive: &BTreeSet<NodeId>| {
         tracker.progress(&step, 2, alive, |id| id.0.to_string()).blocked_by
@@ -279,7 +290,8 @@ fn an_emptied_home_refills_from_enough_complete_replicas_or_from_all() {
 
 #[test]
 fn a_step_waits_for_the_leader_of_the_tables() {
-    let (mut tracker, step) = (StepTracker::default(), Step { tables: true, ..step() });
+    let mut tracker = StepTracker::default();
+    let step = Step { tables: true, ..step() };
     let decide = |tracker: &mut StepTracker, sealed, caught_up: &[u16], handed_over: &[u16]| {
         let tables = TableReport { caught_up: caught_up.to_vec(), handed_over: handed_over.to_vec(), sealed };
         let report = Report { version: 9, sealed, tables, ..Report::default() };

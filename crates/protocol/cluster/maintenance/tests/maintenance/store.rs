@@ -17,7 +17,8 @@ fn record(key: &RecordKey) -> Record {
 }
 
 fn merged() -> OpOutcome {
-    let (timestamp, set) = (Timestamp::default(), Bytes::from_static(b"set"));
+    let timestamp = Timestamp::default();
+    let set = Bytes::from_static(b"set");
     OpOutcome::Applied(Applied { set, digest: 5, dot: None, timestamp, siblings: 1, values: 1, changed: true })
 }
 

@@ -178,7 +178,8 @@ fn setting(name: &str, default: u64) -> u64 {
 #[long]
 #[test]
 fn under_random_faults_tombstones_go_and_nothing_deleted_returns() {
-    let (seeds, from) = (setting("MAINTENANCE_SEEDS", 6), setting("MAINTENANCE_FROM", 0));
+    let seeds = setting("MAINTENANCE_SEEDS", 6);
+    let from = setting("MAINTENANCE_FROM", 0);
     for seed in from..from + seeds {
         println!("seed {seed}");
         let mut world = opened(7000 + seed, 5, 60 + 20 * (seed % 5));

@@ -65,7 +65,9 @@ impl<'a> MessageReader<'a> {
     }
 
     fn node(&mut self) -> Result<NodeSums, DecodeError> {
-        let (level, index, mask) = (self.input.u8()?, self.input.narrow()?, self.input.u16()?);
+        let level = self.input.u8()?;
+        let index = self.input.narrow()?;
+        let mask = self.input.u16()?;
         let mut sums = [0; FANOUT];
         for sum in sums.iter_mut().enumerate().filter(|(slot, _)| mask & 1 << slot != 0).map(|(_, sum)| sum) {
             *sum = self.input.u64()?;
@@ -77,7 +79,9 @@ impl<'a> MessageReader<'a> {
     }
 
     fn page(&mut self) -> Result<LeafPage, DecodeError> {
-        let (leaf, after, entries) = (self.input.narrow()?, self.key_or_none()?, self.entries()?);
+        let leaf = self.input.narrow()?;
+        let after = self.key_or_none()?;
+        let entries = self.entries()?;
         let end = match self.input.u8()? {
             0 => false,
             1 => true,
@@ -140,7 +144,8 @@ impl<'a> MessageReader<'a> {
     }
 
     fn diff(&mut self) -> Result<LeafDiff, DecodeError> {
-        let (mut next_missing, mut next_differing) = (0, 0);
+        let mut next_missing = 0;
+        let mut next_differing = 0;
         let missing = (0..self.input.count(1)?).map(|_| self.step(&mut next_missing)).collect::<Result<Vec<_>, _>>()?;
         let differing = (0..self.input.count(9)?).map(|_| Ok((self.step(&mut next_differing)?, self.input.u64()?)));
         let differing = differing.collect::<Result<Vec<_>, DecodeError>>()?;

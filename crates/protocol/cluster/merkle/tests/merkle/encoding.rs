@@ -42,7 +42,8 @@ fn reply(response: TreeResponseBody) -> Message {
 /// One of each kind.
 fn samples() -> Vec<Message> {
     let mut sums = [0; 16];
-    (sums[1], sums[15]) = (7, u64::MAX);
+    sums[1] = 7;
+    sums[15] = u64::MAX;
     let last = LeafPage { end: false, after: None, ..page() };
     vec![
         Message::Roots(Roots { round: 1, epoch: 400, roots: vec![(0, 5), (1, 6), (300, 7)] }),

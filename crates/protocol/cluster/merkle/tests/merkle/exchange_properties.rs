@@ -167,7 +167,8 @@ proptest! {
 fn leaves_before_the_cursor_are_left_for_another_exchange() {
     let shape = Shape::new(2).expect("a depth in range");
     let differing = |from: Cursor| {
-        let (mut mine, mut theirs) = (Store::new(shape), Store::with(shape, (0..300).map(|number| (key(number), 1))));
+        let mut mine = Store::new(shape);
+        let mut theirs = Store::with(shape, (0..300).map(|number| (key(number), 1)));
         let report = Exchange::new(0, Settings::new(hash), from, &mine).run(&mut mine, &mut theirs);
         assert_eq!(report.ending, Some(Ending::Complete));
         report.found().iter().map(|found| (shape.leaf_of(hash(&found.key)), found.key.clone())).collect()
@@ -218,7 +219,8 @@ fn one_key_in_a_hundred_thousand_costs_a_message_a_level_and_its_leaf() {
 #[test]
 fn an_empty_store_gets_everything_in_large_messages() {
     for empty_asks in [true, false] {
-        let (mut mine, mut theirs) = (numbered(0..0, 1), numbered(0..20_000, 1));
+        let mut mine = numbered(0..0, 1);
+        let mut theirs = numbered(0..20_000, 1);
         if !empty_asks {
             std::mem::swap(&mut mine, &mut theirs);
         }
@@ -234,11 +236,13 @@ fn an_empty_store_gets_everything_in_large_messages() {
 #[long]
 #[test]
 fn stores_that_differ_in_every_key_end_equal() {
-    let (mut mine, mut theirs) = (numbered(0..20_000, 1), numbered(0..20_000, 2));
+    let mut mine = numbered(0..20_000, 1);
+    let mut theirs = numbered(0..20_000, 2);
     let report = exchange(&mut mine, &mut theirs, Settings::new(hash));
     assert_eq!((report.wanted.len(), report.offered.len()), (20_000, 20_000));
     assert_eq!(mine, theirs);
-    let (mut mine, mut theirs) = (numbered(0..5_000, 1), numbered(5_000..10_000, 1));
+    let mut mine = numbered(0..5_000, 1);
+    let mut theirs = numbered(5_000..10_000, 1);
     exchange(&mut mine, &mut theirs, Settings::new(hash));
     assert_eq!((mine.len(), &mine), (10_000, &theirs));
 }
@@ -272,7 +276,8 @@ fn a_difference_that_is_gone_when_it_is_looked_at_costs_nothing_more() {
 
 #[test]
 fn a_lost_connection_late_in_a_long_exchange_is_taken_up_again_for_little() {
-    let (mut mine, mut theirs) = (numbered(0..0, 1), numbered(0..20_000, 1));
+    let mut mine = numbered(0..0, 1);
+    let mut theirs = numbered(0..20_000, 1);
     let mut first = Exchange::new(0, Settings::new(hash), Cursor::default(), &mine);
     while mine.len() < 19_500 {
         assert!(first.step(&mut mine, &mut theirs), "ended too early");

@@ -32,7 +32,8 @@ fn under_another_epoch_nothing_is_compared() {
 fn answers_that_cannot_be_are_refused() {
     let asked = roots(5, &[(1, 10), (2, 20), (3, 30)]);
     let response = |differing: &[u16], refused: &[u16]| {
-        let (differing, refused) = (differing.to_vec(), refused.to_vec());
+        let differing = differing.to_vec();
+        let refused = refused.to_vec();
         RootsResponse { round: 3, epoch: 5, differing, refused }
     };
     assert_eq!(response(&[2, 1], &[]).differing_of(&asked), Err(PeerError::Unsorted));

@@ -134,7 +134,8 @@ fn answers_about_a_page_that_cannot_be_are_named() {
 #[test]
 fn keys_that_a_peer_claims_to_have_must_be_possible() {
     let extra = |keys: Vec<Key>| LeafDiff { extra: keys.into_iter().map(entry).collect(), ..nothing() };
-    let (one, other) = (key_of_leaf_0(500), key_of_leaf_0(900));
+    let one = key_of_leaf_0(500);
+    let other = key_of_leaf_0(900);
     assert_eq!(told(|_| extra(vec![one.clone(), other.clone()])), Ok(()));
     assert_eq!(told(|_| extra(vec![other.clone(), one.clone()])), Err(PeerError::Unsorted));
     assert_eq!(told(|_| extra(vec![one.clone(), one.clone()])), Err(PeerError::Unsorted));
@@ -263,7 +264,8 @@ fn a_peer_that_invents_keys_without_end_is_left() {
 fn a_store_that_cannot_be_read_ends_it() {
     let store = numbered(0..9);
     let mut initiator = Initiator::new(7, 3, 1, shape(1), Settings::new(hash), Cursor::default());
-    let (mut effects, call) = (Effects::new(), Call { partition: 7, exchange: 3, step: 0 });
+    let mut effects = Effects::new();
+    let call = Call { partition: 7, exchange: 3, step: 0 };
     initiator.start(&store.tree, 0, &mut effects);
     effects.clear();
     initiator

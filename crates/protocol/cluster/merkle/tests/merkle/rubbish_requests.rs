@@ -34,13 +34,15 @@ fn page(leaf: u32, keys: &[Key], end: bool) -> LeafPage {
 }
 
 fn asked(request: TreeRequest) -> Result<ResponderEffects, PeerError> {
-    let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
+    let mut responder = Responder::new(Settings::new(hash));
+    let mut effects = ResponderEffects::new();
     responder.on_request(request, 1, Some(&numbered(0..160).tree), &mut effects).map(|()| effects)
 }
 
 #[test]
 fn requests_that_cannot_be_are_named() {
-    let (one, other) = (key_of_leaf_0(500), key_of_leaf_0(900));
+    let one = key_of_leaf_0(500);
+    let other = key_of_leaf_0(900);
     let both = [one.clone(), other.clone()];
     assert!(asked(request(TreeRequestBody::Pages(vec![page(0, &both, true), page(1, &[], true)]))).is_ok());
     let node = |level, index| NodeSums { level, index, sums: [1; 16] };
@@ -69,7 +71,8 @@ fn requests_that_cannot_be_are_named() {
 #[test]
 fn other_epochs_shapes_and_partitions_are_refused() {
     let refused = |request: TreeRequest, tree: bool| {
-        let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
+        let mut responder = Responder::new(Settings::new(hash));
+        let mut effects = ResponderEffects::new();
         let store = numbered(0..9);
         responder.on_request(request, 1, tree.then_some(&store.tree), &mut effects).expect("no error");
         match &effects[0] {
@@ -123,7 +126,8 @@ fn pages_that_begin_within_their_leaves_are_answered_in_their_ranges() {
 
 #[test]
 fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_the_first() {
-    let (store, mut effects) = (numbered(0..160), ResponderEffects::new());
+    let store = numbered(0..160);
+    let mut effects = ResponderEffects::new();
     let mut responder = Responder::new(Settings::new(hash));
     let ask = |exchange| {
         let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
@@ -152,8 +156,10 @@ fn a_second_request_before_the_reply_is_refused_and_another_exchange_displaces_t
 }
 #[test]
 fn a_store_that_cannot_be_read_is_a_refusal() {
-    let (store, call) = (numbered(0..9), Call { partition: 7, exchange: 3, step: 0 });
-    let (mut responder, mut effects) = (Responder::new(Settings::new(hash)), ResponderEffects::new());
+    let store = numbered(0..9);
+    let call = Call { partition: 7, exchange: 3, step: 0 };
+    let mut responder = Responder::new(Settings::new(hash));
+    let mut effects = ResponderEffects::new();
     let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
     responder.on_request(request, 1, Some(&store.tree), &mut effects).expect("honest");
     let ResponderEffect::ReadLeaf(read) = effects.remove(0) else { panic!("reads") };
@@ -168,7 +174,8 @@ fn a_store_that_cannot_be_read_is_a_refusal() {
 #[test]
 #[should_panic(expected = "out of order")]
 fn a_store_that_gives_keys_out_of_order_is_a_broken_invariant() {
-    let (store, mut effects) = (numbered(0..160), ResponderEffects::new());
+    let store = numbered(0..160);
+    let mut effects = ResponderEffects::new();
     let mut responder = Responder::new(Settings::new(hash));
     let request = request(TreeRequestBody::Pages(vec![page(0, &[], true)]));
     responder.on_request(request, 1, Some(&store.tree), &mut effects).expect("it may be so");
@@ -186,7 +193,8 @@ proptest! {
         let store = numbered(0..40);
         let mut responder = Responder::new(Settings { entries_max: 3, ..Settings::new(hash) });
         for mut request in requests {
-            (request.epoch, request.shape) = (1, shape(1));
+            request.epoch = 1;
+request.shape = shape(1);
             let mut effects = ResponderEffects::new();
             let told = responder.on_request(request, 1, Some(&store.tree), &mut effects);
             prop_assert_eq!(told.is_err(), effects.is_empty());

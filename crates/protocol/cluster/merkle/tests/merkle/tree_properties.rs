@@ -27,7 +27,9 @@ fn numbered(number: usize) -> u64 {
 /// Updates a tree with the writes. Beside it this keeps the plain keys, and the leaves that the engine would have
 /// stored.
 fn keep(shape: Shape, writes: &[Write]) -> (Tree, BTreeMap<usize, u64>, BTreeMap<u32, u64>) {
-    let (mut tree, mut keys, mut stored) = (Tree::new(shape), BTreeMap::new(), BTreeMap::new());
+    let mut tree = Tree::new(shape);
+    let mut keys = BTreeMap::new();
+    let mut stored = BTreeMap::new();
     for &(number, new) in writes {
         let old = keys.get(&number).copied();
         let change = tree.apply(numbered(number), old, new);
@@ -78,7 +80,8 @@ proptest! {
         writes in writes(),
         range in (0u32..5_000, 0u32..5_000)
     ) {
-        let (tree, range) = (keep(shape, &writes).0, range.0..range.1);
+        let tree = keep(shape, &writes).0;
+let range = range.0..range.1;
         let all = tree.leaves().filter(|(leaf, _)| range.contains(leaf)).collect::<Vec<_>>();
         prop_assert_eq!(tree.leaves_in(range).collect::<Vec<_>>(), all);
     }
@@ -95,7 +98,9 @@ proptest! {
     #[test]
     fn a_change_that_was_not_committed_is_taken_back(shape in shape(), writes in writes(), lost in writes()) {
         let (tree, keys, _) = keep(shape, &writes);
-        let (mut now, mut overlay, mut done) = (tree.clone(), keys, Vec::new());
+        let mut now = tree.clone();
+let mut overlay = keys;
+let mut done = Vec::new();
         for (number, new) in lost {
             let old = overlay.get(&number).copied();
             now.apply(numbered(number), old, new);
@@ -163,7 +168,8 @@ fn leaves_of_a_deeper_tree_are_refused() {
 fn a_leaf_that_is_set_changes_all_above_it() {
     for depth in 1..=DEPTH_MAX {
         let shape = Shape::new(depth).expect("a depth in range");
-        let (mut tree, mut set) = (Tree::new(shape), Tree::new(shape));
+        let mut tree = Tree::new(shape);
+        let mut set = Tree::new(shape);
         for number in 0..40 {
             let change = tree.apply(numbered(number), None, Some(7));
             set.set_leaf(change.leaf, change.after);

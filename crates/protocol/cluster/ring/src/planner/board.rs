@@ -47,7 +47,8 @@ impl<'a> Board<'a> {
 
     /// The same, if all of `token_moves` were given.
     pub fn skips_if(&self, token: usize, token_moves: &[(usize, u16)]) -> usize {
-        let (tokens, replicas) = (self.owners.len(), self.shape.replicas);
+        let tokens = self.owners.len();
+        let replicas = self.shape.replicas;
         let mut around = [VACANT; AROUND];
         let around = &mut around[..2 * replicas - 1];
         let mut at = (token + tokens - (replicas - 1)) % tokens;

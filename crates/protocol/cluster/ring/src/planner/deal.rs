@@ -62,7 +62,8 @@ fn table(counts: &[usize], seeds: &[u64], apart: usize) -> Vec<u16> {
     let mut given = vec![0; counts.len()];
     for part in 0..narrow {
         let edge = |part: usize| part * columns / narrow;
-        let (from, to) = (edge(part), edge(part + 1));
+        let from = edge(part);
+        let to = edge(part + 1);
         let here = in_part(&order, &counts, &given, (to, columns), (to - from) * rows);
         let mut filling = Vec::with_capacity((to - from) * rows);
         for colour in &order {
@@ -91,7 +92,8 @@ fn in_part(
     // The sum over all colours before this one, as far as a column. What rounding takes from one colour goes to the
     // next.
     let upto = |sum: usize| (2 * sum * to + columns) / (2 * columns);
-    let (mut sum, mut here) = (0, vec![0; counts.len()]);
+    let mut sum = 0;
+    let mut here = vec![0; counts.len()];
     for colour in order {
         let next = sum + counts[*colour];
         here[*colour] = (upto(next) - upto(sum)).saturating_sub(given[*colour]);
@@ -136,7 +138,8 @@ pub fn space_out(dealt: &mut [u16], apart: usize) -> bool {
     let reach = apart.min(length) - 1;
     let near = |dealt: &[u16], at: usize, other: usize, colour: u16| {
         (1..=reach).any(|step| {
-            let (ahead, behind) = ((at + step) % length, (at + length - step) % length);
+            let ahead = (at + step) % length;
+            let behind = (at + length - step) % length;
             (ahead != other && dealt[ahead] == colour) || (behind != other && dealt[behind] == colour)
         })
     };

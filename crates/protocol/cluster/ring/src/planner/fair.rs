@@ -25,7 +25,8 @@ pub struct Fair {
 impl Fair {
     /// The fair shares for a ring of this shape.
     pub fn of(shape: &Shape) -> Self {
-        let (tokens, replicas) = (shape.tokens as f64, shape.replicas as f64);
+        let tokens = shape.tokens as f64;
+        let replicas = shape.replicas as f64;
         let vessels = shape.zones.iter().enumerate().map(|(zone, nodes)| {
             let brim = shape.places(zone) * tokens;
             let weight = nodes.iter().map(|node| f64::from(shape.weight[usize::from(*node)])).sum();
@@ -35,7 +36,8 @@ impl Fair {
         let mut nodes = vec![0.0; shape.nodes()];
         for (zone, share) in zones.iter().enumerate() {
             let inside = &shape.zones[zone];
-            let (floor, brim) = (replicas.min(share / inside.len() as f64), share / shape.apart(zone) as f64);
+            let floor = replicas.min(share / inside.len() as f64);
+            let brim = share / shape.apart(zone) as f64;
             let vessel = |node: &u16| Vessel { weight: f64::from(shape.weight[usize::from(*node)]), floor, brim };
             let shares = fill(&inside.iter().map(vessel).collect::<Vec<_>>(), *share);
             for (node, share) in inside.iter().zip(shares) {
@@ -62,7 +64,8 @@ fn fill(vessels: &[Vessel], total: f64) -> Vec<f64> {
         levels.push((vessel.brim.max(vessel.floor) / vessel.weight, true, at));
     }
     levels.sort_by(|one, other| one.0.total_cmp(&other.0).then(one.1.cmp(&other.1)).then(one.2.cmp(&other.2)));
-    let (mut still, mut filling) = (vessels.iter().map(|vessel| vessel.floor).sum::<f64>(), 0.0);
+    let mut still = vessels.iter().map(|vessel| vessel.floor).sum::<f64>();
+    let mut filling = 0.0;
     let mut level = f64::INFINITY;
     for (next, full, at) in levels {
         if still + filling * next >= total {

@@ -15,7 +15,8 @@ use crate::{position::PartitionCount, ring::Member};
 /// A lower bound for the number of walks that skip a token.
 pub fn skips_forced(members: &[Member], partitions: PartitionCount, n: u8) -> usize {
     let shape = Shape::new(members, partitions, n);
-    let (replicas, tokens) = (shape.replicas, shape.tokens);
+    let replicas = shape.replicas;
+    let tokens = shape.tokens;
     let crowd = |nodes: &Vec<u16>| {
         let most = nodes.len().min(shape.rounds + usize::from(shape.extra > 0));
         let over = (nodes.len() * replicas).saturating_sub(tokens * most);

@@ -52,7 +52,8 @@ impl<'a> Lists<'a> {
         let mut owned = vec![0; zones.len()];
         owners.iter().for_each(|owner| owned[usize::from(*owner)] += 1);
         let walker = Walker::new(zones, |node| all || owned[node] > 0, n);
-        let (replicas, looked) = (vec![VACANT; owners.len() * n], vec![0; owners.len()]);
+        let replicas = vec![VACANT; owners.len() * n];
+        let looked = vec![0; owners.len()];
         let mut lists = Self { zones, n, owners, owned, all, walker, replicas, looked };
         (0..lists.owners.len()).for_each(|partition| lists.walk(partition));
         lists

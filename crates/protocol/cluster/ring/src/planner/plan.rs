@@ -99,7 +99,8 @@ impl Plan {
             replicas.filter(|node| !before(partition).contains(node)).count()
         };
         let moved = current.partitions().iter().map(|partition| {
-            let (from, to) = (current.owner(partition).id, after.owner(partition).id);
+            let from = current.owner(partition).id;
+            let to = after.owner(partition).id;
             Moved { partition, from, to }
         });
         let (nodes, zones) = changes(current, &after);
@@ -124,7 +125,9 @@ impl Plan {
 
     /// The ring to which the plan leads if it is carried out at once: one epoch later.
     pub fn ring(&self) -> Ring {
-        let (epoch, partitions, n) = (self.current.epoch() + 1, self.current.partitions(), self.current.n());
+        let epoch = self.current.epoch() + 1;
+        let partitions = self.current.partitions();
+        let n = self.current.n();
         Ring::from_parts(epoch, partitions, n, self.members.clone(), self.owners.clone()).expect("it was one before")
     }
 }

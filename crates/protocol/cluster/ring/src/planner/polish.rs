@@ -143,7 +143,8 @@ fn exchanges(placement: &Placement, node: usize) -> Vec<TokenMoves> {
 /// Reduces the number of walks that skip. At most `budget` replicas move in all, and no node gets further outside of
 /// its bounds.
 pub fn mend(placement: &mut Placement, budget: usize) {
-    let (mut looked, mut partition) = (0, 0);
+    let mut looked = 0;
+    let mut partition = 0;
     while partition < placement.shape.tokens && looked < MENDED {
         if !placement.skips(partition) {
             partition += 1;
@@ -170,7 +171,8 @@ pub fn mend(placement: &mut Placement, budget: usize) {
 /// Changes that may keep a walk from skipping. A token near the walk's start goes to a node that has too little, or is
 /// exchanged for another.
 fn mends(placement: &Placement, partition: usize) -> Vec<TokenMoves> {
-    let (tokens, reach) = (placement.shape.tokens, placement.shape.replicas);
+    let tokens = placement.shape.tokens;
+    let reach = placement.shape.replicas;
     let owner = |token: usize| placement.owners()[token];
     let poorest = placement.shape.zones.iter().map(|nodes| by_share(placement, nodes.clone())[0]).collect();
     let mut poorest = by_share(placement, poorest);

@@ -72,7 +72,8 @@ fn replicas(before: &Ring, after: &Ring) -> Vec<ReplicaMoved> {
         gone.filter(|id| !other.is_replica(partition, *id)).collect::<Vec<_>>()
     };
     let moved = |partition: Partition| {
-        let (from, to) = (ids(before, after, partition), ids(after, before, partition));
+        let from = ids(before, after, partition);
+        let to = ids(after, before, partition);
         (0..from.len().max(to.len())).map(move |at| ReplicaMoved {
             partition,
             from: from.get(at).copied(),

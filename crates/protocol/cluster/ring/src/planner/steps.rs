@@ -91,7 +91,9 @@ impl Plan {
         (0..).zip(&owning).for_each(|(number, owner)| numbers[usize::from(*owner)] = number);
         let members = owning.iter().map(|owner| crowd.members[usize::from(*owner)].clone()).collect();
         let owners = owners.iter().map(|owner| numbers[usize::from(*owner)]).collect();
-        let (epoch, partitions, n) = (self.current.epoch(), self.current.partitions(), self.current.n());
+        let epoch = self.current.epoch();
+        let partitions = self.current.partitions();
+        let n = self.current.n();
         let epoch = epoch + steps.len() as u64;
         Ring::from_parts(epoch, partitions, n, members, owners).expect("a walk has all the nodes and zones there are")
     }
@@ -172,8 +174,10 @@ impl<'a> Sweep<'a> {
             let owners = lists.owned.iter().filter(|tokens| **tokens > 0).count();
             (owners, crowd.zones_of(&lists.owned))
         };
-        let (one, other) = (owning(&lists), owning(&last));
-        let (after, now) = (all(&last), all(&lists));
+        let one = owning(&lists);
+        let other = owning(&last);
+        let after = all(&last);
+        let now = all(&lists);
         let n = crowd.n;
         Self {
             gained: more(&now, &crowd.before, n),
@@ -221,7 +225,8 @@ impl<'a> Sweep<'a> {
     fn end(&mut self, moved: Vec<Moved>) -> Step {
         let step = Step { moved, replicas_moved: self.gained };
         self.ended = (0..self.lists.owners.len()).flat_map(|partition| self.lists.of(partition).to_vec()).collect();
-        (self.gained, self.lacked) = (0, self.lacking);
+        self.gained = 0;
+        self.lacked = self.lacking;
         step
     }
 }

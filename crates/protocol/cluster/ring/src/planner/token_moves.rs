@@ -56,8 +56,10 @@ impl Receiver {
                 many.then_some(shape.replicas)
             }
             Receiver::Node(node) => {
-                let (zone, own) = (shape.zone_of(node), board.owners.iter().filter(|owner| **owner == node).count());
-                let (apart, places) = (shape.apart(zone) as f64, shape.places(zone));
+                let zone = shape.zone_of(node);
+                let own = board.owners.iter().filter(|owner| **owner == node).count();
+                let apart = shape.apart(zone) as f64;
+                let places = shape.places(zone);
                 let many = (own as i64 + self.due(board)) as f64 * (2.0 * apart - 1.0) * shape.replicas as f64;
                 let stride = (apart * shape.replicas as f64 / places).round() as usize;
                 (many >= shape.tokens as f64 * places).then_some(stride)
@@ -106,7 +108,8 @@ impl Receiver {
         if owner == VACANT {
             return Some(true);
         }
-        let (zone, spare) = (board.shape.zone_of(owner), board.need[usize::from(owner)] < 0);
+        let zone = board.shape.zone_of(owner);
+        let spare = board.need[usize::from(owner)] < 0;
         match self {
             Receiver::Zone(to) => (zone != to && board.net[zone] < 0).then_some(spare),
             Receiver::Node(to) => (zone == board.shape.zone_of(to) && spare).then_some(true),
@@ -196,12 +199,14 @@ impl Receiver {
             (0..tokens).map(move |step| (from, (start + step) % tokens))
         });
         let clean = |(from, way): &(usize, usize)| {
-            let (to, owner) = (self.some_node(board, *way), board.owners[*way]);
+            let to = self.some_node(board, *way);
+            let owner = board.owners[*way];
             let token_moves = [(*from, owner), (*way, to)];
             to != owner && board.skips_if(*way, &token_moves) == 0 && board.skips_if(*from, &token_moves) == 0
         };
         let Some((from, way)) = pairs.take(WAYS).filter(|(_, way)| third(way)).find(clean) else { return 0 };
-        let (to, owner) = (self.some_node(board, way), board.owners[way]);
+        let to = self.some_node(board, way);
+        let owner = board.owners[way];
         board.give(way, if board.shape.apart(board.shape.zone_of(to)) > 1 { to } else { self.node(board, way) });
         board.give(from, owner);
         board.spare -= 1;

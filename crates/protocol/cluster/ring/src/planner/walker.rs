@@ -36,7 +36,8 @@ impl<'a> Walker<'a> {
         let in_rounds = |rounds: usize| nodes.iter().map(|all: &usize| (*all).min(rounds)).sum::<usize>();
         let most = nodes.iter().copied().max().unwrap_or(0);
         let rounds = (0..=most).rev().find(|rounds| in_rounds(*rounds) <= length).unwrap_or(0);
-        let (in_rounds, taken) = (in_rounds(rounds), vec![0; nodes.len()]);
+        let in_rounds = in_rounds(rounds);
+        let taken = vec![0; nodes.len()];
         Self { zones, length, rounds, in_rounds, taken, met: Vec::with_capacity(length) }
     }
 
@@ -44,7 +45,8 @@ impl<'a> Walker<'a> {
     /// looked at.
     pub fn walk(&mut self, owners: &[u16], start: Partition, out: &mut Vec<u16>) -> usize {
         self.met.clear();
-        let (mut due, mut extra) = (self.in_rounds, self.length - self.in_rounds);
+        let mut due = self.in_rounds;
+        let mut extra = self.length - self.in_rounds;
         let (behind, ahead) = owners.split_at(usize::from(start.0));
         let mut tokens = ahead.iter().chain(behind);
         let mut looked = 0;

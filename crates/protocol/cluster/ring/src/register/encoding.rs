@@ -46,7 +46,8 @@ impl Value {
     pub fn decode(bytes: &[u8]) -> Result<Value, RegisterError> {
         let mut input = open(bytes, VALUE)?;
         let version = input.u64()?;
-        let (previous, voters) = (read_voters(&mut input)?, read_voters(&mut input)?);
+        let previous = read_voters(&mut input)?;
+        let voters = read_voters(&mut input)?;
         let payload = read_bytes(&mut input)?.to_vec();
         input.end()?;
         if !voters.is_sorted() {

@@ -42,7 +42,8 @@ impl RegisterRequest {
     /// Damaged bytes, a newer format, or a value that can't be.
     pub fn decode(bytes: &[u8]) -> Result<RegisterRequest, RegisterError> {
         let mut input = open(bytes, REQUEST)?;
-        let (to, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
+        let to = read_voter(&mut input)?;
+        let ballot = read_ballot(&mut input)?;
         let body = match input.array()? {
             [0] => PaxosRequest::Prepare,
             [1] => PaxosRequest::Accept(Value::decode(read_bytes(&mut input)?)?),
@@ -88,7 +89,8 @@ impl RegisterResponse {
     /// Damaged bytes, a newer format, or a value that can't be.
     pub fn decode(bytes: &[u8]) -> Result<RegisterResponse, RegisterError> {
         let mut input = open(bytes, REPLY)?;
-        let (from, ballot) = (read_voter(&mut input)?, read_ballot(&mut input)?);
+        let from = read_voter(&mut input)?;
+        let ballot = read_ballot(&mut input)?;
         let response = match input.array()? {
             [0] => PaxosResponse::Promised { accepted: accepted(&mut input)? },
             [1] => PaxosResponse::Accepted,

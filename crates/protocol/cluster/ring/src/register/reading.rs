@@ -99,7 +99,8 @@ impl Reading {
     /// A voter that had nothing newer than an older value has nothing newer than this one.
     pub fn outcome(&self, known: &Value) -> ReadOutcome {
         let lacks = |voter: &&Voter| self.said.get(voter).is_some_and(|said| !is_newer(said.as_ref(), known));
-        let (lacking, needed) = (known.voters().iter().filter(lacks).count(), majority(known.voters().len()));
+        let lacking = known.voters().iter().filter(lacks).count();
+        let needed = majority(known.voters().len());
         if lacking >= needed {
             return ReadOutcome::Newest;
         }

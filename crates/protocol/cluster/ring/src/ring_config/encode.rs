@@ -146,7 +146,8 @@ impl RingConfig {
             change.as_mut().ok_or(RingConfigError::Malformed("a loss is accepted, and nothing changes"))?.accept_loss =
                 true;
         }
-        let (mut barrier, mut leavers) = (Barrier::default(), BTreeSet::new());
+        let mut barrier = Barrier::default();
+        let mut leavers = BTreeSet::new();
         if format > FORMAT_1 {
             let epoch = input.u64()?;
             barrier = Barrier { epoch, round: input.u64()? };

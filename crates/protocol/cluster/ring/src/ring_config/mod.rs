@@ -319,7 +319,8 @@ impl RingConfig {
             }
         }
         let origin = self.ring.members().to_vec();
-        let (undo, cancelled) = (Vec::new(), false);
+        let undo = Vec::new();
+        let cancelled = false;
         let change =
             RingChange { id: version, what, members, steps, undo, origin, lost, accept_loss, incarnations, cancelled };
         let begun = RingConfig { change: Some(change), ..self.clone() };

@@ -56,7 +56,9 @@ fn equal_nodes_are_off_by_the_rounding_of_their_tokens_and_the_seam() {
         for (zones, each) in [(1, 3), (1, 7), (2, 2), (2, 5), (3, 1), (3, 3), (4, 3), (5, 2), (5, 8), (6, 2), (7, 4)] {
             for count in [64, 512] {
                 let ring = even(n, count, zones, each).ring();
-                let (nodes, replica_nodes, skipping) = (zones * each, ring.replicas(), skipping(&ring));
+                let nodes = zones * each;
+                let replica_nodes = ring.replicas();
+                let skipping = skipping(&ring);
                 let seam = replica_nodes - 1;
                 let which = format!("N = {n}, {each} nodes in each of {zones} zones, Q = {count}");
                 assert!(skipping <= 2 * seam, "{which}: {skipping} walks skip tokens");

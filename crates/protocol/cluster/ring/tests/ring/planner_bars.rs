@@ -17,7 +17,8 @@ const BRIM: f64 = 0.95;
 
 /// One change of a chain.
 fn check(before: &Ring, plan: &planner::Plan) -> Result<(), TestCaseError> {
-    let (after, n) = (plan.ring(), usize::from(before.n()));
+    let after = plan.ring();
+    let n = usize::from(before.n());
     prop_assert!(keeps_its_promises(&after));
     prop_assert_eq!(after.epoch(), before.epoch() + 1);
     prop_assert_eq!(gained(before, &after), plan.replicas_moved);
@@ -28,7 +29,8 @@ fn check(before: &Ring, plan: &planner::Plan) -> Result<(), TestCaseError> {
     let same_zones = zones(before.members()).keys().eq(zones(after.members()).keys());
     let many = before.members().len().min(after.members().len()) > n;
     if same_zones && many && crowding < ROOMY {
-        let (least, moved) = (plan.replicas_least, plan.replicas_moved);
+        let least = plan.replicas_least;
+        let moved = plan.replicas_moved;
         // A token is worth N replicas, and moves as a whole or not at all. Plans hardly ever move more than a tenth and
         // two tokens too much. In some thousands of chains one did: 68 replicas, with a minimum of 56 and N = 2.
         prop_assert!(moved * 10 <= least * 11 + 4 * n * 10, "moved {moved}, at least {least}");
@@ -70,7 +72,9 @@ proptest! {
         (kind, members) in clusters(kinds(60, 2..=4)),
         events in events(30),
     ) {
-        let (mut ring, mut members, mut next) = (ring(kind.n, kind.count(), &members), members, kind.nodes);
+        let mut ring = ring(kind.n, kind.count(), &members);
+let mut members = members;
+let mut next = kind.nodes;
         for event in events {
             event.apply(kind, &mut members, &mut next);
             let plan = planner::plan(&ring, &members).expect("members that make a ring");
@@ -119,7 +123,8 @@ proptest! {
         turn in 0..1000_usize,
     ) {
         let ring = ring(kind.n, kind.count(), &members);
-        let (mut wanted, mut next) = (members, kind.nodes);
+        let mut wanted = members;
+let mut next = kind.nodes;
         events.into_iter().for_each(|event| event.apply(kind, &mut wanted, &mut next));
         let plan = planner::plan(&ring, &wanted).expect("members that make a ring");
         let middle = turn % wanted.len();

@@ -33,7 +33,9 @@ impl Walker {
 
     /// The list of a partition, and whether the walk skipped a token before the list was complete.
     fn list(&self, owners: &Owners, start: usize) -> (u8, bool) {
-        let (mut nodes, mut spread, mut skipped) = (0_u8, 0_u8, false);
+        let mut nodes = 0_u8;
+        let mut spread = 0_u8;
+        let mut skipped = false;
         // First nodes of new zones, then any nodes.
         for another in [true, false] {
             for token in 0..Q {
@@ -41,9 +43,11 @@ impl Walker {
                     break;
                 }
                 let owner = owners[(start + token) % Q];
-                let (node, zone) = (1 << owner, 1 << self.zones[usize::from(owner)]);
+                let node = 1 << owner;
+                let zone = 1 << self.zones[usize::from(owner)];
                 if nodes & node == 0 && (!another || spread & zone == 0) {
-                    (nodes, spread) = (nodes | node, spread | zone);
+                    nodes = nodes | node;
+                    spread = spread | zone;
                 }
             }
         }

@@ -58,7 +58,8 @@ fn a_report_accounts_for_every_token_and_replica() {
     members.push(member(9, 1, 2));
     let plan = planner::plan(&current, &members).expect("members that make a ring");
     let report = plan.report(8);
-    let (mut tokens, mut replicas) = ((0, 0), (0, 0));
+    let mut tokens = (0, 0);
+    let mut replicas = (0, 0);
     for node in &report.nodes {
         tokens = (tokens.0 + node.before.tokens, tokens.1 + node.after.tokens);
         replicas = (replicas.0 + node.before.replicas, replicas.1 + node.after.replicas);

@@ -26,12 +26,15 @@ proptest! {
         tokens_max in 1..=40_usize,
     ) {
         let ring = ring(kind.n, kind.count(), &members);
-        let (mut wanted, mut next) = (members, kind.nodes);
+        let mut wanted = members;
+let mut next = kind.nodes;
         events.into_iter().for_each(|event| event.apply(kind, &mut wanted, &mut next));
         let plan = planner::plan(&ring, &wanted).expect("members that make a ring");
         let steps = planner::steps(&plan, tokens_max);
         let same_zones = zones(ring.members()).keys().eq(zones(&wanted).keys());
-        let (mut before, mut moved, mut replicas) = (ring.clone(), BTreeSet::new(), 0);
+        let mut before = ring.clone();
+let mut moved = BTreeSet::new();
+let mut replicas = 0;
         for done in 1..=steps.len() {
             let after = plan.ring_after(&steps[..done]);
             let step = &steps[done - 1];

@@ -9,14 +9,16 @@ use dynamo_ring::register::{
 #[test]
 fn a_change_needs_majorities_of_the_previous_voters_and_of_the_new_ones() {
     for (silent, answered) in [(vec![1, 2], 1), (vec![4, 5], 1), (vec![4, 5, 6], 0), (vec![1, 2, 3], 0)] {
-        let (mut cluster, first) = (Cluster::new(), first(1..=3));
+        let mut cluster = Cluster::new();
+        let first = first(1..=3);
         cluster.silence(silent);
         let outcome = cluster.run(change(ballot(1, 1), &first, 4..=6, "moved"));
         assert_eq!(outcome, AttemptOutcome::NoMajority { answered, needed: 2, of: 3 });
         assert_eq!(cluster.accepts_sent(), 0);
     }
     for deaf_later in [1..=2, 4..=5] {
-        let (mut cluster, first) = (Cluster::new(), first(1..=3));
+        let mut cluster = Cluster::new();
+        let first = first(1..=3);
         cluster.forget(deaf_later);
         let outcome = cluster.run(change(ballot(1, 1), &first, 4..=6, "moved"));
         assert!(matches!(outcome, AttemptOutcome::Unknown { by: None, .. }), "{outcome:?}");
@@ -25,7 +27,8 @@ fn a_change_needs_majorities_of_the_previous_voters_and_of_the_new_ones() {
 
 #[test]
 fn half_of_an_even_number_is_no_majority() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=4));
+    let mut cluster = Cluster::new();
+    let first = first(1..=4);
     cluster.silence(1..=2);
     let outcome = cluster.run(change(ballot(1, 1), &first, 1..=4, "second"));
     assert_eq!(outcome, AttemptOutcome::NoMajority { answered: 2, needed: 3, of: 4 });
@@ -33,13 +36,15 @@ fn half_of_an_even_number_is_no_majority() {
 
 #[test]
 fn an_attempt_whose_voters_are_gone_does_not_wait() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     for id in 1..=3 {
         cluster.nodes.remove(&voter(id));
         let wiped = Voter { incarnation: 2, ..voter(id) };
         cluster.nodes.insert(wiped, Acceptor::new(wiped, None));
     }
-    let (mut effects, mut proposer) = (Vec::new(), Proposer::read(ballot(1, 9), first));
+    let mut effects = Vec::new();
+    let mut proposer = Proposer::read(ballot(1, 9), first);
     proposer.start(&mut effects);
     let requests = std::mem::take(&mut effects);
     for effect in requests {
@@ -53,7 +58,8 @@ fn an_attempt_whose_voters_are_gone_does_not_wait() {
 
 #[test]
 fn an_attempt_that_is_outbid_says_by_whom() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     chosen(cluster.run(Proposer::read(ballot(7, 2), first.clone())));
     let outcome = cluster.run(change(ballot(3, 1), &first, 1..=3, "second"));
     assert_eq!(outcome, AttemptOutcome::Preempted { by: ballot(7, 2) });
@@ -67,7 +73,8 @@ fn an_attempt_that_is_outbid_says_by_whom() {
 
 #[test]
 fn one_refusal_does_not_end_an_attempt_that_has_a_majority_without_it() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     cluster.silence(2..=3);
     cluster.run(Proposer::read(ballot(7, 2), first.clone()));
     cluster.silence([]);
@@ -82,7 +89,8 @@ fn one_refusal_does_not_end_an_attempt_that_has_a_majority_without_it() {
 #[test]
 fn of_several_that_outbid_an_attempt_it_names_the_last() {
     for order in [[8, 6], [6, 8]] {
-        let (mut cluster, first) = (Cluster::new(), first(1..=3));
+        let mut cluster = Cluster::new();
+        let first = first(1..=3);
         for (id, counter) in (1..=2).zip(order) {
             cluster.silence((1..=3).filter(|other| *other != id));
             cluster.run(Proposer::read(ballot(counter, 2), first.clone()));
@@ -95,7 +103,8 @@ fn of_several_that_outbid_an_attempt_it_names_the_last() {
 
 #[test]
 fn an_attempt_waits_for_voters_that_may_know_newer_voters() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let second = chosen(cluster.run(change(ballot(1, 1), &first, [3, 4, 5], "second")));
     let third = chosen(cluster.run(change(ballot(2, 1), &second, [3, 4, 5], "third")));
     for id in 1..=2 {
@@ -109,10 +118,12 @@ fn an_attempt_waits_for_voters_that_may_know_newer_voters() {
 
 #[test]
 fn answers_that_make_no_sense_do_nothing() {
-    let (me, first) = (ballot(5, 1), first(1..=3));
+    let me = ballot(5, 1);
+    let first = first(1..=3);
     let other = first.next(voters(1..=3), b"other".to_vec()).expect("a value");
     let accepted_under = |ballot| PaxosResponse::Promised { accepted: Some(Accepted { ballot, value: other.clone() }) };
-    let (mut effects, mut proposer) = (Vec::new(), change(me, &first, 1..=3, "mine"));
+    let mut effects = Vec::new();
+    let mut proposer = change(me, &first, 1..=3, "mine");
     proposer.start(&mut effects);
     effects.clear();
     for from in voters(1..=9) {
@@ -137,7 +148,8 @@ fn answers_that_make_no_sense_do_nothing() {
 /// one.
 #[test]
 fn a_report_against_what_is_chosen_is_not_built_upon() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let known = first.next(voters(1..=3), b"known".to_vec()).expect("a value");
     cluster.forget(2..=3);
     cluster.run(change(ballot(1, 1), &first, 1..=3, "other"));
@@ -149,8 +161,10 @@ fn a_report_against_what_is_chosen_is_not_built_upon() {
 /// A request that came twice is refused the second time if another attempt came in between.
 #[test]
 fn a_voter_does_not_retract_an_acceptance() {
-    let (me, first) = (ballot(1, 1), first(1..=3));
-    let (mut effects, mut mine) = (Vec::new(), change(me, &first, 1..=3, "mine"));
+    let me = ballot(1, 1);
+    let first = first(1..=3);
+    let mut effects = Vec::new();
+    let mut mine = change(me, &first, 1..=3, "mine");
     mine.start(&mut effects);
     effects.clear();
     for from in voters(1..=2) {
@@ -172,8 +186,10 @@ fn a_voter_does_not_retract_an_acceptance() {
 
 #[test]
 fn a_proposal_that_is_outbid_while_being_accepted_has_an_unknown_outcome() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
-    let (mut effects, mut mine) = (Vec::new(), change(ballot(1, 1), &first, 1..=3, "mine"));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
+    let mut effects = Vec::new();
+    let mut mine = change(ballot(1, 1), &first, 1..=3, "mine");
     mine.start(&mut effects);
     for effect in std::mem::take(&mut effects) {
         let ProposerEffect::Send(request) = effect else { panic!("{effect:?}") };
@@ -192,8 +208,10 @@ fn a_proposal_that_is_outbid_while_being_accepted_has_an_unknown_outcome() {
 
 #[test]
 fn only_those_that_did_not_answer_are_asked_again() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=5));
-    let (mut effects, mut proposer) = (Vec::new(), Proposer::read(ballot(1, 1), first));
+    let mut cluster = Cluster::new();
+    let first = first(1..=5);
+    let mut effects = Vec::new();
+    let mut proposer = Proposer::read(ballot(1, 1), first);
     proposer.start(&mut effects);
     let ProposerEffect::Send(request) = effects[1].clone() else { panic!("not sent") };
     let reply = cluster.ask(request).expect("a promise");

@@ -74,7 +74,8 @@ fn checked(body: &[u8]) -> Vec<u8> {
 
 /// What is accepted keeps its bytes, and no bytes are both a value and a state.
 fn takes_only_its_own(bytes: &[u8]) {
-    let (value, state) = (Value::decode(bytes), State::decode(bytes));
+    let value = Value::decode(bytes);
+    let state = State::decode(bytes);
     assert!(value.is_err() || state.is_err());
     if let Ok(value) = value {
         assert_eq!(value.encode(), bytes);
@@ -109,7 +110,8 @@ proptest! {
     #[long]
     #[test]
     fn damage_is_noticed(at: Index, bit in 0..8_u8, length: Index) {
-        let (value, state) = (sample_value().encode(), sample_state().encode());
+        let value = sample_value().encode();
+let state = sample_state().encode();
         for good in [value, state] {
             let mut bytes = good.clone();
             bytes[at.index(good.len())] ^= 1 << bit;

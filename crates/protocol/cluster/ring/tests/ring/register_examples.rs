@@ -5,7 +5,8 @@ use dynamo_ring::register::{AttemptOutcome, Change, Proposer, RegisterError};
 
 #[test]
 fn a_change_is_one_version_more() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=3, "second")));
     assert_eq!((second.version(), second.payload(), second.voters()), (2, &b"second"[..], &voters(1..=3)[..]));
     assert!(second.is_newer(&first) && !first.is_newer(&second) && !second.is_newer(&second));
@@ -13,7 +14,8 @@ fn a_change_is_one_version_more() {
 
 #[test]
 fn of_two_changes_of_one_version_the_later_is_outdated() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=3, "second")));
     let late = cluster.run(change(ballot(2, 2), &first, 1..=3, "another"));
     assert_eq!(late, AttemptOutcome::Outdated { current: second });
@@ -21,7 +23,8 @@ fn of_two_changes_of_one_version_the_later_is_outdated() {
 
 #[test]
 fn a_change_of_a_version_known_to_be_old_is_refused_without_asking() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=3, "second")));
     let old = Change { expected_version: 1, voters: voters(1..=3), payload: b"another".to_vec() };
     let outcome = cluster.run(Proposer::change(ballot(2, 2), second.clone(), old).expect("a change"));
@@ -38,7 +41,8 @@ fn a_change_of_a_version_that_is_not_known_is_refused() {
 
 #[test]
 fn a_half_accepted_value_is_finished_first() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     cluster.forget(2..=3);
     let half = cluster.run(change(ballot(1, 1), &first, 1..=3, "half"));
     let AttemptOutcome::Unknown { value: half, by: None } = half else { panic!("{half:?}") };
@@ -52,7 +56,8 @@ fn a_half_accepted_value_is_finished_first() {
 
 #[test]
 fn a_half_accepted_value_that_a_majority_never_saw_may_be_forgotten() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     cluster.forget(2..=3);
     cluster.run(change(ballot(1, 1), &first, 1..=3, "half"));
     cluster.forget([]);
@@ -67,7 +72,8 @@ fn a_half_accepted_value_that_a_majority_never_saw_may_be_forgotten() {
 /// value.
 #[test]
 fn of_two_half_accepted_values_the_later_is_finished() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=5));
+    let mut cluster = Cluster::new();
+    let first = first(1..=5);
     cluster.forget(2..=5);
     cluster.run(change(ballot(1, 1), &first, 1..=5, "early"));
     cluster.silence([1]);
@@ -81,7 +87,8 @@ fn of_two_half_accepted_values_the_later_is_finished() {
 
 #[test]
 fn a_change_tried_again_after_its_value_was_made_is_reported_so() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     cluster.forget(2..=3);
     cluster.run(change(ballot(1, 1), &first, 1..=3, "mine"));
     cluster.forget([]);
@@ -96,7 +103,8 @@ fn a_change_tried_again_after_its_value_was_made_is_reported_so() {
 
 #[test]
 fn a_read_of_what_is_known_proposes_nothing() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     assert_eq!(cluster.run(Proposer::read(ballot(1, 1), first.clone())), AttemptOutcome::Chosen(first.clone()));
     assert_eq!((cluster.asked.len(), cluster.accepts_sent()), (3, 0));
     let second = chosen(cluster.run(change(ballot(2, 1), &first, 1..=3, "second")));
@@ -106,7 +114,8 @@ fn a_read_of_what_is_known_proposes_nothing() {
 
 #[test]
 fn a_proposer_several_changes_behind_follows_the_voters() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let mut newest = first.clone();
     for (counter, ids) in [(1, 2..=4), (2, 4..=6), (3, 7..=9)] {
         newest = chosen(cluster.run(change(ballot(counter, 1), &newest, ids, "moved")));
@@ -118,7 +127,8 @@ fn a_proposer_several_changes_behind_follows_the_voters() {
 
 #[test]
 fn one_voter_alone_can_be_replaced() {
-    let (mut cluster, first) = (Cluster::new(), first([1]));
+    let mut cluster = Cluster::new();
+    let first = first([1]);
     let second = chosen(cluster.run(change(ballot(1, 3), &first, [2], "second")));
     cluster.silence([1]);
     let third = chosen(cluster.run(change(ballot(2, 3), &second, [2], "third")));
@@ -128,7 +138,8 @@ fn one_voter_alone_can_be_replaced() {
 /// The voter accepted what the previous voters chose, and not yet what came after.
 #[test]
 fn a_lagging_voter_sets_no_proposer_back() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     let second = chosen(cluster.run(change(ballot(1, 1), &first, 1..=4, "second")));
     cluster.forget([4]);
     let third = chosen(cluster.run(change(ballot(2, 1), &second, 4..=6, "third")));
@@ -139,7 +150,8 @@ fn a_lagging_voter_sets_no_proposer_back() {
 /// Voters 2 and 3 are lost, and 4 and 5 take their places.
 #[test]
 fn a_recovery_needs_all_its_voters_and_overtakes_what_the_lost_ones_have_left() {
-    let (mut cluster, first) = (Cluster::new(), first(1..=3));
+    let mut cluster = Cluster::new();
+    let first = first(1..=3);
     cluster.forget(2..=3);
     cluster.run(change(ballot(5, 2), &first, 1..=3, "half"));
     cluster.forget([]);

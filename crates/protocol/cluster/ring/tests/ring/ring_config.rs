@@ -124,11 +124,14 @@ fn a_node_that_owned_nothing_for_a_while_votes_under_its_old_incarnation_when_it
 
 #[test]
 fn disks_that_are_emptied_during_a_change_vote_under_their_new_incarnations() {
-    let (ring_config, leaves, joins) = (first(2), NodeId(2), NodeId(3));
+    let ring_config = first(2);
+    let leaves = NodeId(2);
+    let joins = NodeId(3);
     let owned = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
     let steps = vec![owned.map(|partition| Move { partition, to: joins }).collect()];
-    let (what, members, incarnations) =
-        ("3 for 2".into(), vec![member(1), member(3)], [(leaves, 20), (joins, 30)].into());
+    let what = "3 for 2".into();
+    let members = vec![member(1), member(3)];
+    let incarnations = [(leaves, 20), (joins, 30)].into();
     let begun = ring_config
         .begin(2, Proposed { what, members, steps, lost: vec![], accept_loss: false, incarnations })
         .unwrap();
@@ -160,7 +163,8 @@ fn incarnations_that_the_planner_does_not_know_are_filled_in_or_the_change_is_re
     let leave = |lost: Vec<NodeId>| {
         let moves = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id == leaves);
         let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
-        let (members, incarnations) = ((1..=3).map(member).collect(), BTreeMap::from([(leaves, 0)]));
+        let members = (1..=3).map(member).collect();
+        let incarnations = BTreeMap::from([(leaves, 0)]);
         let what = "node-4 leaves".into();
         ring_config
             .begin(2, Proposed { what, members, steps: vec![moves], lost, accept_loss: false, incarnations })
@@ -211,7 +215,8 @@ fn an_emptied_disk_votes_under_its_new_incarnation_and_the_old_one_is_gone() {
 #[test]
 fn a_node_that_left_is_awaited_until_released_and_other_outsiders_are_refused() {
     let ring_config = first(5);
-    let (leaves, dies) = (NodeId(4), NodeId(5));
+    let leaves = NodeId(4);
+    let dies = NodeId(5);
     let members: Vec<Member> = (1..=3).map(member).collect();
     let moves = ring_config.ring().partitions().iter().filter(|at| ring_config.ring().owner(*at).id >= leaves);
     let moves = moves.map(|partition| Move { partition, to: NodeId(u128::from(partition.0 % 3) + 1) }).collect();
@@ -308,7 +313,8 @@ fn accept_loss_is_part_of_the_change_and_of_its_format() {
         let proposed = Proposed { lost: vec![NodeId(2)], accept_loss, ..join(&ring_config, &[3, 9], 1) };
         ring_config.begin(2, proposed).unwrap()
     };
-    let (plain, accepts) = (kept(&begun(false)), kept(&begun(true)));
+    let plain = kept(&begun(false));
+    let accepts = kept(&begun(true));
     assert_eq!((plain.change().unwrap().accept_loss, accepts.change().unwrap().accept_loss), (false, true));
     assert_eq!((plain.encode()[1], accepts.encode()[1]), (1, 3), "a change without a loss is what older nodes read");
     let switched = kept(&accepts.switch_epoch().unwrap());

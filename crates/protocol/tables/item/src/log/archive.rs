@@ -136,9 +136,11 @@ fn change_cursor<D: Draft>(
     draft: &mut D,
     &WindowRequest { table, window, step }: &WindowRequest,
 ) -> Result<ResolvedLog, D::Failure> {
-    let (before, is_dropped) = (load(draft, table)?, draft.count(table.drop_marker()).items > 0);
+    let before = load(draft, table)?;
+    let is_dropped = draft.count(table.drop_marker()).items > 0;
     let mut state = before.clone();
-    let (list, last) = (&mut state.cursors.list, state.head.last);
+    let list = &mut state.cursors.list;
+    let last = state.head.last;
     match step {
         CursorStep::Begin if !is_dropped && before.cursor(window).is_none() => {
             list.retain(|cursor| !cursor.consumer.is(Reader::Span));

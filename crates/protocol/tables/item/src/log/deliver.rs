@@ -8,7 +8,8 @@ use crate::{Draft, IfDamaged, Item};
 
 pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result<(), D::Failure> {
     for run in shipments.chunk_by(|one, next| (one.index, one.from) == (next.index, next.from)) {
-        let (index, source) = (run[0].index, run[0].position_key());
+        let index = run[0].index;
+        let source = run[0].position_key();
         if draft.count(index.drop_marker()).items > 0 {
             continue;
         }

@@ -61,8 +61,8 @@ impl Appender {
         let others = cursors.list.iter().filter(|cursor| cursor.is_fed()).map(|cursor| cursor.position);
         let slowest = others.chain(cursors.is_new.then_some(0)).min().unwrap_or(self.head.last);
         // It takes all entries for equally large, so that it need not read them.
-        let (behind, entries) =
-            (self.head.last.saturating_sub(slowest), self.head.last.saturating_sub(cursors.trimmed));
+        let behind = self.head.last.saturating_sub(slowest);
+        let entries = self.head.last.saturating_sub(cursors.trimmed);
         let is_full = u128::from(behind) * u128::from(size.bytes) >= u128::from(BYTES_MAX) * u128::from(entries.max(1));
         if is_full { Err(Error::Behind.into()) } else { Ok(()) }
     }
@@ -75,7 +75,8 @@ impl Appender {
 
     /// The time for a change or a lock: the cluster's time, but above the log's clock and the partition's.
     pub fn next_time<D: Draft>(&self, draft: &mut D) -> Result<u64, D::Failure> {
-        let (now, round_us) = (draft.clock(), archive::clock(draft)?);
+        let now = draft.clock();
+        let round_us = archive::clock(draft)?;
         let time_us = now.us.max(self.head.clock_us.max(round_us).saturating_add(1));
         if !now.vouches_for(time_us) && self.is_archived(draft)? {
             // Wrong clocks may have put the log ahead at any time since the archiver's last round.
@@ -112,7 +113,8 @@ pub(crate) fn load<D: Draft>(draft: &mut D, table: TableId) -> Result<LogState, 
 
 pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, action: &LogAction) -> Result<LogState, D::Failure> {
     let before = load(draft, table)?;
-    let (mut state, log) = (before.clone(), table.log());
+    let mut state = before.clone();
+    let log = table.log();
     match action {
         LogAction::Subscribe(consumers) => subscribe(&mut state, consumers, draft.count(table).items > 0),
         LogAction::Unsubscribe(gone) => {

@@ -79,8 +79,10 @@ pub(crate) fn act<D: Draft>(draft: &mut D, table: TableId, step: &RegionStep) ->
 }
 
 fn round<D: Draft>(draft: &mut D, table: TableId, request: &Round) -> Result<Rounded, D::Failure> {
-    let (stored, before) = (fence(draft, table)?, load(draft, table)?);
-    let (mut state, has_locks) = (before.clone(), draft.count(table.locks()).items > 0);
+    let stored = fence(draft, table)?;
+    let before = load(draft, table)?;
+    let mut state = before.clone();
+    let has_locks = draft.count(table.locks()).items > 0;
     let found = match stored {
         Some(found) if found.generation >= request.generation => found,
         older => {
@@ -129,7 +131,8 @@ fn begin_generation(state: &mut LogState, request: &Round) {
     let links = Vec::from_iter(request.links.iter().map(|progress| cursor(progress.link)));
     state.cursors.list.retain(|cursor| !cursor.consumer.is(Reader::Link));
     state.cursors.list.extend(links);
-    (state.head.last, state.head.is_on) = (last, state.cursors.is_new || !state.cursors.list.is_empty());
+    state.head.last = last;
+    state.head.is_on = state.cursors.is_new || !state.cursors.list.is_empty();
 }
 
 /// What a partition does with another region's version.

@@ -19,14 +19,18 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
     let Some(Shipment { index: stream, put: Some((key, _)), .. }) = shipments.first() else {
         return Err(Error::Invalid.into());
     };
-    let (stream, shard) = (*stream, u64::decode(key.partition_key.clone()).ok_or(Error::Invalid)?);
+    let stream = *stream;
+    let shard = u64::decode(key.partition_key.clone()).ok_or(Error::Invalid)?;
     if draft.count(stream.drop_marker()).items > 0 {
         return Ok(());
     }
     // Only closed shards are removed. Do not create a missing one, because no reader would look there.
     let mut state = load(draft, stream, shard)?.filter(|state| !state.is_closed).ok_or(Error::ShardClosed)?;
-    let (before, time_us) = (state.last, state.time_us.max(draft.clock().late_us));
-    let (mut chunk, mut bytes, mut last_us) = (Chunk { time_us, records: Vec::new() }, 0, state.time_us);
+    let before = state.last;
+    let time_us = state.time_us.max(draft.clock().late_us);
+    let mut chunk = Chunk { time_us, records: Vec::new() };
+    let mut bytes = 0;
+    let mut last_us = state.time_us;
     for Shipment { index, from, position, put, .. } in shipments {
         let (_, record) = put.as_ref().filter(|(other, _)| *index == stream && other == key).ok_or(Error::Invalid)?;
         match state.sources.binary_search_by_key(from, |(partition, _)| *partition) {
@@ -39,10 +43,13 @@ pub(crate) fn deliver<D: Draft>(draft: &mut D, shipments: &[Shipment]) -> Result
         last_us = own.time_us.clamp(last_us, time_us);
         let redated = (own.time_us != last_us).then(|| Record { time_us: last_us, ..own }.encode());
         chunk.records.push(redated.unwrap_or_else(|| record.clone()));
-        (state.last, state.bytes, bytes) = (state.last + 1, state.bytes + record.len() as u64, bytes + record.len());
+        state.last += 1;
+        state.bytes = state.bytes + record.len() as u64;
+        bytes = bytes + record.len();
         if bytes >= CHUNK_BYTES || (state.last + 1).is_multiple_of(GROUP) {
             store(draft, stream, &chunk_key(shard, state.last), &chunk)?;
-            (chunk.records, bytes) = (Vec::new(), 0);
+            chunk.records = Vec::new();
+            bytes = 0;
         }
     }
     if !chunk.records.is_empty() {

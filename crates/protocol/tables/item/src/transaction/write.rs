@@ -52,7 +52,9 @@ fn lock<D: Draft>(
     let own =
         |lock: &Option<Locked>| lock.as_ref().filter(|lock| lock.attempt.id == attempt.id).map(|lock| lock.number);
     let known = held.first().and_then(own).filter(|number| held.iter().all(|lock| own(lock) == Some(*number)));
-    let (mut findings, mut pendings, mut bytes) = (Vec::with_capacity(intents.len()), Vec::new(), 0);
+    let mut findings = Vec::with_capacity(intents.len());
+    let mut pendings = Vec::new();
+    let mut bytes = 0;
     for (Intent { table, key, mutation }, held) in intents.iter().zip(held) {
         if is_dropped(draft, *table) {
             return Err(Error::Dropped.into());
@@ -103,7 +105,8 @@ fn horizon<D: Draft>(draft: &mut D) -> Result<u64, D::Failure> {
 
 /// `None` if the attempt is too old: its transaction may have had a decision that is forgotten.
 fn decide<D: Draft>(draft: &mut D, request: &Decided) -> Result<Option<Decided>, D::Failure> {
-    let (key, began_ms) = (request.attempt.decision_key(), request.attempt.began_ms);
+    let key = request.attempt.decision_key();
+    let began_ms = request.attempt.began_ms;
     let decided = match draft.get(TableId::DECISIONS, &key, IfDamaged::Fail)?.map(decode::<Decided>).transpose()? {
         Some(decided) if decided.attempt.began_ms >= began_ms => return Ok(Some(decided)),
         // This attempt loses its locks because of the decision. So the horizon has to pass it too.
@@ -121,7 +124,9 @@ fn unlock<D: Draft>(
     commit_us: Option<u64>,
     items: &[(TableId, Key)],
 ) -> Result<Response, D::Failure> {
-    let (mut passed, mut ended, mut bytes) = (0, 0, 0);
+    let mut passed = 0;
+    let mut ended = 0;
+    let mut bytes = 0;
     for (table, key) in items {
         if bytes >= UNLOCK_BYTES {
             break;
@@ -141,7 +146,8 @@ fn unlock<D: Draft>(
                 (Some(Item { version: draft.position(), value, index_keys, write_timestamp_us: 0 }), us)
             }
         };
-        let (is_dropped, mut log) = (is_dropped(draft, *table), Appender::open(draft, *table)?);
+        let is_dropped = is_dropped(draft, *table);
+        let mut log = Appender::open(draft, *table)?;
         // The archive of a deleted table needs the change, or it would have half of the transaction.
         if is_dropped && !log.as_ref().map_or(Ok(false), |log| log.is_archived(draft))? {
             continue;

@@ -128,7 +128,8 @@ async fn clock_record(backend: &dyn Backend, partition: u16, key: Key) -> Result
 /// Another archive's window would take that for a rollback, and end.
 async fn check_clock(backend: &dyn Backend, partition: u16, archived_us: u64) -> Result<bool> {
     let Some(record) = clock_record(backend, partition, CLOCK).await? else { return Ok(archived_us == 0) };
-    let (now, condition) = (backend.wall_clock(), Condition::Version(record.version));
+    let now = backend.wall_clock();
+    let condition = Condition::Version(record.version);
     let clock_us: u64 = log::decode(record)?;
     if archived_us == 0 && now.is_far_behind(clock_us) {
         let set_back = (CLOCK, Mutation::Put { condition, value: now.us.encode() });
@@ -155,7 +156,9 @@ pub fn collect(
         }
         let logs = requests.iter().map(|(request, _)| *request).collect();
         let Resolved { mut clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
-        let (mut resolved_us, mut room, mut logs) = (Some(clock_us), RESPONSE_BYTES, Vec::new());
+        let mut resolved_us = Some(clock_us);
+        let mut room = RESPONSE_BYTES;
+        let mut logs = Vec::new();
         for ((request, after), ResolvedLog { mut state, has_locks, is_dropped }) in requests.into_iter().zip(found) {
             let log = LogAccess { way: Way::Asking(backend), partition, table: request.table };
             if has_locks && state.cursor(request.window).is_some() {
@@ -179,7 +182,8 @@ pub fn collect(
                 log.trim(state).await.ok();
             }
         }
-        let (uncertainties, now) = (clock_record(backend, partition, UNCERTAINTIES).await?, backend.wall_clock());
+        let uncertainties = clock_record(backend, partition, UNCERTAINTIES).await?;
+        let now = backend.wall_clock();
         let report = ClockReport {
             is_rolled_back: false,
             ahead_us: if now.is_far_behind(clock_us) { clock_us - now.us } else { 0 },
@@ -197,7 +201,8 @@ async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: 
         if entries.records < entries.end - run.last {
             return Ok(None);
         }
-        (run.last, *room) = (entries.end, room.saturating_sub(entries.bytes));
+        run.last = entries.end;
+        *room = room.saturating_sub(entries.bytes);
         run.changes.extend(entries.list.into_iter().filter_map(|(position, entry)| match entry {
             Entry::Changed(log::Change { key, new: value, time_us, .. }) => {
                 Some(Archived { position, time_us, key, value })
@@ -212,7 +217,8 @@ async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: 
 pub async fn count(backend: &dyn Backend, table: TableId) -> Result<Count> {
     let request = |partition| Request { partition, table, consistent: true, action: Action::Count };
     let requests = backend.partitions().iter().map(|each| request(each.0)).collect();
-    let (mut responses, mut sum) = (send_all(backend, requests, CONCURRENCY), Count::default());
+    let mut responses = send_all(backend, requests, CONCURRENCY);
+    let mut sum = Count::default();
     while let Some((_, response)) = responses.next().await {
         let count = response.count()?;
         sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };

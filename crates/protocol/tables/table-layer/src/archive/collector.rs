@@ -154,16 +154,20 @@ impl Collector {
     /// Between two rounds: ends all windows, and forgets their times.
     pub fn fork(&mut self) {
         Vec::from_iter(self.windows.keys().copied()).into_iter().for_each(|window| self.leave(window));
-        (self.clock_us, self.at_least_us, self.archived_us) = (0, 0, 0);
+        self.clock_us = 0;
+        self.at_least_us = 0;
+        self.archived_us = 0;
     }
 
     /// Between two rounds: follows a new window, or one that an earlier collector has begun.
     pub fn follow(&mut self, window: TableId, table: TableId, losses: u64, is_new: bool) {
         let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
-        let (reached, (runs, final_logs, deleted_us, broken)) = (vec![None; self.partitions], Default::default());
+        let reached = vec![None; self.partitions];
+        let (runs, final_logs, deleted_us, broken) = Default::default();
         // A request names a table only once, and the new window takes the old one's cursors away.
         self.leaving.retain(|(_, id)| *id != table);
-        let (rounds, unsettled_us) = (0, Some(u64::MAX));
+        let rounds = 0;
+        let unsettled_us = Some(u64::MAX);
         let followed =
             Followed { table, losses, steps, reached, runs, final_logs, deleted_us, broken, rounds, unsettled_us };
         self.windows.insert(window, followed);
@@ -192,7 +196,8 @@ impl Collector {
 
     /// Takes a partition's response. Returns whether the round is done with the partition.
     pub fn on_collected(&mut self, partition: u16, (collected, report): (Collected, ClockReport)) -> bool {
-        let (at, is_done) = (usize::from(partition), collected.resolved_us.is_some());
+        let at = usize::from(partition);
+        let is_done = collected.resolved_us.is_some();
         assert!(collected.logs.len() >= self.windows.len(), "the answer fits its request");
         if self.windows.values().any(|window| collected.losses > window.losses) {
             self.fork = Some(WindowEnd::Loss);
@@ -268,7 +273,8 @@ impl Collector {
         if !segment.windows.is_empty() {
             self.archived_us = self.archived_us.max(segment.until_us);
         }
-        let (uncertainties, ahead_us) = (std::mem::take(&mut self.uncertainties), std::mem::take(&mut self.ahead_us));
+        let uncertainties = std::mem::take(&mut self.uncertainties);
+        let ahead_us = std::mem::take(&mut self.ahead_us);
         let round = Round { segment, clock_us: self.clock_us, ended, uncertainties, ahead_us };
         if self.fork.take().is_some() && !round.ended.is_empty() {
             self.fork();

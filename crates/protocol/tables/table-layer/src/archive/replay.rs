@@ -64,7 +64,8 @@ impl Replay {
             let log = log.ok_or(Break::Gap)?;
             for change in &run.changes {
                 if change.position > log.reached {
-                    (log.changed, log.newest_us) = (change.position, log.newest_us.max(change.time_us));
+                    log.changed = change.position;
+                    log.newest_us = log.newest_us.max(change.time_us);
                     changes.extend((change.time_us <= self.time_us).then_some(change));
                 } else if change.time_us > log.newest_us {
                     return Err(Break::Rollback);

@@ -56,7 +56,8 @@ impl<'a> LogAccess<'a> {
     }
 
     fn query(self, from: Key, until: Option<Bytes>, items: u64) -> BoxFuture<'a, Result<Response, Error>> {
-        let (Key { partition_key, sort_key: from }, backward) = (from, false);
+        let Key { partition_key, sort_key: from } = from;
+        let backward = false;
         let size = PageSize { items: items as u32, bytes: PAGE_BYTES as u32 };
         self.request(self.table.log(), Action::Query(Query { partition_key, index: None, from, until, backward, size }))
     }
@@ -102,7 +103,8 @@ impl<'a> LogAccess<'a> {
             let (records, end) = self.records(first, last).await?;
             for (position, record) in records {
                 entries.end = position;
-                (entries.bytes, entries.records) = (entries.bytes + record.value.len(), entries.records + 1);
+                entries.bytes = entries.bytes + record.value.len();
+                entries.records += 1;
                 match log::decode(record)? {
                     Entry::Listed { consumer, .. } if only.is_some_and(|only| only != consumer) => {}
                     Entry::Listed { consumer, keys } => {

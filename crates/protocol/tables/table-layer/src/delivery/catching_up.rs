@@ -65,7 +65,8 @@ async fn deliver<'a, S: TableSchema>(backend: &'a dyn Backend, backlogs: Vec<Bac
     let logs = stream::iter(backlogs).map(move |backlog| stream::unfold(backlog, next).boxed()).boxed();
     let mut pages = logs.flatten_unordered(READS_IN_FLIGHT).boxed();
     loop {
-        let (mut cargo, mut bytes) = (Cargo::new(), 0);
+        let mut cargo = Cargo::new();
+        let mut bytes = 0;
         while bytes < CARGO_BYTES
             && let Some(page) = pages.next().await
         {

@@ -96,7 +96,9 @@ impl<S> Feed<S> {
     pub fn end_turn(&mut self, sending: Sending<S>) {
         let confirmed = sending.confirmed();
         while self.marks.pop_front_if(|(position, _)| *position <= confirmed).is_some() {}
-        (self.sending, self.retry_ms, self.problem) = (Some(sending), 0, None);
+        self.sending = Some(sending);
+        self.retry_ms = 0;
+        self.problem = None;
     }
 
     /// The entries that a target may lack, and how long the first one has waited.

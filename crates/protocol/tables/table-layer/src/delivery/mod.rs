@@ -110,7 +110,8 @@ impl<S: TableSchema> Delivery<S> {
 
     /// The delivery of each table's logs.
     pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
-        let (state, mut reports) = (self.state.lock(), BTreeMap::new());
+        let state = self.state.lock();
+        let mut reports = BTreeMap::new();
         for feed in state.feeds.values() {
             let Some(sending) = feed.sending.as_ref().filter(|sending| !sending.consumers.is_empty()) else { continue };
             let table = &sending.table.name;

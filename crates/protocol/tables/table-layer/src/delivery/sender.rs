@@ -79,19 +79,24 @@ impl Room {
 
 impl<S: TableSchema> Work<'_, S> {
     pub async fn deliver(&self) {
-        let (mut timeout_ms, mut changed_ms) = (*TIMEOUT_MS.start(), 0);
+        let mut timeout_ms = *TIMEOUT_MS.start();
+        let mut changed_ms = 0;
         loop {
             self.delivery.has_news.wait().await;
-            let (mut pause_ms, mut was_answered, full) = (0, true, self.backend.full_partitions());
+            let mut pause_ms = 0;
+            let mut was_answered = true;
+            let full = self.backend.full_partitions();
             for uses_reserve in [false, true] {
                 let is_chosen = |partition| full.contains(&partition) == uses_reserve;
                 let (its_pause_ms, its_answered) = self.round(timeout_ms, uses_reserve, &is_chosen).await;
-                (pause_ms, was_answered) = (pause_ms.max(its_pause_ms), was_answered && its_answered);
+                pause_ms = pause_ms.max(its_pause_ms);
+                was_answered = was_answered && its_answered;
             }
             let now_ms = self.backend.now_ms();
             if !was_answered || now_ms >= changed_ms + CALM_MS {
                 let wanted_ms = if was_answered { timeout_ms / 2 } else { timeout_ms * 2 };
-                (timeout_ms, changed_ms) = (wanted_ms.clamp(*TIMEOUT_MS.start(), *TIMEOUT_MS.end()), now_ms);
+                timeout_ms = wanted_ms.clamp(*TIMEOUT_MS.start(), *TIMEOUT_MS.end());
+                changed_ms = now_ms;
             }
             if pause_ms > 0 {
                 self.backend.sleep(pause_ms).await;
@@ -110,7 +115,9 @@ impl<S: TableSchema> Work<'_, S> {
         if due.is_empty() {
             return (0, true);
         }
-        let (room, wanted, began_ms) = (Room::new(due.len()), due.len(), self.backend.now_ms());
+        let room = Room::new(due.len());
+        let wanted = due.len();
+        let began_ms = self.backend.now_ms();
         let reads = stream::iter(due).take_while(|_| ready(room.is_left()));
         let reads = reads.map(|id| self.read(id, &down, &room)).buffer_unordered(CONCURRENCY).boxed();
         let (feed_rounds, all_read) = while_answered(self.backend, timeout_ms, reads).await;
@@ -140,7 +147,8 @@ impl<S: TableSchema> Work<'_, S> {
             targets.retain(|target| down.contains(target) || failures.contains_key(target));
             sending.advance(end, &down, &targets);
             self.with_feed(id, ballot, |feed| feed.end_turn(sending));
-            (entries, has_more) = (entries + read as u64, has_more || is_cut);
+            entries = entries + read as u64;
+            has_more = has_more || is_cut;
         }
         if failures.values().any(|why| *why == Error::ShardClosed.into()) {
             self.delivery.has_stranger.raise();
@@ -160,7 +168,8 @@ impl<S: TableSchema> Work<'_, S> {
 
     /// The feeds of the chosen partitions that have something to do, and the targets that are down for them.
     fn due(&self, uses_reserve: bool, is_chosen: &dyn Fn(u16) -> bool) -> (Vec<FeedId>, BTreeSet<Target>) {
-        let (now_ms, state) = (self.backend.now_ms(), self.delivery.state.lock());
+        let now_ms = self.backend.now_ms();
+        let state = self.delivery.state.lock();
         let down = state.down.keys().filter(|(_, its)| *its == uses_reserve).map(|(target, _)| *target).collect();
         let chosen = state.feeds.iter().filter(|((partition, _), _)| is_chosen(*partition));
         let due = chosen.filter(|(_, feed)| feed.retry_ms <= now_ms && feed.wants_turn(&down));
@@ -180,7 +189,8 @@ impl<S: TableSchema> Work<'_, S> {
             let mut state = self.delivery.state.lock();
             let feed = state.feeds.get_mut(&id)?;
             // Only the end of the turn takes this back, because the round may not wait for it.
-            (feed.turn_ms, feed.retry_ms) = (now_ms, now_ms + RETRY_MS);
+            feed.turn_ms = now_ms;
+            feed.retry_ms = now_ms + RETRY_MS;
             let sending = feed.sending.clone().filter(|_| !feed.is_outdated);
             (feed.ballot, sending, std::mem::take(&mut feed.is_unsure))
         };
@@ -223,7 +233,8 @@ impl<S: TableSchema> Work<'_, S> {
                 feed.stored = stored;
             }
             if is_new {
-                (feed.sending, feed.is_outdated) = (Some(sending.clone()), false);
+                feed.sending = Some(sending.clone());
+                feed.is_outdated = false;
             }
             (sending, feed.last)
         }))
@@ -246,7 +257,9 @@ impl<S: TableSchema> Work<'_, S> {
         if !room.is_left() {
             page = Entries { end: sending.start(down), ..Entries::default() };
         }
-        let (mut shipments, mut targets, partitions) = (Vec::new(), BTreeSet::new(), self.backend.partitions());
+        let mut shipments = Vec::new();
+        let mut targets = BTreeSet::new();
+        let partitions = self.backend.partitions();
         for &(consumer, first) in sending.consumers.iter() {
             let packer = Packer { table: &sending.table, partitions, consumer, from: partition };
             let entries = page.list.iter().filter(|(position, _)| *position > first);
@@ -259,7 +272,8 @@ impl<S: TableSchema> Work<'_, S> {
         }
         let shipped: usize = shipments.iter().map(|(_, shipment)| shipment.bytes() + ENTRY_BYTES).sum();
         room.taken.fetch_add(page.bytes + shipped, Ordering::Relaxed);
-        let (end, entries) = (page.end, page.list.len());
+        let end = page.end;
+        let entries = page.list.len();
         Ok(FeedRound { id, ballot, sending, end, entries, has_more: end < last, shipments, targets })
     }
 
@@ -291,7 +305,8 @@ impl<S: TableSchema> Work<'_, S> {
             for ((_, log), feed) in &mut self.delivery.state.lock().feeds {
                 let used = feed.sending.as_ref().map(|sending| sending.table.version);
                 if versions.get(log).is_some_and(|version| used != Some(*version)) {
-                    (feed.retry_ms, feed.is_outdated) = (0, true);
+                    feed.retry_ms = 0;
+                    feed.is_outdated = true;
                 }
             }
             self.delivery.has_news.raise();

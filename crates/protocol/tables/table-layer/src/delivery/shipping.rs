@@ -77,7 +77,8 @@ impl<S: TableSchema> Packer<'_, S> {
         };
         let delete = old_key.filter(|old| put.as_ref().is_none_or(|(new, _)| old != new));
         let target = |key: &Key| Target { partition: partition_of(self.partitions, &key.partition_key), shard: None };
-        let (leaves, enters) = (delete.as_ref().map(target), put.as_ref().map(|(key, _)| target(key)));
+        let leaves = delete.as_ref().map(target);
+        let enters = put.as_ref().map(|(key, _)| target(key));
         let shipment = |delete, put| Shipment { index: self.consumer.id, from: self.from, position, delete, put };
         match (leaves, enters) {
             (Some(leaves), Some(enters)) if leaves != enters => {
@@ -93,7 +94,8 @@ impl<S: TableSchema> Packer<'_, S> {
 pub(crate) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>, uses_reserve: bool) -> Result<()> {
     let mut rest = all.into_iter().peekable();
     loop {
-        let (mut shipments, mut bytes) = (Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS)), 0);
+        let mut shipments = Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS));
+        let mut bytes = 0;
         while let Some(shipment) = rest.next_if(|next| {
             let continues =
                 |last: &Shipment| (last.index, last.from, last.position) == (next.index, next.from, next.position);
@@ -160,7 +162,8 @@ impl<'a, S: TableSchema> Backlog<'a, S> {
         delivered: u64,
     ) -> Result<Option<Self>> {
         let state = LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.state().await?;
-        let (packer, last) = (Packer { table, partitions: backend.partitions(), consumer, from }, state.head.last);
+        let packer = Packer { table, partitions: backend.partitions(), consumer, from };
+        let last = state.head.last;
         let after = stored_position(&state, consumer).map(|stored| stored.max(delivered));
         Ok(after.filter(|after| *after < last).map(|after| Backlog { packer, after, last }))
     }

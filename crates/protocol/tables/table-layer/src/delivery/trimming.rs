@@ -104,7 +104,9 @@ impl<S: TableSchema> Work<'_, S> {
 /// `None` if the log is as it should be.
 fn plan<S>(id: FeedId, Feed { ballot, sending, stored, .. }: &Feed<S>) -> Option<Trim<S>> {
     let sending = sending.as_ref()?;
-    let (confirmed, mut positions, mut strangers) = (sending.confirmed(), Vec::new(), Vec::new());
+    let confirmed = sending.confirmed();
+    let mut positions = Vec::new();
+    let mut strangers = Vec::new();
     for cursor in stored.cursors.list.iter().filter(|cursor| cursor.is_fed()) {
         match sending.consumers.iter().any(|(consumer, _)| consumer.id == cursor.consumer) {
             true => positions.extend((cursor.position < confirmed).then_some((cursor.consumer, confirmed))),

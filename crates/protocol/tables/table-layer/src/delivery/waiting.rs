@@ -41,7 +41,8 @@ pub(crate) async fn while_answered<T>(
 ) -> (Vec<T>, bool) {
     let mut collected = Vec::new();
     loop {
-        let (before, mut period) = (collected.len(), results.by_ref().take_until(backend.sleep(timeout_ms)));
+        let before = collected.len();
+        let mut period = results.by_ref().take_until(backend.sleep(timeout_ms));
         while let Some(result) = period.next().await {
             collected.push(result);
         }

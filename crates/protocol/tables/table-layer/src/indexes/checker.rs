@@ -57,7 +57,8 @@ impl Checker {
     pub async fn run<S: TableSchema>(&self, catalog: &Catalog<S>, backend: &dyn TaskBackend) {
         backend.sleep(FIRST_MS).await;
         loop {
-            let (began_ms, tables) = (backend.now_ms(), catalog.pick(|table| !settled(table).is_empty()));
+            let began_ms = backend.now_ms();
+            let tables = catalog.pick(|table| !settled(table).is_empty());
             let has_tables = !tables.is_empty();
             for table in rotated(tables, backend) {
                 self.check_table(&table.name, catalog, backend).await;
@@ -68,7 +69,8 @@ impl Checker {
     }
 
     async fn check_table<S: TableSchema>(&self, name: &Arc<str>, catalog: &Catalog<S>, backend: &dyn TaskBackend) {
-        let (mut led, mut problem) = (rotated(backend.leaderships(), backend), None);
+        let mut led = rotated(backend.leaderships(), backend);
+        let mut problem = None;
         while let Some(table) = catalog.cached(name, backend.now_ms()) {
             let mut report = TaskReport::new(TaskKind::Check, name.clone());
             report.add(Some(Progress { left: led.len() as u64, backlog: 0 }), problem.as_ref());
@@ -174,7 +176,8 @@ impl<S: TableSchema> Check<'_, S> {
     /// An item and an entry do not fit. Mostly a write is on its way. So this delivers the item's log, and has the
     /// pair repaired only if both are still the same.
     async fn look_closer(&self, pair: Pair, item: Option<Item>, entry: Option<Item>) -> Result<()> {
-        let (backend, table) = (self.backend, self.table);
+        let backend = self.backend;
+        let table = self.table;
         let [from, target] =
             [&pair.item_key, &pair.entry_key].map(|key| partition_of(backend.partitions(), &key.partition_key));
         if self.get(table.id, &pair.item_key, true).await? != item {

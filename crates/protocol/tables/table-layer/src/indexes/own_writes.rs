@@ -75,7 +75,8 @@ impl OwnWrites {
         consumer: Consumer,
         partition_key: Option<&[u8]>,
     ) {
-        let (key_hash, noted) = (partition_key.map(key_hash), self.0.lock().noted);
+        let key_hash = partition_key.map(key_hash);
+        let noted = self.0.lock().noted;
         let is_meant = |touch: &Touch| {
             touch.index == consumer.id && key_hash.is_none_or(|hash| hash == touch.key_hash) && touch.number <= noted
         };
@@ -99,7 +100,8 @@ async fn deliver_logs<S: TableSchema>(
 ) {
     let load = |from| load_missing(backend, table, consumer, from);
     let mut loads = stream::iter(logs).map(load).buffer_unordered(READS_IN_FLIGHT).boxed();
-    let (mut cargo, mut bytes) = (Cargo::new(), 0);
+    let mut cargo = Cargo::new();
+    let mut bytes = 0;
     while let Some(loaded) = loads.next().await.filter(|_| bytes < CARGO_BYTES) {
         for (target, shipment) in loaded.unwrap_or_default().0 {
             if only.is_none_or(|only| only == target.partition) {

@@ -94,7 +94,8 @@ async fn run_or_skip(backend: &dyn Backend, wanted: Wanted) -> Result<Run> {
 async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run> {
     let Wanted { table, partition, link, after, last, noted, skips_noted } = wanted;
     // The copy covers the entries up to the noted position, so a gap there does no harm.
-    let (is_noted, log) = (after < noted, LogAccess { way, partition, table });
+    let is_noted = after < noted;
+    let log = LogAccess { way, partition, table };
     if is_noted && skips_noted {
         return Ok(Run { last: noted, ..Run::default() });
     }
@@ -155,7 +156,8 @@ fn digest(item: &Item) -> u64 {
 
 /// See [`Inspection::List`](super::calls::Inspection::List). A page goes on through small partitions.
 pub async fn list(backend: &dyn Backend, table: TableId, from: (u16, Option<Key>)) -> Result<Listed> {
-    let (mut digests, mut next) = (Vec::new(), Some(from));
+    let mut digests = Vec::new();
+    let mut next = Some(from);
     while let Some((partition, after)) = next.take_if(|_| digests.len() < PAGE.items as usize / 2) {
         let (items, end) =
             backend.request(reading(partition, table, Action::Scan { after, size: PAGE })).await.page()?;

@@ -51,7 +51,8 @@ fn key(table: &str, created_ms: u64) -> Key {
 }
 
 async fn request(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
-    let (partition, table) = (catalog::partition(backend), TableId::ENDED_STREAMS);
+    let partition = catalog::partition(backend);
+    let table = TableId::ENDED_STREAMS;
     backend.request(Request { partition, table, consistent: true, action }).await
 }
 

@@ -25,10 +25,12 @@ type Newest<S> = Result<Option<Arc<Table<S>>>>;
 
 /// A new stream, whose first shard is stored. No definition has it yet.
 pub async fn prepare(backend: &dyn Backend, view: View) -> Result<Stream> {
-    let (id, created_ms) = (TableId::of_stream(backend.random()), about_now_ms(backend));
+    let id = TableId::of_stream(backend.random());
+    let created_ms = about_now_ms(backend);
     let name = ShardName { created_ms, number: 0 };
     let first = shards::create(backend, id, name, 0..backend.partitions().get(), Vec::new()).await?;
-    let (phase, losses) = (Phase::Enabling, backend.losses());
+    let phase = Phase::Enabling;
+    let losses = backend.losses();
     Ok(Stream { id: id.0, created_ms, view, phase, is_original: false, losses, shards: vec![first] })
 }
 
@@ -82,7 +84,8 @@ impl<S: TableSchema> PhaseStep<'_, S> {
     }
 
     async fn subscribe(&self) -> Newest<S> {
-        let (way, table) = (Way::Asking(self.backend), self.table);
+        let way = Way::Asking(self.backend);
+        let table = self.table;
         let subscribe = |partition| LogAccess { way, partition, table: table.id }.subscribe(&table.definition);
         let all = stream::iter(self.partitions()).map(subscribe).buffer_unordered(CONCURRENCY).boxed();
         all.try_collect::<Vec<_>>().await?;

@@ -67,8 +67,10 @@ pub async fn records(
     positions: Range<u64>,
     size: PageSize,
 ) -> Result<Option<Vec<Record>>> {
-    let (mut records, mut room) = (Vec::new(), size.bytes);
-    let (mut next, end) = (positions.start, positions.end.min(positions.start + u64::from(size.items)));
+    let mut records = Vec::new();
+    let mut room = size.bytes;
+    let mut next = positions.start;
+    let end = positions.end.min(positions.start + u64::from(size.items));
     while next < end {
         let page = PageSize { items: (end - next) as u32, bytes: room };
         let chunks = chunks(backend, stream, shard, next, page).await?;
@@ -84,7 +86,8 @@ pub async fn records(
                 if record.len() > room as usize && !records.is_empty() {
                     return Ok(Some(records));
                 }
-                (next, room) = (next + 1, room.saturating_sub(record.len() as u32));
+                next += 1;
+                room = room.saturating_sub(record.len() as u32);
                 records.push(Record::decode(record).ok_or(Error::NewerFormat)?);
             }
         }
@@ -101,12 +104,15 @@ pub async fn position_before(
     time_us: u64,
 ) -> Result<u64> {
     // Both bounds lie between two chunks. The chunks up to `low` are older than the time, and those behind `high` not.
-    let (mut low, mut high, mut found) = (state.trimmed, state.last, Vec::new());
+    let mut low = state.trimmed;
+    let mut high = state.last;
+    let mut found = Vec::new();
     while low < high {
         let middle = low + 1 + (high - low) / 2;
         match chunks(backend, stream, shard, middle, PageSize { items: 1, bytes: 1 }).await?.pop() {
             Some((last, chunk)) if chunk.time_us >= time_us => {
-                (high, found) = (last - chunk.records.len() as u64, chunk.records);
+                high = last - chunk.records.len() as u64;
+                found = chunk.records;
             }
             older => low = older.map_or(middle, |(last, _)| last),
         }
@@ -136,7 +142,8 @@ pub(crate) async fn roll_over<S: TableSchema>(
     stream: &Stream,
     parents: &[&Shard],
 ) -> Result<Option<Arc<Table<S>>>> {
-    let (mut positions, mut states) = (BTreeMap::new(), Vec::new());
+    let mut positions = BTreeMap::new();
+    let mut states = Vec::new();
     for parent in parents {
         // Only a loss of disks takes an open shard away, and then the whole stream is replaced.
         let state = change(backend, stream.table(), parent, ShardAction::Close).await?.ok_or(Error::ShardClosed)?;
@@ -155,7 +162,8 @@ pub(crate) async fn roll_over<S: TableSchema>(
         _ if states.iter().any(|state| state.last > 0) => return catalog.read(backend, &table.name).await,
         _ => std::iter::once(0..backend.partitions().get()).collect(),
     };
-    let (mut children, positions) = (Vec::new(), Vec::from_iter(positions));
+    let mut children = Vec::new();
+    let positions = Vec::from_iter(positions);
     for sources in ranges {
         let child = create(backend, stream.table(), parents[0].name, sources, positions.clone()).await?;
         children.push(Shard { parent: Some(parents[0].name), ..child });

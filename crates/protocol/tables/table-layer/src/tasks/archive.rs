@@ -42,7 +42,8 @@ impl<S: TableSchema> Task<S> for ArchiveAge {
                 state.and_then(|state| state.until_us.map(|us| us / 1000).or(is_asked_for().then_some(state.seen_ms)));
             let now_ms = about_now_ms(context.backend);
             let until_ms = until_ms.unwrap_or(now_ms);
-            (self.behind_ms, self.ahead_ms) = (now_ms.saturating_sub(until_ms), until_ms.saturating_sub(now_ms));
+            self.behind_ms = now_ms.saturating_sub(until_ms);
+            self.ahead_ms = until_ms.saturating_sub(now_ms);
             Ok(Step { next: Next::Rest(POLL_MS), ..Step::default() })
         })
     }
@@ -78,8 +79,8 @@ impl<S: TableSchema> Task<S> for LogLimit {
             let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
             let state = log.state().await?;
             let Some(now_ms) = context.backend.cluster_ms() else { return Ok(rest) };
-            let (before, wait_ms) =
-                (std::mem::take(&mut self.seen), if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS });
+            let before = std::mem::take(&mut self.seen);
+            let wait_ms = if self.is_too_large { WAIT_MIN_MS } else { WAIT_MAX_MS };
             for &Cursor { consumer, position, .. } in state.cursors.list.iter().filter(|cursor| !cursor.is_fed()) {
                 let entries =
                     log.entries(position, state.head.last.min(position + GROUP), Some(consumer), 1 << 16).await?;

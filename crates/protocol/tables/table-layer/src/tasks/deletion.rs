@@ -100,7 +100,8 @@ pub(super) struct Marker;
 impl<S: TableSchema> Task<S> for Marker {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let (marker, step) = (context.table.drop_marker(), Step { bytes: DELETION_BYTES, ..Step::default() });
+            let marker = context.table.drop_marker();
+            let step = Step { bytes: DELETION_BYTES, ..Step::default() };
             let Some(age_ms) = marker_age_ms(context, context.table).await? else { return Ok(step) };
             let young_ms = MARKER_MS.saturating_sub(age_ms);
             if young_ms > 0 {

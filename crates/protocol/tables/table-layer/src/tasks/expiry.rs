@@ -52,7 +52,8 @@ impl Expiry {
     async fn read_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let rest = Step { next: Next::Rest(REST_MIN_MS), ..Step::default() };
         let Some(now_ms) = context.backend.cluster_ms() else { return Ok(rest) };
-        let (now, chosen) = (now_ms / 1000, context.leadership.chosen);
+        let now = now_ms / 1000;
+        let chosen = context.leadership.chosen;
         // A client may have switched expiry off while the catalog can't be read.
         let finds_nothing =
             |last: &Pass| last.after.is_none() && last.began_at == Some(chosen) && now <= last.next_seconds;
@@ -75,7 +76,10 @@ impl Expiry {
         let writes = self.counted.replace(chosen.sequence).map_or(0, |counted| chosen.sequence - counted);
         self.prepaid = (self.prepaid + writes).min(context.items);
 
-        let (mut step, mut deletions, mut next_seconds, mut kept) = (Step::default(), Vec::new(), u64::MAX, 0);
+        let mut step = Step::default();
+        let mut deletions = Vec::new();
+        let mut next_seconds = u64::MAX;
+        let mut kept = 0;
         for (key, item) in &items {
             let read_bytes = READ_BYTES + item.value.len();
             match S::seconds_in(&item.value, &self.attribute) {
@@ -118,7 +122,8 @@ impl Expiry {
             pass.after = random_seek;
         }
         pass.next_seconds = pass.next_seconds.min(next_seconds);
-        (pass.read, pass.expired) = (pass.read + items.len() as u64, pass.expired + step.expired);
+        pass.read = pass.read + items.len() as u64;
+        pass.expired += step.expired;
         pass.units_kept += kept;
         // A whole pass follows at once on one that has left items out.
         if !end || pass.began_at.is_none() {

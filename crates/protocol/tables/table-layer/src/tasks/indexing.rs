@@ -62,8 +62,8 @@ impl<S: TableSchema> Fill<S> {
     }
 
     async fn copy_page(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
-        let (way, definition) =
-            (Way::Leading(context.backend, context.leadership.chosen.ballot), &self.table.definition);
+        let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
+        let definition = &self.table.definition;
         let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
         let state = log.subscribe(definition).await?;
         if let Some(after) = self.unswept.clone().filter(|_| context.backend.losses() > 0) {
@@ -122,7 +122,9 @@ impl<S: TableSchema> Upkeep<S> {
     }
 
     async fn advance(&mut self, context: &StepContext<'_, S>) -> Result<Next> {
-        let (table, backend, losses) = (self.table.clone(), context.backend, context.backend.losses());
+        let table = self.table.clone();
+        let backend = context.backend;
+        let losses = context.backend.losses();
         let change = async |edit: &(dyn Fn(&mut Definition) + Sync)| {
             let edit = |definition: &mut Definition| {
                 edit(definition);

@@ -130,7 +130,8 @@ impl TaskReport {
         self.problem = self.problem.take().or_else(|| problem.cloned());
         if let Some(other) = progress {
             let sum = self.progress.get_or_insert_default();
-            (sum.left, sum.backlog) = (sum.left + other.left, sum.backlog + other.backlog);
+            sum.left += other.left;
+            sum.backlog += other.backlog;
         }
     }
 }
@@ -207,10 +208,12 @@ impl<S: TableSchema> Tasks<S> {
         for (id, slot) in &self.0.lock().slots {
             let is_nameless =
                 matches!(id.kind, TaskKind::Marker | TaskKind::Forget | TaskKind::EndedStreams | TaskKind::Archive);
-            let (kind, table) = (id.kind, if is_nameless { Arc::default() } else { slot.name.clone() });
+            let kind = id.kind;
+            let table = if is_nameless { Arc::default() } else { slot.name.clone() };
             let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
             report.add(slot.progress, slot.problem.as_ref());
-            (report.lag_ms, report.lead_ms) = (report.lag_ms.max(slot.lag_ms), report.lead_ms.max(slot.lead_ms));
+            report.lag_ms = report.lag_ms.max(slot.lag_ms);
+            report.lead_ms = report.lead_ms.max(slot.lead_ms);
         }
         reports.into_values().collect()
     }
@@ -286,7 +289,9 @@ impl<S: TableSchema> Schedule<S> {
                 continue;
             }
             let slot = self.slots.get_mut(&id)?;
-            let (table, items, knows_catalog) = (id.table, slot.items, self.knows_catalog);
+            let table = id.table;
+            let items = slot.items;
+            let knows_catalog = self.knows_catalog;
             let units_on_node = self.units.get(&table).copied().unwrap_or(0);
             let context =
                 StepContext { catalog, delivery, backend, leadership, table, items, units_on_node, knows_catalog };
@@ -297,8 +302,10 @@ impl<S: TableSchema> Schedule<S> {
     fn end_turn(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
         let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
         let undeleted = task.undeleted();
-        (slot.lag_ms, slot.lead_ms) = (task.lag_ms(), task.lead_ms());
-        (slot.task, slot.problem) = (Some(task), result.as_ref().err().cloned());
+        slot.lag_ms = task.lag_ms();
+        slot.lead_ms = task.lead_ms();
+        slot.task = Some(task);
+        slot.problem = result.as_ref().err().cloned();
         let Ok(Step { bytes, expired, dropped, next }) = result else {
             let progress = slot.progress.get_or_insert_default();
             progress.backlog = progress.backlog.max(undeleted);

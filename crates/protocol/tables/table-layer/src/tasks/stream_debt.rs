@@ -36,7 +36,8 @@ impl Debt {
         (stream, shard, state): (&Stream, &Shard, &ShardState),
         now_ms: u64,
     ) -> Result<Option<Step>> {
-        let (counted, since_us) = (self.counted.entry(shard.id).or_default(), now_ms.saturating_sub(RECENT_MS) * 1000);
+        let counted = self.counted.entry(shard.id).or_default();
+        let since_us = now_ms.saturating_sub(RECENT_MS) * 1000;
         if *counted >= state.last || state.time_us < since_us {
             return Ok(None);
         }

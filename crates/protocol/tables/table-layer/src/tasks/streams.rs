@@ -52,7 +52,8 @@ impl<S: TableSchema> Shards<S> {
     }
 
     async fn look(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
-        let (table, rest) = (self.table.clone(), Step { next: Next::Rest(POLL_MS), ..Step::default() });
+        let table = self.table.clone();
+        let rest = Step { next: Next::Rest(POLL_MS), ..Step::default() };
         // Without the catalog a closed shard would get no child. By one wrong clock, records would go too early.
         let now_ms = context.backend.cluster_ms().filter(|_| context.knows_catalog);
         let (Some(stream), Some(now_ms)) = (table.definition.stream(), now_ms) else { return Ok(rest) };
@@ -100,7 +101,8 @@ impl<S: TableSchema> Shards<S> {
         state: &ShardState,
         now_ms: u64,
     ) -> Result<Option<Step>> {
-        let (backend, retention_ms) = (context.backend, context.backend.stream_limits().retention_ms);
+        let backend = context.backend;
+        let retention_ms = context.backend.stream_limits().retention_ms;
         let is_old = |ms: u64| ms.saturating_add(retention_ms) <= now_ms;
         let mut oldest_ms = shard.end.map_or(now_ms, |end| end.at_ms);
         if state.trimmed < state.last {
@@ -185,7 +187,8 @@ pub(super) struct EndedStreams {
 impl<S: TableSchema> Task<S> for EndedStreams {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            let (backend, limits) = (context.backend, context.backend.stream_limits());
+            let backend = context.backend;
+            let limits = context.backend.stream_limits();
             let rest = Step { next: Next::Rest(POLL_MS), ..Step::default() };
             let is_quiet = self.after.is_empty() && backend.now_ms() < self.quiet_until_ms;
             if is_quiet && !backend.partitions().iter().any(|partition| backend.is_full(partition.0)) {
@@ -193,7 +196,8 @@ impl<S: TableSchema> Task<S> for EndedStreams {
             }
             let page = ended::page(backend, None, &self.after).await?;
             let (Some(now_ms), Some(last)) = (backend.cluster_ms(), page.last()) else {
-                (self.after, self.quiet_until_ms) = (Bytes::new(), backend.now_ms() + limits.retention_ms / SLACK);
+                self.after = Bytes::new();
+                self.quiet_until_ms = backend.now_ms() + limits.retention_ms / SLACK;
                 return Ok(rest);
             };
             let is_old = |shards: &[Shard]| {

@@ -45,7 +45,8 @@ pub(super) struct Wanted<S> {
 
 /// Counts again where a write was chosen since the last census. It leaves out the partitions that do not answer.
 pub(super) async fn census(backend: &dyn TaskBackend, last: Census) -> Census {
-    let (mut last, mut census) = (last.into_iter().peekable(), Census::new());
+    let mut last = last.into_iter().peekable();
+    let mut census = Census::new();
     for leadership in backend.leaderships() {
         while last.next_if(|(other, _)| other.partition < leadership.partition).is_some() {}
         if let Some(same) = last.next_if(|(other, _)| *other == leadership) {
@@ -65,7 +66,8 @@ pub(super) fn wanted<S: TableSchema>(
     tables: &BTreeMap<TableId, Arc<Table<S>>>,
     census: &Census,
 ) -> Vec<Wanted<S>> {
-    let (mut wanted, mut marked) = (Vec::new(), BTreeSet::new());
+    let mut wanted = Vec::new();
+    let mut marked = BTreeSet::new();
     let is_filling = |table: &&Arc<Table<S>>| !table.definition.deleting && table.definition.filling().next().is_some();
     let filling: Vec<_> = tables.values().filter(is_filling).collect();
     let version = |table: &Table<S>| Some(format!("{:?}", table.version));

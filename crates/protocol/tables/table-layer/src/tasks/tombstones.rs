@@ -77,8 +77,8 @@ impl Tombstones {
     async fn drop_some<S>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let least_ms = context.backend.tombstone_ms().min(60_000);
         if self.after.is_none() {
-            let (low_watermark_us, rest) =
-                (self.low_watermark_us(context).await?, Step { next: Next::Rest(least_ms), ..Step::default() });
+            let low_watermark_us = self.low_watermark_us(context).await?;
+            let rest = Step { next: Next::Rest(least_ms), ..Step::default() };
             if low_watermark_us <= self.low_watermark_us && !self.is_partial {
                 return Ok(rest);
             }
@@ -86,21 +86,26 @@ impl Tombstones {
                 self.after = context.first_place();
             }
             self.is_partial = self.after.is_some();
-            (self.low_watermark_us, self.kept) = (low_watermark_us, 0);
+            self.low_watermark_us = low_watermark_us;
+            self.kept = 0;
         }
         let scan = Action::Scan { after: self.after.clone(), size: PAGE };
         let (records, end) = context.request(self.table.tombstones(), scan).await.page()?;
         let random_seek =
             if end || self.has_sought { None } else { context.random_seek(self.table.tombstones(), &records).await? };
-        let (read, last, mut old) = (records.len(), records.last().map(|(key, _)| key.clone()), Vec::new());
+        let read = records.len();
+        let last = records.last().map(|(key, _)| key.clone());
+        let mut old = Vec::new();
         for (key, record) in records {
             old.extend((log::decode::<WriteTimestamp>(record)?.kept_us <= self.low_watermark_us).then_some(key));
         }
-        let (dropped, forget) = (old.len(), Action::Region(Box::new(RegionStep::Forget(old))));
+        let dropped = old.len();
+        let forget = Action::Region(Box::new(RegionStep::Forget(old)));
         if dropped > 0 && context.request(self.table, forget).await? != Response::Forgotten {
             return Err(DatabaseError::StrangeResponse);
         }
-        (self.after, self.kept) = (last.filter(|_| !end), self.kept + (read - dropped) as u64);
+        self.after = last.filter(|_| !end);
+        self.kept = self.kept + (read - dropped) as u64;
         if random_seek.is_some() {
             self.has_sought = true;
             self.is_partial = true;

@@ -88,14 +88,16 @@ async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<Lo
 impl Forget {
     /// With tokens of 10 minutes: a decision stays for 16, and the horizon then passes 11.
     async fn forget_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
-        let (backend, tenth_ms) = (context.backend, context.backend.token_ms() / 10);
+        let backend = context.backend;
+        let tenth_ms = context.backend.token_ms() / 10;
         let rest = Step { next: Next::Rest(4 * tenth_ms), ..Step::default() };
         let Some(now_ms) = backend.cluster_ms() else { return Ok(rest) };
         let new = Pass { began_at: context.leadership.chosen, ..Pass::default() };
         let pass = self.0.get_or_insert(new);
         let (records, end) =
             context.request(context.table, Action::Scan { after: pass.after.clone(), size: PAGE }).await.page()?;
-        let (mut decisions, mut horizon_ms) = (Vec::new(), 0);
+        let mut decisions = Vec::new();
+        let mut horizon_ms = 0;
         for (key, record @ Item { version, .. }) in &records {
             let decided: Decided = log::decode(record.clone())?;
             let began_ms = decided.attempt.began_ms;
@@ -112,7 +114,8 @@ impl Forget {
             let step = transaction::Step::Forget { decisions, horizon_ms };
             context.request(context.table, Action::Transact(Box::new(step))).await?;
         }
-        (pass.after, pass.read) = (records.last().map(|(key, _)| key.clone()), pass.read + records.len() as u64);
+        pass.after = records.last().map(|(key, _)| key.clone());
+        pass.read = pass.read + records.len() as u64;
         let progress = Progress { left: context.items.saturating_sub(pass.read), backlog: 0 };
         if end {
             self.0 = None;

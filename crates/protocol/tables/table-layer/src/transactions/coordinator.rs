@@ -126,7 +126,8 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
     backend.activate(Feature::Logs).await?;
     let mut attempt = begin(backend, identity).await?;
     let is_gathered = gather(backend, &mut attempt, identity.token.is_some(), &intents);
-    let (items, mut locks) = (intents.len(), Locks::new(backend, attempt, intents));
+    let items = intents.len();
+    let mut locks = Locks::new(backend, attempt, intents);
     if !is_gathered {
         return in_three_rounds(backend, locks, items).await;
     }
@@ -189,7 +190,8 @@ async fn look_for_earlier(
     items: usize,
     error: DatabaseError,
 ) -> Result<Ending> {
-    let (attempt, error) = (locks.attempt.clone(), give_up(locks, error).await);
+    let attempt = locks.attempt.clone();
+    let error = give_up(locks, error).await;
     match backend.request(get_request(backend, TableId::DECISIONS, attempt.decision_key(), true)).await.item() {
         Ok(Some(record)) => Ok(as_decided(log::decode(record)?, &attempt, items)),
         Ok(None) => Err(error),
@@ -251,7 +253,8 @@ async fn read_once(backend: &dyn Backend, keys: &[(TableId, Key)]) -> Result<Opt
     let requests: Vec<_> = keys.iter().map(|(table, key)| get_request(backend, *table, key.clone(), true)).collect();
     let mut responses =
         stream::iter(requests).map(|request| backend.request(request)).buffered(READS_IN_FLIGHT).boxed();
-    let (mut items, mut bytes) = (Vec::with_capacity(keys.len()), 0);
+    let mut items = Vec::with_capacity(keys.len());
+    let mut bytes = 0;
     while let Some(response) = responses.next().await {
         if matches!(response, Ok(Response::Blocked { .. })) {
             return Ok(None);

@@ -54,7 +54,9 @@ impl Group {
         let step = Step::Lock { attempt: attempt.clone(), intents: self.intents.clone() };
         match send(backend, self.partition, step).await? {
             Response::Locked { number, findings, time_us } if findings.len() == self.intents.len() => {
-                (self.number, self.findings, self.time_us) = (number, findings, time_us);
+                self.number = number;
+                self.findings = findings;
+                self.time_us = time_us;
                 Ok(())
             }
             _ => Err(DatabaseError::StrangeResponse),
@@ -72,7 +74,8 @@ impl Group {
 
 impl<'a> Locks<'a> {
     pub fn new(backend: &'a dyn Backend, attempt: Attempt, intents: Vec<Intent>) -> Self {
-        let (mut groups, partitions) = (BTreeMap::new(), backend.partitions());
+        let mut groups = BTreeMap::new();
+        let partitions = backend.partitions();
         for (place, intent) in intents.into_iter().enumerate() {
             let partition = partition_of(partitions, &intent.key.partition_key);
             let group = groups.entry(partition).or_insert_with(|| Group { partition, ..Group::default() });
@@ -97,7 +100,8 @@ impl<'a> Locks<'a> {
     /// after an error the attempt may hold some locks.
     pub async fn take(&mut self) -> Result<Option<Vec<(u16, LogPosition)>>> {
         let Locks { backend, attempt, groups } = self;
-        let (mut waiter, until_ms) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS);
+        let mut waiter = Waiter::default();
+        let until_ms = backend.now_ms() + WAIT_MAX_MS;
         let mut asked = 0..groups.iter().take_while(|group| group.findings.is_empty()).count();
         loop {
             let locks: Vec<_> = groups[asked].iter_mut().map(|group| group.lock(*backend, attempt)).collect();

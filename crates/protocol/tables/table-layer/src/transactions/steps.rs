@@ -44,13 +44,16 @@ pub(super) async fn unlock(
     commit_us: Option<u64>,
     mut items: &[(TableId, Key)],
 ) -> Result<bool> {
-    let (mut found_all, commit, time_us) = (true, commit_us.is_some(), commit_us.unwrap_or(0));
+    let mut found_all = true;
+    let commit = commit_us.is_some();
+    let time_us = commit_us.unwrap_or(0);
     while !items.is_empty() {
         let step = Step::Unlock { attempt, number, commit, time_us, items: items.to_vec() };
         let Response::Unlocked { passed: passed @ 1.., ended } = send(backend, partition, step).await? else {
             return Err(DatabaseError::StrangeResponse);
         };
-        (items, found_all) = (items.get(passed as usize..).unwrap_or_default(), found_all && ended == passed);
+        items = items.get(passed as usize..).unwrap_or_default();
+        found_all = found_all && ended == passed;
     }
     Ok(found_all)
 }

@@ -28,7 +28,8 @@ pub(super) struct Waiter {
 impl Waiter {
     /// Pauses, or resolves the locks.
     pub async fn wait(&mut self, backend: &dyn Backend, partition: u16, locks: &[Locked]) -> Result<()> {
-        let (now_ms, oldest) = (backend.now_ms(), locks.iter().map(|lock| lock.number).min().unwrap_or_default());
+        let now_ms = backend.now_ms();
+        let oldest = locks.iter().map(|lock| lock.number).min().unwrap_or_default();
         let (_, since_ms) = *self.met.insert(self.met.filter(|(met, _)| *met == oldest).unwrap_or((oldest, now_ms)));
         if now_ms >= since_ms + RESOLVE_MS && !locks.is_empty() {
             return resolve(backend, partition, locks).await;
@@ -84,7 +85,9 @@ pub(crate) async fn outlast_locks(backend: &dyn Backend, partition: u16, table: 
 
 /// The times of a table's oldest lock that may change its item, and of its newest lock.
 pub(crate) async fn lock_times_us(backend: &dyn Backend, partition: u16, table: TableId) -> Result<(u64, u64)> {
-    let (mut oldest_us, mut newest_us, mut after) = (u64::MAX, 0, None);
+    let mut oldest_us = u64::MAX;
+    let mut newest_us = 0;
+    let mut after = None;
     loop {
         let action = Action::Scan { after: after.take(), size: LOCKS_PAGE };
         let request = Request { partition, table: table.locks(), consistent: true, action };
@@ -92,7 +95,8 @@ pub(crate) async fn lock_times_us(backend: &dyn Backend, partition: u16, table: 
         for (key, record) in records {
             let lock: Lock = log::decode(record)?;
             oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
-            (newest_us, after) = (newest_us.max(lock.time_us), Some(key));
+            newest_us = newest_us.max(lock.time_us);
+            after = Some(key);
         }
         if end {
             return Ok((oldest_us, newest_us));
@@ -113,7 +117,9 @@ pub async fn request_past_locks(backend: &dyn Backend, request: Request) -> Resu
 }
 
 async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Response) -> Result<Response, Error> {
-    let (mut waiter, until_ms, partition) = (Waiter::default(), backend.now_ms() + WAIT_MAX_MS, request.partition);
+    let mut waiter = Waiter::default();
+    let until_ms = backend.now_ms() + WAIT_MAX_MS;
+    let partition = request.partition;
     // The request itself has done nothing, whatever became of a step of the resolver.
     let harmless = |error| match error {
         DatabaseError::Request(error) if error != Error::MayBeWritten => error,
@@ -140,7 +146,9 @@ async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Resp
 /// Drops the first locks that have ended. Returns whether none is left.
 async fn keep_existing(backend: &dyn Backend, partition: u16, locks: &mut Vec<Locked>) -> Result<bool> {
     let exists = |lock: &Locked| {
-        let (table, action, number) = (lock.table.locks(), Action::Get(lock.key.clone()), lock.number);
+        let table = lock.table.locks();
+        let action = Action::Get(lock.key.clone());
+        let number = lock.number;
         let response = backend.request(Request { partition, table, consistent: true, action });
         async move { Ok::<_, DatabaseError>(response.await.item()?.is_some_and(|record| record.version == number)) }
     };

@@ -149,7 +149,8 @@ impl Replica {
     }
 
     pub(super) fn set_urgent(&mut self, ballot: Ballot, urgent: bool, node: &mut Node) {
-        let (partition, promised) = (self.partition, self.promised);
+        let partition = self.partition;
+        let promised = self.promised;
         let Some(catch_up) = self.catching_up().filter(|_| ballot == promised) else { return };
         catch_up.urgent = urgent;
         if let Step::Queued = catch_up.step {
@@ -159,7 +160,9 @@ impl Replica {
 
     /// It is this partition's turn.
     pub fn compare_next_chunk(&mut self, node: &mut Node) {
-        let (partition, ballot, session) = (self.partition, self.promised, self.session);
+        let partition = self.partition;
+        let ballot = self.promised;
+        let session = self.session;
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = follower.catch_up.as_mut().filter(|it| matches!(it.step, Step::Queued)) else { return };
         let waiter = Waiter::CatchUp { session };
@@ -192,7 +195,9 @@ impl Replica {
         result: Result<TableOutcome, StoreError>,
         node: &mut Node,
     ) {
-        let (partition, ballot, pending) = (self.partition, self.promised, PendingRequest::CatchUp { session });
+        let partition = self.partition;
+        let ballot = self.promised;
+        let pending = PendingRequest::CatchUp { session };
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
         match (&catch_up.step, result.map(|outcome| outcome.detail)) {
@@ -251,8 +256,10 @@ impl Replica {
                 let changes = changes_of(difference, own, &written);
                 if !changes.is_empty() {
                     node.observe(self.partition, Event::Copied(changes.len()));
-                    let (urgent, ballot) = (catch_up.urgent, self.promised);
-                    let (quarantine, undo) = (self.may_give_up_acknowledged(node), self.needs_undo());
+                    let urgent = catch_up.urgent;
+                    let ballot = self.promised;
+                    let quarantine = self.may_give_up_acknowledged(node);
+                    let undo = self.needs_undo();
                     let op = TableOp::Copy { ballot, changes, urgent, quarantine, undo };
                     return node.submit(self.partition, op, Waiter::CatchUp { session });
                 }
@@ -317,7 +324,8 @@ impl Replica {
 
     /// Queues the next chunk, or notes that there is none.
     fn go_on(&mut self, node: &mut Node) {
-        let (partition, session) = (self.partition, self.session);
+        let partition = self.partition;
+        let session = self.session;
         let Some(follower) = self.following(session) else { return };
         let Some(catch_up) = &mut follower.catch_up else { return };
         if let Some(trace) = catch_up.trace.take_if(|trace| matches!(trace.next_step(), TraceStep::End)) {

@@ -71,7 +71,8 @@ impl Campaign {
     }
 
     pub fn cancel(&mut self) {
-        (self.election, self.due) = (None, None);
+        self.election = None;
+        self.due = None;
     }
 
     pub fn start_over(&mut self) {
@@ -165,7 +166,8 @@ impl Replica {
     }
 
     fn enter(&mut self, phase: Phase, waits_for: Nodes, node: &mut Node) -> u64 {
-        let (id, until) = (node.fresh(), node.now + if phase == Phase::Poll { POLL_US } else { PHASE_US });
+        let id = node.fresh();
+        let until = node.now + if phase == Phase::Poll { POLL_US } else { PHASE_US };
         let votes = vec![(node.me(), self.status(node))];
         self.campaign.election = Some(Election { id, phase, until, waits_for, votes });
         id
@@ -186,7 +188,8 @@ impl Replica {
 
     /// The ballot is durable before any peer hears of it, so that it is not used again after a restart.
     fn promise_own_ballot(&mut self, successor: bool, node: &mut Node) {
-        let (epoch, highest) = (self.group.epoch, self.promised.max(self.campaign.highest));
+        let epoch = self.group.epoch;
+        let highest = self.promised.max(self.campaign.highest);
         // Lost replicas have forgotten their promises. Writes from before the loss must not outrank later ones.
         let skipped = node.extent_of_losses.saturating_mul(ROUNDS_PER_LOSS).min(1 << 30);
         let round = skipped.max(if highest.epoch == epoch { highest.number >> 32 } else { 0 }) + 1;
@@ -194,7 +197,8 @@ impl Replica {
         let replica = self.group.all.iter().filter(|replica| **replica < node.me()).count() as u64;
         let ballot = Ballot { epoch, number: round << 32 | node.settings.nonce & 0xffff_fff0 | replica };
         self.promise(ballot, node);
-        (self.trusted, self.campaign.successor) = (None, successor);
+        self.trusted = None;
+        self.campaign.successor = successor;
         let election = self.enter(Phase::OwnPromise, Nodes::new(), node);
         node.submit(self.partition, TableOp::Promise(ballot), Waiter::Election { election });
     }
@@ -267,7 +271,8 @@ impl Replica {
 
     /// Gives the store the winner's next operation.
     fn take_office(&mut self, reverts: bool, node: &mut Node) {
-        let (ballot, incarnation) = (self.promised, node.settings.incarnation);
+        let ballot = self.promised;
+        let incarnation = node.settings.incarnation;
         let (phase, op) = match reverts {
             true => (Phase::Revert, TableOp::Revert { ballot, quarantine: self.may_give_up_acknowledged(node) }),
             false => (Phase::Lead, TableOp::Lead { ballot, incarnation }),

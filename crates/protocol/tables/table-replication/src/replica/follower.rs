@@ -27,7 +27,8 @@ impl Replica {
 
     pub(super) fn stop_following(&mut self) {
         if let Role::Follower(_) = self.role {
-            (self.role, self.caught_up) = (Role::Idle, false);
+            self.role = Role::Idle;
+            self.caught_up = false;
         }
     }
 
@@ -75,7 +76,8 @@ impl Replica {
         }
         self.promise(from.ballot, node);
         self.campaign.start_over();
-        (self.session, self.readable) = (node.fresh(), None);
+        self.session = node.fresh();
+        self.readable = None;
         let catch_up = Some(CatchUp::default());
         self.role = Role::Follower(Box::new(Follower { leader, received: from, chosen: None, catch_up }));
         node.submit(self.partition, TableOp::Follow(from), Waiter::Follow { session: self.session, reply_id });

@@ -81,7 +81,8 @@ impl Leader {
     }
 
     fn ask_for_seals(&mut self, node: &mut Node) {
-        let (ballot, epoch) = (self.ballot, self.group.epoch);
+        let ballot = self.ballot;
+        let epoch = self.group.epoch;
         for other in &mut self.others {
             if other.seal == Seal::NotAsked && self.group.is_present(other.node) && !node.peers.is_down(other.node) {
                 other.seal = Seal::Asked;
@@ -120,7 +121,8 @@ impl Replica {
         let mut promises = leader.others.iter().filter_map(|other| other.status).map(|status| status.promised);
         let outbid = promises.any(|promised| promised > leader.ballot && promised.epoch <= self.group.epoch);
         let unfit = node.health(node.me()) != Health::Ready || !self.damaged.is_empty();
-        let (until, moves) = (node.now + DRAIN_US, node.sealing && leader.can_move(node));
+        let until = node.now + DRAIN_US;
+        let moves = node.sealing && leader.can_move(node);
         leader.ending = match leader.ending {
             Some(Ending::Outbid { until }) if node.now >= until => return self.resign(node),
             Some(Ending::Transfer { until, .. }) if node.now >= until => {
@@ -181,7 +183,8 @@ impl Replica {
             return node.answer(reply_id, ReplicationResponse::Refused);
         }
         self.promise(Ballot::seal(epoch), node);
-        (self.sealed_for, self.trusted) = (Some(ballot), None);
+        self.sealed_for = Some(ballot);
+        self.trusted = None;
         node.submit(self.partition, TableOp::Promise(self.promised), Waiter::Status { reply_id });
     }
 

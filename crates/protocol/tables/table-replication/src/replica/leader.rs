@@ -129,7 +129,9 @@ impl Leader {
     /// Sends the next write, which this node's operating system has.
     pub fn replicate(&mut self, changes: &[Change], record: Option<&IdempotencyRecord>, node: &mut Node) {
         self.last += 1;
-        let (ballot, position, chosen) = (self.ballot, self.ballot.at(self.last), self.chosen);
+        let ballot = self.ballot;
+        let position = self.ballot.at(self.last);
+        let chosen = self.chosen;
         for other in &mut self.others {
             let Stream::Open { id: stream } = other.stream else { continue };
             if node.peers.backlog(other.node) > BACKLOG_MAX {
@@ -174,7 +176,9 @@ impl Leader {
 
     /// Opens the streams that may begin, and sends the probes that are due.
     fn contact_replicas(&mut self, node: &mut Node) {
-        let (ballot, chosen, round) = (self.ballot, self.chosen, self.round);
+        let ballot = self.ballot;
+        let chosen = self.chosen;
+        let round = self.round;
         let urgent = !self.has_majority(|other| other.in_sync);
         for at in 0..self.others.len() {
             let confirmed = |round| {
@@ -195,9 +199,12 @@ impl Leader {
                 continue;
             }
             if let Some(vouched) = may_follow {
-                let (stream, from) = (node.fresh(), ballot.at(self.last));
+                let stream = node.fresh();
+                let from = ballot.at(self.last);
                 // The probe tells the follower at once what is chosen, which may spare it the undo records.
-                (other.stream, other.urgent, other.probe_at) = (Stream::Open { id: stream }, urgent, 0);
+                other.stream = Stream::Open { id: stream };
+                other.urgent = urgent;
+                other.probe_at = 0;
                 node.ask(
                     other.node,
                     self.partition,
@@ -213,7 +220,9 @@ impl Leader {
             let needed = counts && !enough && other.vote(ballot).is_some() && other.confirmed.0 < round;
             let news = other.urgent != urgent && !other.in_sync;
             if !other.probing && (needed || news || node.now >= other.probe_at) {
-                (other.probing, other.probe_at, other.urgent) = (true, node.now + PROBE_US, urgent);
+                other.probing = true;
+                other.probe_at = node.now + PROBE_US;
+                other.urgent = urgent;
                 other.probed = round;
                 let pending = PendingRequest::Probe { ballot, stream: other.stream_id(), round };
                 node.ask(other.node, self.partition, PartitionRequest::Probe { ballot, chosen, urgent }, pending);

@@ -124,7 +124,9 @@ impl Replica {
             leader.adopt(&self.group, node);
         }
         if !self.group.keeps(node.me()) {
-            (self.readable, self.caught_up, self.session) = (None, false, node.fresh());
+            self.readable = None;
+            self.caught_up = false;
+            self.session = node.fresh();
             self.caught_up_at = None;
         }
     }
@@ -205,7 +207,8 @@ impl Replica {
     /// Refuses lower ballots from now on. The caller gives the promise to the store.
     fn promise(&mut self, ballot: Ballot, node: &mut Node) {
         if ballot > self.promised {
-            (self.promised, self.sealed_for) = (ballot, None);
+            self.promised = ballot;
+            self.sealed_for = None;
             self.resign(node);
             self.campaign.cancel();
         }

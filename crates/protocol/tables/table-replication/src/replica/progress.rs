@@ -53,7 +53,8 @@ pub(super) enum Seal {
 
 impl Progress {
     pub fn new(node: NodeId) -> Progress {
-        let (stream, seal) = (Stream::Closed, Seal::NotAsked);
+        let stream = Stream::Closed;
+        let seal = Seal::NotAsked;
         let (status, acked, confirmed, in_sync, urgent, probing, probe_at, failures) = Default::default();
         Progress {
             node,
@@ -84,7 +85,8 @@ impl Progress {
 
     /// The replica has missed writes, or can't take them.
     pub fn close(&mut self, node: &Node) {
-        (self.stream, self.in_sync) = (Stream::Closed, false);
+        self.stream = Stream::Closed;
+        self.in_sync = false;
         self.retry_at = node.now + (RETRY_US << self.failures.min(5));
         self.probe_at = self.retry_at;
         self.failures = self.failures.saturating_add(1);
@@ -92,8 +94,12 @@ impl Progress {
 
     /// The peer is down. It is probed as soon as it is back.
     pub fn on_down(&mut self) {
-        (self.stream, self.in_sync, self.status) = (Stream::Closed, false, None);
-        (self.probe_at, self.retry_at, self.failures) = (0, 0, 0);
+        self.stream = Stream::Closed;
+        self.in_sync = false;
+        self.status = None;
+        self.probe_at = 0;
+        self.retry_at = 0;
+        self.failures = 0;
     }
 
     /// Takes the response to a call that was made during the stream with this id. `round` is the leader's last round.
@@ -116,7 +122,8 @@ impl Progress {
             (Stream::Wanted { blank: Some((known, _)) }, Some(nonce)) if known == nonce => {}
             (_, Some(nonce)) => {
                 *round += 1;
-                (self.stream, self.acked) = (Stream::Wanted { blank: Some((nonce, *round)) }, None);
+                self.stream = Stream::Wanted { blank: Some((nonce, *round)) };
+                self.acked = None;
             }
             (_, None) => self.stream = Stream::Wanted { blank: None },
         }

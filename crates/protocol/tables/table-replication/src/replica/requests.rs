@@ -87,7 +87,8 @@ impl Requests {
 
     /// Drops the responses for which no client waits any more. Their writes stay, and are chosen later.
     pub fn expire(&mut self, node: &mut Node) {
-        let (now, deadline_us) = (node.now, node.settings.deadline_us);
+        let now = node.now;
+        let deadline_us = node.settings.deadline_us;
         self.held.extract_if(.., |held| now >= held.since + deadline_us).for_each(|held| held.abandon(node));
     }
 }
@@ -161,7 +162,9 @@ impl Leader {
             Some(OtherAttempt::Undecided) => return node.finish(reply_to, Served::retry(Some(node.me()))),
             Some(OtherAttempt::Wrote(record)) => return self.repeat(&record, reply_to, node),
         }
-        let (ballot, table, evaluate) = (self.ballot, request.table, node.settings.evaluate);
+        let ballot = self.ballot;
+        let table = request.table;
+        let evaluate = node.settings.evaluate;
         let uses_reserve = !node.fitness.writable && request.may_use_reserve(node.settings.is_deletion);
         let op = match request.action {
             Action::Purge => TableOp::Purge { ballot, table },
@@ -172,7 +175,8 @@ impl Leader {
                 let witness = witness.filter(|(_, promised)| *promised <= ballot).map(|(replica, _)| replica);
                 let confirmed = self.has_majority(|other| Some(other.node) == witness);
                 self.round += u64::from(!confirmed);
-                let (after, round) = (node.fresh(), if confirmed { 0 } else { self.round });
+                let after = node.fresh();
+                let round = if confirmed { 0 } else { self.round };
                 self.requests.queued.push_back(QueuedRead { after, request, reply_to, round });
                 return self.start_reads(node);
             }
@@ -193,7 +197,8 @@ impl Leader {
     }
 
     fn start_reads(&mut self, node: &mut Node) {
-        let (ballot, first) = (self.ballot, self.requests.unapplied.first().copied().unwrap_or(u64::MAX));
+        let ballot = self.ballot;
+        let first = self.requests.unapplied.first().copied().unwrap_or(u64::MAX);
         while let Some(read) = self.requests.queued.pop_front_if(|read| read.after < first) {
             let QueuedRead { request, reply_to, round, .. } = read;
             node.read(self.partition, TableRead::Serve(request), Waiter::LeaderRead { ballot, reply_to, round });
@@ -223,7 +228,8 @@ impl Replica {
             _ => (None, false),
         };
         let is_settled = empty_at == last_begun && empty_at <= self.readable && !node.is_absent(node.me());
-        let (promised, empty_at) = (self.promise_as_voter(node), empty_at.filter(|_| is_settled));
+        let promised = self.promise_as_voter(node);
+        let empty_at = empty_at.filter(|_| is_settled);
         ReplicaView { partition: self.partition, promised, empty_at, leads }
     }
 
@@ -289,8 +295,10 @@ impl Replica {
             } else {
                 leader.round += 1;
             }
-            let (shows, round) = (outcome.state.applied, if wrote { 0 } else { leader.round });
-            let (result, logged) = (result.clone(), changes.iter().filter_map(Change::log_head).collect());
+            let shows = outcome.state.applied;
+            let round = if wrote { 0 } else { leader.round };
+            let result = result.clone();
+            let logged = changes.iter().filter_map(Change::log_head).collect();
             leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since: node.now });
         } else {
             node.finish(reply_to, refusal(Ok(outcome)));
@@ -336,7 +344,9 @@ impl Replica {
         match (self.leading(ballot), result) {
             (Some(leader), Ok(TableOutcome { state, detail: Detail::Served { result, .. } })) if state.leading => {
                 let shows = shown_by(&result, &state);
-                let (wrote, logged, since) = (false, Vec::new(), node.now);
+                let wrote = false;
+                let logged = Vec::new();
+                let since = node.now;
                 leader.requests.held.push(Held { reply_to, result, shows, round, wrote, logged, since });
                 self.lead(node);
             }

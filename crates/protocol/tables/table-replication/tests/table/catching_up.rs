@@ -114,7 +114,8 @@ fn a_leader_whose_engine_was_reopened_steps_down_so_that_followers_can_catch_up(
 fn the_scrubber_finds_damage_within_its_share_of_the_background_rate() {
     let mut cluster = Cluster::new(3);
     cluster.request(0, put("x", "v".repeat(4 << 20).leak())).unwrap();
-    let ((storage_key, record), mut damage) = (cluster.nodes[2].items().remove(0), Batch::new());
+    let (storage_key, record) = cluster.nodes[2].items().remove(0);
+    let mut damage = Batch::new();
     damage.put(Space::Data, storage_key, vec![0; record.len()].into());
     cluster.nodes[2].engine.commit(damage).unwrap();
     // The first pass has left the partition behind, and the second one begins a minute later.

@@ -170,7 +170,8 @@ impl Node {
 
     /// The storage keys and records of all items.
     pub fn items(&self) -> Vec<(Bytes, Bytes)> {
-        let (limit, bytes_max) = (usize::MAX, usize::MAX);
+        let limit = usize::MAX;
+        let bytes_max = usize::MAX;
         let all = Scan { space: Space::Data, prefix: &[], after: None, until: None, limit, bytes_max };
         self.engine.scan(all).unwrap().entries
     }
@@ -250,8 +251,8 @@ impl Cluster {
 
     /// The ring-change driver asks the node to seal.
     pub fn seal(&mut self, node: usize) {
-        let (maintenance, at) =
-            (&mut self.nodes[node].maintenance, DriverContext { now: 0, random: 0, trees: &NoTrees });
+        let maintenance = &mut self.nodes[node].maintenance;
+        let at = DriverContext { now: 0, random: 0, trees: &NoTrees };
         let seal = dynamo_maintenance::MaintenanceRequest::Seal { version: maintenance.version() };
         maintenance.on_request(id(node), 0, seal, &at, &mut Vec::new());
     }
@@ -301,7 +302,8 @@ impl Cluster {
 
     pub fn read_eventually(&mut self, via: usize, action: Action) -> Result<Response, Error> {
         self.counter += 1;
-        let (caller, table) = (self.counter, TableId::of_bucket("table"));
+        let caller = self.counter;
+        let table = TableId::of_bucket("table");
         self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent: false, action }, self.now);
         self.run_until(|cluster| cluster.replies.contains_key(&caller));
         self.replies.remove(&caller).unwrap()
@@ -315,7 +317,8 @@ impl Cluster {
 
     pub fn begin_search(&mut self, via: usize, consistent: bool) -> u64 {
         self.counter += 1;
-        let (caller, table) = (self.counter, TableId::of_bucket("table"));
+        let caller = self.counter;
+        let table = TableId::of_bucket("table");
         let action = Action::FindEmpty(PartitionRun { first: 0, count: 1 });
         self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent, action }, self.now);
         caller
@@ -344,7 +347,8 @@ impl Cluster {
             }
             self.now += STEP_MS * 1000;
             for node in self.nodes.iter_mut().filter(|node| !node.paused) {
-                let (writable, exhausted) = (node.room == Room::Everything, node.room == Room::BookKeeping);
+                let writable = node.room == Room::Everything;
+                let exhausted = node.room == Room::BookKeeping;
                 node.tables.exchange(&mut node.maintenance, Fitness { serving: true, writable, exhausted }, self.now);
                 node.tables.on_time(self.now);
             }

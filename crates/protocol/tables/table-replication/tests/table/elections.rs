@@ -15,7 +15,8 @@ fn an_emptied_disk_does_not_follow_a_leader_that_was_replaced() {
     cluster.nodes[0].paused = true;
     cluster.run(4_000);
     cluster.request(1, put("x", "new")).unwrap();
-    (cluster.nodes[0].paused, cluster.nodes[1].paused) = (false, true);
+    cluster.nodes[0].paused = false;
+    cluster.nodes[1].paused = true;
     cluster.wipe(2);
     assert_eq!(cluster.get(0), Err(Error::TimedOut));
     cluster.nodes[1].paused = false;

@@ -11,7 +11,8 @@ use crate::cluster::{Cluster, id, key, member, put};
 
 /// Begins a change in which the spare takes the place of node 0.
 fn replacing(config: &RingConfig, lost: Vec<NodeId>) -> RingConfig {
-    let (ring, spare) = (config.ring(), config.ring().members().len());
+    let ring = config.ring();
+    let spare = config.ring().members().len();
     let owned = ring.partitions().iter().filter(|partition| ring.owner(*partition).id == id(0));
     let steps = vec![owned.map(|partition| Move { partition, to: id(spare) }).collect()];
     let (what, accept_loss, incarnations) = Default::default();
@@ -112,7 +113,8 @@ fn a_removed_leader_that_still_runs_finds_no_follower() {
     cluster.adopt(1..=2, &change.switch_epoch().unwrap());
     cluster.request(1, put("x", "new")).unwrap();
     // Node 0 notices the restart of node 1 in time to stay the leader.
-    (cluster.nodes[0].paused, cluster.nodes[2].paused) = (false, true);
+    cluster.nodes[0].paused = false;
+    cluster.nodes[2].paused = true;
     cluster.hold = |_| true;
     cluster.run(100);
     cluster.wipe(1);

@@ -73,8 +73,10 @@ impl Planner<'_> {
             }
             TableOp::Lead { ballot, incarnation } => {
                 require(state.promised == ballot && state.applied.ballot < ballot)?;
-                (state.complete, state.applied) = (ballot.at(0), ballot.at(0));
-                (state.incarnation, state.leading) = (Some(incarnation), true);
+                state.complete = ballot.at(0);
+                state.applied = ballot.at(0);
+                state.incarnation = Some(incarnation);
+                state.leading = true;
             }
             TableOp::Write { ballot, table, action, evaluate, clock, .. } => {
                 require(state.leading && state.promised == ballot)?;
@@ -118,7 +120,8 @@ impl Planner<'_> {
             }
             TableOp::Complete { received, incarnation } => {
                 require(state.promised == received.ballot && state.applied == received)?;
-                (state.complete, state.incarnation) = (received, Some(incarnation));
+                state.complete = received;
+                state.incarnation = Some(incarnation);
             }
             TableOp::Forget => {
                 let (_, left) = self.delete_some(partition, &layout::partition_prefix(partition))?;
@@ -240,8 +243,8 @@ impl Planner<'_> {
         if let Some(table) = layout::table_of(storage_key).filter(|_| bytes != bytes_before) {
             self.recount(partition, table, bytes_before, bytes);
         }
-        let (tree, digest) =
-            (layout::stored_as(partition), |record: Option<Record>| record.map(|record| record.digest));
+        let tree = layout::stored_as(partition);
+        let digest = |record: Option<Record>| record.map(|record| record.digest);
         let head_was_damaged = bytes_before.is_some() && old.is_none();
         let PlannedLeaf { leaf, before, after, .. } =
             self.leaves.entry_changed(&self.live.trees, tree, tree_hash(storage_key), digest(old), digest(new));
@@ -262,7 +265,8 @@ impl Planner<'_> {
 
     fn reindex(&mut self, storage_key: &[u8], old: Option<&Record>, new: Option<&Record>) {
         let keys = |record: &Record| IndexKey::in_record(record.set.clone()).collect::<Vec<_>>();
-        let (mut old_keys, new_keys) = (old.map(keys).unwrap_or_default(), new.map(keys).unwrap_or_default());
+        let mut old_keys = old.map(keys).unwrap_or_default();
+        let new_keys = new.map(keys).unwrap_or_default();
         // The keys in a damaged record might be those of other items.
         if !old_keys.is_empty() && old.is_some_and(|old| SiblingSet::digest(&old.set) != old.digest) {
             old_keys.clear();

@@ -26,7 +26,8 @@ impl Planner<'_> {
         changes: &[Change],
         stored: &[Option<Bytes>],
     ) -> Result<(), StoreError> {
-        let (prefix, mut saved) = (undo::back_to(partition, complete), Vec::new());
+        let prefix = undo::back_to(partition, complete);
+        let mut saved = Vec::new();
         for (change, stored) in changes.iter().zip(stored) {
             let key = Bytes::from([&prefix[..], &change.storage_key].concat());
             if self.raw(Space::Meta, &key)?.is_none() {

@@ -155,7 +155,8 @@ impl Backend for SimBackend {
     }
 
     fn stream_limits(&self) -> StreamLimits {
-        let (retention_ms, retention_min_ms) = (u64::MAX / 4, u64::MAX / 4);
+        let retention_ms = u64::MAX / 4;
+        let retention_min_ms = u64::MAX / 4;
         let shard_ms = if self.0.lock().has_long_shards { StreamLimits::default().shard_ms } else { 1500 };
         StreamLimits { shard_ms, split_bytes_per_s: 2000, retention_ms, retention_min_ms, ..Default::default() }
     }

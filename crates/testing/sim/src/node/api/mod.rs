@@ -126,7 +126,8 @@ impl Node {
         arrived_ms: u64,
         kernel: &mut Kernel,
     ) {
-        let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+        let api = self.api.api.clone();
+        let backend = self.api.backend.clone();
         let has_waited = kernel.clock_us() / 1000 > arrived_ms + TOKEN_MS / 10;
         let future = async move {
             let rights = &Rights::all();
@@ -143,7 +144,8 @@ impl Node {
     }
 
     pub fn begin_work(&mut self, number: u64, work: Work, kernel: &mut Kernel) {
-        let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+        let api = self.api.api.clone();
+        let backend = self.api.backend.clone();
         self.api.region_calls += 1;
         let owner = Owner::Region(self.api.region_calls);
         self.api.futures.insert(owner, Box::pin(async move { Output::Region(number, work.run(&api, &backend).await) }));
@@ -166,13 +168,15 @@ impl Node {
         if self.stopping || !self.serves_tables() {
             return kernel.node_after(IDLE_US, self.me, self.boot, NodeEvent::ApiWork);
         }
-        let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+        let api = self.api.api.clone();
+        let backend = self.api.backend.clone();
         self.api
             .futures
             .insert(Owner::Tasks, Box::pin(async move { Output::Tasks(api.database.work(&backend).await) }));
         self.poll_api(Owner::Tasks, kernel);
         if !self.api.futures.contains_key(&Owner::Indexes) && self.shape.plan.has_indexes() {
-            let (api, backend) = (self.api.api.clone(), self.api.backend.clone());
+            let api = self.api.api.clone();
+            let backend = self.api.backend.clone();
             let future = async move {
                 api.database.keep_indexes(&backend).await;
                 unreachable!("the work for indexes never ends")

@@ -149,7 +149,8 @@ impl Tamper {
             (Step::Lock { attempt, intents }, Response::Locked { number: Some(lock), .. }) => {
                 let items = intents.into_iter().filter(is_check).map(|intent| (intent.table, intent.key)).collect();
                 let unlock = Step::Unlock { attempt: attempt.id, number: *lock, commit: false, time_us: 0, items };
-                let (table, action) = (TableId::DECISIONS, Action::Transact(Box::new(unlock)));
+                let table = TableId::DECISIONS;
+                let action = Action::Transact(Box::new(unlock));
                 self.extra.push((EXTRA | number, Request { partition, table, consistent: false, action }));
             }
             (Step::Decide(request), Response::Decided(Some(decided)))

@@ -141,7 +141,8 @@ impl Host for SimHost<'_> {
 
     fn start(&mut self, request: Request<Caller>) {
         self.node.requests.last_id += 1;
-        let (id, notes) = (RequestId(self.node.requests.last_id), std::mem::take(&mut self.notes));
+        let id = RequestId(self.node.requests.last_id);
+        let notes = std::mem::take(&mut self.notes);
         self.run(id, Box::new((request, notes)), |request, host| request.start(id, host));
     }
 
@@ -173,7 +174,9 @@ impl Host for SimHost<'_> {
     }
 
     fn send(&mut self, to: NodeId, class: Class, request: ReplicaRequest) -> Result<(), Unsent> {
-        let (me, to, mut about) = (self.node.me, index_of(to), About::default());
+        let me = self.node.me;
+        let to = index_of(to);
+        let mut about = About::default();
         match &request.request {
             Some(replica_request::Request::Put(_) | replica_request::Request::Update(_)) => {
                 about = self.notes.about;

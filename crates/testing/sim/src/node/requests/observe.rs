@@ -52,7 +52,8 @@ impl SimHost<'_> {
             Observation::Got { took_us, .. } => self.node.requests.got(took_us),
             Observation::Found { set, bucket, .. } if bucket.data_type.is_some() => self.note_fetched(set),
             Observation::Found { set, .. } => {
-                let (history, key) = (&self.kernel.history, self.notes.about.key);
+                let history = &self.kernel.history;
+                let key = self.notes.about.key;
                 let tombstones = set.siblings().iter().filter(|one| one.payload == Payload::Tombstone);
                 self.notes.covered = tombstones.filter_map(|one| history.write_of(key, &one.dot)).collect();
             }
@@ -135,7 +136,8 @@ impl SimHost<'_> {
         if !self.node.requests.table.values().any(|entry| entry.1.about.write == Some(write)) {
             cover!("put.minted_after_end");
         }
-        let (key, actor) = (kernel.history.write(write).key, dot.actor);
+        let key = kernel.history.write(write).key;
+        let actor = dot.actor;
         say!(
             kernel,
             "node-{me} mints write {write} of key-{key} as {}.{}.{}/{}",
@@ -153,7 +155,8 @@ impl SimHost<'_> {
         }
         kernel.history.minted(write, Minted { dot, timestamp: own.unwrap_or_default(), at_us: kernel.now });
         if kernel.known_bad == Some(KnownBad::ContextTooWide) {
-            let (bucket, key) = (&kernel.shape.bucket_of(key).name, kernel.shape.key(key).name.as_bytes());
+            let bucket = &kernel.shape.bucket_of(key).name;
+            let key = kernel.shape.key(key).name.as_bytes();
             let context = self.node.contexts.seal(bucket, key, set.causality(), set.max_timestamp());
             if let Some(entry) = self.node.requests.table.values_mut().find(|entry| entry.1.about.write == Some(write))
             {

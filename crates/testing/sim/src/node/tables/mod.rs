@@ -107,7 +107,8 @@ impl Node {
 
     /// See [`Tables::exchange`].
     pub(super) fn exchange_with_tables(&mut self, kernel: &mut Kernel) {
-        let (writable, exhausted) = (self.store.disk_state() == DiskState::Ok, self.store.is_exhausted());
+        let writable = self.store.disk_state() == DiskState::Ok;
+        let exhausted = self.store.is_exhausted();
         let fitness = Fitness { serving: !self.stopping, writable, exhausted };
         set_wall_clock(&mut self.tables.machine, self.me, kernel);
         self.tables.machine.exchange(&mut self.maintenance.machine, fitness, kernel.clock_us());
@@ -155,7 +156,8 @@ impl Node {
 
     /// A read has waited for its thread. Writes may overtake it before this, and before its result arrives.
     pub(super) fn tables_read(&mut self, io_id: u64, read: &Read, kernel: &mut Kernel) {
-        let (done, result) = (Done::Table { io_id }, Box::new(self.read_table(read)));
+        let done = Done::Table { io_id };
+        let result = Box::new(self.read_table(read));
         kernel.node_after(self.read_time(kernel), self.me, self.boot, NodeEvent::Read { done, result });
     }
 

@@ -61,7 +61,8 @@ impl World {
 
     pub(super) fn ask_all(&mut self, job: &mut Job, requests: Vec<(NodeId, NodeScanRequest)>, delay_us: u64) {
         for (to, request) in requests {
-            let (from, to) = (job.coordinator.0, index_of(to));
+            let from = job.coordinator.0;
+            let to = index_of(to);
             match request.wanted {
                 Wanted::Held(_) => cover!("backup.holder_read"),
                 Wanted::Fetch(_) => cover!("backup.fetched"),

@@ -76,7 +76,8 @@ impl Backup {
             CoveragePlan::AllNodes => Coverage::AllNodes,
             CoveragePlan::BestEffort => Coverage::BestEffort,
         };
-        let (partition, coverage) = (partition.into(), coverage.into());
+        let partition = partition.into();
+        let coverage = coverage.into();
         ScanRequest { scan: self.id, datasets, partition, after, until, known, coverage, ..ScanRequest::default() }
     }
 
@@ -115,7 +116,9 @@ impl Backup {
     }
 
     fn tell_checkers(&self, partition: u16, plan: &PlannedBackup, kernel: &mut Kernel) {
-        let (shape, began_us, ended_us) = (kernel.shape.clone(), self.began_us, kernel.now);
+        let shape = kernel.shape.clone();
+        let began_us = self.began_us;
+        let ended_us = kernel.now;
         for key in keys(plan, &shape).filter(|key| shape.partition(*key).0 == partition) {
             let values = self.values(shape.key(key).name.as_bytes(), &[]);
             let Some(found) = values.iter().map(|value| kernel.history.write_in(key, value)).collect() else {
@@ -138,7 +141,8 @@ impl Backup {
     /// The writes for which the limits in docs/internals/BUCKETS.md apply: of a sloppy bucket's W copies, fewer may be
     /// left.
     fn excused(&self, key: u16, kernel: &Kernel) -> Vec<WriteId> {
-        let (shape, partition) = (&kernel.shape, kernel.shape.partition(key));
+        let shape = &kernel.shape;
+        let partition = kernel.shape.partition(key);
         let loses_disk = |what: &Fault| matches!(what, Fault::Wipe { .. } | Fault::RollBack { .. });
         let copies_go = !shape.plan.edits.is_empty() || shape.plan.faults.iter().any(|fault| loses_disk(&fault.what));
         // Two copies are for one replica only if a fallback coordinates, or replaces a replica that answers late.

@@ -48,8 +48,10 @@ impl World {
         let record = Record { key: name, values, ..Record::default() };
         let keep_existing = job.plan.restore == Some(Winner::Cluster);
         let (node, kernel) = self.running(job.coordinator.0);
-        let (about, began_us) = (About { key, write: None }, kernel.now);
-        let (host, bucket) = (SimHost::new(node, kernel), &shape.bucket_of(key).name);
+        let about = About { key, write: None };
+        let began_us = kernel.now;
+        let host = SimHost::new(node, kernel);
+        let bucket = &shape.bucket_of(key).name;
         // A node asks for large groups only. Here half of the restores ask for each key.
         let place = place_of(&*host.bucket(bucket)?, &record.key, &host).filter(|_| job.plan.at_ms % 2 == 1);
         let restore = Restore::new(bucket, record, keep_existing, &host)?;
@@ -100,7 +102,8 @@ impl World {
         mut storing: Box<Storing>,
         response: message::ClientReply,
     ) {
-        let (message::ClientReply { response: mut reply, covered }, About { key, write }) = (response, storing.about);
+        let message::ClientReply { response: mut reply, covered } = response;
+        let About { key, write } = storing.about;
         match (&mut reply, write) {
             (Ok(ClientResponse::Get(found)), _) => {
                 let writes = found.values.iter().filter_map(|value| self.kernel.history.write_in(key, value));
@@ -109,7 +112,8 @@ impl World {
             }
             (Ok(ClientResponse::Written { context, .. }), Some(write)) => {
                 let record = &mut self.kernel.history.writes[write as usize];
-                (record.outcome, record.ended_us) = (WriteOutcome::Acknowledged, Some(self.kernel.now));
+                record.outcome = WriteOutcome::Acknowledged;
+                record.ended_us = Some(self.kernel.now);
                 if storing.written.replace(context.clone()).is_some() {
                     cover!("restore.siblings");
                 }
@@ -150,7 +154,8 @@ impl World {
             _ => {}
         }
         self.next_call(job, TIMEOUT_US, BackupEvent::Timeout);
-        let (about, (node, kernel)) = (storing.about, self.running(job.coordinator.0));
+        let about = storing.about;
+        let (node, kernel) = self.running(job.coordinator.0);
         say!(kernel, "restore {} begins {about} at node-{}, having seen {:?}", job.backup.id, node.me, storing.seen);
         node.on_client(message::ClientRequest { client: RESTORE_CLIENT, attempt: job.call, about, request }, kernel);
         job.work = Some(Work::Record(storing));
@@ -173,7 +178,9 @@ impl World {
     }
 
     fn record_ended(&mut self, job: &mut Job, storing: &Storing, result: Result<Stored, Refused>) {
-        let (key, began_us, ended_us) = (storing.about.key, storing.began_us, self.kernel.now);
+        let key = storing.about.key;
+        let began_us = storing.began_us;
+        let ended_us = self.kernel.now;
         say!(self.kernel, "restore {} of key-{key}: {result:?}", job.backup.id);
         match result {
             Ok(Stored::Written) if job.plan.restore == Some(Winner::Backup) => {

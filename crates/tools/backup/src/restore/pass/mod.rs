@@ -167,7 +167,8 @@ impl<'a> Pass<'a> {
     fn reader(&self, group: &Group, members: &BTreeMap<&str, usize>) -> Reader<'_> {
         let targets = Vec::from_iter(members.values().copied().filter(|target| self.targets[*target].exists));
         let datasets = targets.iter().map(|target| self.targets[*target].dataset.clone()).collect();
-        let (scan, seed) = (self.scan, group.seed);
+        let scan = self.scan;
+        let seed = group.seed;
         let request = ScanRequest { scan, datasets, seed, without_values: true, ..ScanRequest::default() };
         Reader {
             cluster: self.cluster,
@@ -246,9 +247,12 @@ impl<'a> Pass<'a> {
     fn compare(&self, layer: &Layer, Index { digests, keys }: Index, join: &Join<'_>) -> (Vec<Difference>, u64, u64) {
         let targets = Vec::from_iter(digests.names.iter().map(|name| join.members.get(name.as_str())));
         let acts_on_changed = matches!(self.action, Action::Plan | Action::Write { overwrite: true, .. });
-        let (mut unmatched, mut tally) = (join.unmatched.lock(), self.tally.lock());
+        let mut unmatched = join.unmatched.lock();
+        let mut tally = self.tally.lock();
         let Tally { counts, bytes, needs, .. } = &mut *tally;
-        let (mut differences, mut all_keys, mut all_bytes) = (Vec::new(), 0, 0);
+        let mut differences = Vec::new();
+        let mut all_keys = 0;
+        let mut all_bytes = 0;
         for number in layer.live() {
             let Some(&target) = targets[digests.datasets[number] as usize] else { continue };
             let key = Key { target, key: keys.keys[number].clone(), sort_key: keys.sort_keys[number].clone() };
@@ -309,7 +313,8 @@ impl<'a> Pass<'a> {
 
     /// Fails unless the restore may go on without a part's values.
     async fn skip(&self, part: &Part, corruption: Corruption) -> Result<()> {
-        let (object, id) = (names::values(&part.name), &self.restore.plan.backup.id);
+        let object = names::values(&part.name);
+        let id = &self.restore.plan.backup.id;
         self.note(object.clone(), corruption).await;
         if self.restore.skip_damaged {
             return Ok(());

@@ -214,8 +214,12 @@ impl World {
         if let Some(after) = resume {
             self.comparison.resume_bulk(after);
         }
-        (self.outcome, self.hungry, self.granted_bytes, self.travelled_bytes) = (None, false, 0, 0);
-        (self.all_responses_sealed, self.responses) = (true, 0);
+        self.outcome = None;
+        self.hungry = false;
+        self.granted_bytes = 0;
+        self.travelled_bytes = 0;
+        self.all_responses_sealed = true;
+        self.responses = 0;
         self.waited_for.clear();
         self.ask(|comparison, tree, now, effects| comparison.start(tree, now, effects));
     }

@@ -167,7 +167,9 @@ impl World {
     }
 
     fn write(&mut self, client: usize, node: usize, wall_ms: u64, delete: bool) {
-        let (client, node, id) = (&mut self.clients[client], &mut self.nodes[node], self.writes.len());
+        let client = &mut self.clients[client];
+        let node = &mut self.nodes[node];
+        let id = self.writes.len();
         let Record { state, own_epoch } = &mut node.record;
         let next = &mut node.next_epoch;
         let (dot, epoch) = mint(&state.set, &client.context, &node.minter, *own_epoch, || {
@@ -250,7 +252,8 @@ pub fn mode() -> impl Strategy<Value = Mode> {
 }
 
 pub fn steps(most: usize) -> impl Strategy<Value = Vec<Step>> {
-    let (client, node) = (0..CLIENTS, 0..NODES);
+    let client = 0..CLIENTS;
+    let node = 0..NODES;
     // Clocks that are far apart, run backwards, and often collide.
     let write = (client.clone(), node.clone(), 0..6_u64, prop::bool::weighted(0.2));
     let step = prop_oneof![

@@ -81,7 +81,8 @@ fn a_node_that_still_hands_over_may_not_go() {
     let mut cluster = Cluster::of(4, 0);
     cluster.make(&[leave(4)]);
     let info = &mut cluster.node(4).info;
-    (info.handed_off, info.load.hints_held) = (7, 11);
+    info.handed_off = 7;
+    info.load.hints_held = 11;
     let decommission_proof = proof(&mut cluster, 4);
     lacks(
         &decommission_proof,
@@ -147,7 +148,9 @@ fn the_register_decides_for_a_node_that_does_not_answer() {
     given_up.make(&[remove(4)]);
     for mut cluster in [left().with(4, PeerState::Down), given_up] {
         let info = &mut cluster.node(4).info;
-        (info.ring_version, info.handed_off, info.incarnation) = (0, 7, 0);
+        info.ring_version = 0;
+        info.handed_off = 7;
+        info.incarnation = 0;
         let decommission_proof = proof(&mut cluster, 4);
         lacks(&decommission_proof, &[]);
         assert_eq!(

@@ -113,7 +113,8 @@ fn fewer_nodes_or_zones_than_replicas_need_confirmation() {
     let mut five = Cluster::of(5, 0);
     expect(&five.refused(&[leave(3)]), EditError::Unfit, "would have 2 zones");
     expect(&five.refused(&[update(3, 0, "z1")]), EditError::Unfit, "would have 2 zones");
-    (cluster.allow_fewer, five.allow_fewer) = (true, true);
+    cluster.allow_fewer = true;
+    five.allow_fewer = true;
     assert_eq!(cluster.wanted(&[leave(3)]).unwrap().after.members().len(), 2);
     assert_eq!(five.wanted(&[leave(3)]).unwrap().after.members().len(), 4);
     expect(&cluster.refused(&[leave(1), leave(2), leave(3)]), EditError::Unfit, "the last node can't leave");

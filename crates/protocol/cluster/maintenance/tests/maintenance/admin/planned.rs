@@ -31,7 +31,8 @@ fn edits() -> impl Strategy<Value = (Vec<Edit>, Vec<u128>)> {
     let what = proptest::collection::vec(0..4_u8, 8);
     (what, proptest::option::of(1..=8_u128), proptest::collection::btree_set(9..=12_u128, 0..4)).prop_map(
         |(what, dead, joining)| {
-            let (mut edits, mut gone) = (Vec::new(), 0);
+            let mut edits = Vec::new();
+            let mut gone = 0;
             for (number, what) in (1..=8).zip(what) {
                 match what {
                     _ if dead == Some(number) => edits.push(remove(number)),
@@ -57,7 +58,8 @@ proptest! {
     ) {
         prop_assume!(!edits.is_empty());
         let mut cluster = Cluster::of(8, 4);
-        (cluster.tokens_at_once, cluster.allow_fewer) = (at_once, true);
+        cluster.tokens_at_once = at_once;
+cluster.allow_fewer = true;
         for dead in &dead {
             cluster.node(*dead).state = PeerState::Down;
         }

@@ -85,7 +85,8 @@ fn a_removed_node_and_its_successor_are_shown_in_every_step() {
         (vec![remove(1)], Moves { joins: vec![], leaves: vec![id(1)], removes: vec![id(1)], replaces: vec![] });
     for (edits, moves) in [replaced, both, removed] {
         let mut cluster = Cluster::of(9, 2).with(1, PeerState::Down).with(2, PeerState::Down);
-        (cluster.tokens_at_once, cluster.accept_loss) = (1, true);
+        cluster.tokens_at_once = 1;
+        cluster.accept_loss = true;
         cluster.begin(&edits);
         let mut steps = 0;
         while cluster.ring_config.change().is_some() {

@@ -42,7 +42,8 @@ impl World {
     /// Asks a node to change the ring configuration that it knows.
     pub fn change(&mut self, number: u128, request: u64, change: impl FnOnce(&RingConfig, u64) -> Option<RingConfig>) {
         let node = &self.nodes[&id(number)];
-        let (ring_config, version) = (node.ring_config.clone(), node.version);
+        let ring_config = node.ring_config.clone();
+        let version = node.version;
         if let Some(ring_config) = change(&ring_config, version + 1) {
             self.drive(id(number), |maintenance, at, effects| {
                 maintenance.change(request, version, ring_config, at, effects)
@@ -82,7 +83,9 @@ impl World {
         let moves = World::moves(&ring_config, &members, steps, &mut self.chance);
         let incarnations: BTreeMap<NodeId, u64> =
             self.nodes.iter().map(|(id, node)| (*id, node.disk.incarnation)).collect();
-        let (what, accept_loss, planned) = ("a change".into(), self.accept_loss, moves.len() as u64);
+        let what = "a change".into();
+        let accept_loss = self.accept_loss;
+        let planned = moves.len() as u64;
         let proposed = Proposed { what, members, steps: moves, lost, accept_loss, incarnations };
         self.change(by, request, |ring_config, version| ring_config.begin(version, proposed).ok());
         planned

@@ -130,7 +130,8 @@ impl World {
                 StoreDone::Hinted { kept: self.nodes[&node].kept.clone(), held }
             }
             StoreRequest::Collect { partition, items, retired } => {
-                let (mut gone, mut pruned) = (0, 0);
+                let mut gone = 0;
+                let mut pruned = 0;
                 for Item { key, digest: named } in items {
                     let state = self.nodes[&node].disk.of(partition, &key);
                     if state == State::default() || digest(state) != named {
@@ -218,7 +219,8 @@ impl World {
     }
 
     fn read(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
-        let (ring_config, process) = (self.nodes[&by].ring_config.clone(), self.nodes[&by].process);
+        let ring_config = self.nodes[&by].ring_config.clone();
+        let process = self.nodes[&by].process;
         let replicas = ring_config.ring().preference_list(Partition(partition));
         let mut responder = self.reachable(by);
         responder.insert(by);
@@ -339,7 +341,8 @@ impl World {
         self.at(60 * MS, Event::Deliver);
         let mut out = Vec::new();
         for (id, node) in self.nodes.iter().filter(|(id, _)| !self.is_quarantined(**id)) {
-            let (ring, reachable) = (node.ring_config.ring(), self.reachable(*id));
+            let ring = node.ring_config.ring();
+            let reachable = self.reachable(*id);
             for ((target, partition, key), state) in node.disk.hints.iter().take(6) {
                 let replicas = ring.preference_list(Partition(*partition));
                 let heir = if replicas.contains(target) { Some(*target) } else { None };
@@ -347,8 +350,10 @@ impl World {
                 let heir = heir.or_else(|| replicas.iter().copied().find(|replica| reachable.contains(replica)));
                 let Some(to) = heir else { continue };
                 let hint = Some((node.process, *target));
-                let (epoch, key) = (ring.epoch(), key.clone());
-                let (partition, state) = (*partition, *state);
+                let epoch = ring.epoch();
+                let key = key.clone();
+                let partition = *partition;
+                let state = *state;
                 out.push(Sent { to, from: *id, epoch, hint_for: None, partition, key, state, write: None, hint });
             }
         }

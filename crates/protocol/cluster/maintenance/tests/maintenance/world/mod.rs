@@ -197,7 +197,8 @@ impl World {
     /// A node with an empty disk.
     pub fn add(&mut self, number: u128) {
         let disk = Disk { fences: vec![0; usize::from(Q)], incarnation: self.now + number as u64, ..Disk::default() };
-        let (ring_config, kept) = (Arc::new(self.first.clone()), BTreeMap::new());
+        let ring_config = Arc::new(self.first.clone());
+        let kept = BTreeMap::new();
         let node = Node { disk, maintenance: None, ring_config, version: 1, process: 0, nonce: 0, kept };
         self.nodes.insert(id(number), node);
         self.start(id(number));
@@ -241,7 +242,8 @@ impl World {
     }
 
     fn start(&mut self, node: NodeId) {
-        let (random, settings) = (self.chance.draw(), self.settings());
+        let random = self.chance.draw();
+        let settings = self.settings();
         let first = self.first.clone();
         let entry = self.nodes.get_mut(&node).unwrap();
         entry.process += 1;
@@ -264,7 +266,8 @@ impl World {
         entry.nonce = random | 1 << 63;
         let Disk { incarnation, boot, .. } = entry.disk;
         let started = Started { incarnation, boot, nonce: entry.nonce, found, durable: found };
-        let (starts, clear) = (get(dynamo_maintenance::STARTS_KEY), get(dynamo_maintenance::CLEAR_KEY));
+        let starts = get(dynamo_maintenance::STARTS_KEY);
+        let clear = get(dynamo_maintenance::CLEAR_KEY);
         let first = boot == 1;
         let nonces = get(dynamo_maintenance::NONCES_KEY);
         let losses = get(dynamo_maintenance::loss::LOSSES_KEY);
@@ -278,7 +281,8 @@ impl World {
             ..Found::default()
         };
         maintenance.started(started, found, self.now).unwrap();
-        (entry.ring_config, entry.version) = (maintenance.ring_config().clone(), maintenance.version());
+        entry.ring_config = maintenance.ring_config().clone();
+        entry.version = maintenance.version();
         entry.maintenance = Some(maintenance);
         self.at(MS, Event::Tick(node));
     }
@@ -313,12 +317,14 @@ impl World {
     }
 
     fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects)) {
-        let (now, random) = (self.now, self.chance.draw());
+        let now = self.now;
+        let random = self.chance.draw();
         let entry = self.nodes.get_mut(&node).unwrap();
         let Some(maintenance) = &mut entry.maintenance else { return };
         let mut effects = Effects::new();
         step(maintenance, &DriverContext { now, random, trees: &entry.disk }, &mut effects);
-        let (superseded, empty) = (maintenance.superseded().copied(), maintenance.is_to_be_emptied());
+        let superseded = maintenance.superseded().copied();
+        let empty = maintenance.is_to_be_emptied();
         self.watch.asked(node, &effects);
         for effect in effects {
             self.carry_out(node, effect);
@@ -379,7 +385,8 @@ impl World {
                 self.log.push(why);
                 let entry = self.nodes.get_mut(&node).unwrap();
                 assert!(version > entry.version);
-                (entry.version, entry.ring_config) = (version, ring_config.clone());
+                entry.version = version;
+                entry.ring_config = ring_config.clone();
                 let ring = ring_config.ring();
                 let known = self.rings.entry(ring.epoch()).or_insert_with(|| ring.clone());
                 assert_eq!(known, ring, "two rings at epoch {}", ring.epoch());
@@ -421,7 +428,8 @@ impl World {
             }
             Event::Tick(node) => {
                 if self.nodes[&node].maintenance.is_some() {
-                    let (reachable, durable) = (self.reachable(node), self.nodes[&node].disk.commits);
+                    let reachable = self.reachable(node);
+                    let durable = self.nodes[&node].disk.commits;
                     let p99_us = self.foreground_us.get(&node).copied();
                     self.drive(node, |maintenance, at, effects| {
                         maintenance.on_foreground(p99_us, at.now);

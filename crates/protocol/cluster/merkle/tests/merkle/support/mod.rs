@@ -92,7 +92,8 @@ impl fmt::Debug for Store {
 
 /// What a plain comparison of all keys finds.
 pub fn plain_diff(mine: &Store, theirs: &Store) -> Vec<Difference> {
-    let (mine, theirs) = (mine.states(), theirs.states());
+    let mine = mine.states();
+    let theirs = theirs.states();
     let mut keys: Vec<&Key> = mine.keys().chain(theirs.keys()).collect();
     keys.sort();
     keys.dedup();

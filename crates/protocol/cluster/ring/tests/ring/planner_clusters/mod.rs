@@ -112,7 +112,8 @@ pub fn zones(members: &[Member]) -> BTreeMap<&str, usize> {
 
 /// Whether every preference list has all the nodes and zones that it can have.
 pub fn keeps_its_promises(ring: &Ring) -> bool {
-    let (n, zones) = (usize::from(ring.n()), zones(ring.members()).len());
+    let n = usize::from(ring.n());
+    let zones = zones(ring.members()).len();
     ring.partitions().iter().all(|partition| {
         let list = ring.preference_list(partition);
         let nodes: BTreeSet<_> = list.iter().collect();
@@ -173,7 +174,8 @@ pub fn gained(before: &Ring, after: &Ring) -> usize {
 ///   most `walks` times that many. But each token is seen by H walks. The surplus is seen by walks that skip, at most H
 ///   each.
 pub fn skips_forced(ring: &Ring) -> usize {
-    let (members, count) = (ring.members(), ring.partitions().get() as usize);
+    let members = ring.members();
+    let count = ring.partitions().get() as usize;
     let replicas = members.len().min(ring.n().into());
     let sizes: Vec<usize> = zones(members).into_values().collect();
     let sizes = if sizes.len() == 1 { vec![1; members.len()] } else { sizes };
@@ -205,13 +207,15 @@ pub fn rounds(sizes: &[usize], replicas: usize) -> usize {
 /// this applies to nodes. 0 if zones follow each other in turn. From 1/2 on a token may find no place unless another
 /// one makes way.
 pub fn crowding(ring: &Ring) -> f64 {
-    let (members, n) = (ring.members(), usize::from(ring.n()));
+    let members = ring.members();
+    let n = usize::from(ring.n());
     let count = f64::from(ring.partitions().get());
     let fair = planner::fair_shares(members, ring.partitions(), ring.n());
     let mut by_zone: BTreeMap<&str, (f64, f64)> = BTreeMap::new();
     for (member, share) in members.iter().zip(fair) {
         let (most, all) = by_zone.entry(&member.zone).or_default();
-        (*most, *all) = (most.max(share), *all + share);
+        *most = most.max(share);
+        *all = *all + share;
     }
     let part = |(most, all): &(f64, f64)| match by_zone.len() {
         1 => most / count,

@@ -80,7 +80,8 @@ impl Cluster {
         if lost || self.deaf.contains(&to) {
             return None;
         }
-        let (mut effects, mut replies) = (Vec::new(), Vec::new());
+        let mut effects = Vec::new();
+        let mut replies = Vec::new();
         node.on_request(0, request, &mut effects);
         while let Some(effect) = effects.pop() {
             match effect {

@@ -44,7 +44,10 @@ impl World {
         let known = self.something_older(&self.nodes[node].known.clone());
         let node = &mut self.nodes[node];
         node.writes.clear();
-        (node.up, node.job, node.quorum_read, node.known) = (false, None, None, known);
+        node.up = false;
+        node.job = None;
+        node.quorum_read = None;
+        node.known = known;
         node.counter = node.counter.saturating_sub(1);
     }
 
@@ -101,14 +104,18 @@ impl World {
     /// Ends all faults. Nodes come back, old attempts are over, and every node knows the newest value. Messages under
     /// way arrive at some time.
     pub fn calm_down(&mut self) {
-        (self.loss, self.faults) = (0, 0);
+        self.loss = 0;
+        self.faults = 0;
         let newest = self.judge.newest();
         for node in 0..self.nodes.len() {
             if !self.nodes[node].up {
                 self.restart(node);
             }
             let node = &mut self.nodes[node];
-            (node.job, node.quorum_read, node.apart, node.known) = (None, None, false, newest.clone());
+            node.job = None;
+            node.quorum_read = None;
+            node.apart = false;
+            node.known = newest.clone();
         }
     }
 
@@ -160,7 +167,8 @@ impl World {
         let told: Vec<Value> = self.judge.told.values().rev().take(8).cloned().collect();
         for known in told {
             let node = self.chance.index(self.proposers);
-            (self.nodes[node].known, self.nodes[node].job) = (known, None);
+            self.nodes[node].known = known;
+            self.nodes[node].job = None;
             self.begin_read(node);
             while self.nodes[node].job.is_some() {
                 self.begin(node);

@@ -128,7 +128,8 @@ impl World {
         let mut machine = match &job.payload {
             None => Proposer::read(ballot, known),
             Some(payload) => {
-                let (voters, payload) = (job.voters.clone(), payload.clone());
+                let voters = job.voters.clone();
+                let payload = payload.clone();
                 let change = Change { expected_version: job.against.version(), voters, payload };
                 Proposer::change(ballot, known, change).expect("a change")
             }
@@ -138,7 +139,9 @@ impl World {
         // If gossip has already told the end of the attempt, no version is required.
         job.least = if machine.is_finished() { 0 } else { newest };
         job.machine = Some(machine);
-        (job.sending, job.sent_own, job.heard) = (None, false, Heard::default());
+        job.sending = None;
+        job.sent_own = false;
+        job.heard = Heard::default();
         job.tries += 1;
         self.follow(node, effects);
     }
@@ -171,7 +174,8 @@ impl World {
             AttemptOutcome::Unknown { by, .. } => by,
         };
         if job.tries < TRIES {
-            (job.machine, job.pausing) = (None, Some(beyond));
+            job.machine = None;
+            job.pausing = Some(beyond);
             self.nodes[node].job = Some(job);
         }
     }

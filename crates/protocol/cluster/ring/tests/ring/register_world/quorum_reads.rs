@@ -18,7 +18,8 @@ impl World {
         if !self.nodes[node].up {
             return;
         }
-        let (begins, forgets) = (self.nodes[node].quorum_read.is_none(), self.chance.percent(30));
+        let begins = self.nodes[node].quorum_read.is_none();
+        let forgets = self.chance.percent(30);
         if begins {
             self.payloads += 1;
             // Each read has another name, and no proposer has such a ballot.

@@ -55,11 +55,14 @@ impl Replicator<'_> {
 
     /// A table whose copies have arrived in both directions, and whether an administrator has asked for it.
     fn next_check(&self, region: &str) -> Option<(FollowedId, GlobalName, Check, bool)> {
-        let (now_ms, state) = (self.around.now_ms(), self.state.lock());
+        let now_ms = self.around.now_ms();
+        let state = self.state.lock();
         let due = state.tables.iter().filter_map(|(id, table)| {
             let flow = table.flows.get(region).filter(|flow| flow.is_ready(now_ms) && !table.is_leaving())?;
             (flow.delivered_us.min(table.reported_us(&state.peers, region, &self.settings.region)) > 0).then_some(())?;
-            let (name, number, generation) = (table.name(), table.table.global.checks, id.1.hash);
+            let name = table.name();
+            let number = table.table.global.checks;
+            let generation = id.1.hash;
             let last = state.checks.get(&(region.to_owned(), name.1));
             let is_asked_for = number > last.map_or(0, |last| last.number);
             let age_ms = last.map_or(now_ms - table.began_ms, |last| state.cluster_ms(now_ms).abs_diff(last.ended_ms));
@@ -99,7 +102,9 @@ impl Comparison<'_> {
     }
 
     async fn run(&self, check: &mut Check) -> Result<(), String> {
-        let (around, mut suspects, mut read) = (self.replicator.around, BTreeSet::new(), 0);
+        let around = self.replicator.around;
+        let mut suspects = BTreeSet::new();
+        let mut read = 0;
         for is_here in [true, false] {
             let mut next = Some((0, None));
             while let Some(from) = next.filter(|_| !check.is_cut_short) {
@@ -108,7 +113,8 @@ impl Comparison<'_> {
                 let (began_ms, listed): (_, Listed) =
                     (around.now_ms(), self.ask(is_here, Inspection::List { table: self.table.clone(), from }).await?);
                 let others = self.lookup(!is_here, listed.0.iter().map(|(key, _)| key.clone()).collect()).await?;
-                (read, next) = (read + others.len() as u64, listed.1);
+                read = read + others.len() as u64;
+                next = listed.1;
                 check.items = if is_here { read } else { check.items };
                 // The first pass has seen the items that both sides have.
                 let differs =
@@ -128,7 +134,8 @@ impl Comparison<'_> {
 
     /// The items that differ now, with their digests.
     async fn differing(&self, keys: Vec<Key>) -> Result<Vec<(Key, (Option<u64>, Option<u64>))>, String> {
-        let (here, there) = (self.lookup(true, keys.clone()).await?, self.lookup(false, keys.clone()).await?);
+        let here = self.lookup(true, keys.clone()).await?;
+        let there = self.lookup(false, keys.clone()).await?;
         Ok(keys.into_iter().zip(here.into_iter().zip(there)).filter(|(_, (here, there))| here != there).collect())
     }
 

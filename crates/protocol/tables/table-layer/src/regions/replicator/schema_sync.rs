@@ -16,7 +16,8 @@ impl Replicator<'_> {
         let mut problem = Some(String::new());
         let mut stands_by = false;
         loop {
-            let (site, is_first) = (Json(self.site()), self.state.lock().id.is_none());
+            let site = Json(self.site());
+            let is_first = self.state.lock().id.is_none();
             let result = self.local::<Json<Survey>>(Route::Any, LocalCall::Survey { site, is_first }).await;
             if let Ok(Json(survey)) = &result
                 && survey.site.excludes(&self.site(), survey.now_us / 1000)

@@ -82,7 +82,8 @@ impl Replicator<'_> {
                 select(self.has_news[region][lane].wait().boxed(), self.around.sleep(self.settings.tick_ms)).await;
                 continue;
             }
-            let (began_ms, reads) = (self.around.now_ms(), by_node.into_iter().map(|(node, its)| self.read(node, its)));
+            let began_ms = self.around.now_ms();
+            let reads = by_node.into_iter().map(|(node, its)| self.read(node, its));
             let mut runs = Vec::from_iter(join_all(reads.collect::<Vec<_>>()).await.into_iter().flatten());
             let mut versions = BTreeMap::<FollowedId, Vec<Version>>::new();
             for (id, wanted, run) in &mut runs {
@@ -93,7 +94,8 @@ impl Replicator<'_> {
                     flow.parts[usize::from(wanted.partition)].since = Some(Since::age(run.age_ms, began_ms));
                 });
             }
-            let (arrived, mut entries) = (self.deliver(region, versions).await, 0);
+            let arrived = self.deliver(region, versions).await;
+            let mut entries = 0;
             let is_cut = runs.iter().any(|(_, wanted, run)| run.last < wanted.last);
             for (id, Wanted { partition, after, last, .. }, run) in runs.iter().filter(|(id, ..)| arrived.contains(id))
             {
@@ -130,8 +132,10 @@ impl Replicator<'_> {
             for (partition, (part, sent)) in
                 parts.filter(|(at, (part, sent))| sent.position < part.last && table.may_send(*at))
             {
-                let (after, skips_noted) = (sent.position, table.table.awaits_acceptance);
-                let (link, last) = (TableId(flow.link), part.last.min(after + RUN_ENTRIES));
+                let after = sent.position;
+                let skips_noted = table.table.awaits_acceptance;
+                let link = TableId(flow.link);
+                let last = part.last.min(after + RUN_ENTRIES);
                 let wanted = Wanted { table: table.id(), partition, link, after, last, noted: part.noted, skips_noted };
                 due.push((sent.since, part.node, *id, wanted));
             }
@@ -163,7 +167,9 @@ impl Replicator<'_> {
         let mut arrived = Vec::new();
         loop {
             arrived.extend(left.extract_if(.., |_, versions| versions.is_empty()).map(|(id, _)| id));
-            let (mut ids, mut batches, mut bytes) = (Vec::new(), Vec::new(), 0);
+            let mut ids = Vec::new();
+            let mut batches = Vec::new();
+            let mut bytes = 0;
             for (id, versions) in &mut left {
                 let Some(table) = self.with(*id, |table| table.name()).filter(|_| bytes < MESSAGE_BYTES) else {
                     continue;

@@ -43,7 +43,8 @@ const TWO_NEW_REPLICAS: Bounds = Bounds { replaced: 2, ..RING_CHANGE };
 
 /// The number of states, or the shortest way to a wrong answer.
 fn check(bounds: Bounds) -> Result<usize, Vec<Step>> {
-    let (first, steps) = (State::first(bounds), Step::all(bounds));
+    let first = State::first(bounds);
+    let steps = Step::all(bounds);
     let mut reached_by: Vec<(usize, Step)> = Vec::new();
     let mut seen = HashSet::from([first]);
     let mut open = VecDeque::from([(first, usize::MAX)]);

@@ -175,7 +175,8 @@ impl Bounds {
 
 impl Votes {
     pub fn with(self, node: u8, voter: bool) -> Votes {
-        let (voters, blank) = (self.voters & !(1 << node), self.blank & !(1 << node));
+        let voters = self.voters & !(1 << node);
+        let blank = self.blank & !(1 << node);
         Votes { voters: voters | u8::from(voter) << node, blank: blank | u8::from(!voter) << node }
     }
 }
@@ -192,7 +193,8 @@ impl Clients {
     pub fn show(&mut self, values: u8, ballot: u8) {
         let (earlier, later) = if ballot < self.ballot { (values, self.shown) } else { (self.shown, values) };
         self.wrong |= earlier & !later != 0 || values & self.missed != 0;
-        (self.shown, self.ballot) = (later, self.ballot.max(ballot));
+        self.shown = later;
+        self.ballot = self.ballot.max(ballot);
     }
 
     pub fn answer(&mut self, read: Read, values: u8) {
@@ -205,7 +207,9 @@ impl Clients {
 impl State {
     /// Node 0 leads under ballot 1, and all replicas are complete.
     pub fn first(bounds: Bounds) -> State {
-        let (mut state, mut owner, replicas) = (State::default(), Owner::default(), usize::from(bounds.replicas));
+        let mut state = State::default();
+        let mut owner = Owner::default();
+        let replicas = usize::from(bounds.replicas);
         let disk = Disk { promised: 1, complete: (1, 0), applied: (1, 0), voter: true, ..Disk::default() };
         state.disks[..replicas].fill(disk);
         owner.acked[..replicas].fill(Some(0));

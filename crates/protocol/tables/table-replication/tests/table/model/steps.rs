@@ -130,7 +130,8 @@ impl Place<'_> {
     }
 
     fn chosen(&mut self) -> Option<u8> {
-        let (owner, last) = (*self.owner()?, self.term().last?);
+        let owner = *self.owner()?;
+        let last = self.term().last?;
         let chosen = (0..=last).rfind(|write| self.bounds.is_majority(owner.having(*write), self.ballot));
         chosen.or(self.bounds.has(KnownBad::ServesAtOnce).then_some(0))
     }
@@ -146,17 +147,20 @@ impl Place<'_> {
     fn promise(&mut self, ballot: u8) {
         if ballot > self.disk().promised {
             self.resign();
-            (self.disk().promised, self.disk().to_compare) = (ballot, 0);
+            self.disk().promised = ballot;
+            self.disk().to_compare = 0;
         }
     }
 
     fn give_vote(&mut self) {
-        let (node, voter) = (self.node, self.disk().voter);
+        let node = self.node;
+        let voter = self.disk().voter;
         self.owner().into_iter().for_each(|owner| owner.votes = owner.votes.with(node, voter));
     }
 
     fn acknowledge(&mut self) {
-        let (node, (ballot, write)) = (usize::from(self.node), self.disk().complete);
+        let node = usize::from(self.node);
+        let (ballot, write) = self.disk().complete;
         if ballot == self.ballot
             && let Some(owner) = self.owner()
         {
@@ -170,7 +174,8 @@ impl Place<'_> {
         require(self.is_replica() && self.disk().promised < self.ballot)?;
         require(self.ballot < SEAL || self.state.switched)?;
         self.promise(self.ballot);
-        (self.term().used, self.term().owner) = (true, Some(Owner { node: self.node, ..Owner::default() }));
+        self.term().used = true;
+        self.term().owner = Some(Owner { node: self.node, ..Owner::default() });
         Some(())
     }
 
@@ -213,7 +218,8 @@ impl Place<'_> {
         // A learner has promised nothing that it could have forgotten, so the model saves the steps of vouching.
         require(self.disk().voter || vouched || !self.is_replica())?;
         self.promise(self.ballot);
-        (self.disk().applied, self.disk().to_compare) = (stamp, self.bounds.items);
+        self.disk().applied = stamp;
+        self.disk().to_compare = self.bounds.items;
         let earlier = self.disk().undo.filter(|_| !self.bounds.has(KnownBad::DiscardsUndoOfEarlierCatchUp));
         self.disk().undo = earlier.or(self.disk().voter.then_some(self.disk().values));
         Some(())
@@ -240,7 +246,9 @@ impl Place<'_> {
         }
         self.disk().to_compare = item;
         if item == 0 {
-            (self.disk().complete, self.disk().voter, self.disk().undo) = (self.disk().applied, true, None);
+            self.disk().complete = self.disk().applied;
+            self.disk().voter = true;
+            self.disk().undo = None;
             self.acknowledge();
         }
         Some(())
@@ -259,7 +267,8 @@ impl Place<'_> {
 
     /// The leader's disk has its writes up to this one.
     fn hold(&mut self, write: u8) {
-        let (stamp, values) = ((self.ballot, write), self.values(write));
+        let stamp = (self.ballot, write);
+        let values = self.values(write);
         *self.disk() = Disk { complete: stamp, applied: stamp, voter: true, values, undo: None, ..*self.disk() };
     }
 
@@ -286,7 +295,8 @@ impl Place<'_> {
         let next = self.disk().applied.1 + 1;
         require(self.is_following() && write <= self.term().last?)?;
         require(write == next || write > next && self.bounds.has(KnownBad::SkipsGaps))?;
-        let (bits, bounds) = (self.values(write) ^ self.values(write - 1), self.bounds);
+        let bits = self.values(write) ^ self.values(write - 1);
+        let bounds = self.bounds;
         (0..bounds.items).filter(|item| bits & bounds.writes_of(*item) != 0).for_each(|item| self.copy(item, write));
         let disk = self.disk();
         if disk.complete == disk.applied {
@@ -300,16 +310,20 @@ impl Place<'_> {
     // Rule 5. A replica may confirm before the leader reads, as one does that forwards the read.
 
     fn go_on_reading(&mut self, last: u8) -> Option<()> {
-        let (chosen, values, ballot) = (self.chosen()?, self.term().values, self.ballot);
+        let chosen = self.chosen()?;
+        let values = self.term().values;
+        let ballot = self.ballot;
         let clients = &mut self.state.clients;
         let Some(read) = &mut clients.read else {
-            let (shown_before, begun_before) = (clients.shown, self.bounds.bits_of(clients.writes));
+            let shown_before = clients.shown;
+            let begun_before = self.bounds.bits_of(clients.writes);
             clients.read = Some(Read { ballot, shown_before, begun_before, confirmed: 1 << self.node, after: None });
             clients.reads += 1;
             return require(clients.reads <= self.bounds.reads);
         };
         require(read.ballot == ballot)?;
-        let (after, read) = (*read.after.get_or_insert(last), *read);
+        let after = *read.after.get_or_insert(last);
+        let read = *read;
         let confirmed = self.bounds.is_majority(read.confirmed, ballot) || self.bounds.has(KnownBad::ReadsWithoutRound);
         if after <= chosen && confirmed {
             clients.answer(read, values[usize::from(after)]);
@@ -355,7 +369,9 @@ impl Place<'_> {
             (having >> self.bounds.replicas).count_ones() == self.bounds.replaced.into()
                 && self.bounds.is_majority(having, SEAL),
         )?;
-        (self.term().sent_seals, self.owner()?.votes, self.disk().promised) = (true, Votes::default(), SEAL);
+        self.term().sent_seals = true;
+        self.owner()?.votes = Votes::default();
+        self.disk().promised = SEAL;
         Some(())
     }
 

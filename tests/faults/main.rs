@@ -15,3 +15,4 @@ mod ring_changes;
 mod sets;
 mod table_failures;
 mod table_refusals;
+mod watch;

@@ -1,5 +1,6 @@
 //! DynamoDB tables through the command: from the files that people have, in a sandbox and in a local cluster.
 
+mod apply;
 mod commands;
 mod local;
 mod seeds;

@@ -5,16 +5,14 @@ use std::sync::Mutex;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use dynamo_client::{Client, Put};
+use dynamo_dynamodb_client::{DynamoDb, Error, types::TableDescription};
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
 use crate::{
     failure::Failure,
     records::with_retries,
-    tables::{
-        api::{Api, CallError},
-        description::Description,
-    },
+    tables::api::{Api, CallError},
 };
 
 /// Where the requests go.
@@ -26,7 +24,7 @@ pub enum Store {
         /// Knows all nodes.
         api: Box<Api>,
         /// The table.
-        table: Description,
+        table: Box<TableDescription>,
         /// Whether reads are.
         is_consistent: bool,
     },
@@ -62,11 +60,7 @@ impl From<dynamo_client::Error> for Miss {
 
 impl From<CallError> for Miss {
     fn from(error: CallError) -> Self {
-        let code = if let dynamo_copy_and_trigger::Error::Api { name, .. } = &error.0 {
-            name.clone()
-        } else {
-            "Unreachable".to_owned()
-        };
+        let code = if let Error::Api { name, .. } = &error.0 { name.clone() } else { "Unreachable".to_owned() };
         Self { code, failure: error.into() }
     }
 }
@@ -131,11 +125,11 @@ impl Bucket {
 }
 
 /// The prefix keeps the benchmark's items apart from an application's.
-fn key_of(table: &Description, key: &[u8]) -> Value {
+fn key_of(table: &TableDescription, key: &[u8]) -> Value {
     table.key_with(&[format!("bench-{}", String::from_utf8_lossy(key)), "bench".to_owned()]).into()
 }
 
-fn put_of(table: &Description, key: &[u8], value: &[u8]) -> Value {
+fn put_of(table: &TableDescription, key: &[u8], value: &[u8]) -> Value {
     let mut item = key_of(table, key);
     item["bench"] = json!({ "B": STANDARD.encode(value) });
     json!({ "TableName": table.name(), "Item": item })

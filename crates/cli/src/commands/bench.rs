@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum};
 use dynamo_client::{Client, Config, Routing};
+use dynamo_dynamodb_client::DynamoDb;
 use futures_util::future::join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
@@ -21,7 +22,7 @@ use crate::{
     failure::Failure,
     output,
     progress::spinner,
-    tables::{description, find::ApiEndpoint},
+    tables::find::ApiEndpoint,
 };
 
 const EXAMPLES: &str = "\
@@ -121,13 +122,13 @@ impl Command {
     async fn store(&self) -> Result<Store, Failure> {
         if let Some(name) = &self.table {
             let api = Box::new(self.endpoint.api_of(usize::MAX).await?);
-            let table = description::of(&api, name).await?;
+            let table = api.describe_table(name).await?;
             if table.key_names().iter().any(|key| table.type_of(key) != "S") {
                 let create = self.endpoint.command("table create Load --partition-key id:S");
                 let why = format!("nothing was written: the key of {name} is not of strings. Create a table with");
                 return Err(Failure::usage(format!("{why}\n  {create}")));
             }
-            return Ok(Store::Table { api, table, is_consistent: self.r != Some(1) });
+            return Ok(Store::Table { api, table: Box::new(table), is_consistent: self.r != Some(1) });
         }
         let routing = match self.routing {
             Route::Coordinator => Routing::Coordinator,

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dynamo_client::{Client, Routing};
+use dynamo_dynamodb_client::DynamoDb;
 use dynamo_process::signals::Stop;
 
 use crate::{
@@ -11,10 +12,7 @@ use crate::{
     console::{self, Source},
     failure::Failure,
     local::{control, layout::Layout},
-    tables::{
-        description,
-        find::{self, ApiEndpoint},
-    },
+    tables::find::{self, ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -51,7 +49,7 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let source = self.source().await?;
         match &source {
-            Source::Tables { api, .. } => _ = description::names(api).await?,
+            Source::Tables { api, .. } => _ = api.table_names().await?,
             _ => _ = Client::connect(source.config()?).await?,
         }
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 
 use dynamo_client::Code;
+use dynamo_dynamodb_client::{DynamoDb, definition::Key, types::TableDescription};
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
@@ -14,7 +15,6 @@ use crate::{
     tables::{
         api::Api,
         cells::{self, inert},
-        description::{self, Description},
         find::ApiEndpoint,
     },
 };
@@ -22,7 +22,7 @@ use crate::{
 /// A table, and the values that the user has given for its key.
 pub struct Item {
     api: Api,
-    table: Description,
+    table: TableDescription,
     values: Vec<String>,
     output: args::Output,
 }
@@ -37,12 +37,12 @@ impl Item {
         let values = values.into_iter().map(|value| value.to_str().map(str::to_owned)).collect::<Option<_>>();
         let values = values.ok_or_else(|| Failure::usage("a key is no UTF-8: give a binary key in base64"))?;
         let api = endpoint.api().await?;
-        Ok(Self { table: description::of(&api, table).await?, api, values, output })
+        Ok(Self { table: api.describe_table(table).await?, api, values, output })
     }
 
     pub async fn get(&self, is_consistent: bool, is_typed: bool) -> Result<(), Failure> {
         let name = self.table.name();
-        let key = description::whole_key(&self.table, &self.values)?;
+        let key = self.whole_key()?;
         let get = json!({ "TableName": name, "Key": key, "ConsistentRead": is_consistent });
         match self.api.call(Operation::GetItem, &get).await?.get("Item") {
             Some(item) => output::line(cells::json(item, &self.table, &self.table.key_names(), is_typed)),
@@ -56,7 +56,7 @@ impl Item {
         let names = self.table.key_names();
         let json = dynamo_text::decode(json).map_err(|why| bad(why.to_string()))?;
         if self.values.len() > names.len() {
-            return description::whole_key(&self.table, &self.values).map(drop);
+            return self.whole_key().map(drop);
         }
         let example =
             format!("give the item as one JSON object, as in '{{\"{}\": \"a\", \"city\": \"Oslo\"}}'", names[0]);
@@ -92,7 +92,7 @@ impl Item {
 
     pub async fn delete(&self) -> Result<(), Failure> {
         let name = self.table.name();
-        let key = description::whole_key(&self.table, &self.values)?;
+        let key = self.whole_key()?;
         let delete = json!({ "TableName": name, "Key": key, "ReturnValues": "ALL_OLD" });
         match self.api.call(Operation::DeleteItem, &delete).await?.get("Attributes") {
             Some(_) => self.report("deleted", &key),
@@ -100,6 +100,18 @@ impl Item {
                 Err(Failure::not_found(format!("the table {name} has no item {}; nothing to delete", self.shown(&key))))
             }
         }
+    }
+
+    /// Fails unless the user has given a value for each attribute of the key.
+    fn whole_key(&self) -> Result<Value, Failure> {
+        if self.values.len() == self.table.key_schema.len() {
+            return Ok(self.table.key_with(&self.values).into());
+        }
+        Err(Failure::usage(format!(
+            "the table {} has the key {}: give one value for each. `dynamo sql` reads several items",
+            self.table.name(),
+            Key::of_table(&self.table)
+        )))
     }
 
     /// A key with its values as the commands take them, so a binary one is only its base64.
@@ -135,7 +147,7 @@ pub async fn or_table(
     let is_table = async {
         let client = endpoint.cluster.connect().await.ok()?;
         client.describe_bucket(bucket).await.err().filter(|error| error.code == Code::UnknownBucket)?;
-        description::of(&endpoint.api().await.ok()?, bucket).await.ok()
+        endpoint.api().await.ok()?.describe_table(bucket).await.ok()
     };
     let is_refused = matches!(ended, Err(Failure::Told(Exit::Usage, _))) && bucket != dynamo_wire::DEFAULT_BUCKET;
     if !is_refused || Box::pin(is_table).await.is_none() {

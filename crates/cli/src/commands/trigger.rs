@@ -3,13 +3,11 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
-use dynamo_copy_and_trigger::{
-    host::Server,
-    trigger::{
-        Gap, Handler, Settings, State, Store, Trigger,
-        filter::{self, PATTERNS_MAX, Pattern},
-    },
+use dynamo_copy_and_trigger::trigger::{
+    Gap, Handler, Settings, State, Store, Trigger,
+    filter::{self, PATTERNS_MAX, Pattern},
 };
+use dynamo_dynamodb_client::host::Transport;
 use dynamo_dynamodb_server::streams::{Start, Watermark};
 use dynamo_process::signals::Stop;
 use indicatif::HumanCount;
@@ -20,7 +18,7 @@ use tokio::{signal::unix::SignalKind, sync::Notify};
 use super::region::status::span;
 use crate::{
     args, confirm,
-    consumers::{self, HttpFunction, HttpServer, Process, failure, wall_ms},
+    consumers::{self, HttpFunction, HttpTransport, Process, failure, wall_ms},
     failure::Failure,
     moment::time,
     output,
@@ -247,7 +245,7 @@ impl Command {
         dynamo_output::in_background();
         let connect = async || {
             let api = self.endpoint.api().await.map_err(unsent)?;
-            Ok(Box::new(HttpServer { tables: api.clone(), streams: api, attempt: ATTEMPT }) as Box<dyn Server>)
+            Ok(Box::new(HttpTransport { tables: api.clone(), streams: api, attempt: ATTEMPT }) as Box<dyn Transport>)
         };
         let stopping = Notify::new();
         let told_twice = async {

@@ -1,6 +1,7 @@
 //! Signs the pages' calls of the DynamoDB API with the user's access key, and passes them on. So a page never has the
 //! secret, and the port need not allow its origin.
 
+use dynamo_dynamodb_client::DynamoDb;
 use dynamo_dynamodb_server::Operation;
 use serde::Deserialize;
 use serde_json::Value;
@@ -13,7 +14,6 @@ use crate::{
     progress::Progress,
     tables::{
         api::{self, Api},
-        description,
         truncate::truncate,
     },
 };
@@ -64,14 +64,14 @@ impl Tables {
     pub async fn pass_on(&self, call: TableCall, source: &Source) -> Result<Value, Failure> {
         let operation =
             call.operation().ok_or_else(|| Failure::usage("the console lacks this operation: nothing was done"))?;
-        Ok(self.api(source).await?.send(None, operation, &call.parameters).await?)
+        Ok(self.api(source).await?.raw_response(None, operation, &call.parameters).await?)
     }
 
     /// Returns the number of deleted items.
     pub async fn truncate(&self, table: &str, source: &Source) -> Result<u64, Failure> {
         let api = self.api(source).await?;
         let silent = Progress::default();
-        truncate(&consumers::client(&api, &silent), &description::of(&api, table).await?, &silent).await
+        truncate(&consumers::client(&api, &silent), &api.describe_table(table).await?, &silent).await
     }
 
     async fn api(&self, source: &Source) -> Result<Api, Failure> {

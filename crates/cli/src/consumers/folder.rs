@@ -13,10 +13,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use dynamo_copy_and_trigger::{
-    Error,
-    host::{Entry, Folder},
-};
+use dynamo_copy_and_trigger::host::{Entry, Folder};
+use dynamo_dynamodb_client::Error;
 use dynamo_files::{Readers, sync_name};
 use fjall::PersistMode;
 use tokio::time::sleep;

@@ -7,9 +7,10 @@ use std::{
 };
 
 use dynamo_copy_and_trigger::{
-    host::{Function, HttpResponse, Invocation, LocalBoxFuture},
+    host::{Function, Invocation},
     trigger::BODY_BYTES_MAX,
 };
+use dynamo_dynamodb_client::host::{HttpResponse, LocalBoxFuture};
 use reqwest::{
     Client, Url,
     header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue},

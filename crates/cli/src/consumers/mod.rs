@@ -1,15 +1,15 @@
-//! Gives `dynamo_copy_and_trigger` what it lacks: the clocks, the terminal, HTTP and the folder of `--state`.
+//! Gives the client of the DynamoDB API, copies and triggers what they lack: the clocks, the terminal, HTTP and the
+//! folder of `--state`.
 
 mod folder;
 mod handler;
 mod keys;
 
-use std::{rc::Rc, time::Duration};
+use std::{rc::Rc, sync::LazyLock, time::Duration};
 
-use dynamo_copy_and_trigger::{
-    Error,
-    calls::Client,
-    host::{Host, HttpResponse, LocalBoxFuture, Server},
+use dynamo_dynamodb_client::{
+    Client, Error,
+    host::{Host, HttpResponse, LocalBoxFuture, Transport},
 };
 use dynamo_dynamodb_server::Operation;
 use jiff::Timestamp;
@@ -23,6 +23,12 @@ use crate::{
     tables::api::{Api, CallError, TIMEOUT},
 };
 
+/// A monotonic clock, which starts at its first reading.
+pub fn now_ms() -> u64 {
+    static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    BEGAN.elapsed().as_millis() as u64
+}
+
 /// The time by this machine's clock.
 pub fn wall_ms() -> u64 {
     u64::try_from(Timestamp::now().as_millisecond()).unwrap_or_default()
@@ -34,24 +40,23 @@ pub fn failure(error: Error) -> Failure {
 
 /// This process.
 pub struct Process {
-    began: Instant,
     /// Without it, each line gets the time, as in a log.
     progress: Option<Progress>,
 }
 
 impl Process {
     pub fn of_command(progress: &Progress) -> Rc<Self> {
-        Rc::new(Self { began: Instant::now(), progress: Some(progress.clone()) })
+        Rc::new(Self { progress: Some(progress.clone()) })
     }
 
     pub fn of_server() -> Rc<Self> {
-        Rc::new(Self { began: Instant::now(), progress: None })
+        Rc::new(Self { progress: None })
     }
 }
 
 impl Host for Process {
     fn now_ms(&self) -> u64 {
-        self.began.elapsed().as_millis() as u64
+        now_ms()
     }
 
     fn wall_ms(&self) -> u64 {
@@ -84,15 +89,15 @@ impl Host for Process {
     }
 }
 
-/// A server of the DynamoDB API.
-pub struct HttpServer {
+/// The way to a server of the DynamoDB API.
+pub struct HttpTransport {
     pub tables: Api,
     pub streams: Api,
     /// How long it waits for one response. The next call then goes to another node.
     pub attempt: Duration,
 }
 
-impl Server for HttpServer {
+impl Transport for HttpTransport {
     fn send<'a>(
         &'a self,
         operation: Operation,
@@ -109,8 +114,14 @@ impl Server for HttpServer {
 
 /// A client of our own cluster, for a command whose user waits.
 pub fn client(api: &Api, progress: &Progress) -> Client {
-    let server = Box::new(HttpServer { tables: api.clone(), streams: api.clone(), attempt: TIMEOUT });
+    let transport = HttpTransport { tables: api.clone(), streams: api.clone(), attempt: TIMEOUT };
+    client_with(Box::new(transport), progress)
+}
+
+/// The same over any transport.
+pub fn client_with(transport: Box<dyn Transport>, progress: &Progress) -> Client {
     let host = Process::of_command(progress);
     let progress = progress.clone();
-    Client { host, server, timeout_ms: TIMEOUT.as_millis() as u64, on_wait: Box::new(move |why| progress.waiting(why)) }
+    let on_wait = Box::new(move |why: &str| progress.waiting(why));
+    Client { host, transport, timeout_ms: TIMEOUT.as_millis() as u64, on_wait }
 }

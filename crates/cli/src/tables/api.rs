@@ -2,6 +2,7 @@
 //! is lost.
 
 use std::{
+    borrow::Borrow,
     env, fs,
     net::{IpAddr, SocketAddr},
     path::PathBuf,
@@ -9,18 +10,23 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
 use dynamo_client::CallerFiles;
-use dynamo_copy_and_trigger::{Error, calls, host::HttpResponse};
+use dynamo_dynamodb_client::{
+    DynamoDb, Error,
+    host::HttpResponse,
+    response,
+    retry::{self, RetryContext, RetryMode},
+};
 use dynamo_dynamodb_server::Operation;
 use reqwest::{Certificate, Client, ClientBuilder, Url, redirect::Policy};
 use serde_json::Value;
 
 use crate::{
+    consumers::now_ms,
     failure::{Exit, Failure},
     hints,
     tables::signer::Signer,
@@ -50,6 +56,18 @@ impl CallError {
     /// Whether it is this error of the API.
     pub fn is(&self, error: &str) -> bool {
         self.0.is(error)
+    }
+}
+
+impl From<Error> for CallError {
+    fn from(error: Error) -> Self {
+        Self(error)
+    }
+}
+
+impl Borrow<Error> for CallError {
+    fn borrow(&self) -> &Error {
+        &self.0
     }
 }
 
@@ -87,6 +105,37 @@ pub fn only_reads(operation: Operation, parameters: &Value) -> bool {
         Operation::ExecuteStatement => parameters["Statement"].as_str().is_some_and(dynamo_dynamodb_server::is_select),
         _ => ["Describe", "List", "Get", "Query", "Scan"].iter().any(|verb| operation.name().starts_with(verb)),
     }
+}
+
+impl DynamoDb for Api {
+    type Error = CallError;
+
+    /// Repeats the call only while that is safe, and a node answers.
+    async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value, CallError> {
+        let mode = RetryMode::Interactive { only_reads: only_reads(operation, parameters) };
+        self.repeat(self, mode, operation, parameters).await
+    }
+}
+
+impl RetryContext for Api {
+    fn now_ms(&self) -> u64 {
+        now_ms()
+    }
+
+    async fn sleep(&self, ms: u64) {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+    }
+
+    fn random(&self) -> u64 {
+        rand::random()
+    }
+
+    fn timeout_ms(&self) -> u64 {
+        TIMEOUT.as_millis() as u64
+    }
+
+    /// A single call waits in silence.
+    fn on_wait(&self, _: &str) {}
 }
 
 impl Api {
@@ -148,20 +197,6 @@ impl Api {
         self.signer.can_renew()
     }
 
-    /// Makes a call, and repeats it while that is safe and may help.
-    pub async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value, CallError> {
-        let began = Instant::now();
-        let may_pass = |CallError(error): &CallError| {
-            let is_safe = error.is_throttled() || error.is_server_error() && only_reads(operation, parameters);
-            is_safe && began.elapsed() < TIMEOUT
-        };
-        let pauses = ExponentialBuilder::new()
-            .with_min_delay(Duration::from_millis(20))
-            .with_max_delay(Duration::from_secs(1))
-            .without_max_times();
-        (|| self.call_once(None, operation, parameters)).retry(pauses).when(may_pass).await
-    }
-
     /// Makes a call once. It tries the node with this number first.
     pub async fn call_once(
         &self,
@@ -169,18 +204,30 @@ impl Api {
         operation: Operation,
         parameters: &Value,
     ) -> Result<Value, CallError> {
-        calls::success(self.send(node, operation, parameters).await?).map_err(CallError)
+        Ok(response::success(self.raw_response(node, operation, parameters).await?)?)
     }
 
     /// Returns the API's response, which may be one of its errors.
-    pub async fn send(
+    pub async fn raw_response(
         &self,
         node: Option<usize>,
         operation: Operation,
         parameters: &Value,
     ) -> Result<Value, CallError> {
-        let (url, response) = self.exchange(node, operation, parameters).await.map_err(CallError)?;
-        calls::parse(operation, &response, url.as_str()).map_err(CallError)
+        let (url, response) = self.exchange(node, operation, parameters).await?;
+        Ok(response::parse(operation, &response, url.as_str())?)
+    }
+
+    /// Makes a call, and repeats it as far as the mode allows.
+    pub async fn repeat(
+        &self,
+        context: &impl RetryContext,
+        mode: RetryMode,
+        operation: Operation,
+        parameters: &Value,
+    ) -> Result<Value, CallError> {
+        let attempt = move || async move { self.call_once(None, operation, parameters).await.map_err(|error| error.0) };
+        Ok(retry::repeat(context, mode, operation, attempt).await?)
     }
 
     /// Waits this long for a response. After a timeout or a node's failure, the next call goes to another node.

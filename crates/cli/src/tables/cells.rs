@@ -1,14 +1,14 @@
 //! Prints items so that a stored value stays text: a terminal must not obey it.
 
+use dynamo_dynamodb_client::types::TableDescription;
 pub use dynamo_text::inert;
 use dynamo_text::is_active;
 use serde_json::Value;
 
-use super::description::Description;
 use crate::exchange::plain;
 
 /// An item on one line: as plain JSON with the attributes `first` in front, or as DynamoDB JSON.
-pub fn json(item: &Value, table: &Description, first: &[String], is_typed: bool) -> String {
+pub fn json(item: &Value, table: &TableDescription, first: &[String], is_typed: bool) -> String {
     let text = if is_typed { item.to_string() } else { plain::print(item, first, |name| table.type_of(name) == "B") };
     inert(&text).into_owned()
 }

@@ -1,226 +1,193 @@
-//! Compares a table with a definition, and finds the calls that make them equal.
+//! Turns the differences between a table and its definition into sentences for the user, and into calls.
 
-use std::collections::BTreeMap;
-
-use dynamo_dynamodb_server::{Operation, portable::settings};
-use serde_json::{Value, json};
-
-use super::{
-    api::Api,
-    description::{self, Description, list, text},
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    definition::{Changed, Definition, Diff, Throughput, diff},
+    types::{
+        Call, Request, TableDescription, Tag, TagResource, UntagResource, UpdateContinuousBackups, UpdateTable,
+        UpdateTimeToLive,
+    },
 };
+
+use super::api::Api;
 use crate::{exchange::definitions::TableDefinition, failure::Failure};
+
+/// The tags of AWS, of the audit log, of copies and of the operator stay, unless the definition gives them a value.
+const KEPT_TAG_PREFIXES: [&str; 3] = ["aws:", "dynamo:", "dynamo-k8s.io/"];
 
 /// One difference.
 pub struct TableChange {
     /// What its calls do, such as "add the index by_city".
     pub sentence: String,
     /// None if only a new table can have it.
-    pub calls: Vec<(Operation, Value)>,
+    pub calls: Vec<Call>,
     /// Whether it deletes an index, or switches a feature off.
     pub removes: bool,
 }
 
 /// The differences, in the order in which they can be made.
-pub async fn between(api: &Api, mut table: Description, wanted: &TableDefinition) -> Result<Vec<TableChange>, Failure> {
-    description::complete(api, &mut table).await?;
-    description::add_recovery(api, &mut table).await?;
-    let own = Description(settings::read(table.name(), &table.0, &mut Vec::new()).map_err(Failure::usage)?);
-    let mut plan = Planner { own: &own, wanted: &Description(wanted.settings.clone()), changes: Vec::new() };
-    plan.keys();
-    plan.delete_indexes();
-    plan.throughput();
-    plan.add_indexes();
-    plan.stream();
-    plan.expiry();
-    plan.recovery();
-    plan.plain_settings();
-    plan.tags(&table.0["TableArn"]);
-    Ok(plan.changes)
+pub async fn between(
+    api: &Api,
+    mut table: TableDescription,
+    file: &TableDefinition,
+) -> Result<Vec<TableChange>, Failure> {
+    api.add_ttl_and_tags(&mut table).await?;
+    api.add_recovery(&mut table).await?;
+    let current = Definition::of(&table);
+    let mut wanted = file.definition.clone();
+    wanted.inherit(&current, &file.unstated);
+
+    let diff = diff(&current, &wanted);
+    let mut planner = Planner { table: &table, diff: &diff, changes: Vec::new() };
+    planner.keys(&current, &wanted);
+    // An index that goes needs no new throughput, and a new one has to find the table in its billing mode.
+    planner.delete_indexes();
+    planner.throughput(wanted.throughput);
+    planner.add_indexes();
+    planner.stream();
+    planner.ttl();
+    planner.recovery();
+    planner.protection();
+    planner.class();
+    planner.tags();
+    Ok(planner.changes)
 }
 
 struct Planner<'a> {
-    own: &'a Description,
-    wanted: &'a Description,
+    table: &'a TableDescription,
+    diff: &'a Diff,
     changes: Vec<TableChange>,
 }
 
-fn globals(table: &Description) -> impl Iterator<Item = &Value> {
-    list(&table.0["GlobalSecondaryIndexes"])
-}
-
-/// The other table's index with the same name, key and attributes.
-fn twin<'a>(table: &Description, index: &Value, other: &'a Description) -> Option<&'a Value> {
-    globals(other)
-        .find(|value| value["IndexName"] == index["IndexName"] && other.shape_of(value) == table.shape_of(index))
-}
-
-/// The throughput of a table or an index, as `UpdateTable` takes it.
-fn units(of: &Value) -> Value {
-    if let Some(units) = of.get("ProvisionedThroughput") {
-        return json!({ "ProvisionedThroughput": units });
-    }
-    let limits = ["MaxReadRequestUnits", "MaxWriteRequestUnits"]
-        .map(|name| (name, of["OnDemandThroughput"][name].as_i64().unwrap_or(-1)));
-    json!({ "OnDemandThroughput": Value::from_iter(limits) })
-}
-
-fn shown(value: &Value) -> String {
-    if value.is_null() { "off".to_owned() } else { value.to_string().replace('"', "").replace(":-1", ":unlimited") }
-}
-
-impl<'a> Planner<'a> {
-    fn both(&self, setting: &str) -> [&'a Value; 2] {
-        [&self.own.0[setting], &self.wanted.0[setting]]
+impl Planner<'_> {
+    fn add(&mut self, sentence: String, calls: Vec<Call>) -> &mut TableChange {
+        self.changes.push_mut(TableChange { sentence, calls, removes: false })
     }
 
-    fn add(
-        &mut self,
-        sentence: String,
-        operation: Operation,
-        calls: impl IntoIterator<Item = Value>,
-    ) -> &mut TableChange {
-        let named = |mut call: Value| {
-            if operation.has_field("TableName") {
-                call["TableName"] = self.own.name().into();
-            }
-            (operation, call)
-        };
-        self.changes.push_mut(TableChange { sentence, calls: calls.into_iter().map(named).collect(), removes: false })
-    }
-
-    fn keys(&mut self) {
-        let tables = [self.own, self.wanted];
-        let locals = tables.map(|table| {
-            let mut all = Vec::from_iter(
-                list(&table.0["LocalSecondaryIndexes"])
-                    .map(|value| format!("{} {}", text(&value["IndexName"]), table.shape_of(value))),
-            );
-            all.sort();
-            format!("[{}]", all.join(", "))
-        });
-        for (what, [own, wanted]) in [("key", tables.map(|table| table.key_of(&table.0))), ("local indexes", locals)] {
-            if own != wanted {
-                self.add(format!("change the {what} from {own} to {wanted}"), Operation::UpdateTable, []);
-            }
+    fn keys(&mut self, current: &Definition, wanted: &Definition) {
+        if let Some(Changed { from, to }) = &self.diff.key {
+            self.add(format!("change the key from {from} to {to}"), Vec::new());
+        }
+        if self.diff.changes_local_indexes() {
+            let from = show_local_indexes(current);
+            let to = show_local_indexes(wanted);
+            self.add(format!("change the local indexes from {from} to {to}"), Vec::new());
         }
     }
 
     fn delete_indexes(&mut self) {
-        let Self { own, wanted, .. } = *self;
-        for index in globals(own).filter(|index| twin(own, index, wanted).is_none()) {
-            let name = text(&index["IndexName"]);
-            let call = json!({ "GlobalSecondaryIndexUpdates": [{ "Delete": { "IndexName": name } }] });
-            let sentence = format!("delete the index {name} {}, so that its queries fail", own.shape_of(index));
-            self.add(sentence, Operation::UpdateTable, [call]).removes = true;
+        for index in self.diff.removed_indexes.iter().filter(|index| index.is_global) {
+            let call = UpdateTable::delete_index(self.table.name(), &index.name).to_call();
+            let sentence = format!("delete the index {} {}, so that its queries fail", index.name, index.shape());
+            self.add(sentence, vec![call]).removes = true;
         }
     }
 
     fn add_indexes(&mut self) {
-        let Self { own, wanted, .. } = *self;
-        for index in globals(wanted).filter(|index| twin(wanted, index, own).is_none()) {
-            let mut call = json!({ "GlobalSecondaryIndexUpdates": [{ "Create": index }] });
-            call["AttributeDefinitions"] = wanted.0["AttributeDefinitions"].clone();
-            self.add(
-                format!("add the index {} {}", text(&index["IndexName"]), wanted.shape_of(index)),
-                Operation::UpdateTable,
-                [call],
-            );
+        for index in self.diff.added_indexes.iter().filter(|index| index.is_global) {
+            let call = UpdateTable::create_index(self.table.name(), index).to_call();
+            self.add(format!("add the index {} {}", index.name, index.shape()), vec![call]);
         }
     }
 
     /// One call, because a table and its indexes change their billing mode together.
-    fn throughput(&mut self) {
-        let Self { own, wanted, .. } = *self;
-        let mut parts = Vec::new();
-        let mut differs = |name: &str, own: &Value, wanted: &Value| {
-            let [own, wanted] = [own, wanted].map(units);
-            parts.extend((own != wanted).then(|| format!("of {name} from {} to {}", shown(&own), shown(&wanted))));
-            own != wanted
+    fn throughput(&mut self, wanted: Throughput) {
+        let describe = |owner: &str, change: &Changed<Throughput>| {
+            format!("of {owner} from {} to {}", show_throughput(change.from), show_throughput(change.to))
         };
-        differs("the table", &own.0, &wanted.0);
-        let mut updates = Vec::new();
-        for index in globals(wanted) {
-            if twin(wanted, index, own).is_some_and(|old| differs(text(&index["IndexName"]), old, index)) {
-                let mut update = units(index);
-                update["IndexName"] = index["IndexName"].clone();
-                updates.push(json!({ "Update": update }));
-            }
+        let mut update = UpdateTable::set_throughput(self.table.name(), wanted);
+        let mut parts = Vec::new();
+        if let Some(change) = &self.diff.throughput {
+            parts.push(describe("the table", change));
+        }
+        for (index, change) in &self.diff.index_throughputs {
+            parts.push(describe(index, change));
+            update.add_index_throughput(index, change.to);
         }
         if !parts.is_empty() {
-            let mut call = units(&wanted.0);
-            call["BillingMode"] = wanted.0["BillingMode"].clone();
-            call["GlobalSecondaryIndexUpdates"] = Some(updates).filter(|updates| !updates.is_empty()).into();
-            self.add(format!("change the throughput {}", parts.join(", and ")), Operation::UpdateTable, [call]);
+            self.add(format!("change the throughput {}", parts.join(", and ")), vec![update.to_call()]);
         }
     }
 
+    /// A stream has to be switched off before the table takes one with another view type.
     fn stream(&mut self) {
-        self.switch(
-            "the stream",
-            ["StreamSpecification", "StreamViewType"],
-            Operation::UpdateTable,
-            json!({ "StreamEnabled": false }),
-        );
-    }
-
-    fn expiry(&mut self) {
-        let section = "TimeToLiveSpecification";
-        let off = json!({ "Enabled": false, "AttributeName": self.own.0[section]["AttributeName"] });
-        self.switch("the TTL", [section, "AttributeName"], Operation::UpdateTimeToLive, off);
-    }
-
-    /// A setting that has to be switched off before it takes another value.
-    fn switch(&mut self, what: &str, [section, member]: [&str; 2], operation: Operation, off: Value) {
-        let [own, wanted] = self.both(section);
-        if own != wanted {
-            let steps = [own.is_object().then_some(&off), wanted.is_object().then_some(wanted)];
-            let calls = steps.into_iter().flatten().map(|step| json!({ section: step }));
-            let sentence = format!("change {what} from {} to {}", shown(&own[member]), shown(&wanted[member]));
-            self.add(sentence, operation, calls).removes = own.is_object();
+        let Some(Changed { from, to }) = &self.diff.stream else { return };
+        let mut calls = Vec::new();
+        if from.is_some() {
+            calls.push(UpdateTable::set_stream(self.table.name(), None).to_call());
         }
+        if let Some(view) = to {
+            calls.push(UpdateTable::set_stream(self.table.name(), Some(view)).to_call());
+        }
+        self.add(format!("change the stream from {} to {}", or_off(from), or_off(to)), calls).removes = from.is_some();
+    }
+
+    /// The TTL has to be switched off before it takes another attribute.
+    fn ttl(&mut self) {
+        let Some(Changed { from, to }) = &self.diff.ttl else { return };
+        let mut calls = Vec::new();
+        if let Some(attribute) = from {
+            calls.push(UpdateTimeToLive::disable(self.table.name(), attribute).to_call());
+        }
+        if let Some(attribute) = to {
+            calls.push(UpdateTimeToLive::enable(self.table.name(), attribute).to_call());
+        }
+        self.add(format!("change the TTL from {} to {}", or_off(from), or_off(to)), calls).removes = from.is_some();
     }
 
     fn recovery(&mut self) {
-        let section = "PointInTimeRecoverySpecification";
-        let [own, wanted] = self
-            .both(section)
-            .map(|value| value.is_object().then(|| value["RecoveryPeriodInDays"].as_u64().unwrap_or(35)));
-        if own != wanted {
-            let call =
-                json!({ section: { "PointInTimeRecoveryEnabled": wanted.is_some(), "RecoveryPeriodInDays": wanted } });
-            let [from, to] = [own, wanted].map(|days| days.map_or("off".to_owned(), |days| format!("{days} days")));
-            let sentence = format!("change the recovery from {from} to {to}");
-            self.add(sentence, Operation::UpdateContinuousBackups, [call]).removes = wanted.is_none();
-        }
+        let Some(Changed { from, to }) = self.diff.recovery_days else { return };
+        let show = |days: Option<u64>| days.map_or("off".to_owned(), |days| format!("{days} days"));
+        let call = UpdateContinuousBackups::set_days(self.table.name(), to).to_call();
+        self.add(format!("change the recovery from {} to {}", show(from), show(to)), vec![call]).removes = to.is_none();
     }
 
-    fn plain_settings(&mut self) {
-        for (setting, default) in [("DeletionProtectionEnabled", json!(false)), ("TableClass", json!("STANDARD"))] {
-            let [own, wanted] = self.both(setting).map(|value| if value.is_null() { &default } else { value });
-            if own != wanted {
-                let sentence = format!("change {setting} from {} to {}", shown(own), shown(wanted));
-                self.add(sentence, Operation::UpdateTable, [json!({ setting: wanted })]).removes = *wanted == false;
-            }
-        }
+    fn protection(&mut self) {
+        let Some(Changed { from, to }) = self.diff.protected else { return };
+        let call = UpdateTable::set_protection(self.table.name(), to).to_call();
+        self.add(format!("change DeletionProtectionEnabled from {from} to {to}"), vec![call]).removes = !to;
     }
 
-    /// The tags of the audit log, of copies and of the operator stay, unless the definition gives them a value.
-    fn tags(&mut self, arn: &Value) {
-        let [own, wanted] = self
-            .both("Tags")
-            .map(|tags| BTreeMap::from_iter(list(tags).map(|tag| (text(&tag["Key"]), text(&tag["Value"])))));
-        let is_ours = |key: &str| key.starts_with("dynamo:") || key.starts_with("dynamo-k8s.io/");
-        for key in own.keys().filter(|key| !wanted.contains_key(*key) && !is_ours(key)) {
-            self.add(
-                format!("remove the tag {key}"),
-                Operation::UntagResource,
-                [json!({ "ResourceArn": arn, "TagKeys": [key] })],
-            );
+    fn class(&mut self) {
+        let Some(Changed { from, to }) = &self.diff.class else { return };
+        let call = UpdateTable::set_class(self.table.name(), to).to_call();
+        self.add(format!("change TableClass from {from} to {to}"), vec![call]);
+    }
+
+    fn tags(&mut self) {
+        let arn = &self.table.table_arn;
+        let is_kept = |key: &str| KEPT_TAG_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+        for key in self.diff.removed_tags.iter().filter(|key| !is_kept(key)) {
+            let untag = UntagResource { resource_arn: arn.clone(), tag_keys: vec![key.clone()] };
+            self.add(format!("remove the tag {key}"), vec![untag.to_call()]);
         }
-        for (key, value) in wanted.iter().filter(|(key, value)| own.get(*key) != Some(value)) {
-            let call = json!({ "ResourceArn": arn, "Tags": [{ "Key": key, "Value": value }] });
-            self.add(format!("set the tag {key} to {value:?}"), Operation::TagResource, [call]);
+        for (key, value) in &self.diff.set_tags {
+            let tag = TagResource { resource_arn: arn.clone(), tags: vec![Tag::new(key, value)] };
+            self.add(format!("set the tag {key} to {value:?}"), vec![tag.to_call()]);
+        }
+    }
+}
+
+fn or_off(setting: &Option<String>) -> &str {
+    setting.as_deref().unwrap_or("off")
+}
+
+fn show_local_indexes(table: &Definition) -> String {
+    let locals = table.indexes.iter().filter(|index| !index.is_global);
+    let mut shown = Vec::from_iter(locals.map(|index| format!("{} {}", index.name, index.shape())));
+    shown.sort();
+    format!("[{}]", shown.join(", "))
+}
+
+/// In the words of a template.
+fn show_throughput(throughput: Throughput) -> String {
+    match throughput {
+        Throughput::Provisioned { read, write } => {
+            format!("{{ProvisionedThroughput:{{ReadCapacityUnits:{read},WriteCapacityUnits:{write}}}}}")
+        }
+        Throughput::OnDemand { read, write } => {
+            let [read, write] = [read, write].map(|units| units.map_or("unlimited".to_owned(), |max| max.to_string()));
+            format!("{{OnDemandThroughput:{{MaxReadRequestUnits:{read},MaxWriteRequestUnits:{write}}}}}")
         }
     }
 }

@@ -1,13 +1,16 @@
 //! Creates tables from their definitions, and writes the items that belong to these.
 
 use clap::Args;
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    definition::Key,
+    types::{DescribeTable, UpdateContinuousBackups, UpdateTimeToLive},
+};
 use dynamo_dynamodb_server::Operation;
-use serde_json::json;
 
 use super::{
     api::{Api, TIMEOUT},
     changes,
-    description::{self, Description},
     store::ApiStore,
 };
 use crate::{
@@ -42,14 +45,14 @@ pub struct Comparison<'a> {
 pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Comparison<'a>, Failure> {
     let mut comparison = Comparison::default();
     for table in tables {
-        let Some(found) = description::find(api, &table.name).await? else {
+        let Some(found) = api.find_table(&DescribeTable::new(&table.name)).await? else {
             comparison.missing.push(table);
             continue;
         };
         let name = &table.name;
-        let wanted = Description(table.settings.clone());
-        let [own, other] = [&found, &wanted].map(|table| table.key_of(&table.0));
-        if own != other {
+        let own = Key::of_table(&found);
+        let other = &table.definition.key;
+        if own != *other {
             return Err(Failure::usage(format!(
                 "nothing was created: the table {name} exists with the key {own}, not {other}. Choose another name, or \
                  delete it first"
@@ -67,16 +70,18 @@ pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Com
 pub async fn create(api: &Api, table: &TableDefinition) -> Result<(), Failure> {
     let name = &table.name;
     let mut settings = table.settings.as_object().cloned().unwrap_or_default();
-    let [ttl, recovery] = ["TimeToLiveSpecification", "PointInTimeRecoverySpecification"]
-        .map(|key| settings.remove(key).map(|value| json!({ "TableName": name, key: value })));
+    // These two have calls of their own.
+    settings.remove("TimeToLiveSpecification");
+    settings.remove("PointInTimeRecoverySpecification");
     api.call(Operation::CreateTable, &settings.into()).await?;
-    if let Some(ttl) = ttl {
+    if let Some(attribute) = &table.definition.ttl {
         let unfinished = format!("The table {name} exists, and has no TTL yet: use `dynamo table update`");
-        api.call(Operation::UpdateTimeToLive, &ttl).await.map_err(|error| Failure::from(error).and(&unfinished))?;
+        let switched = api.send(&UpdateTimeToLive::enable(name, attribute)).await;
+        switched.map_err(|error| Failure::from(error).and(&unfinished))?;
     }
-    if let Some(recovery) = recovery {
+    if let Some(days) = table.definition.recovery_days {
         let unfinished = format!("The table {name} exists, but is empty and has no recovery: delete it, and try again");
-        let switched = api.call(Operation::UpdateContinuousBackups, &recovery).await;
+        let switched = api.send(&UpdateContinuousBackups::enable(name, Some(days))).await;
         switched.map_err(|error| Failure::from(error).and(&unfinished))?;
     }
     Ok(())

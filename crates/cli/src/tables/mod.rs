@@ -1,11 +1,10 @@
 //! What the commands and the console need for DynamoDB tables. They are clients of the DynamoDB API, as an application
 //! is, so they have the rights of an access key.
 //!
-//! - [`api`]: sends calls
+//! - [`api`]: sends the calls of `dynamo_dynamodb_client` over HTTP
 //! - [`signer`]: signs them
 //! - [`find`]: where the API is
 //! - [`server`]: the same for an end of a copy. `aws_hosts` has the names of AWS's endpoints
-//! - [`description`]: asks for tables' descriptions
 //! - [`create`]: creates the tables of files, with their items
 //! - [`seed`]: the same for `--seed`
 //! - [`changes`]: what makes a table equal to a definition
@@ -18,7 +17,6 @@ mod aws_hosts;
 pub mod cells;
 pub mod changes;
 pub mod create;
-pub mod description;
 pub mod find;
 pub mod seed;
 pub mod server;

@@ -9,12 +9,12 @@ use std::{
 
 use clap::Args;
 use dynamo_client::{Client, Config};
+use dynamo_dynamodb_client::DynamoDb;
 use reqwest::Url;
 
 use super::{
     api::Api,
     create::{self, Parameters},
-    description,
 };
 use crate::{
     args,
@@ -93,7 +93,7 @@ impl Seeds {
             progress.note(format_args!("created the table {}", table.name));
         }
         let is_new = |import: &Import| new.iter().any(|table| import.name == Some(Name::Table(table.name.clone())));
-        for import in self.imports(&description::names(&api).await?).await? {
+        for import in self.imports(&api.table_names().await?).await? {
             for import in import.for_each_table(&records, progress).await? {
                 if was_seeded && !is_new(&import) || import.names_its_target().await?.is_none() {
                     continue;

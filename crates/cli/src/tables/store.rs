@@ -1,14 +1,20 @@
 //! Exports and imports a table through the DynamoDB API, so within the rights and limits of an access key.
 
 use std::{
-    sync::{Arc, Once},
-    time::{Duration, Instant},
+    sync::{
+        Arc, Once,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
 };
 
 use async_trait::async_trait;
-use backon::{ExponentialBuilder, Retryable};
 use dynamo_client::Stored;
-use dynamo_copy_and_trigger::{Error, calls::LOST_WRITE_MS};
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    retry::{RetryContext, RetryMode},
+    types::{DescribeTable, Scan, TableDescription},
+};
 use dynamo_dynamodb_server::{
     ApiError, Operation,
     portable::{self, ItemFormat, settings},
@@ -18,17 +24,16 @@ use dynamo_wire::v1::{
     ScanResponse,
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     api::{Api, CallError},
     create,
-    description::{self, Description, list, text},
     find::{self, ApiEndpoint},
 };
 use crate::{
+    consumers::now_ms,
     exchange::{
         Name,
         definitions::TableDefinition,
@@ -81,49 +86,61 @@ pub struct ApiStore {
     api: Api,
     timeout: Duration,
     progress: Progress,
-    /// When any call last succeeded. Under a low limit, a single call may be refused for long.
-    succeeded: Arc<Mutex<Instant>>,
+    /// When the server has last given any call a final answer.
+    last_progress_ms: Arc<AtomicU64>,
+}
+
+impl DynamoDb for ApiStore {
+    type Error = CallError;
+
+    /// The call has to be harmless if it is made twice.
+    async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value, CallError> {
+        // A later line of an import may have the key of a lost write.
+        let mode = RetryMode::Idempotent { can_renew: false, awaits_lost_write: operation == Operation::PutItem };
+        let result = self.api.repeat(self, mode, operation, parameters).await;
+        if !result.as_ref().is_err_and(|CallError(error)| error.is_transient()) {
+            self.last_progress_ms.store(now_ms(), Ordering::Relaxed);
+        }
+        result
+    }
+}
+
+impl RetryContext for ApiStore {
+    fn now_ms(&self) -> u64 {
+        self.api.now_ms()
+    }
+
+    async fn sleep(&self, ms: u64) {
+        self.api.sleep(ms).await;
+    }
+
+    fn random(&self) -> u64 {
+        self.api.random()
+    }
+
+    fn timeout_ms(&self) -> u64 {
+        self.timeout.as_millis() as u64
+    }
+
+    fn last_progress_ms(&self) -> u64 {
+        self.last_progress_ms.load(Ordering::Relaxed)
+    }
+
+    fn on_wait(&self, why: &str) {
+        self.progress.waiting(why);
+    }
 }
 
 impl ApiStore {
     pub fn new(api: Api, timeout: Duration, progress: &Progress) -> Self {
-        Self { api, timeout, progress: progress.clone(), succeeded: Arc::new(Mutex::new(Instant::now())) }
+        Self { api, timeout, progress: progress.clone(), last_progress_ms: Arc::default() }
     }
 
-    /// Makes a call that is harmless if it is made twice.
-    pub async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value, CallError> {
-        let began = Instant::now();
-        let waited = || began.max(*self.succeeded.lock()).elapsed();
-        let pauses = ExponentialBuilder::new()
-            .with_min_delay(Duration::from_millis(20))
-            .with_max_delay(Duration::from_secs(1))
-            .with_jitter()
-            .without_max_times();
-        let result = (|| self.api.call_once(None, operation, parameters))
-            .retry(pauses)
-            .when(|CallError(error)| error.is_transient() && waited() < self.timeout)
-            .adjust(|CallError(error), pause| match error {
-                // Otherwise the lost attempt could overwrite a later line with its key.
-                Error::Unavailable(_) if operation == Operation::PutItem => Some(Duration::from_millis(LOST_WRITE_MS)),
-                _ => pause,
-            })
-            .notify(|CallError(error), _| {
-                if began.elapsed() >= Duration::from_secs(1) {
-                    self.progress.waiting(error)
-                }
-            })
-            .await;
-        if !result.as_ref().is_err_and(|CallError(error)| error.is_transient()) {
-            *self.succeeded.lock() = Instant::now();
-        }
-        result
-    }
-
-    async fn dataset(&self, mut table: Description) -> Result<Dataset, Failure> {
-        description::complete(&self.api, &mut table).await?;
-        let settings = settings::read(table.name(), &table.0, &mut Vec::new()).map_err(Failure::usage)?;
+    async fn dataset(&self, mut table: TableDescription) -> Result<Dataset, Failure> {
+        self.api.add_ttl_and_tags(&mut table).await?;
+        let settings = settings::read(table.name(), &table.to_json(), &mut Vec::new()).map_err(Failure::usage)?;
         let definition = portable::definition_in(&settings).map_err(unreadable)?;
-        Ok(DynamoDbTable { name: table.name().to_owned(), id: id_of(&table.0), definition, regions: Vec::new() }.into())
+        Ok(DynamoDbTable { name: table.name().to_owned(), id: id_of(&table), definition, regions: Vec::new() }.into())
     }
 
     /// The outer error concerns all items.
@@ -178,7 +195,7 @@ impl ApiStore {
 #[async_trait]
 impl Store for ApiStore {
     async fn describe(&self, name: &Name, _: Coverage) -> Result<DescribeDatasetsResponse, Failure> {
-        let datasets = match description::find(&self.api, name.parts().1).await? {
+        let datasets = match self.api.find_table(&DescribeTable::new(name.parts().1)).await? {
             Some(table) => vec![self.dataset(table).await?],
             None => Vec::new(),
         };
@@ -190,22 +207,21 @@ impl Store for ApiStore {
         let table = TableDefinition::of(&definition_of(&dataset), Some(dataset.name()), &mut Vec::new())
             .map_err(Failure::usage)?;
         create::create(&self.api, &table).await?;
-        let dataset = self.dataset(description::of(&self.api, &table.name).await?).await?;
+        let dataset = self.dataset(self.api.describe_table(&table.name).await?).await?;
         Ok(CreateDatasetResponse { dataset: Some(dataset), created: true })
     }
 
     async fn scan(&self, request: ScanRequest) -> Result<ScanResponse, Failure> {
         let table = Keyed::of(&request.datasets[0])?;
-        let mut scan = json!({ "TableName": table.name, "ConsistentRead": true, "TotalSegments": SEGMENTS });
-        scan["Segment"] = request.partition.into();
+        let mut scan = Scan::segment(table.name, request.partition as usize, SEGMENTS as usize);
         if !request.after.is_empty() {
-            scan["ExclusiveStartKey"] =
-                serde_json::from_slice(&request.after).map_err(|_| Failure::usage("the saved position is damaged"))?;
+            let damaged = |_| Failure::usage("the saved position is damaged");
+            scan.exclusive_start_key = Some(serde_json::from_slice(&request.after).map_err(damaged)?);
         }
-        let page = self.call(Operation::Scan, &scan).await?;
-        let mut records = list(&page["Items"]).map(|item| table.record(item)).collect::<Result<Vec<_>, _>>()?;
+        let page = self.send(&scan).await?;
+        let mut records = page.items.iter().map(|item| table.record(item)).collect::<Result<Vec<_>, _>>()?;
         records.retain(|record| record.key.starts_with(&request.prefix));
-        let next = page.get("LastEvaluatedKey").map(Value::to_string).unwrap_or_default();
+        let next = page.last_evaluated_key.as_ref().map(Value::to_string).unwrap_or_default();
 
         Ok(ScanResponse { records, next: next.into(), ..ScanResponse::default() })
     }
@@ -220,8 +236,8 @@ impl Store for ApiStore {
     }
 
     async fn confirm(&self, dataset: &Dataset) -> Result<(), Failure> {
-        let response = self.call(Operation::DescribeTable, &json!({ "TableName": dataset.name() })).await?;
-        if dataset.dynamodb_table().is_some_and(|table| table.id == id_of(&response["Table"])) {
+        let found = self.describe_table(dataset.name()).await?;
+        if dataset.dynamodb_table().is_some_and(|table| table.id == id_of(&found)) {
             return Ok(());
         }
         Err(Failure::usage(format!("the table {} was deleted, and another one has its name", dataset.name())))
@@ -238,7 +254,8 @@ struct Keyed<'a> {
 impl<'a> Keyed<'a> {
     fn of(dataset: &'a Dataset) -> Result<Self, Failure> {
         let format = item_format(dataset)?.expect("the API has only tables");
-        Ok(Self { name: dataset.name(), keys: Description(definition_of(dataset)).key_names(), format })
+        let table = TableDescription::from_json(definition_of(dataset)).map_err(CallError)?;
+        Ok(Self { name: dataset.name(), keys: table.key_names(), format })
     }
 
     fn record(&self, item: &Value) -> Result<Record, Failure> {
@@ -251,8 +268,8 @@ fn definition_of(dataset: &Dataset) -> Value {
     dataset.dynamodb_table().and_then(|table| table.definition.parse().ok()).unwrap_or_default()
 }
 
-fn id_of(description: &Value) -> u64 {
-    xxh3_64(text(&description["TableId"]).as_bytes())
+fn id_of(table: &TableDescription) -> u64 {
+    xxh3_64(table.table_id.as_bytes())
 }
 
 fn unreadable(error: ApiError) -> Failure {

@@ -15,60 +15,17 @@
 //! - A split table gets no other region. That would spread its outdated items.
 //! - Items that a restore has rescued from their TTL stay until a user releases them.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-};
+use std::{collections::BTreeMap, fmt};
+
+use dynamo_dynamodb_client::definition::{Changed, Definition, Diff, Index, Setting, Throughput, diff};
 
 use crate::names::listed;
 
 /// How long a table outlives the deletion of its resource. Tools that rename a resource may delete the old one first.
 pub const GRACE_S: u64 = 120;
 
-/// An attribute of a key, in the API's words.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyAttribute {
-    /// Its name.
-    pub name: String,
-    /// `S`, `N` or `B`.
-    pub attribute_type: String,
-    /// `HASH` or `RANGE`.
-    pub key_type: String,
-}
-
-/// A local or a global index.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Index {
-    /// Its keys.
-    pub keys: Vec<KeyAttribute>,
-    /// The attributes that it holds beside the keys. `None`: all.
-    pub projected: Option<BTreeSet<String>>,
-}
-
-/// All that a spec says of a table.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Definition {
-    /// The table's keys.
-    pub keys: Vec<KeyAttribute>,
-    /// The local indexes by name.
-    pub local: BTreeMap<String, Index>,
-    /// The global indexes by name.
-    pub global: BTreeMap<String, Index>,
-    /// The attribute by which items expire.
-    pub ttl: Option<String>,
-    /// The view type of the stream.
-    pub stream: Option<String>,
-    /// For how many days the table's history is kept.
-    pub recovery_days: Option<u64>,
-    /// The most read units and write units in a second.
-    pub limits: [Option<u64>; 2],
-    /// The tags, without the operator's own.
-    pub tags: BTreeMap<String, String>,
-    /// Whether the table is protected from deletion.
-    pub protected: bool,
-    /// The other regions. `None`: they stay as they are.
-    pub replicas: Option<BTreeSet<String>>,
-}
+/// The settings for which a spec has no fields. An adopted table keeps them.
+const NOT_IN_SPEC: [Setting; 3] = [Setting::Provisioning, Setting::IndexThroughput, Setting::Class];
 
 /// A DynamoTable.
 #[derive(Debug, Clone)]
@@ -98,7 +55,7 @@ pub struct Declared {
 /// A table that exists.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Found {
-    /// What it is like.
+    /// What it is like. Its tags are without those of the operator and of copies.
     pub definition: Definition,
     /// The resource that its tag names.
     pub owner: Option<String>,
@@ -128,7 +85,7 @@ pub enum Change {
     Protect(bool),
     Untag(Vec<String>),
     Tag(BTreeMap<String, String>),
-    Limit([Option<u64>; 2]),
+    Limit(Throughput),
     EndTtl(String),
     StartTtl(String),
     EndStream,
@@ -168,7 +125,7 @@ pub enum Hold {
 pub enum Next {
     /// Make this call.
     Make(Change),
-    /// Report this, and look again later.
+    /// Report this, and reconcile again later.
     Wait(Hold),
     /// Nothing: the table is as its spec says.
     Ready,
@@ -201,78 +158,126 @@ pub fn finalizer(has_it: bool, deletes: bool, is_deleted: bool, cluster_is_gone:
 
 /// The next step for a table. `found` is `None` if it does not exist.
 pub fn next(declared: &Declared, found: Option<&Found>) -> Next {
-    let owner = found.and_then(|found| found.owner.as_ref());
     if declared.is_deleted {
-        let other = declared.claimants.iter().find(|name| **name != declared.name);
-        return match found.filter(|found| owner == Some(&declared.name) && found.status != "DELETING") {
-            None => Next::Release,
-            // This is how a resource that was renamed in Git looks.
-            Some(_) if let Some(other) = other => Next::Wait(Hold::StillDeclared { other: other.clone() }),
-            Some(_) if declared.wanted.protected => Next::Wait(Hold::DeletionProtected),
-            Some(_) if declared.unchanged_s < GRACE_S => Next::Wait(Hold::GracePeriod),
-            Some(found) if found.definition.protected => Next::Make(Change::Protect(false)),
-            Some(_) => Next::Make(Change::Delete),
-        };
+        return next_for_deleted(declared, found);
     }
-    let mut staying = declared.claimants.iter().filter(|name| !declared.leaving.contains(name));
-    let manager = staying.clone().find(|name| owner == Some(name)).or_else(|| staying.next());
-    let inherits = owner.is_some_and(|owner| declared.leaving.contains(owner));
-    if let Some(other) = manager.filter(|manager| **manager != declared.name) {
+    let owner = found.and_then(|found| found.owner.as_ref());
+    if let Some(other) = manager(declared, owner).filter(|manager| **manager != declared.name) {
         return Next::Wait(Hold::Conflict { other: other.clone() });
     }
-    let Some(found) = found else {
-        // A cluster that was built again gets the table from its other regions. An empty one would be in their way.
-        if !declared.unheard.is_empty() {
-            return Next::Wait(Hold::LinkMissing { regions: declared.unheard.clone() });
-        }
-        return match declared.creation_held_until.clone() {
-            Some(annotation) => Next::Wait(Hold::TableMissing { resource: declared.name.clone(), annotation }),
-            None => Next::Make(Change::Create),
-        };
-    };
-    let wanted = &declared.wanted;
-    let has = &found.definition;
-    let is_own = owner == Some(&declared.name);
-    let split = found.split.clone().map(|why| Hold::Split { why });
+    let Some(found) = found else { return next_for_missing(declared) };
+
     if found.status != "ACTIVE" {
-        return Next::Wait(split.unwrap_or(Hold::Updating { status: found.status.clone() }));
+        return Next::Wait(split_hold(found).unwrap_or(Hold::Updating { status: found.status.clone() }));
     }
-    let is_global = |table: &Definition| table.replicas.as_ref().is_some_and(|regions| !regions.is_empty());
-    let has_come_back = owner.is_none() && is_global(wanted) && is_global(has);
-    if !is_own && !declared.adopts && !inherits && !has_come_back {
-        return Next::Wait(split.unwrap_or(Hold::TableExists));
+    let is_own = owner == Some(&declared.name);
+    if !is_own && !may_adopt(declared, found) {
+        return Next::Wait(split_hold(found).unwrap_or(Hold::TableExists));
     }
-    if wanted.keys != has.keys || wanted.local != has.local {
+
+    let mut wanted = declared.wanted.clone();
+    wanted.inherit(&found.definition, &NOT_IN_SPEC);
+    let diff = diff(&found.definition, &wanted);
+    if diff.key.is_some() || diff.changes_local_indexes() {
         return Next::Wait(Hold::KeysDiffer);
     }
-    let mut changes = changes(wanted, has);
-    if !is_own {
-        changes.retain(|change| change.removes_from(has));
-        return if changes.is_empty() { Next::Make(Change::Adopt) } else { Next::Wait(Hold::WouldRemove(changes)) };
+    let mut changes = changes(diff);
+    if is_own {
+        return next_for_own(declared, found, changes);
     }
-    let held = declared.ttl_held_until.clone().filter(|_| wanted.ttl.is_some() && has.ttl.is_none());
-    changes.retain(|change| held.is_none() || !matches!(change, Change::StartTtl(_)));
+    changes.retain(|change| change.removes_from(&found.definition));
+    if changes.is_empty() { Next::Make(Change::Adopt) } else { Next::Wait(Hold::WouldRemove(changes)) }
+}
+
+/// For a resource that is being deleted with the policy `Delete`.
+fn next_for_deleted(declared: &Declared, found: Option<&Found>) -> Next {
+    let is_left = |found: &&Found| found.owner.as_ref() == Some(&declared.name) && found.status != "DELETING";
+    let Some(found) = found.filter(is_left) else { return Next::Release };
+    if let Some(other) = declared.claimants.iter().find(|name| **name != declared.name) {
+        // This is how a resource that was renamed in Git looks.
+        Next::Wait(Hold::StillDeclared { other: other.clone() })
+    } else if declared.wanted.protected {
+        Next::Wait(Hold::DeletionProtected)
+    } else if declared.unchanged_s < GRACE_S {
+        Next::Wait(Hold::GracePeriod)
+    } else if found.definition.protected {
+        Next::Make(Change::Protect(false))
+    } else {
+        Next::Make(Change::Delete)
+    }
+}
+
+/// Of the resources that stay, the one that the tag names manages the table. If there is none, the oldest does.
+fn manager<'a>(declared: &'a Declared, owner: Option<&String>) -> Option<&'a String> {
+    let mut staying = declared.claimants.iter().filter(|name| !declared.leaving.contains(name));
+    staying.clone().find(|name| owner == Some(name)).or_else(|| staying.next())
+}
+
+fn next_for_missing(declared: &Declared) -> Next {
+    // A cluster that was built again gets the table from its other regions. An empty one would be in their way.
+    if !declared.unheard.is_empty() {
+        return Next::Wait(Hold::LinkMissing { regions: declared.unheard.clone() });
+    }
+    match declared.creation_held_until.clone() {
+        Some(annotation) => Next::Wait(Hold::TableMissing { resource: declared.name.clone(), annotation }),
+        None => Next::Make(Change::Create),
+    }
+}
+
+fn may_adopt(declared: &Declared, found: &Found) -> bool {
+    let inherits = found.owner.as_ref().is_some_and(|owner| declared.leaving.contains(owner));
+    // A table that its other regions have brought back has no tag.
+    let has_come_back = found.owner.is_none() && is_global(&declared.wanted) && is_global(&found.definition);
+    declared.adopts || inherits || has_come_back
+}
+
+/// Makes the first change that nothing holds up. Without one, it reports the most urgent hold.
+fn next_for_own(declared: &Declared, found: &Found, changes: Vec<Change>) -> Next {
+    let starts_ttl = declared.wanted.ttl.is_some() && found.definition.ttl.is_none();
+    let ttl_annotation = if starts_ttl { declared.ttl_held_until.clone() } else { None };
     // A restored table reports its split only once the links work.
-    let awaited = Vec::from_iter(
-        declared.unheard.iter().filter(|its| changes.contains(&Change::AddReplica(its.to_string()))).cloned(),
-    );
-    let removal = replica_removal(declared, found);
-    changes.retain(|change| match change {
-        Change::AddReplica(_) => found.moving.is_empty() && split.is_none() && awaited.is_empty(),
-        Change::RemoveReplica(region) => !found.leaving.contains(region) && removal.is_none(),
+    let is_added = |region: &&String| changes.contains(&Change::AddReplica((*region).clone()));
+    let unlinked = Vec::from_iter(declared.unheard.iter().filter(is_added).cloned());
+    let removal_hold = replica_removal(declared, found);
+
+    let is_allowed = |change: &Change| match change {
+        Change::StartTtl(_) => ttl_annotation.is_none(),
+        Change::AddReplica(_) => found.moving.is_empty() && found.split.is_none() && unlinked.is_empty(),
+        Change::RemoveReplica(region) => !found.leaving.contains(region) && removal_hold.is_none(),
         _ => true,
-    });
-    match (changes.into_iter().next(), held) {
-        (Some(change), _) => Next::Make(change),
-        _ if let Some(split) = split.filter(|_| is_global(wanted)) => Next::Wait(split),
-        _ if let Some(hold) = removal => Next::Wait(hold),
-        _ if !awaited.is_empty() => Next::Wait(Hold::LinkMissing { regions: awaited }),
-        _ if let Some(why) = found.failure.clone() => Next::Wait(Hold::ReplicaFailed { why }),
-        _ if !found.moving.is_empty() => Next::Wait(Hold::Replicating { regions: found.moving.clone() }),
-        _ if !found.filling.is_empty() => Next::Wait(Hold::Backfilling { indexes: found.filling.clone() }),
-        (None, Some(annotation)) => Next::Wait(Hold::TtlHeld { resource: declared.name.clone(), annotation }),
-        (None, None) => Next::Ready,
+    };
+    if let Some(change) = changes.into_iter().find(is_allowed) {
+        return Next::Make(change);
     }
+
+    let hold = if let Some(split) = split_hold(found)
+        && is_global(&declared.wanted)
+    {
+        split
+    } else if let Some(hold) = removal_hold {
+        hold
+    } else if !unlinked.is_empty() {
+        Hold::LinkMissing { regions: unlinked }
+    } else if let Some(why) = found.failure.clone() {
+        Hold::ReplicaFailed { why }
+    } else if !found.moving.is_empty() {
+        Hold::Replicating { regions: found.moving.clone() }
+    } else if !found.filling.is_empty() {
+        Hold::Backfilling { indexes: found.filling.clone() }
+    } else if let Some(annotation) = ttl_annotation {
+        Hold::TtlHeld { resource: declared.name.clone(), annotation }
+    } else {
+        return Next::Ready;
+    };
+    Next::Wait(hold)
+}
+
+fn split_hold(found: &Found) -> Option<Hold> {
+    found.split.clone().map(|why| Hold::Split { why })
+}
+
+fn is_global(table: &Definition) -> bool {
+    table.replicas.as_ref().is_some_and(|regions| !regions.is_empty())
 }
 
 /// Why the copies that the spec has dropped stay for now.
@@ -290,36 +295,46 @@ fn replica_removal(declared: &Declared, found: &Found) -> Option<Hold> {
     }
 }
 
-/// The calls that turn `has` into `wanted`. Those that the cluster may refuse come last, and so hold up no others.
-fn changes(wanted: &Definition, has: &Definition) -> Vec<Change> {
-    let mut all = Vec::new();
-    all.extend((wanted.protected != has.protected).then_some(Change::Protect(wanted.protected)));
-    let spare: Vec<String> = has.tags.keys().filter(|key| !wanted.tags.contains_key(*key)).cloned().collect();
-    all.extend((!spare.is_empty()).then_some(Change::Untag(spare)));
-    let mut lacking = wanted.tags.clone();
-    lacking.retain(|key, value| has.tags.get(key) != Some(value));
-    all.extend((!lacking.is_empty()).then_some(Change::Tag(lacking)));
-    all.extend((wanted.limits != has.limits).then_some(Change::Limit(wanted.limits)));
-    if wanted.ttl != has.ttl {
-        all.extend(has.ttl.clone().map(Change::EndTtl));
-        all.extend(wanted.ttl.clone().map(Change::StartTtl));
+/// The calls that remove the differences. Those that the cluster may refuse come last, and so hold up no others.
+fn changes(diff: Diff) -> Vec<Change> {
+    let mut changes = Vec::new();
+    if let Some(protected) = diff.protected {
+        changes.push(Change::Protect(protected.to));
     }
-    if wanted.stream != has.stream {
-        all.extend(has.stream.as_ref().map(|_| Change::EndStream));
-        all.extend(wanted.stream.clone().map(Change::StartStream));
+    if !diff.removed_tags.is_empty() {
+        changes.push(Change::Untag(diff.removed_tags));
     }
-    let only_in = |one: &Definition, other: &Definition| -> Vec<String> {
-        let differs = one.global.iter().filter(|(name, index)| other.global.get(*name) != Some(index));
-        differs.map(|(name, _)| name.clone()).collect()
-    };
-    all.extend(only_in(has, wanted).into_iter().map(Change::RemoveIndex));
-    all.extend(only_in(wanted, has).into_iter().map(Change::AddIndex));
-    if let (Some(wanted), Some(has)) = (&wanted.replicas, &has.replicas) {
-        all.extend(has.difference(wanted).cloned().map(Change::RemoveReplica));
-        all.extend(wanted.difference(has).cloned().map(Change::AddReplica));
+    if !diff.set_tags.is_empty() {
+        changes.push(Change::Tag(diff.set_tags));
     }
-    all.extend((wanted.recovery_days != has.recovery_days).then_some(Change::SetRecovery(wanted.recovery_days)));
-    all
+    if let Some(throughput) = diff.throughput {
+        changes.push(Change::Limit(throughput.to));
+    }
+    // The TTL and the stream have to end before they begin with another value.
+    if let Some(Changed { from, to }) = diff.ttl {
+        changes.extend(from.map(Change::EndTtl));
+        changes.extend(to.map(Change::StartTtl));
+    }
+    if let Some(Changed { from, to }) = diff.stream {
+        if from.is_some() {
+            changes.push(Change::EndStream);
+        }
+        changes.extend(to.map(Change::StartStream));
+    }
+    changes.extend(sorted_names(diff.removed_indexes).map(Change::RemoveIndex));
+    changes.extend(sorted_names(diff.added_indexes).map(Change::AddIndex));
+    changes.extend(diff.removed_replicas.into_iter().map(Change::RemoveReplica));
+    changes.extend(diff.added_replicas.into_iter().map(Change::AddReplica));
+    if let Some(days) = diff.recovery_days {
+        changes.push(Change::SetRecovery(days.to));
+    }
+    changes
+}
+
+fn sorted_names(indexes: Vec<Index>) -> impl Iterator<Item = String> {
+    let mut names = Vec::from_iter(indexes.into_iter().map(|index| index.name));
+    names.sort();
+    names.into_iter()
 }
 
 impl Change {
@@ -342,8 +357,12 @@ impl fmt::Display for Change {
             Change::Protect(is_on) => write!(f, "switch deletion protection {}", if *is_on { "on" } else { "off" }),
             Change::Untag(keys) => write!(f, "remove the tags {}", listed(keys)),
             Change::Tag(tags) => write!(f, "set the tags {}", listed(tags.keys())),
-            Change::Limit(limits) => {
-                let [read, write] = limits.map(|units| units.map_or("unlimited".to_owned(), |units| units.to_string()));
+            Change::Limit(Throughput::Provisioned { read, write }) => {
+                write!(f, "provision {read} read units and {write} write units a second")
+            }
+            Change::Limit(Throughput::OnDemand { read, write }) => {
+                let [read, write] =
+                    [read, write].map(|units| units.map_or("unlimited".to_owned(), |units| units.to_string()));
                 write!(f, "allow {read} read units and {write} write units a second")
             }
             Change::EndTtl(attribute) => write!(f, "end expiry by {attribute}"),

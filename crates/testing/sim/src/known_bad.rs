@@ -2,7 +2,7 @@
 //!
 //! They can only be used with the feature `known-bad`, which no release has.
 
-use dynamo_copy_and_trigger::Rule;
+use dynamo_dynamodb_client::Rule;
 use dynamo_kube_model::Bad;
 
 /// A missing rule.

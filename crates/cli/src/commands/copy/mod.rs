@@ -10,17 +10,16 @@ use std::{
 
 use clap::Args;
 use dynamo_copy_and_trigger::{
-    Error,
-    calls::Client,
     copy::{End, Goal, Move, Phase, Plan, Proof, Role, Run, Settings, TableNames, TableState},
     host::Folder,
 };
+use dynamo_dynamodb_client::{Client, Error};
 use dynamo_process::signals::Stop;
 use jiff::Timestamp;
 
 use crate::{
     args, confirm,
-    consumers::{HttpServer, Process, StateFolder, failure},
+    consumers::{HttpTransport, Process, StateFolder, failure},
     exchange::checkpoint::Pace,
     failure::Failure,
     hints,
@@ -298,7 +297,7 @@ impl Command {
         let progress = progress.clone();
         let client = Client {
             host: host.clone(),
-            server: Box::new(HttpServer { tables: api, streams, attempt: TIMEOUT }),
+            transport: Box::new(HttpTransport { tables: api, streams, attempt: TIMEOUT }),
             timeout_ms: self.timeout.patience.as_millis() as u64,
             on_wait: Box::new(move |why| progress.waiting(format_args!("the {role}: {why}"))),
         };

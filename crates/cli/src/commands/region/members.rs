@@ -4,13 +4,10 @@ use std::ops::ControlFlow;
 
 use clap::Args;
 use dynamo_client::Records;
-use dynamo_dynamodb_server::{
-    Operation,
-    regions::{RegionStatus, TableRegions},
-};
+use dynamo_dynamodb_client::{DynamoDb, types::UpdateTable};
+use dynamo_dynamodb_server::regions::{RegionStatus, TableRegions};
 use dynamo_table_layer::regions::records::FlowState;
 use dynamo_wire::v1::{RegionOrder, region_order::Order};
-use serde_json::json;
 
 use super::{
     chosen, connect, describe,
@@ -57,12 +54,6 @@ pub struct Remove {
     endpoint: ApiEndpoint,
 }
 
-async fn update(endpoint: &ApiEndpoint, table: &str, (verb, region): (&str, &str)) -> Result<(), Failure> {
-    let parameters = json!({ "TableName": table, "ReplicaUpdates": [{ verb: { "RegionName": region } }] });
-    endpoint.api().await?.call(Operation::UpdateTable, &parameters).await?;
-    Ok(())
-}
-
 /// Waits while a replica has the status `passing`. Returns the table's regions then, unless it has no other one.
 async fn outlast(records: &Records, name: &str, region: &str, passing: &str) -> Result<Option<TableRegions>, Failure> {
     let judge = |status: &RegionStatus| {
@@ -88,7 +79,7 @@ impl Add {
     pub async fn run(self) -> Result<(), Failure> {
         let Self { region, table, .. } = &self;
         let records = connect(&self.endpoint.cluster).await?;
-        update(&self.endpoint, table, ("Create", region)).await?;
+        self.endpoint.api().await?.send(&UpdateTable::create_replica(table, region)).await?;
         if self.no_wait {
             return output::line(format!(
                 "{table} is being copied to {region}. `dynamo region status` shows how far it is."
@@ -131,7 +122,7 @@ impl Remove {
         let records = connect(&self.endpoint.cluster).await?;
         if let Some(table) = self.table.as_ref().filter(|_| !self.force) {
             confirm::ask(&format!("{region} stops serving {table}, and deletes its copy. Go on?"), self.yes)?;
-            update(&self.endpoint, table, ("Delete", region)).await?;
+            self.endpoint.api().await?.send(&UpdateTable::delete_replica(table, region)).await?;
             if self.no_wait {
                 return output::line(format!("{region} is leaving {table}"));
             }

@@ -10,7 +10,7 @@ use std::{
 };
 
 use clap::Args;
-use dynamo_copy_and_trigger::Error;
+use dynamo_dynamodb_client::{DynamoDb, Error, json::list, types::TableDescription};
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 
@@ -23,7 +23,6 @@ use crate::{
     tables::{
         api::{self, Api, CallError},
         cells::inert,
-        description::{self, Description, list},
         find::ApiEndpoint,
     },
 };
@@ -99,10 +98,10 @@ impl Command {
     }
 
     /// The keys come first in each item. A program relies on that order, and a person would rather not wait for it.
-    async fn describe(&self, api: &Api, table: &str) -> Result<Option<Description>, Failure> {
+    async fn describe(&self, api: &Api, table: &str) -> Result<Option<TableDescription>, Failure> {
         let needs_order = self.output != Format::Text && !self.typed;
         let timeout = if needs_order { Duration::MAX } else { DESCRIBED_WITHIN };
-        match tokio::time::timeout(timeout, description::of(api, table)).await {
+        match tokio::time::timeout(timeout, api.describe_table(table)).await {
             Ok(Ok(table)) => Ok(Some(table)),
             Ok(Err(error)) if self.output == Format::Csv && error.0.is_transient() => Err(error.into()),
             // The statement has the better error.
@@ -113,11 +112,11 @@ impl Command {
     /// With `may_ask`, it pauses after each screen of items.
     async fn execute(&self, api: &Api, statement: &str, may_ask: bool) -> Result<(), Failure> {
         let mut call =
-            json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|its| !its.is_empty()) });
+            json!({ "Statement": statement, "Parameters": Some(&self.values).filter(|values| !values.is_empty()) });
         let is_select = api::only_reads(Operation::ExecuteStatement, &call);
         let (table, is_of_index) = statements::table(statement);
         let described = if is_select { self.describe(api, &table).await? } else { None };
-        let described = described.unwrap_or(Description(Value::Null));
+        let described = described.unwrap_or_default();
         let first = statements::columns(statement).unwrap_or_else(|| described.key_names());
         let format = if self.typed { Format::Json } else { self.output };
         let mut printer = Printer::new(format, self.typed, described, first)?;

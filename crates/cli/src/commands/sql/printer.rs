@@ -7,16 +7,14 @@ use std::{
 };
 
 use clap::ValueEnum;
+use dynamo_dynamodb_client::types::TableDescription;
 use serde_json::Value;
 
 use crate::{
     exchange::typed_csv::{self, Columns},
     failure::Failure,
     output,
-    tables::{
-        cells::{self, inert},
-        description::Description,
-    },
+    tables::cells::{self, inert},
 };
 
 /// A table for people begins again, with its own columns, after this many items or bytes.
@@ -47,7 +45,7 @@ enum Waiting {
         bytes: usize,
     },
     Json {
-        table: Description,
+        table: Box<TableDescription>,
         is_typed: bool,
         has_begun: bool,
     },
@@ -67,10 +65,10 @@ fn unfit_for_csv(why: String) -> Failure {
 }
 
 impl Printer {
-    pub fn new(format: Format, is_typed: bool, table: Description, first: Vec<String>) -> Result<Self, Failure> {
+    pub fn new(format: Format, is_typed: bool, table: TableDescription, first: Vec<String>) -> Result<Self, Failure> {
         let waiting = match format {
             Format::Text => Waiting::Text { items: Vec::new(), bytes: 0 },
-            Format::Json => Waiting::Json { table, is_typed, has_begun: false },
+            Format::Json => Waiting::Json { table: Box::new(table), is_typed, has_begun: false },
             Format::Csv => {
                 let file = BufWriter::new(tempfile::tempfile().map_err(spooling)?);
                 Waiting::Csv { file, columns: Columns::default() }

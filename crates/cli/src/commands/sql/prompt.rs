@@ -2,14 +2,11 @@
 
 use std::{env, fs, path::PathBuf};
 
+use dynamo_dynamodb_client::DynamoDb;
 use rustyline::{Config, DefaultEditor, error::ReadlineError};
 
 use super::{Command, statements};
-use crate::{
-    failure::Failure,
-    output,
-    tables::{api::Api, description},
-};
+use crate::{failure::Failure, output, tables::api::Api};
 
 const HELP: &str = "\
 End a statement with a semicolon, as in: SELECT * FROM Users WHERE id = 'alice';
@@ -29,7 +26,7 @@ pub async fn run(command: &Command, api: &Api) -> Result<(), Failure> {
     let history = history_file();
     // The prompt works without a history.
     let _ = history.as_ref().map(|file| editor.load_history(file));
-    let tables = description::names(api).await?.len();
+    let tables = api.table_names().await?.len();
     let url = api.urls().next().map(|url| url.authority());
     dynamo_output::errln!(
         "{} has {}.\n{HELP}",
@@ -49,9 +46,7 @@ pub async fn run(command: &Command, api: &Api) -> Result<(), Failure> {
             match typed.trim().trim_end_matches(';').to_lowercase().as_str() {
                 "quit" | "exit" | "\\q" => return Ok(Next::End),
                 "help" | "?" | "\\?" => output::line(HELP)?,
-                "tables" | "show tables" | "\\dt" => {
-                    description::names(api).await?.iter().try_for_each(output::line)?
-                }
+                "tables" | "show tables" | "\\dt" => api.table_names().await?.iter().try_for_each(output::line)?,
                 _ if unfinished.is_some() => return Ok(Next::Line),
                 _ => {
                     for statement in &all {

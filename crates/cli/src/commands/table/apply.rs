@@ -3,6 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    types::{Call, DescribeTable, TableDescription},
+};
 use serde_json::json;
 
 use super::create::summary;
@@ -17,7 +21,6 @@ use crate::{
         cells::inert,
         changes::{self, TableChange},
         create::{self, Parameters},
-        description,
         find::ApiEndpoint,
     },
 };
@@ -27,8 +30,9 @@ Examples:
   dynamo table apply --from template.yaml --param Stage=dev
   dynamo table apply --from template.yaml --dry-run -o json
 
-It reads the same files as `table create`, and writes no items. An index or a setting that the files lack is removed. \
-Other tables stay as they are. If a key or a local index differs, it changes nothing.";
+It reads the same files as `table create`, and writes no items. An index or a setting that the files lack is removed, \
+unless their format can't state it. Other tables stay as they are. If a key or a local index differs, it changes \
+nothing.";
 
 /// Shows how tables differ from a template, and changes them after asking
 #[derive(Debug, Args)]
@@ -70,8 +74,11 @@ impl Command {
         let api = self.endpoint.api().await?;
         let mut plans = Vec::new();
         for table in &definitions.tables {
-            let changes = match description::find(&api, &table.name).await? {
-                Some(found) => Some(changes::between(&api, found, table).await?),
+            let changes = match api.find_table(&DescribeTable::with_cluster(&table.name)).await? {
+                Some(found) => {
+                    check_region(table, &found)?;
+                    Some(changes::between(&api, found, table).await?)
+                }
                 None => None,
             };
             plans.push(TablePlan { table, changes });
@@ -109,6 +116,18 @@ impl Command {
     }
 }
 
+/// A template is evaluated before the cluster is asked. So it may have given the table the settings of another region.
+fn check_region(table: &TableDefinition, found: &TableDescription) -> Result<(), Failure> {
+    match found.cluster_region() {
+        Some(region) if table.other_regions.iter().any(|other| other == region) => Err(Failure::usage(format!(
+            "nothing was changed: this cluster is the region {region}, and the template of {} was evaluated for \
+             another one. Add --param AWS::Region={region}",
+            table.name
+        ))),
+        _ => Ok(()),
+    }
+}
+
 impl TablePlan<'_> {
     fn sentences(&self) -> Vec<String> {
         match &self.changes {
@@ -140,7 +159,7 @@ impl TablePlan<'_> {
     async fn apply(&self, api: &Api) -> Result<(), Failure> {
         let Some(changes) = &self.changes else { return create::create(api, self.table).await };
         for TableChange { sentence, calls, .. } in changes {
-            for (operation, parameters) in calls {
+            for Call { operation, parameters } in calls {
                 api.call(*operation, parameters).await.map_err(|error| {
                     Failure::from(error).and(&format!("That call was to {sentence} in {}", self.table.name))
                 })?;

@@ -15,7 +15,6 @@ use crate::{
     tables::{
         cells::inert,
         create::{self, Parameters},
-        description::Description,
         find::ApiEndpoint,
     },
 };
@@ -95,32 +94,31 @@ impl Command {
     fn definitions(&self) -> Result<Definitions, Failure> {
         let refusal = |why: String| Failure::usage(format!("nothing was created: {why}"));
         let mut found = Definitions::read(&self.from, &self.parameters.parameters)?;
-        let mut settings = match (&self.name, &found.tables[..]) {
-            _ if self.from.is_empty() => self.settings(),
-            (_, []) => {
-                let advice = "`dynamo table create --help` lists the kinds of files. For items, use `dynamo import`";
-                return Err(refusal(format!(
-                    "the files define no table{}. {advice}",
-                    String::from_iter(found.notes.iter().map(|its| format!(". {its}")))
-                )));
+        if self.from.is_empty() {
+            found.tables.push(TableDefinition::of(&self.settings(), None, &mut found.notes).map_err(refusal)?);
+            return Ok(found);
+        }
+        if found.tables.is_empty() {
+            let notes = String::from_iter(found.notes.iter().map(|note| format!(". {note}")));
+            let advice = "`dynamo table create --help` lists the kinds of files. For items, use `dynamo import`";
+            return Err(refusal(format!("the files define no table{notes}. {advice}")));
+        }
+        if let Some(name) = &self.name {
+            if found.tables.len() > 1 {
+                return Err(refusal(format!("the files define {} tables: leave out the name", found.tables.len())));
             }
-            (None, _) => return Ok(found),
-            (Some(_), [only]) => only.settings.clone(),
-            (Some(_), all) => {
-                return Err(refusal(format!("the files define {} tables: leave out the name", all.len())));
-            }
-        };
-        settings["TableName"] = self.name.clone().into();
-        let (items, bad_item) = found.tables.pop().map(|only| (only.items, only.bad_item)).unwrap_or_default();
-        let table = TableDefinition::of(&settings, None, &mut found.notes).map_err(refusal)?;
-        found.tables.push(TableDefinition { items, bad_item, ..table });
+            let only = found.tables.remove(0);
+            found.tables.push(only.renamed(name).map_err(refusal)?);
+        }
         Ok(found)
     }
 
+    /// The table that the flags define.
     fn settings(&self) -> Value {
         let keys = Vec::from_iter(self.partition_key.iter().chain(&self.sort_key).cloned());
         let indexes = &self.features.indexes;
         let mut settings = self.features.settings();
+        settings["TableName"] = self.name.clone().into();
         settings["AttributeDefinitions"] =
             features::attributes(indexes.iter().flat_map(|index| &index.keys).chain(&keys));
         settings["KeySchema"] = features::key_schema(&keys);
@@ -162,7 +160,9 @@ impl Command {
                 (true, true) => format!("would create the table {name}: {}", summary(table, items)),
                 (true, false) => format!("created the table {name}: {}", summary(table, items)),
             };
-            (!self.output.json()).then(|| output::line(inert(&sentence))).transpose()?;
+            if !self.output.json() {
+                output::line(inert(&sentence))?;
+            }
             let created = is_new && !self.dry_run;
             results.push(json!({ "table": name, "created": created, "items": items, "definition": table.settings }));
         }
@@ -170,16 +170,23 @@ impl Command {
     }
 }
 
+/// A table in a few words, such as `key id:S; 2 indexes; stream`.
 pub fn summary(table: &TableDefinition, items: u64) -> String {
-    let wanted = Description(table.settings.clone());
-    let has = |setting| table.settings.get(setting).is_some();
-    let indexes = wanted.indexes().count();
-    let parts = [
-        Some(format!("key {}", wanted.key_of(&wanted.0))),
-        (indexes > 0).then(|| format!("{indexes} {}", if indexes == 1 { "index" } else { "indexes" })),
-        has("StreamSpecification").then(|| "stream".to_owned()),
-        has("TimeToLiveSpecification").then(|| "TTL".to_owned()),
-        (items > 0).then(|| counted(items, "item")),
-    ];
-    Vec::from_iter(parts.into_iter().flatten()).join("; ")
+    let definition = &table.definition;
+    let mut parts = vec![format!("key {}", definition.key)];
+    match definition.indexes.len() {
+        0 => {}
+        1 => parts.push("1 index".to_owned()),
+        count => parts.push(format!("{count} indexes")),
+    }
+    if definition.stream.is_some() {
+        parts.push("stream".to_owned());
+    }
+    if definition.ttl.is_some() {
+        parts.push("TTL".to_owned());
+    }
+    if items > 0 {
+        parts.push(counted(items, "item"));
+    }
+    parts.join("; ")
 }

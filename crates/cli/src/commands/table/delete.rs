@@ -1,8 +1,10 @@
 //! `dynamo table delete` and `dynamo table truncate`.
 
 use clap::Args;
-use dynamo_copy_and_trigger::calls::Client;
-use dynamo_dynamodb_server::Operation;
+use dynamo_dynamodb_client::{
+    Client, DynamoDb,
+    types::{DeleteTable, TableDescription},
+};
 use serde_json::json;
 
 use crate::{
@@ -10,12 +12,7 @@ use crate::{
     failure::Failure,
     output,
     progress::{Progress, counted},
-    tables::{
-        api::Api,
-        description::{self, Description},
-        find::ApiEndpoint,
-        truncate::truncate,
-    },
+    tables::{api::Api, find::ApiEndpoint, truncate::truncate},
     timeout::Timeout,
 };
 
@@ -52,29 +49,30 @@ impl Truncate {
         progress.stage(format!("emptying {}", table.name()));
         let deleted = truncate(&client, &table, &progress).await;
         progress.finish();
-        match self.table.output.json() {
-            true => output::document(&json!({ "table": table.name(), "deleted": deleted? })),
-            false => output::line(format!("deleted {} of the table {}", counted(deleted?, "item"), table.name())),
+        let deleted = deleted?;
+        if self.table.output.json() {
+            return output::document(&json!({ "table": table.name(), "deleted": deleted }));
         }
+        output::line(format!("deleted {} of the table {}", counted(deleted, "item"), table.name()))
     }
 }
 
 impl Command {
     /// Checks the protection, and asks. Returns the table, and its number of items in words.
-    async fn confirmed(&self, api: &Api, deed: &str) -> Result<(Description, String), Failure> {
+    async fn confirmed(&self, api: &Api, deed: &str) -> Result<(TableDescription, String), Failure> {
         let name = &self.name;
-        let table = description::of(api, name).await?;
-        if table.0["DeletionProtectionEnabled"] == true {
+        let table = api.describe_table(name).await?;
+        if table.deletion_protection_enabled {
             let release = self.endpoint.command(&format!("table update {name} --no-protect"));
             return Err(Failure::usage(format!(
                 "nothing was deleted: the table {name} is protected. First run\n  {release}"
             )));
         }
-        let least = if table.0["CountsAreIncomplete"] == true { "at least " } else { "" };
-        let items = format!("{least}{}", counted(table.0["ItemCount"].as_u64().unwrap_or(0), "item"));
+        let least = if table.counts_are_incomplete { "at least " } else { "" };
+        let items = format!("{least}{}", counted(table.item_count, "item"));
         if !self.yes {
-            let place = api.urls().next().map(|url| url.authority().to_owned()).unwrap_or_default();
-            let prompt = format!("The table {name} at {place} has {items}. Type its name to {deed}: ");
+            let address = api.urls().next().map(|url| url.authority().to_owned()).unwrap_or_default();
+            let prompt = format!("The table {name} at {address} has {items}. Type its name to {deed}: ");
             if confirm::answer(&prompt, "Confirm with --yes")? != *name {
                 return Err(confirm::declined());
             }
@@ -86,15 +84,15 @@ impl Command {
         let api = self.endpoint.api().await?;
         let name = &self.name;
         let (table, items) = self.confirmed(&api, "delete it").await?;
-        api.call(Operation::DeleteTable, &json!({ "TableName": name })).await?;
-        if table.0.get("Replicas").is_some() {
+        api.send(&DeleteTable { table_name: name.clone() }).await?;
+        if table.replicas.is_some() {
             dynamo_output::errln!(
                 "note: the other regions keep {name}. This copy goes when they have its last writes: see `dynamo \
                  region status`"
             );
         }
         if self.output.json() {
-            return output::document(&json!({ "table": name, "deleted": table.0["ItemCount"] }));
+            return output::document(&json!({ "table": name, "deleted": table.item_count }));
         }
         output::line(format!("deleted the table {name} with {items}"))
     }

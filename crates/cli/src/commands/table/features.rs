@@ -1,6 +1,10 @@
 //! The flags that switch a table's features on, for `create` and `update`.
 
 use clap::{Args, ValueEnum};
+use dynamo_dynamodb_client::{
+    definition::{self, Key, KeyAttribute, Throughput},
+    types::Projection,
+};
 use serde_json::{Value, json};
 
 use crate::args;
@@ -18,13 +22,13 @@ pub struct Features {
     stream: Option<View>,
     /// Delete each item at the time in this attribute, in seconds since 1970
     #[arg(long, value_name = "ATTRIBUTE")]
-    ttl: Option<String>,
+    pub ttl: Option<String>,
     /// Keep the table's history, for `dynamo table restore`
     #[arg(long)]
-    recovery: bool,
+    pub recovery: bool,
     /// Refuse to delete the table
     #[arg(long)]
-    protect: bool,
+    pub protect: bool,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -53,6 +57,23 @@ fn index(text: &str) -> Result<Index, &'static str> {
 }
 
 impl Index {
+    /// As an index of a table that exists, and has this throughput.
+    pub fn for_table(&self, throughput: Throughput) -> definition::Index {
+        let attribute = |((name, kind), role): (&(String, String), &str)| KeyAttribute {
+            name: name.clone(),
+            attribute_type: kind.clone(),
+            key_type: role.to_owned(),
+        };
+        definition::Index {
+            name: self.name.clone(),
+            is_global: true,
+            key: Key(self.keys.iter().zip(["HASH", "RANGE"]).map(attribute).collect()),
+            projection: Projection { projection_type: "ALL".to_owned(), non_key_attributes: Vec::new() },
+            throughput: Throughput::default().billed_like(throughput),
+        }
+    }
+
+    /// As `CreateTable` takes it.
     pub fn definition(&self) -> Value {
         let keys = key_schema(&self.keys);
         json!({ "IndexName": self.name, "KeySchema": keys, "Projection": { "ProjectionType": "ALL" } })
@@ -73,12 +94,14 @@ pub fn attributes<'a>(keys: impl IntoIterator<Item = &'a (String, String)>) -> V
 }
 
 impl Features {
+    /// The view type of the stream, in the API's spelling.
+    pub fn view(&self) -> Option<String> {
+        Some(self.stream?.to_possible_value()?.get_name().to_uppercase().replace('-', "_"))
+    }
+
     /// All but the indexes, in the words of a definition. What is not given is null.
     pub fn settings(&self) -> Value {
-        let view = self
-            .stream
-            .and_then(|view| view.to_possible_value())
-            .map(|value| value.get_name().to_uppercase().replace('-', "_"));
+        let view = self.view();
         json!({
             "StreamSpecification": view.map(|view| json!({ "StreamEnabled": true, "StreamViewType": view })),
             "TimeToLiveSpecification": self.ttl.as_ref().map(|name| json!({ "Enabled": true, "AttributeName": name })),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use dynamo_dynamodb_server::Operation;
+use dynamo_dynamodb_client::{DynamoDb, types::RestoreTableToPointInTime};
 use serde_json::json;
 
 use super::show;
@@ -13,11 +13,7 @@ use crate::{
     moment::{self, Moment},
     output,
     progress::{Progress, counted},
-    tables::{
-        api::Api,
-        description::{self, Description, text},
-        find::ApiEndpoint,
-    },
+    tables::{api::Api, find::ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -53,15 +49,16 @@ pub struct Command {
 
 impl Command {
     pub async fn run(self) -> Result<(), Failure> {
-        let (api, Self { name, to, at: Moment(at), .. }) = (self.endpoint.api().await?, &self);
-        let restore = json!({
-            "SourceTableName": name,
-            "TargetTableName": to,
-            "RestoreDateTime": at.map(|at| at.as_microsecond() as f64 / 1e6),
-            "UseLatestRestorableTime": at.is_none().then_some(true),
-        });
-        let begun = api.call(Operation::RestoreTableToPointInTime, &restore).await?;
-        let time = show::time(&begun["TableDescription"]["RestoreSummary"]["RestoreDateTime"]).unwrap_or_default();
+        let Self { name, to, at: Moment(at), .. } = &self;
+        let api = self.endpoint.api().await?;
+        let restore = RestoreTableToPointInTime {
+            source_table_name: name.clone(),
+            target_table_name: to.clone(),
+            restore_date_time: at.map(|at| at.as_microsecond() as f64 / 1e6),
+            use_latest_restorable_time: at.is_none().then_some(true),
+        };
+        let begun = api.send(&restore).await?.table_description;
+        let time = show::time(begun.restore_summary.restore_date_time).unwrap_or_default();
         let progress = Progress::default();
         let items = if self.no_wait { Ok(None) } else { self.wait(&api, &progress).await.map(Some) };
         progress.finish();
@@ -81,14 +78,14 @@ impl Command {
         progress.stage(format!("restoring {to}"));
         loop {
             let unknown = |error| Failure::from(error).and("The restore may go on: see `dynamo table describe`");
-            let Description(table) = description::of(api, to).await.map_err(unknown)?;
-            let items = table["ItemCount"].as_u64().unwrap_or(0);
+            let table = api.describe_table(to).await.map_err(unknown)?;
+            let items = table.item_count;
             progress.add(items.saturating_sub(counted), 0);
             counted = counted.max(items);
-            match text(&table["TableStatus"]) {
-                "ACTIVE" if table["CountsAreIncomplete"] != true => return Ok(items),
+            match table.table_status.as_str() {
+                "ACTIVE" if !table.counts_are_incomplete => return Ok(items),
                 "ARCHIVED" => {
-                    let why = text(&table["ArchivalSummary"]["ArchivalReason"]);
+                    let why = &table.archival_summary.archival_reason;
                     return Err(Failure::unavailable(format!(
                         "the restore has failed: {why}. The table {to} serves nothing: delete it"
                     )));

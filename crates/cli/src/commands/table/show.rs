@@ -1,20 +1,20 @@
 //! `dynamo table list` and `dynamo table describe`.
 
 use clap::Args;
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    definition::{Definition, Key, Throughput},
+    types::{DescribeTable, IndexDescription, Recovery, TableDescription},
+};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     args,
     failure::Failure,
     output::{self, bytes_for_people},
-    tables::{
-        api::Api,
-        cells::inert,
-        description::{self, Description, list, text},
-        find::ApiEndpoint,
-    },
+    tables::{api::Api, cells::inert, find::ApiEndpoint},
 };
 
 /// A description asks every partition for its count.
@@ -47,28 +47,39 @@ pub struct Describe {
 impl List {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.endpoint.api().await?;
-        let names = description::names(&api).await?;
+        let names = api.table_names().await?;
         if self.names {
             return names.iter().try_for_each(output::line);
         }
-        let found = stream::iter(&names).map(|name| description::find(&api, name)).buffered(DESCRIBED_AT_ONCE);
+        // A table may be deleted meanwhile.
+        let requests = Vec::from_iter(names.iter().map(|name| DescribeTable::new(name)));
+        let found = stream::iter(&requests).map(|request| api.find_table(request)).buffered(DESCRIBED_AT_ONCE);
         let tables = Vec::from_iter(found.try_collect::<Vec<_>>().await?.into_iter().flatten());
         if self.output.json() {
-            return output::document(&json!({ "Tables": Vec::from_iter(tables.iter().map(|table| &table.0)) }));
+            return output::document(
+                &json!({ "Tables": Vec::from_iter(tables.iter().map(TableDescription::to_json)) }),
+            );
         } else if tables.is_empty() {
             let create = self.endpoint.command("table create Users --partition-key id:S");
             dynamo_output::errln!("There are no tables. Create one, for example with\n  {create}");
             return Ok(());
         }
-        let row = |table: &Description| {
-            let key = inert(&table.key_of(&table.0)).into_owned();
-            let indexes = table.indexes().count().to_string();
-            let [items, size] = size(table, &table.0, "TableSizeBytes");
-            vec![table.name().to_owned(), plain(&table.0["TableStatus"]), items, size, indexes, key]
+        let row = |table: &TableDescription| {
+            vec![
+                table.name().to_owned(),
+                plain(&table.table_status),
+                at_least(table, table.item_count),
+                at_least(table, bytes_for_people(table.table_size_bytes)),
+                table.indexes().count().to_string(),
+                inert(&Key::of_table(table).to_string()).into_owned(),
+            ]
         };
         let header = ["NAME", "STATE", "ITEMS", "SIZE", "INDEXES", "KEY"];
         output::print_table(&output::table(&header, &header[2..5], tables.iter().map(row).collect()))?;
-        tables.iter().find(|table| is_incomplete(table)).map_or(Ok(()), |_| output::line(INCOMPLETE))
+        if tables.iter().any(|table| table.counts_are_incomplete) {
+            output::line(INCOMPLETE)?;
+        }
+        Ok(())
     }
 }
 
@@ -80,100 +91,102 @@ impl Describe {
 
 /// The JSON is that of `describe-table`, with the settings that need calls of their own.
 pub async fn describe(api: &Api, name: &str, output: args::Output) -> Result<(), Failure> {
-    let mut table = description::of(api, name).await?;
-    description::complete(api, &mut table).await?;
-    // A table that is being restored or deleted has no response to this.
-    description::add_recovery(api, &mut table).await.ok();
-    if output.json() { output::line(inert(&json!({ "Table": table.0 }).to_string())) } else { print(&table) }
+    let mut table = api.describe_table(name).await?;
+    api.add_ttl_and_tags(&mut table).await?;
+    // A table that is being restored or deleted has no response to this. The JSON then lacks the setting, so that
+    // `table apply` does not take it for switched off.
+    api.add_recovery(&mut table).await.ok();
+    if output.json() { output::line(inert(&json!({ "Table": table.to_json() }).to_string())) } else { print(&table) }
 }
 
-fn print(table: &Description) -> Result<(), Failure> {
-    let own = &table.0;
-    let [items, bytes] = size(table, &table.0, "TableSizeBytes");
-    let or_off = |text: Option<String>| text.unwrap_or("off".to_owned());
-    let tags = Vec::from_iter(list(&own["Tags"]).map(|tag| format!("{}={}", text(&tag["Key"]), text(&tag["Value"]))));
-    let facts = [
-        ("Table", table.name().to_owned()),
-        ("State", [plain(&own["TableStatus"]), text(&own["ArchivalSummary"]["ArchivalReason"]).to_owned()].join(" ")),
-        ("Key", table.key_of(own)),
-        ("Items", format!("{items} ({bytes})")),
-        ("Stream", or_off(own["StreamSpecification"].get("StreamViewType").map(plain))),
-        ("TTL", or_off(own["TimeToLiveSpecification"]["AttributeName"].as_str().map(str::to_owned))),
-        ("Recovery", or_off(recovery(&own["PointInTimeRecoverySpecification"]))),
-        ("Throughput", throughput(own)),
-        ("Protection", or_off((own["DeletionProtectionEnabled"] == true).then(|| "on".to_owned()))),
-        ("Tags", if tags.is_empty() { "none".to_owned() } else { tags.join(", ") }),
-    ];
-    let replica = |value: &Value| format!("{} ({})", text(&value["RegionName"]), plain(&value["ReplicaStatus"]));
-    let regions = own.get("Replicas").map(|all| ("Regions", Vec::from_iter(list(all).map(replica)).join(", ")));
-    let regions = regions.or_else(|| own.get("SplitDescription").map(|why| ("Regions", text(why).to_owned())));
-    let policy =
-        own.get("ResourcePolicyIsIgnored").map(|_| ("Policy", "ignored: only access keys give rights".to_owned()));
-    facts
-        .iter()
-        .chain(&regions)
-        .chain(&policy)
-        .try_for_each(|(name, fact)| output::line(format!("{name:12}{}", inert(fact.trim_end()))))?;
-    let row = |index: &Value| {
-        let is_global = index.get("IndexStatus").is_some();
-        let projection = &index["Projection"];
-        let [state, items] = match is_global {
-            true => [plain(&index["IndexStatus"]), size(table, index, "IndexSizeBytes")[0].clone()],
-            false => ["active".to_owned(), "-".to_owned()],
-        };
-        let named = Vec::from_iter(list(&projection["NonKeyAttributes"]).map(text)).join(", ");
-        let attributes = if named.is_empty() { plain(&projection["ProjectionType"]) } else { named };
-        let kind = if is_global { "global" } else { "local" };
-        [text(&index["IndexName"]), kind, &state, &items, &table.key_of(index), &attributes]
-            .map(|its| inert(its).into_owned())
-            .into()
-    };
-    let rows = Vec::from_iter(table.indexes().map(row));
+fn print(table: &TableDescription) -> Result<(), Failure> {
+    for (name, fact) in facts(table) {
+        output::line(format!("{name:12}{}", inert(fact.trim_end())))?;
+    }
+    let rows = Vec::from_iter(table.indexes().map(|index| index_row(table, index)));
     if !rows.is_empty() {
         output::line("")?;
-        output::print_table(&output::table(
-            &["INDEX", "KIND", "STATE", "ITEMS", "KEY", "ATTRIBUTES"],
-            &["ITEMS"],
-            rows,
-        ))?;
+        let header = ["INDEX", "KIND", "STATE", "ITEMS", "KEY", "ATTRIBUTES"];
+        output::print_table(&output::table(&header, &["ITEMS"], rows))?;
     }
-    if is_incomplete(table) { output::line(format!("\n{INCOMPLETE}")) } else { Ok(()) }
+    if table.counts_are_incomplete {
+        output::line(format!("\n{INCOMPLETE}"))?;
+    }
+    Ok(())
 }
 
-fn is_incomplete(table: &Description) -> bool {
-    table.0["CountsAreIncomplete"] == true
+/// The lines about the table itself, each with its heading.
+fn facts(table: &TableDescription) -> Vec<(&'static str, String)> {
+    let definition = Definition::of(table);
+    let or_off = |text: Option<String>| text.unwrap_or("off".to_owned());
+    let bytes = at_least(table, bytes_for_people(table.table_size_bytes));
+    let tags = Vec::from_iter(table.tags.iter().flatten().map(|tag| format!("{}={}", tag.key, tag.value)));
+    let mut facts = vec![
+        ("Table", table.name().to_owned()),
+        ("State", format!("{} {}", plain(&table.table_status), table.archival_summary.archival_reason)),
+        ("Key", definition.key.to_string()),
+        ("Items", format!("{} ({bytes})", at_least(table, table.item_count))),
+        ("Stream", or_off(table.view().map(plain))),
+        ("TTL", or_off(definition.ttl)),
+        ("Recovery", or_off(table.point_in_time_recovery_specification.as_ref().and_then(recovery))),
+        ("Throughput", throughput(definition.throughput)),
+        ("Protection", if definition.protected { "on" } else { "off" }.to_owned()),
+        ("Tags", if tags.is_empty() { "none".to_owned() } else { tags.join(", ") }),
+    ];
+    if let Some(replicas) = &table.replicas {
+        let regions =
+            replicas.iter().map(|replica| format!("{} ({})", replica.region_name, plain(&replica.replica_status)));
+        facts.push(("Regions", Vec::from_iter(regions).join(", ")));
+    } else if let Some(why) = &table.split_description {
+        facts.push(("Regions", why.clone()));
+    }
+    if table.resource_policy_is_ignored {
+        facts.push(("Policy", "ignored: only access keys give rights".to_owned()));
+    }
+    facts
 }
 
-/// The items and the bytes of a table or of one of its indexes.
-fn size(table: &Description, of: &Value, bytes: &str) -> [String; 2] {
-    let more = if is_incomplete(table) { "+" } else { "" };
-    [format!("{}{more}", of["ItemCount"]), format!("{}{more}", bytes_for_people(of[bytes].as_u64().unwrap_or(0)))]
+fn index_row(table: &TableDescription, index: &IndexDescription) -> Vec<String> {
+    // A local index has no state, and the nodes do not count its entries.
+    let [kind, state, items] = if index.index_status.is_empty() {
+        ["local", "active", "-"].map(str::to_owned)
+    } else {
+        ["global".to_owned(), plain(&index.index_status), at_least(table, index.item_count)]
+    };
+    let key = Key::of(table, &index.key_schema).to_string();
+    let named = index.projection.non_key_attributes.join(", ");
+    let attributes = if named.is_empty() { plain(&index.projection.projection_type) } else { named };
+    [&index.index_name, &kind, &state, &items, &key, &attributes].map(|cell| inert(cell).into_owned()).into()
 }
 
-fn plain(word: &Value) -> String {
-    text(word).to_lowercase().replace('_', " ")
+/// A count of the table or of an index. It gets a + if some partitions have not answered.
+fn at_least(table: &TableDescription, count: impl std::fmt::Display) -> String {
+    format!("{count}{}", if table.counts_are_incomplete { "+" } else { "" })
+}
+
+/// A word of the API, such as `KEYS_ONLY`, for people.
+fn plain(word: &str) -> String {
+    word.to_lowercase().replace('_', " ")
 }
 
 /// A time of the API, to the millisecond.
-pub fn time(seconds: &Value) -> Option<Timestamp> {
-    Timestamp::from_millisecond((seconds.as_f64()? * 1000.0).round() as i64).ok()
+pub fn time(seconds: Option<f64>) -> Option<Timestamp> {
+    Timestamp::from_millisecond((seconds? * 1000.0).round() as i64).ok()
 }
 
-fn recovery(recovery: &Value) -> Option<String> {
-    let days = recovery["RecoveryPeriodInDays"].as_u64()?;
-    Some(match time(&recovery["EarliestRestorableDateTime"]).zip(time(&recovery["LatestRestorableDateTime"])) {
+fn recovery(recovery: &Recovery) -> Option<String> {
+    let days = recovery.recovery_period_in_days?;
+    Some(match time(recovery.earliest_restorable_date_time).zip(time(recovery.latest_restorable_date_time)) {
         Some((first, last)) => format!("{days} days; any time from {first} to {last}"),
         None => format!("{days} days; the archive has nothing yet"),
     })
 }
 
-fn throughput(table: &Value) -> String {
-    let provisioned = &table["ProvisionedThroughput"];
-    let most = &table["OnDemandThroughput"];
-    let (mode, units) = match provisioned["ReadCapacityUnits"] == 0 {
-        true => ("on demand", [&most["MaxReadRequestUnits"], &most["MaxWriteRequestUnits"]]),
-        false => ("provisioned", [&provisioned["ReadCapacityUnits"], &provisioned["WriteCapacityUnits"]]),
-    };
-    let limits = units.into_iter().zip(["read", "write"]).filter(|(units, _)| units.is_u64());
-    mode.to_owned() + &String::from_iter(limits.map(|(units, kind)| format!(", {units} {kind} units")))
+fn throughput(throughput: Throughput) -> String {
+    let units =
+        |units: Option<u64>, kind: &str| units.map(|units| format!(", {units} {kind} units")).unwrap_or_default();
+    match throughput {
+        Throughput::OnDemand { read, write } => format!("on demand{}{}", units(read, "read"), units(write, "write")),
+        Throughput::Provisioned { read, write } => format!("provisioned, {read} read units, {write} write units"),
+    }
 }

@@ -1,27 +1,25 @@
 //! `dynamo table update`: switches a table's features on and off.
 
 use clap::Args;
-use dynamo_dynamodb_server::{
-    Operation,
-    portable::{
-        definition_in,
-        settings::{self, list},
-    },
+use dynamo_dynamodb_client::{
+    DynamoDb,
+    definition::Definition,
+    types::{Call, Request, TableDescription, UpdateContinuousBackups, UpdateTable, UpdateTimeToLive},
 };
-use serde_json::{Value, json};
+use dynamo_dynamodb_server::portable::{
+    definition_in,
+    settings::{self, list},
+};
+use serde_json::json;
 
 use super::{
-    features::{self, Features},
+    features::{self, Features, Index},
     show,
 };
 use crate::{
     args,
     failure::Failure,
-    tables::{
-        api::Api,
-        description::{self, Description},
-        find::ApiEndpoint,
-    },
+    tables::{api::Api, find::ApiEndpoint},
 };
 
 const EXAMPLES: &str = "\
@@ -68,8 +66,7 @@ impl Command {
         if calls.is_empty() {
             return Err(Failure::usage("nothing was changed: say what to change. --help lists the flags"));
         }
-        for (done, (operation, mut parameters)) in calls.into_iter().enumerate() {
-            parameters["TableName"] = self.name.as_str().into();
+        for (done, Call { operation, parameters }) in calls.into_iter().enumerate() {
             let fate =
                 if done == 0 { "Nothing was changed" } else { "Some changes were made: see `dynamo table describe`" };
             api.call(operation, &parameters).await.map_err(|error| Failure::from(error).and(fate))?;
@@ -78,54 +75,46 @@ impl Command {
     }
 
     /// One call for each change. Those that delete something come last, so a refused addition costs nothing.
-    async fn calls(&self, api: &Api) -> Result<Vec<(Operation, Value)>, Failure> {
-        let table = description::of(api, &self.name).await?;
+    async fn calls(&self, api: &Api) -> Result<Vec<Call>, Failure> {
+        let Self { name, features, .. } = self;
+        let table = api.describe_table(name).await?;
         self.check_indexes(&table).map_err(|why| Failure::usage(format!("nothing was changed: {why}")))?;
+
         let mut additions = Vec::new();
-        let mut removals = Vec::new();
-        for name in &self.no_indexes {
-            let update = json!({ "GlobalSecondaryIndexUpdates": [{ "Delete": { "IndexName": name } }] });
-            removals.push((Operation::UpdateTable, update));
-        }
-        for index in &self.features.indexes {
-            let mut create = index.definition();
-            if table.0["ProvisionedThroughput"]["ReadCapacityUnits"] != 0 {
-                create["ProvisionedThroughput"] = table.0["ProvisionedThroughput"].clone();
+        let mut removals =
+            Vec::from_iter(self.no_indexes.iter().map(|index| UpdateTable::delete_index(name, index).to_call()));
+        let throughput = Definition::of(&table).throughput;
+        for index in &features.indexes {
+            let call = UpdateTable::create_index(name, &index.for_table(throughput)).to_call();
+            // The API takes such an index only after the one in its way is gone.
+            if self.no_indexes.contains(&index.name) || changes_a_type(&table, index) {
+                removals.push(call);
+            } else {
+                additions.push(call);
             }
-            let attributes = features::attributes(&index.keys);
-            let needs_room = self.no_indexes.contains(&index.name) || changes_a_type(&table, &attributes);
-            let update =
-                json!({ "AttributeDefinitions": attributes, "GlobalSecondaryIndexUpdates": [{ "Create": create }] });
-            let calls = if needs_room { &mut removals } else { &mut additions };
-            calls.push((Operation::UpdateTable, update));
         }
-        let expiry = api.call(Operation::DescribeTimeToLive, &json!({ "TableName": self.name })).await?;
-        let attribute = expiry["TimeToLiveDescription"].get("AttributeName");
-        if self.no_ttl && attribute.is_none() {
-            return Err(Failure::usage(format!("nothing was changed: the table {} has no TTL", self.name)));
+
+        if self.no_stream {
+            removals.push(UpdateTable::set_stream(name, None).to_call());
+        } else if let Some(view) = features.view() {
+            additions.push(UpdateTable::set_stream(name, Some(&view)).to_call());
         }
-        let mut on = self.features.settings();
-        for (operation, setting, is_ended, off) in [
-            (Operation::UpdateTable, "StreamSpecification", self.no_stream, json!({ "StreamEnabled": false })),
-            (Operation::UpdateTable, "DeletionProtectionEnabled", self.no_protect, json!(false)),
-            (
-                Operation::UpdateTimeToLive,
-                "TimeToLiveSpecification",
-                self.no_ttl,
-                json!({ "Enabled": false, "AttributeName": attribute }),
-            ),
-            (
-                Operation::UpdateContinuousBackups,
-                "PointInTimeRecoverySpecification",
-                self.no_recovery,
-                json!({ "PointInTimeRecoveryEnabled": false }),
-            ),
-        ] {
-            if is_ended {
-                removals.push((operation, json!({ setting: off })));
-            } else if !on[setting].is_null() {
-                additions.push((operation, json!({ setting: on[setting].take() })));
-            }
+        if self.no_protect {
+            removals.push(UpdateTable::set_protection(name, false).to_call());
+        } else if features.protect {
+            additions.push(UpdateTable::set_protection(name, true).to_call());
+        }
+        if self.no_ttl {
+            let no_ttl = || Failure::usage(format!("nothing was changed: the table {name} has no TTL"));
+            let attribute = api.time_to_live(name).await?.attribute().ok_or_else(no_ttl)?;
+            removals.push(UpdateTimeToLive::disable(name, &attribute).to_call());
+        } else if let Some(attribute) = &features.ttl {
+            additions.push(UpdateTimeToLive::enable(name, attribute).to_call());
+        }
+        if self.no_recovery {
+            removals.push(UpdateContinuousBackups::disable(name).to_call());
+        } else if features.recovery {
+            additions.push(UpdateContinuousBackups::enable(name, None).to_call());
         }
         additions.append(&mut removals);
         Ok(additions)
@@ -133,19 +122,21 @@ impl Command {
 
     /// Checks the indexes that the table would have. An index that replaces another can be created only after that one
     /// is gone, and then the API's refusal would come too late.
-    fn check_indexes(&self, table: &Description) -> Result<(), String> {
+    fn check_indexes(&self, table: &TableDescription) -> Result<(), String> {
         if self.no_indexes.is_empty() {
             return Ok(());
         }
-        let mut indexes = Vec::from_iter(list(&table.0["GlobalSecondaryIndexes"]).cloned());
+        // The server's own check of a definition takes JSON.
+        let table = table.to_json();
+        let mut indexes = Vec::from_iter(list(&table["GlobalSecondaryIndexes"]).cloned());
         for name in &self.no_indexes {
             let found = indexes.iter().position(|index| index["IndexName"] == *name);
             indexes.remove(found.ok_or_else(|| format!("the table {} has no global index {name}", self.name))?);
         }
         let remaining = json!({
-            "AttributeDefinitions": table.0["AttributeDefinitions"],
-            "KeySchema": table.0["KeySchema"],
-            "LocalSecondaryIndexes": table.0["LocalSecondaryIndexes"],
+            "AttributeDefinitions": table["AttributeDefinitions"],
+            "KeySchema": table["KeySchema"],
+            "LocalSecondaryIndexes": table["LocalSecondaryIndexes"],
             "GlobalSecondaryIndexes": indexes,
             "BillingMode": "PAY_PER_REQUEST",
         });
@@ -169,8 +160,7 @@ impl Command {
     }
 }
 
-/// Whether the table has one of these attributes with another type.
-fn changes_a_type(table: &Description, attributes: &Value) -> bool {
-    list(&table.0["AttributeDefinitions"])
-        .any(|old| list(attributes).any(|new| new["AttributeName"] == old["AttributeName"] && new != old))
+/// Whether the table has an attribute of the index's key with another type.
+fn changes_a_type(table: &TableDescription, index: &Index) -> bool {
+    index.keys.iter().any(|(name, kind)| !table.type_of(name).is_empty() && table.type_of(name) != kind)
 }

@@ -1,5 +1,5 @@
-//! A client that reads all shards of a table's stream, parents before their children. It makes no calls itself:
-//! `dynamo watch` and the simulator carry them.
+//! A client that reads all shards of a table's stream, parents before their children. It makes no calls itself.
+//! Tests and the simulator check streams with it. Programs use the reader of `dynamo_dynamodb_client`.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,29 +1,36 @@
 //! Tests the decisions about tables and access keys.
 
+use dynamo_dynamodb_client::{
+    definition::{Definition, Index, Key, KeyAttribute, Throughput},
+    types::Projection,
+};
 use dynamo_operator_planner::{
     access_keys::{self, KeyStep, KeysView},
-    tables::{
-        Change, Declared, Definition, Finalizer, Found, GRACE_S, Hold, Index, KeyAttribute, Next, finalizer, next,
-    },
+    tables::{Change, Declared, Finalizer, Found, GRACE_S, Hold, Next, finalizer, next},
 };
 use proptest::{collection::btree_map, option, prelude::*};
 
 fn definitions() -> impl Strategy<Value = Definition> {
-    let index = any::<bool>().prop_map(|all| Index { keys: vec![], projected: (!all).then(Default::default) });
+    let index = |(name, projection_type): (String, String)| {
+        let projection = Projection { projection_type, non_key_attributes: vec![] };
+        Index { name, is_global: true, projection, ..Index::default() }
+    };
     let settings = (option::of("[ab]"), option::of("[ab]"), option::of(1..3_u64), any::<bool>(), option::of(1..3_u64));
-    (btree_map("[abc]", index, 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(|(global, tags, rest)| {
-        let (ttl, stream, recovery_days, protected, units) = rest;
-        Definition {
-            global,
-            tags,
-            ttl,
-            stream,
-            recovery_days,
-            protected,
-            limits: [None, units],
-            ..Definition::default()
-        }
-    })
+    (btree_map("[abc]", "ALL|KEYS_ONLY", 0..3), btree_map("[abc]", "[xy]", 0..3), settings).prop_map(
+        move |(indexes, tags, rest)| {
+            let (ttl, stream, recovery_days, protected, units) = rest;
+            Definition {
+                indexes: indexes.into_iter().map(index).collect(),
+                tags,
+                ttl,
+                stream,
+                recovery_days,
+                protected,
+                throughput: Throughput::OnDemand { read: None, write: units },
+                ..Definition::default()
+            }
+        },
+    )
 }
 
 fn declared(wanted: Definition) -> Declared {
@@ -53,13 +60,20 @@ fn make(change: Change, wanted: &Definition, has: &mut Definition) {
         Change::Protect(is_on) => has.protected = is_on,
         Change::Untag(keys) => has.tags.retain(|key, _| !keys.contains(key)),
         Change::Tag(tags) => has.tags.extend(tags),
-        Change::Limit(limits) => has.limits = limits,
+        Change::Limit(limits) => has.throughput = limits,
         Change::EndTtl(attribute) => assert_eq!(has.ttl.take(), Some(attribute)),
         Change::StartTtl(attribute) => assert_eq!(has.ttl.replace(attribute), None),
         Change::EndStream => assert!(has.stream.take().is_some()),
         Change::StartStream(view) => assert_eq!(has.stream.replace(view), None),
-        Change::RemoveIndex(name) => assert_ne!(has.global.remove(&name).as_ref(), wanted.global.get(&name)),
-        Change::AddIndex(name) => assert_eq!(has.global.insert(name.clone(), wanted.global[&name].clone()), None),
+        Change::RemoveIndex(name) => {
+            assert_ne!(has.index(&name), wanted.index(&name));
+            has.indexes.retain(|index| index.name != name);
+        }
+        Change::AddIndex(name) => {
+            assert_eq!(has.index(&name), None);
+            has.indexes.push(wanted.index(&name).unwrap().clone());
+            has.indexes.sort_by(|one, other| one.name.cmp(&other.name));
+        }
         Change::SetRecovery(days) => has.recovery_days = days,
         Change::Create | Change::Adopt | Change::Delete | Change::AddReplica(_) | Change::RemoveReplica(_) => {
             panic!("{change}")
@@ -71,7 +85,7 @@ proptest! {
     #[test]
     fn any_table_becomes_any_other_in_calls_that_the_api_accepts(wanted in definitions(), has in definitions()) {
         let declared = declared(wanted.clone());
-let mut table = found(has, Some("one"));
+        let mut table = found(has, Some("one"));
         for _ in 0..14 {
             let Next::Make(change) = next(&declared, Some(&table)) else { break };
             make(change, &wanted, &mut table.definition);
@@ -83,10 +97,10 @@ let mut table = found(has, Some("one"));
     #[test]
     fn a_table_of_others_is_adopted_only_if_it_loses_nothing(wanted in definitions(), has in definitions()) {
         let mut declared = declared(wanted.clone());
-let table = found(has.clone(), None);
+        let table = found(has.clone(), None);
         prop_assert_eq!(next(&declared, Some(&table)), Next::Wait(Hold::TableExists));
         declared.adopts = true;
-        let keeps_all = has.global.iter().all(|(name, index)| wanted.global.get(name) == Some(index))
+        let keeps_all = has.indexes.iter().all(|index| wanted.indexes.contains(index))
             && has.tags.keys().all(|key| wanted.tags.contains_key(key))
             && [(&has.ttl, &wanted.ttl), (&has.stream, &wanted.stream)].iter().all(|(a, b)| a.is_none() || a == b)
             && has.recovery_days <= wanted.recovery_days
@@ -163,9 +177,16 @@ fn a_table_that_is_gone_is_not_created_again_and_one_that_is_back_is_managed() {
 }
 
 #[test]
+fn a_table_keeps_the_settings_for_which_a_spec_has_no_fields() {
+    let throughput = Throughput::Provisioned { read: 5, write: 5 };
+    let has = Definition { throughput, class: "STANDARD_INFREQUENT_ACCESS".into(), ..Definition::default() };
+    assert_eq!(next(&declared(Definition::default()), Some(&found(has, Some("one")))), Next::Ready);
+}
+
+#[test]
 fn a_table_with_other_keys_is_left_alone() {
     let key = KeyAttribute { name: "id".into(), attribute_type: "S".into(), key_type: "HASH".into() };
-    let table = found(Definition { keys: vec![key], ..Definition::default() }, Some("one"));
+    let table = found(Definition { key: Key(vec![key]), ..Definition::default() }, Some("one"));
     assert_eq!(next(&declared(Definition::default()), Some(&table)), Next::Wait(Hold::KeysDiffer));
 }
 

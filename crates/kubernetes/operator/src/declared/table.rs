@@ -6,6 +6,10 @@ use dynamo_crd::{
         ANNOTATION_RECREATE, ANNOTATION_RESUME_TTL, DynamoTableStatus, FINALIZER, IndexStatus, READY, REPLICATED,
     },
 };
+use dynamo_dynamodb_client::{
+    definition::Throughput,
+    types::{IndexDescription, TableDescription},
+};
 use dynamo_operator_planner::tables::{self, Change, Declared, Finalizer, Hold, Next};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{
@@ -14,11 +18,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    Claimants, SOON_S, condition_of, pause_s, serving,
-    table_api::{self, list, text},
-    unready, warnings,
-};
+use super::{Claimants, SOON_S, condition_of, pause_s, serving, table_api, unready, warnings};
 use crate::{
     backups::restore::Record,
     context::{Context, id_of},
@@ -43,7 +43,7 @@ pub(super) async fn reconcile(context: &Context, table: &DynamoTable, claimants:
     let generation = table.metadata.generation;
     let now_s = context.clock.now_s();
     let conditions = Conditions { before: &before.conditions, generation, now_s };
-    let ready = match advance(context, table, (claimants, unchanged_s), &mut status).await {
+    let ready = match advance(context, table, claimants, unchanged_s, &mut status).await {
         Ok(TableProgress::Ready(message)) => conditions.make(READY, Some(true), "Active", message),
         Ok(TableProgress::Outdated) => return SOON_S,
         Err(why) => condition_of(&conditions, READY, &why),
@@ -84,7 +84,8 @@ enum TableProgress {
 async fn advance(
     context: &Context,
     table: &DynamoTable,
-    (claimants, unchanged_s): (&Claimants, u64),
+    claimants: &Claimants,
+    unchanged_s: u64,
     status: &mut DynamoTableStatus,
 ) -> Result<TableProgress, ReportedError> {
     let cluster = cluster_of(context, table, &table.spec.cluster);
@@ -113,7 +114,7 @@ async fn advance(
         unheard: Vec::new(),
         wanted: table_api::wanted(table),
     };
-    // Before the description: a region that has been heard has brought its tables.
+    // Before the description: a region that has reported has brought its tables.
     if let Some(regions) = declared.wanted.replicas.as_ref().filter(|regions| !regions.is_empty() && !is_deleted) {
         let peers = nodes.regions().await?.peers;
         declared.unheard.extend(regions.iter().filter(|region| !peers.contains(region)).cloned());
@@ -147,10 +148,10 @@ async fn advance(
                     }
                     declared.ttl_held_until = None;
                 }
-                let (operation, parameters) = table_api::call(&change, table, &description);
+                let call = table_api::call(&change, table, &description);
                 let failed =
                     |why: ReportedError| ReportedError { message: format!("{change}: {}", why.message), ..why };
-                nodes.call(operation, &parameters).await.map_err(|error| failed(error.into()))?;
+                nodes.call(call.operation.name(), &call.parameters).await.map_err(|error| failed(error.into()))?;
                 let event = Notice { warning: false, reason: "TableChanged".to_owned(), note: change.to_string() };
                 context.recorder.send(table, [event]).await;
             }
@@ -161,7 +162,7 @@ async fn advance(
 
 fn ready_message(cluster: &DynamoCluster, declared: &Declared) -> &'static str {
     match cluster.spec.dynamodb.as_ref().and_then(|dynamodb| dynamodb.table_limits) {
-        Some(TableLimits::Ignore) if declared.wanted.limits != [None; 2] => {
+        Some(TableLimits::Ignore) if declared.wanted.throughput != Throughput::default() => {
             "the table is as its spec says, but onDemandThroughput limits nothing: set the cluster's \
              spec.dynamodb.tableLimits to OnDemand"
         }
@@ -172,15 +173,15 @@ fn ready_message(cluster: &DynamoCluster, declared: &Declared) -> &'static str {
 /// The annotation that a missing table waits for. `None`: the resource has had no table, or has the annotation.
 fn creation_hold(table: &DynamoTable, status: &DynamoTableStatus) -> Option<String> {
     let id = status.table_id.as_ref()?;
-    let is_asked = table.annotations().get(ANNOTATION_RECREATE) == Some(id);
-    (!is_asked).then(|| format!("{ANNOTATION_RECREATE}={id}"))
+    let is_requested = table.annotations().get(ANNOTATION_RECREATE) == Some(id);
+    (!is_requested).then(|| format!("{ANNOTATION_RECREATE}={id}"))
 }
 
 /// The value of the annotation that the table's TTL waits for. `None`: it does not wait.
 fn ttl_release(context: &Context, table: &DynamoTable, cluster: &DynamoCluster) -> Option<String> {
-    let called = cluster.status.as_ref()?.cluster_name.as_ref()?;
-    let is_released = table.annotations().get(ANNOTATION_RESUME_TTL) == Some(called);
-    (!is_released && Record::cached(context, cluster).has_rescued_items(cluster)).then(|| called.clone())
+    let cluster_name = cluster.status.as_ref()?.cluster_name.as_ref()?;
+    let is_released = table.annotations().get(ANNOTATION_RESUME_TTL) == Some(cluster_name);
+    (!is_released && Record::cached(context, cluster).has_rescued_items(cluster)).then(|| cluster_name.clone())
 }
 
 /// Asks the API server, because an old spec in the cache could delete what the present one keeps.
@@ -198,9 +199,9 @@ async fn is_alone(context: &Context, table: &DynamoTable) -> Result<bool, Report
 }
 
 fn may_change(cluster: &DynamoCluster, change: &Change) -> Result<(), ReportedError> {
-    let asked = &cluster.spec.maintenance;
+    let maintenance = &cluster.spec.maintenance;
     let name = cluster.name_any();
-    if asked.pause || asked.plan_only {
+    if maintenance.pause || maintenance.plan_only {
         return Err(reported_error("Paused", format!("the operator will {change} when cluster {name} is resumed")));
     }
     match cluster.status.as_ref().and_then(|status| status.possible_loss.as_ref()) {
@@ -237,30 +238,30 @@ async fn patch(context: &Context, table: &DynamoTable, mut metadata: Value) -> R
     Ok(with_timeout(write).await?.is_some())
 }
 
-fn report(description: &Value, status: &mut DynamoTableStatus) {
-    let index = |index: &Value| IndexStatus {
-        index_name: text(&index["IndexName"]),
-        index_status: text(&index["IndexStatus"]),
-        item_count: index["ItemCount"].as_u64().unwrap_or_default(),
+fn report(table: &TableDescription, status: &mut DynamoTableStatus) {
+    let index = |index: &IndexDescription| IndexStatus {
+        index_name: index.index_name.clone(),
+        index_status: index.index_status.clone(),
+        item_count: index.item_count,
     };
-    status.table_id = Some(text(&description["TableId"]));
-    if description["CountsAreIncomplete"] != true {
-        status.item_count = description["ItemCount"].as_u64();
-        status.table_size_bytes = description["TableSizeBytes"].as_u64();
+    status.table_id = Some(table.table_id.clone());
+    // Counts that are too small would look like a loss, so the status keeps the last whole ones.
+    if !table.counts_are_incomplete {
+        status.item_count = Some(table.item_count);
+        status.table_size_bytes = Some(table.table_size_bytes);
     }
-    status.latest_stream_arn = description["LatestStreamArn"].as_str().map(str::to_owned);
-    status.global_secondary_indexes = list(&description["GlobalSecondaryIndexes"]).map(index).collect();
-    let replica = |value: &Value| (text(&value["RegionName"]), text(&value["ReplicaStatus"]));
+    status.latest_stream_arn.clone_from(&table.latest_stream_arn);
+    status.global_secondary_indexes = table.global_secondary_indexes.iter().map(index).collect();
     status.backfill = None;
-    status.replicas = list(&description["Replicas"]).map(replica).collect();
+    let replicas = table.replicas().iter();
+    status.replicas = replicas.map(|replica| (replica.region_name.clone(), replica.replica_status.clone())).collect();
 }
 
 /// The share of the items that are copied into these indexes. The nodes report none left before they begin, too.
-async fn backfill(nodes: &Nodes<'_>, description: &Value, indexes: &[String]) -> String {
-    let left = nodes.left_to_fill(&text(&description["TableName"])).await;
-    let all = description["ItemCount"].as_u64().unwrap_or_default() * indexes.len() as u64;
-    let has_begun = list(&description["GlobalSecondaryIndexes"])
-        .any(|index| indexes.contains(&text(&index["IndexName"])) && index["ItemCount"] != 0);
+async fn backfill(nodes: &Nodes<'_>, table: &TableDescription, indexes: &[String]) -> String {
+    let left = nodes.left_to_fill(table.name()).await;
+    let all = table.item_count * indexes.len() as u64;
+    let has_begun = table.indexes().any(|index| indexes.contains(&index.index_name) && index.item_count > 0);
     let percent = if left > 0 || has_begun { all.saturating_sub(left) * 100 / all.max(1) } else { 0 };
     format!("{}%", percent.min(99))
 }

@@ -1,202 +1,209 @@
-//! Translates between a DynamoTable, the JSON of the DynamoDB API, and the planner's definitions and changes.
+//! Translates between a DynamoTable, the DynamoDB API, and the planner's definitions and changes.
 //!
-//! A spec has the API's own words. With capital first letters it reads like a table's description, so one function
-//! parses both.
+//! A spec has the API's own words. With capital first letters it reads like the parameters of `CreateTable`.
 
-use std::collections::BTreeMap;
+use std::borrow::Borrow;
 
 use dynamo_crd::{DynamoTable, declared::TAG_RESOURCE};
-use dynamo_operator_planner::tables::{Change, Definition, Found, Index, KeyAttribute};
+use dynamo_dynamodb_client::{
+    DynamoDb, Error,
+    definition::Definition,
+    json::list,
+    types::{
+        Call, DeleteTable, ReplicaDescription, Request, TableDescription, Tag, TagResource, UntagResource,
+        UpdateContinuousBackups, UpdateTable, UpdateTimeToLive,
+    },
+};
+use dynamo_dynamodb_server::Operation;
+use dynamo_operator_planner::tables::{Change, Found};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::ring::{CallError, Nodes};
+use crate::{
+    dependent::reported_error,
+    ring::{CallError, Nodes},
+    status::ReportedError,
+};
+
+/// The members of a spec that `CreateTable` takes as they are. The stream is one of them, so that it has the first write.
+const CREATED_WITH: [&str; 6] = [
+    "KeySchema",
+    "LocalSecondaryIndexes",
+    "GlobalSecondaryIndexes",
+    "StreamSpecification",
+    "OnDemandThroughput",
+    "DeletionProtectionEnabled",
+];
+
+/// A failed call, both as the client classifies it and as a status reports it.
+pub struct TableCallError {
+    error: Error,
+    reported: ReportedError,
+}
+
+impl From<CallError> for TableCallError {
+    fn from(failure: CallError) -> Self {
+        let error = match &failure {
+            CallError::Api(error) => Error::Api { name: error.name.clone(), message: error.message.clone() },
+            CallError::Unanswered(why) => Error::Unavailable(why.clone()),
+        };
+        Self { error, reported: failure.into() }
+    }
+}
+
+/// For a response that the client can't read.
+impl From<Error> for TableCallError {
+    fn from(error: Error) -> Self {
+        Self { reported: reported_error("ClusterNotReady", error.to_string()), error }
+    }
+}
+
+impl Borrow<Error> for TableCallError {
+    fn borrow(&self) -> &Error {
+        &self.error
+    }
+}
+
+impl From<TableCallError> for ReportedError {
+    fn from(error: TableCallError) -> Self {
+        error.reported
+    }
+}
+
+/// The operator repeats no call. The next reconcile reads the table again.
+impl DynamoDb for Nodes<'_> {
+    type Error = TableCallError;
+
+    async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value, TableCallError> {
+        Ok(Nodes::call(self, operation.name(), parameters).await?)
+    }
+}
 
 /// What the spec asks for.
 pub(super) fn wanted(table: &DynamoTable) -> Definition {
-    definition(&spec(table))
+    definition(&TableDescription::from_json(spec(table)).expect("a spec has the types of the API"))
 }
 
-/// The table's description, with its expiry, recovery and tags as in a spec. `None`: there is no such table.
-pub(super) async fn describe(nodes: &Nodes<'_>, name: &str) -> Result<Option<Value>, CallError> {
-    let named = json!({"TableName": name});
+/// The table's description, with its TTL, recovery and tags. `None`: there is no such table.
+pub(super) async fn describe(nodes: &Nodes<'_>, name: &str) -> Result<Option<TableDescription>, TableCallError> {
     let read = async {
-        let mut table = nodes.call("DescribeTable", &named).await?["Table"].take();
-        let expiry = nodes.call("DescribeTimeToLive", &named).await?["TimeToLiveDescription"].take();
-        table["TimeToLiveSpecification"] =
-            json!({"Enabled": expiry["TimeToLiveStatus"] == "ENABLED", "AttributeName": expiry["AttributeName"]});
-        let tagged = json!({"ResourceArn": table["TableArn"]});
-        table["Tags"] = nodes.call("ListTagsOfResource", &tagged).await?["Tags"].take();
-        if table["TableStatus"] == "ACTIVE" {
-            let backups = nodes.call("DescribeContinuousBackups", &named).await?;
-            let days =
-                &backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]["RecoveryPeriodInDays"];
-            table["PointInTimeRecoverySpecification"] =
-                json!({"PointInTimeRecoveryEnabled": days.is_u64(), "RecoveryPeriodInDays": days});
+        let mut table = nodes.describe_table(name).await?;
+        nodes.add_ttl_and_tags(&mut table).await?;
+        if table.table_status == "ACTIVE" {
+            nodes.add_recovery(&mut table).await?;
         }
         Ok(table)
     };
     match read.await {
-        Err(CallError::Api(error)) if error.name.ends_with("NotFoundException") => Ok(None),
+        // The table may go between two calls, and the call about recovery has its own name for that.
+        Err(TableCallError { error: Error::Api { name, .. }, .. }) if name.ends_with("NotFoundException") => Ok(None),
         read => read.map(Some),
     }
 }
 
 /// A description as the planner needs it.
-pub(super) fn found(description: &Value) -> Found {
-    let mut definition = definition(description);
-    let filling = list(&description["GlobalSecondaryIndexes"]).filter(|index| index["IndexStatus"] == "CREATING");
-    let replicas = |statuses: &'static [&str]| {
-        list(&description["Replicas"])
-            .filter(move |value| statuses.iter().any(|status| value["ReplicaStatus"] == *status))
-    };
-    let regions = |statuses| replicas(statuses).map(|replica| text(&replica["RegionName"])).collect();
+pub(super) fn found(table: &TableDescription) -> Found {
+    let mut definition = definition(table);
+    // A description lists no regions if the table has none. A spec lists none if they are to stay as they are.
     definition.replicas.get_or_insert_default();
+    let regions = |statuses: &[&str]| {
+        let has_status = |replica: &&ReplicaDescription| statuses.contains(&replica.replica_status.as_str());
+        Vec::from_iter(table.replicas().iter().filter(has_status).map(|replica| replica.region_name.clone()))
+    };
+    let failed = table.replicas().iter().find(|replica| replica.replica_status == "CREATION_FAILED");
+    let filling = table.global_secondary_indexes.iter().filter(|index| index.is_being_created());
     Found {
         moving: regions(&["CREATING", "DELETING"]),
         leaving: regions(&["DELETING"]),
         failed: regions(&["CREATION_FAILED"]),
-        failure: replicas(&["CREATION_FAILED"]).next().map(|replica| text(&replica["ReplicaStatusDescription"])),
-        split: description["SplitDescription"].as_str().map(str::to_owned),
+        failure: failed.map(|replica| replica.replica_status_description.clone()),
+        split: table.split_description.clone(),
         owner: definition.tags.remove(TAG_RESOURCE),
         definition,
-        status: text(&description["TableStatus"]),
-        filling: filling.map(|index| text(&index["IndexName"])).collect(),
+        status: table.table_status.clone(),
+        filling: filling.map(|index| index.index_name.clone()).collect(),
     }
 }
 
-/// The operation and the parameters for a change. `description` is null if the table does not exist.
-pub(super) fn call(change: &Change, table: &DynamoTable, description: &Value) -> (&'static str, Value) {
-    let spec = spec(table);
-    let arn = &description["TableArn"];
-    let own_tag = json!({"Key": TAG_RESOURCE, "Value": table.name_any()});
-    let update = |parameters: Value| ("UpdateTable", parameters);
-    let expiry = |enabled: bool, attribute: &str| {
-        ("UpdateTimeToLive", json!({"TimeToLiveSpecification": {"Enabled": enabled, "AttributeName": attribute}}))
-    };
-    let (operation, mut parameters) = match change {
-        Change::Create => {
-            let indexes = list(&spec["LocalSecondaryIndexes"]).chain(list(&spec["GlobalSecondaryIndexes"]));
-            let mut create = json!({
-                "AttributeDefinitions": attributes_of(indexes.chain([&spec]), &spec),
-                "BillingMode": "PAY_PER_REQUEST",
-                "Tags": Vec::from_iter(list(&spec["Tags"]).chain([&own_tag])),
-            });
-            // With its stream from the start, so that the stream has the first write.
-            for key in [
-                "KeySchema",
-                "LocalSecondaryIndexes",
-                "GlobalSecondaryIndexes",
-                "StreamSpecification",
-                "OnDemandThroughput",
-                "DeletionProtectionEnabled",
-            ] {
-                create[key] = spec[key].clone();
-            }
-            ("CreateTable", create)
+/// The call that makes a change. `description` is empty if the table does not exist.
+pub(super) fn call(change: &Change, table: &DynamoTable, description: &TableDescription) -> Call {
+    let name = &table.table_name();
+    let resource_arn = description.table_arn.clone();
+    match change {
+        Change::Create => Call { operation: Operation::CreateTable, parameters: creation(table) },
+        Change::Delete => DeleteTable { table_name: name.clone() }.to_call(),
+        Change::Adopt => TagResource { resource_arn, tags: vec![owner_tag(table)] }.to_call(),
+        Change::Tag(tags) => {
+            TagResource { resource_arn, tags: tags.iter().map(|(key, value)| Tag::new(key, value)).collect() }.to_call()
         }
-        Change::Delete => ("DeleteTable", json!({})),
-        Change::Adopt => ("TagResource", json!({"ResourceArn": arn, "Tags": [own_tag]})),
-        Change::Tag(_) => ("TagResource", json!({"ResourceArn": arn, "Tags": spec["Tags"]})),
-        Change::Untag(keys) => ("UntagResource", json!({"ResourceArn": arn, "TagKeys": keys})),
-        Change::Protect(is_on) => update(json!({"DeletionProtectionEnabled": is_on})),
-        Change::Limit(limits) => {
-            let [read, write] = limits.map(|units| units.map_or(json!(-1), Value::from));
-            let units = json!({"MaxReadRequestUnits": read, "MaxWriteRequestUnits": write});
-            update(json!({"BillingMode": "PAY_PER_REQUEST", "OnDemandThroughput": units}))
-        }
-        Change::EndTtl(attribute) => expiry(false, attribute),
-        Change::StartTtl(attribute) => expiry(true, attribute),
-        Change::EndStream => update(json!({"StreamSpecification": {"StreamEnabled": false}})),
-        Change::StartStream(_) => update(json!({"StreamSpecification": spec["StreamSpecification"]})),
-        Change::RemoveIndex(name) => update(json!({"GlobalSecondaryIndexUpdates": [{"Delete": {"IndexName": name}}]})),
-        Change::AddIndex(name) => {
-            let index = list(&spec["GlobalSecondaryIndexes"]).find(|index| index["IndexName"] == **name);
-            let mut index = index.cloned().unwrap_or_default();
+        Change::Untag(keys) => UntagResource { resource_arn, tag_keys: keys.clone() }.to_call(),
+        Change::Protect(is_on) => UpdateTable::set_protection(name, *is_on).to_call(),
+        Change::Limit(limits) => UpdateTable::set_throughput(name, *limits).to_call(),
+        Change::EndTtl(attribute) => UpdateTimeToLive::disable(name, attribute).to_call(),
+        Change::StartTtl(attribute) => UpdateTimeToLive::enable(name, attribute).to_call(),
+        Change::EndStream => UpdateTable::set_stream(name, None).to_call(),
+        Change::StartStream(view) => UpdateTable::set_stream(name, Some(view)).to_call(),
+        Change::RemoveIndex(index) => UpdateTable::delete_index(name, index).to_call(),
+        Change::AddIndex(index) => {
+            let mut index = wanted(table).index(index).expect("the planner adds only indexes of the spec").clone();
             // An adopted table may be provisioned, and then its indexes have to be.
-            if description["BillingModeSummary"].is_null() {
-                for units in ["ReadCapacityUnits", "WriteCapacityUnits"] {
-                    index["ProvisionedThroughput"][units] = description["ProvisionedThroughput"][units].clone();
-                }
-            }
-            let attributes = attributes_of([&index].into_iter(), &spec);
-            update(json!({"AttributeDefinitions": attributes, "GlobalSecondaryIndexUpdates": [{"Create": index}]}))
+            index.throughput = index.throughput.billed_like(Definition::of(description).throughput);
+            UpdateTable::create_index(name, &index).to_call()
         }
-        Change::RemoveReplica(region) => update(json!({"ReplicaUpdates": [{"Delete": {"RegionName": region}}]})),
-        Change::AddReplica(region) => update(json!({"ReplicaUpdates": [{"Create": {"RegionName": region}}]})),
-        Change::SetRecovery(days) => {
-            let wanted = json!({"PointInTimeRecoveryEnabled": days.is_some(), "RecoveryPeriodInDays": days});
-            ("UpdateContinuousBackups", json!({"PointInTimeRecoverySpecification": wanted}))
-        }
-    };
-    if parameters.get("ResourceArn").is_none() {
-        parameters["TableName"] = table.table_name().into();
+        Change::RemoveReplica(region) => UpdateTable::delete_replica(name, region).to_call(),
+        Change::AddReplica(region) => UpdateTable::create_replica(name, region).to_call(),
+        Change::SetRecovery(days) => UpdateContinuousBackups::set_days(name, *days).to_call(),
     }
-    (operation, parameters)
 }
 
-/// The definitions of the attributes that these tables or indexes have as keys. The API refuses any others.
-fn attributes_of<'a>(keyed: impl Iterator<Item = &'a Value>, spec: &Value) -> Value {
-    let used: Vec<&Value> =
-        keyed.flat_map(|value| list(&value["KeySchema"])).map(|key| &key["AttributeName"]).collect();
-    list(&spec["AttributeDefinitions"]).filter(|value| used.contains(&&value["AttributeName"])).cloned().collect()
+/// The tag that says which resource manages the table.
+fn owner_tag(table: &DynamoTable) -> Tag {
+    Tag::new(TAG_RESOURCE, &table.name_any())
 }
 
+/// The parameters of `CreateTable`.
+fn creation(table: &DynamoTable) -> Value {
+    let spec = spec(table);
+    // The API refuses the definition of an attribute that is in no key.
+    let indexes = list(&spec["LocalSecondaryIndexes"]).chain(list(&spec["GlobalSecondaryIndexes"]));
+    let keys = Vec::from_iter(indexes.chain([&spec]).flat_map(|keyed| list(&keyed["KeySchema"])));
+    let is_key = |attribute: &&Value| keys.iter().any(|key| key["AttributeName"] == attribute["AttributeName"]);
+    let owner_tag = json!(owner_tag(table));
+
+    let mut parameters = json!({
+        "TableName": table.table_name(),
+        "AttributeDefinitions": Vec::from_iter(list(&spec["AttributeDefinitions"]).filter(is_key)),
+        "BillingMode": "PAY_PER_REQUEST",
+        "Tags": Vec::from_iter(list(&spec["Tags"]).chain([&owner_tag])),
+    });
+    for member in CREATED_WITH {
+        parameters[member] = spec[member].clone();
+    }
+    parameters
+}
+
+/// The spec in the API's spelling.
 fn spec(table: &DynamoTable) -> Value {
-    fn capitalised(value: Value) -> Value {
-        match value {
-            Value::Object(map) => {
-                let entry = |(key, value): (String, Value)| (key[..1].to_uppercase() + &key[1..], capitalised(value));
-                Value::Object(map.into_iter().map(entry).collect())
-            }
-            Value::Array(values) => values.into_iter().map(capitalised).collect(),
-            plain => plain,
+    let mut spec = capitalised(json!(table.spec));
+    // This names the DynamoCluster. A description has another member of that name.
+    spec["Cluster"] = Value::Null;
+    spec
+}
+
+fn capitalised(value: Value) -> Value {
+    match value {
+        Value::Object(members) => {
+            let member = |(key, value): (String, Value)| (key[..1].to_uppercase() + &key[1..], capitalised(value));
+            Value::Object(members.into_iter().map(member).collect())
         }
-    }
-    capitalised(json!(table.spec))
-}
-
-fn definition(table: &Value) -> Definition {
-    let key = |key: &Value| {
-        let defined = list(&table["AttributeDefinitions"]).find(|value| value["AttributeName"] == key["AttributeName"]);
-        let attribute_type = defined.map(|value| text(&value["AttributeType"])).unwrap_or_default();
-        KeyAttribute { name: text(&key["AttributeName"]), attribute_type, key_type: text(&key["KeyType"]) }
-    };
-    let keys = |keyed: &Value| list(&keyed["KeySchema"]).map(key).collect();
-    let index = |index: &Value| {
-        let projection = &index["Projection"];
-        let others = list(&projection["NonKeyAttributes"]).map(text).collect();
-        let projected = (projection["ProjectionType"] != "ALL").then_some(others);
-        (text(&index["IndexName"]), Index { keys: keys(index), projected })
-    };
-    let indexes = |kind: &str| -> BTreeMap<String, Index> { list(&table[kind]).map(index).collect() };
-    let if_on = |part: &str, switch: &str, value: &str| (table[part][switch] == true).then(|| &table[part][value]);
-    let recovery = if_on("PointInTimeRecoverySpecification", "PointInTimeRecoveryEnabled", "RecoveryPeriodInDays");
-    // A provisioned table may still have these figures, but they do not count.
-    let is_on_demand = table["ProvisionedThroughput"]["ReadCapacityUnits"].as_u64().unwrap_or(0) == 0;
-    let limit = |name| table["OnDemandThroughput"][name].as_u64().filter(|units| *units > 0 && is_on_demand);
-    Definition {
-        keys: keys(table),
-        local: indexes("LocalSecondaryIndexes"),
-        global: indexes("GlobalSecondaryIndexes"),
-        ttl: if_on("TimeToLiveSpecification", "Enabled", "AttributeName").map(text),
-        stream: if_on("StreamSpecification", "StreamEnabled", "StreamViewType").map(text),
-        recovery_days: recovery.and_then(Value::as_u64),
-        limits: ["MaxReadRequestUnits", "MaxWriteRequestUnits"].map(limit),
-        // Without its tag, a copy into the table would stop.
-        tags: list(&table["Tags"])
-            .filter(|tag| tag["Key"] != dynamo_wire::COPY_TAG)
-            .map(|tag| (text(&tag["Key"]), text(&tag["Value"])))
-            .collect(),
-        protected: table["DeletionProtectionEnabled"] == true,
-        replicas: table["Replicas"].as_array().map(|all| all.iter().map(|value| text(&value["RegionName"])).collect()),
+        Value::Array(values) => values.into_iter().map(capitalised).collect(),
+        plain => plain,
     }
 }
 
-pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-pub(super) fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
+fn definition(table: &TableDescription) -> Definition {
+    let mut definition = Definition::of(table);
+    // The operator leaves this tag alone. Without it, a copy into the table would stop.
+    definition.tags.remove(dynamo_wire::COPY_TAG);
+    definition
 }

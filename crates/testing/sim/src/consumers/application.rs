@@ -6,9 +6,9 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_copy_and_trigger::{
-    description::{list, text},
+use dynamo_dynamodb_client::{
     host::Host,
+    json::{list, text},
 };
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};

@@ -9,10 +9,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_copy_and_trigger::{
+use dynamo_dynamodb_client::{
     Error, Result,
-    description::{list, text},
     host::Host,
+    json::{list, text},
 };
 use dynamo_dynamodb_server::Operation::{self, *};
 use serde_json::{Value, json};

@@ -6,11 +6,10 @@
 use std::{cell::Cell, rc::Rc};
 
 use dynamo_copy_and_trigger::{
-    Error, Result,
     copy::{End, Goal, Proof, Role, Run, Settings, TableNames},
-    description::list,
-    host::{Folder, Host},
+    host::Folder,
 };
+use dynamo_dynamodb_client::{Error, Result, host::Host, json::list, retry::LOST_WRITE_MS};
 use dynamo_dynamodb_server::Operation;
 use futures_util::future::{join, join3};
 use serde_json::{Value, json};
@@ -121,7 +120,7 @@ async fn move_back(there: &Direction<'_>, back: &Direction<'_>) -> Result<(), Fi
     let has_begun = !is_aws && stage.permille(400);
     if has_begun {
         write_and_follow().await;
-        stage.sleep(dynamo_copy_and_trigger::calls::LOST_WRITE_MS).await;
+        stage.sleep(LOST_WRITE_MS).await;
     }
     let mut late = Vec::new();
     for at in 0..stage.below(3) {

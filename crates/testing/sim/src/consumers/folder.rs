@@ -2,10 +2,8 @@
 
 use std::{cell::RefCell, collections::BTreeMap, ops::Bound::Excluded};
 
-use dynamo_copy_and_trigger::{
-    Result,
-    host::{Entry, Folder},
-};
+use dynamo_copy_and_trigger::host::{Entry, Folder};
+use dynamo_dynamodb_client::Result;
 
 use super::stage::Stage;
 

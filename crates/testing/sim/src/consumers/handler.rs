@@ -6,9 +6,10 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_copy_and_trigger::{
-    description::{list, text},
-    host::{Function, Host, HttpResponse, Invocation, LocalBoxFuture},
+use dynamo_copy_and_trigger::host::{Function, Invocation};
+use dynamo_dynamodb_client::{
+    host::{Host, HttpResponse, LocalBoxFuture},
+    json::{list, text},
 };
 use serde_json::{Value, json};
 

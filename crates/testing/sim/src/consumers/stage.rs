@@ -7,10 +7,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_copy_and_trigger::{
-    Error, Result, Rule,
-    calls::Client,
-    host::{Host, HttpResponse, LocalBoxFuture, Server},
+use dynamo_dynamodb_client::{
+    Client, Error, Result, Rule,
+    host::{Host, HttpResponse, LocalBoxFuture, Transport},
 };
 use dynamo_dynamodb_server::Operation;
 use dynamo_table_layer::regions::replicator::Surroundings;
@@ -115,8 +114,13 @@ impl Stage {
 
     pub fn client(self: &Rc<Self>, is_aws: bool) -> Client {
         let stage = self.clone();
-        let server = Box::new(Connection::new(self, is_aws));
-        Client { host: self.clone(), server, timeout_ms: TIMEOUT_MS, on_wait: Box::new(move |why| stage.waiting(why)) }
+        let transport = Box::new(Connection::new(self, is_aws));
+        Client {
+            host: self.clone(),
+            transport,
+            timeout_ms: TIMEOUT_MS,
+            on_wait: Box::new(move |why| stage.waiting(why)),
+        }
     }
 }
 
@@ -195,7 +199,7 @@ impl Connection {
     }
 }
 
-impl Server for Connection {
+impl Transport for Connection {
     fn send<'a>(&'a self, operation: Operation, parameters: &'a Value) -> LocalBoxFuture<'a, Result<HttpResponse>> {
         Box::pin(self.exchange(operation, parameters.clone()))
     }

@@ -9,11 +9,11 @@ use std::{
     rc::Rc,
 };
 
-use dynamo_copy_and_trigger::{
+use dynamo_copy_and_trigger::trigger::{Handler, Settings, Store, Trigger, filter};
+use dynamo_dynamodb_client::{
     Error, Result,
-    description::text,
-    host::{Host, Server, race},
-    trigger::{Handler, Settings, Store, Trigger, filter},
+    host::{Host, Transport, race},
+    json::text,
 };
 use dynamo_dynamodb_server::streams::{Bookmark, Follower, NextStep, Start};
 use futures_util::future::join;
@@ -123,7 +123,7 @@ impl TriggerStory<'_> {
             let connect = async || {
                 let mut connection = Connection::new(stage, stage.plan.old_is_aws);
                 connection.cut_ms = cut_ms..cut_ms + cut_for_ms;
-                Ok(Box::new(connection) as Box<dyn Server>)
+                Ok(Box::new(connection) as Box<dyn Transport>)
             };
             if end_ms > stage.calm_ms {
                 trigger.serve(connect, pending::<()>()).await;

@@ -5,7 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dynamo_copy_and_trigger::{description::text, host::Host};
+use dynamo_dynamodb_client::{host::Host, json::text};
 use dynamo_dynamodb_server::{Operation, streams::Watermark};
 use serde_json::{Value, json};
 

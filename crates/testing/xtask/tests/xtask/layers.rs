@@ -52,11 +52,15 @@ fn protocol_crates_use_no_runtime_no_engine_and_no_grpc_service() {
 
 #[test]
 fn copies_and_triggers_take_only_locks_from_tokio_and_only_two_names_from_the_messages() {
-    for name in dependencies(Path::new("crates/tools/copy-and-trigger/Cargo.toml")) {
-        assert!(!["tonic", "rand", "fjall", "reqwest"].contains(&name.as_str()), "it depends on {name}");
+    let mut sources = Vec::new();
+    for folder in ["crates/tools/copy-and-trigger", "crates/dynamodb/dynamodb-client"] {
+        for name in dependencies(&Path::new(folder).join("Cargo.toml")) {
+            assert!(!["tonic", "rand", "fjall", "reqwest"].contains(&name.as_str()), "{folder} depends on {name}");
+        }
+        let own = files(&format!("{folder}/src/*.rs"));
+        assert!(!own.is_empty());
+        sources.extend(own);
     }
-    let sources = files("crates/tools/copy-and-trigger/src/*.rs");
-    assert!(!sources.is_empty());
     for file in sources {
         let source = text(&file);
         let uses_only = |path: &str, allowed: &[&str]| {

@@ -6,6 +6,12 @@
 
 use std::convert::Infallible;
 
+use dynamo_dynamodb_client::{
+    BATCH_ITEMS, Error, Result,
+    host::{POLL_MS, unless},
+    json::item_bytes,
+    stream::Search,
+};
 use dynamo_text::counted;
 use futures_util::future::try_join_all;
 
@@ -16,13 +22,7 @@ use super::{
     items::{Digest, ItemKey},
     state::{Compared, Comparison, Segment, damaged},
 };
-use crate::{
-    Error, Result,
-    calls::BATCH_ITEMS,
-    description::item_bytes,
-    host::{Entry, POLL_MS, unless},
-    stream::Search,
-};
+use crate::host::Entry;
 
 /// The last byte of the key of a sighting. Its value is the comparison's id, and then for a scan the digest and the key
 /// as JSON. For a refresh, one byte says whether the item exists.

@@ -3,18 +3,18 @@
 //! The cut is stored last. After an earlier failure the writers may go back to the source, so the next run proves the
 //! cut again. Each step may be repeated.
 
-use dynamo_dynamodb_server::{Operation, streams::Bookmark};
+use dynamo_dynamodb_client::{
+    DynamoDb, Error, Result,
+    stream::{self, Position},
+    types::{UntagResource, UpdateContinuousBackups, UpdateTimeToLive},
+};
+use dynamo_dynamodb_server::streams::Bookmark;
 use futures_util::future::{try_join, try_join_all};
-use serde_json::json;
 
 use super::{Move, Proof, Run, TAG, TableCopy, definition::Definitions, late::LateWrites};
-use crate::{
-    Error, Result,
-    stream::{self, Position},
-};
 
 /// Where the streams of both tables are at the cut.
-struct CutPlaces {
+struct CutPositions {
     /// Late writes lie behind this.
     source: Position,
     /// The application's writes lie behind this.
@@ -27,15 +27,15 @@ pub(super) async fn make(copy: &Move<'_>, proofs: &[Proof]) -> Result<()> {
     copy.save()?;
     let finished_ms = copy.run.host.wall_ms();
     let stopped_ms = finished_ms.saturating_sub(copy.run.host.now_ms() - copy.run.began_ms);
-    let places = try_join_all(copy.tables.iter().map(switch_settings_on)).await?;
+    let positions = try_join_all(copy.tables.iter().map(switch_settings_on)).await?;
     try_join_all(copy.tables.iter().map(untag)).await?;
-    for ((table, proof), places) in copy.tables.iter().zip(proofs).zip(places) {
+    for ((table, proof), positions) in copy.tables.iter().zip(proofs).zip(positions) {
         let mut state = table.state.borrow_mut();
         state.finished_ms = Some(finished_ms);
         state.proof = Some(*proof);
         state.stopped_ms = if *proof == Proof::Comparison { stopped_ms } else { 0 };
-        state.position = places.source;
-        state.trigger_start = places.target;
+        state.position = positions.source;
+        state.trigger_start = positions.target;
         state.comparison = None;
     }
     copy.save()
@@ -45,7 +45,7 @@ pub(super) async fn make(copy: &Move<'_>, proofs: &[Proof]) -> Result<()> {
 pub(super) async fn confirm(Move { run, tables }: &Move<'_>) -> Result<()> {
     let confirm = async |table: &TableCopy<'_>| {
         let name = &table.name;
-        if run.source.mark(run.source.describe(name, "").await?.arn()).await?.is_some() {
+        if run.source.mark(&run.source.describe(name, "").await?.table_arn).await?.is_some() {
             return Err(Error::Usage(format!(
                 "{name} was cut over, and its way back has begun. Only that can tell late writes from its own, so run \
                  its command"
@@ -54,7 +54,7 @@ pub(super) async fn confirm(Move { run, tables }: &Move<'_>) -> Result<()> {
         let target_id = table.state().target_id.clone();
         let found = run.target.describe(&table.target, &target_id).await?;
         // Release 0.4.0 removes the tag after it has stored the cut.
-        if run.target.mark(found.arn()).await?.is_some_and(|mark| mark == table.state().mark) {
+        if run.target.mark(&found.table_arn).await?.is_some_and(|mark| mark == table.state().mark) {
             untag(table).await?;
         }
         LateWrites::check_after_cut(table).await
@@ -62,7 +62,7 @@ pub(super) async fn confirm(Move { run, tables }: &Move<'_>) -> Result<()> {
     try_join_all(tables.iter().map(confirm)).await.map(drop)
 }
 
-async fn switch_settings_on(table: &TableCopy<'_>) -> Result<CutPlaces> {
+async fn switch_settings_on(table: &TableCopy<'_>) -> Result<CutPositions> {
     let found = table.check_ends().await?;
     if table.is_in_doubt() {
         return Err(Error::Unavailable(format!(
@@ -76,7 +76,7 @@ async fn switch_settings_on(table: &TableCopy<'_>) -> Result<CutPlaces> {
         None => table.run.source.until_active(&table.name, true).await?.view().unwrap_or_default().to_owned(),
     };
     let (source, target) = try_join(reopen_source(table, &view), open_target(table, &found, &view)).await?;
-    Ok(CutPlaces { source, target })
+    Ok(CutPositions { source, target })
 }
 
 /// A source whose stream was closed gets a new one, which shows late writes.
@@ -106,10 +106,8 @@ async fn open_target(table: &TableCopy<'_>, found: &Definitions, view: &str) -> 
         None => None,
     };
     if let (Some(attribute), None) = (&found.source_ttl, &found.target_ttl) {
-        let ttl = json!({ "Enabled": true, "AttributeName": attribute });
-        let call = json!({ "TableName": name, "TimeToLiveSpecification": ttl });
         let has_ttl = async || Ok(target.ttl(name).await? == found.source_ttl);
-        target.unless_made(target.call(Operation::UpdateTimeToLive, &call).await, has_ttl).await?;
+        target.unless_made(target.send(&UpdateTimeToLive::enable(name, attribute)).await, has_ttl).await?;
     }
     match switch_recovery_on(table).await {
         Err(error) if table.run.settings.keeps_definition => {
@@ -128,22 +126,17 @@ async fn open_target(table: &TableCopy<'_>, found: &Definitions, view: &str) -> 
 
 async fn switch_recovery_on(table: &TableCopy<'_>) -> Result<()> {
     let Run { source, target, .. } = table.run;
-    let found = source.call(Operation::DescribeContinuousBackups, &json!({ "TableName": table.name })).await?;
-    let found = &found["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"];
-    if found["PointInTimeRecoveryStatus"] != "ENABLED" {
-        return Ok(());
+    let recovery = source.recovery(&table.name).await?;
+    if recovery.point_in_time_recovery_enabled {
+        target.send(&UpdateContinuousBackups::enable(&table.target, recovery.recovery_period_in_days)).await?;
     }
-    let mut wanted = json!({ "PointInTimeRecoveryEnabled": true });
-    if let Some(days) = found.get("RecoveryPeriodInDays") {
-        wanted["RecoveryPeriodInDays"] = days.clone();
-    }
-    let call = json!({ "TableName": table.target, "PointInTimeRecoverySpecification": wanted });
-    target.call(Operation::UpdateContinuousBackups, &call).await.map(drop)
+    Ok(())
 }
 
 async fn untag(table: &TableCopy<'_>) -> Result<()> {
     let target = &table.run.target;
     let target_id = table.state().target_id.clone();
     let found = target.describe(&table.target, &target_id).await?;
-    target.call(Operation::UntagResource, &json!({ "ResourceArn": found.arn(), "TagKeys": [TAG] })).await.map(drop)
+    target.send(&UntagResource { resource_arn: found.table_arn, tag_keys: vec![TAG.to_owned()] }).await?;
+    Ok(())
 }

@@ -3,90 +3,86 @@
 //! The copy adds the global indexes that the source gains. The cut adds the stream and TTL. All other differences are
 //! *conflicts*, which only the user can resolve.
 
+use dynamo_dynamodb_client::{
+    Error, Result, Rule,
+    definition::{Changed, Definition, Diff, Index, KeyAttribute, diff},
+    json::{text, value_bytes},
+    types::{TableDescription, UpdateTable},
+};
 use dynamo_dynamodb_server::portable::settings;
 use dynamo_text::inert;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Goal, Run, TableCopy, TableState, end::STALE_MS};
-use crate::{
-    Error, Result, Rule,
-    description::{Description, list, text, value_bytes},
-};
 
 const INDEX_PAUSE_MS: u64 = 1000;
 const PARTITION_KEY_BYTES_MAX: usize = 2048;
 const SORT_KEY_BYTES_MAX: usize = 1024;
 
 /// The parameters of a `CreateTable` for a table like the source, without its stream and its other regions.
-pub(super) fn to_create(source: &Description, name: &str, notes: &mut Vec<String>) -> Result<Value> {
+pub(super) fn to_create(source: &TableDescription, name: &str, notes: &mut Vec<String>) -> Result<Value> {
     const LEFT_OUT: [&str; 4] = ["Replicas", "GlobalTableVersion", "StreamSpecification", "Cluster"];
-    let mut given = source.0.as_object().cloned().unwrap_or_default();
-    given.retain(|member, _| !LEFT_OUT.contains(&member.as_str()));
-    if let Some(Value::Array(indexes)) = given.get_mut("GlobalSecondaryIndexes") {
-        indexes.retain(is_staying);
+    let mut given = source.to_json();
+    if let Some(members) = given.as_object_mut() {
+        members.retain(|member, _| !LEFT_OUT.contains(&member.as_str()));
     }
-    settings::read(name, &given.into(), notes).map_err(Error::Usage)
-}
-
-fn is_staying(index: &Value) -> bool {
-    index["IndexStatus"] != "DELETING"
-}
-
-fn name_of(index: &Value) -> &str {
-    text(&index["IndexName"])
+    if let Some(Value::Array(indexes)) = given.get_mut("GlobalSecondaryIndexes") {
+        indexes.retain(|index| index["IndexStatus"] != "DELETING");
+    }
+    settings::read(name, &given, notes).map_err(Error::Usage)
 }
 
 /// Both tables at about one time.
 pub(super) struct Definitions {
-    pub source: Description,
-    pub target: Description,
+    pub source: TableDescription,
+    pub target: TableDescription,
     pub source_ttl: Option<String>,
     pub target_ttl: Option<String>,
+    /// How the target differs from the source.
+    diff: Diff,
 }
 
 impl Definitions {
-    pub async fn of(run: &Run, source: Description, target: Description) -> Result<Self> {
+    pub async fn of(run: &Run, source: TableDescription, target: TableDescription) -> Result<Self> {
         let source_ttl = run.source.ttl(source.name()).await?;
         let target_ttl = run.target.ttl(target.name()).await?;
-        Ok(Self { source, target, source_ttl, target_ttl })
+        let current = Definition { ttl: target_ttl.clone(), ..Definition::of(&target) };
+        let wanted = Definition { ttl: source_ttl.clone(), ..Definition::of(&source) };
+        Ok(Self { diff: diff(&current, &wanted), source, target, source_ttl, target_ttl })
     }
 
-    pub fn missing_indexes(&self) -> impl Iterator<Item = &str> {
-        let wanted = self.source.indexes().filter(|index| is_staying(index)).map(name_of);
-        wanted.filter(|name| !self.target.index(name).is_some_and(is_staying))
+    /// The source's indexes whose names the target lacks.
+    pub fn missing_indexes(&self) -> impl Iterator<Item = &Index> {
+        self.diff.added_indexes.iter().filter(|index| named(&self.diff.removed_indexes, &index.name).is_none())
     }
 
-    fn is_added_by_copy(&self, index: &str, state: &TableState) -> bool {
-        self.source.is_global_index(index) && state.left_out_indexes.iter().all(|name| name != index)
-    }
-
-    fn has_own_ttl(&self) -> bool {
-        self.target_ttl.is_some() && self.target_ttl != self.source_ttl
+    /// The attribute by which the target deletes items, if the source does not.
+    fn own_ttl(&self) -> Option<&str> {
+        self.diff.ttl.as_ref()?.from.as_deref()
     }
 
     /// Each continues the sentence "The target's table".
     fn conflicts(&self, state: &TableState) -> Vec<String> {
-        let Self { source, target, .. } = self;
-        let left_out = self.missing_indexes().filter(|index| !self.is_added_by_copy(index, state));
-        let mut conflicts = Vec::from_iter(left_out.map(|index| format!("lacks the index {index}")));
-        for index in target.indexes().filter(|index| is_staying(index)) {
-            let name = name_of(index);
-            let shape = target.shape_of(index);
-            match source.index(name).filter(|index| is_staying(index)).map(|index| source.shape_of(index)) {
-                None => conflicts.push(format!("has the index {name}, which the source lacks")),
-                Some(wanted) if wanted != shape => {
-                    conflicts.push(format!("has the index {name} {shape}, not {wanted}"))
-                }
-                Some(_) => {}
-            }
+        let mut conflicts = Vec::new();
+        for index in self.missing_indexes().filter(|index| !is_added_by_copy(index, state)) {
+            conflicts.push(format!("lacks the index {}", index.name));
         }
-        if let Some((view, wanted)) = target.view().zip(source.view().or(state.closed_view.as_deref()))
+        for index in &self.diff.removed_indexes {
+            let name = &index.name;
+            conflicts.push(match named(&self.diff.added_indexes, name) {
+                Some(wanted) => format!("has the index {name} {}, not {}", index.shape(), wanted.shape()),
+                None => format!("has the index {name}, which the source lacks"),
+            });
+        }
+        // The cut may have switched the source's stream off. A stream that the copy made for itself does not count.
+        if let Some(Changed { from: Some(view), to }) = &self.diff.stream
+            && let Some(wanted) = to.as_ref().or(state.closed_view.as_ref())
             && view != wanted
             && !(state.owns_stream && wanted == "KEYS_ONLY")
         {
             conflicts.push(format!("has a stream with {view}, not {wanted}"));
         }
-        if let Some(attribute) = self.target_ttl.as_ref().filter(|_| self.has_own_ttl()) {
+        if let Some(attribute) = self.own_ttl() {
             conflicts.push(format!("deletes items by the TTL attribute {attribute}, which the source does not"));
         }
         conflicts
@@ -96,7 +92,7 @@ impl Definitions {
     pub fn refuse_conflicts(&self, run: &Run, state: &TableState) -> Result<()> {
         let conflicts = self.conflicts(state);
         let is_accepted = run.settings.keeps_definition || !run.host.keeps(Rule::DefinitionsAreCompared);
-        if conflicts.is_empty() || is_accepted || run.settings.goal != Goal::Finish && !self.has_own_ttl() {
+        if conflicts.is_empty() || is_accepted || run.settings.goal != Goal::Finish && self.own_ttl().is_none() {
             return Ok(());
         }
         Err(Error::Usage(format!(
@@ -117,14 +113,26 @@ impl Definitions {
 
     /// An index of the target that does not answer queries yet, or is being deleted.
     fn busy_index(&self) -> Option<&str> {
-        self.target.indexes().find(|index| ["CREATING", "DELETING"].contains(&text(&index["IndexStatus"]))).map(name_of)
+        let busy = self.target.indexes().find(|index| index.is_being_created() || index.is_being_deleted());
+        busy.map(|index| index.index_name.as_str())
     }
 
     /// An index that the target is still to get, or to fill.
     pub fn pending_index(&self, table: &TableCopy<'_>) -> Option<&str> {
-        let missing = self.missing_indexes().find(|index| self.is_added_by_copy(index, &table.state()));
-        self.busy_index().or(missing).filter(|_| table.run.host.keeps(Rule::DefinitionsAreCompared))
+        let missing = self.missing_indexes().find(|index| is_added_by_copy(index, &table.state()));
+        if !table.run.host.keeps(Rule::DefinitionsAreCompared) {
+            return None;
+        }
+        self.busy_index().or(missing.map(|index| index.name.as_str()))
     }
+}
+
+fn named<'a>(indexes: &'a [Index], name: &str) -> Option<&'a Index> {
+    indexes.iter().find(|index| index.name == name)
+}
+
+fn is_added_by_copy(index: &Index, state: &TableState) -> bool {
+    index.is_global && !state.left_out_indexes.contains(&index.name)
 }
 
 /// Adds one missing index to the target, if that can take one now.
@@ -134,23 +142,14 @@ pub(super) async fn add_next_index(table: &TableCopy<'_>, found: &Definitions) -
     if found.busy_index().is_some() || !table.is_scanned() || host.now_ms() < table.indexes_settle_ms.get() {
         return Ok(());
     }
-    // The index is billed as its table is.
-    let mut wanted = found.source.clone();
-    for member in ["BillingModeSummary", "ProvisionedThroughput"] {
-        wanted.0[member] = found.target.0[member].clone();
-    }
-    let wanted = Description(to_create(&wanted, &table.target, &mut Vec::new())?);
-    let index = wanted.index(name).expect("the source has a missing index");
-    let is_key = |value: &&Value| list(&index["KeySchema"]).any(|key| key["AttributeName"] == value["AttributeName"]);
-    let call = json!({
-        "TableName": table.target,
-        "AttributeDefinitions": Vec::from_iter(list(&wanted.0["AttributeDefinitions"]).filter(is_key)),
-        "GlobalSecondaryIndexUpdates": [{ "Create": index }],
-    });
+    let mut index = named(&found.diff.added_indexes, name).expect("a pending index is busy or missing").clone();
+    index.throughput = index.throughput.billed_like(Definition::of(&found.target).throughput);
+    let request = UpdateTable::create_index(&table.target, &index);
+
     table.indexes_settle_ms.set(host.now_ms() + STALE_MS);
     host.tell(&format!("adding the index {} to the target's table {}", inert(name), table.target));
     let has_index = async || Ok(target.describe(&table.target, "").await?.index(name).is_some());
-    let added = target.unless_made(target.update_table(&call).await, has_index).await;
+    let added = target.unless_made(target.update_table(&request).await, has_index).await;
     added.map_err(|error| error.and("Delete the target's indexes that the source lacks, or add this one yourself"))
 }
 
@@ -175,19 +174,11 @@ pub(super) async fn delete_unfit_index(table: &TableCopy<'_>, item: &Value) -> R
     let Run { host, target, .. } = table.run;
     let _alone = table.index_deletion.lock().await;
     let found = table.check_ends().await?;
-    let is_unfit = |key: &Value| {
-        let name = text(&key["AttributeName"]);
-        let bytes_max = if key["KeyType"] == "HASH" { PARTITION_KEY_BYTES_MAX } else { SORT_KEY_BYTES_MAX };
-        let kind = found.source.type_of(name);
-        item.get(name).is_some_and(|value| text(&value[kind]).is_empty() || value_bytes(value) > bytes_max)
-    };
-    let indexes = list(&found.source.0["GlobalSecondaryIndexes"]);
-    let unfit = Vec::from_iter(indexes.filter(|index| list(&index["KeySchema"]).any(is_unfit)));
-    let is_at_target = |index: &&&Value| {
-        let own = found.target.index(name_of(index)).filter(|own| is_staying(own));
-        own.is_some_and(|own| found.target.shape_of(own) == found.source.shape_of(index))
-    };
-    if let Some(name) = unfit.iter().find(is_at_target).map(|index| name_of(index)) {
+    let source = Definition::of(&found.source);
+    let is_unfit = |index: &&Index| index.is_global && index.key.0.iter().any(|key| !fits(item, key));
+    let unfit = Vec::from_iter(source.indexes.iter().filter(is_unfit));
+    if let Some(index) = unfit.iter().find(|index| named(&found.diff.added_indexes, &index.name).is_none()) {
+        let name = index.name.as_str();
         table.state.borrow_mut().left_out_indexes.retain(|index| index != name);
         table.save()?;
         host.tell(&format!(
@@ -195,11 +186,18 @@ pub(super) async fn delete_unfit_index(table: &TableCopy<'_>, item: &Value) -> R
             table.items.show_key(item),
             inert(name)
         ));
-        let updates = json!([{ "Delete": { "IndexName": name } }]);
-        let call = json!({ "TableName": table.target, "GlobalSecondaryIndexUpdates": updates });
-        let is_deleted = async || Ok(!target.describe(&table.target, "").await?.index(name).is_some_and(is_staying));
-        target.unless_made(target.update_table(&call).await, is_deleted).await?;
+        let request = UpdateTable::delete_index(&table.target, name);
+        let is_deleted = async || Ok(Definition::of(&target.describe(&table.target, "").await?).index(name).is_none());
+        target.unless_made(target.update_table(&request).await, is_deleted).await?;
     }
     table.indexes_settle_ms.set(host.now_ms() + STALE_MS);
     Ok(!unfit.is_empty())
+}
+
+/// Whether an index with this key attribute takes the item. It does if the item lacks the attribute.
+fn fits(item: &Value, key: &KeyAttribute) -> bool {
+    let Some(value) = item.get(&key.name) else { return true };
+    let bytes_max = if key.is_partition_key() { PARTITION_KEY_BYTES_MAX } else { SORT_KEY_BYTES_MAX };
+    // The text is also empty if the value has another type.
+    !text(&value[&key.attribute_type]).is_empty() && value_bytes(value) <= bytes_max
 }

@@ -2,16 +2,17 @@
 
 use std::{cell::Cell, fmt};
 
+use dynamo_dynamodb_client::{
+    Client, DynamoDb, Error, Result,
+    json::{item_bytes, take_list},
+    retry::Backoff,
+    types::{DescribeStream, DescribeTable, Scan, TableDescription, UpdateTable},
+};
 use dynamo_dynamodb_server::Operation;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::{TAG, state::Segment};
-use crate::{
-    Error, Result,
-    calls::{Backoff, Client},
-    description::{Description, item_bytes, take_list, text},
-};
 
 /// What a consistent read gets for one unit.
 pub(super) const UNIT_BYTES: usize = 4096;
@@ -55,12 +56,12 @@ pub struct End {
     /// The budget. A read is paid for in advance, by an estimate that is corrected afterwards.
     pub(super) units_per_s: Option<f64>,
     paid_until_ms: Cell<f64>,
-    turn: Mutex<()>,
+    payment: Mutex<()>,
 }
 
 /// One segment of a consistent scan.
 pub(super) struct Pages {
-    call: Value,
+    request: Scan,
     pub progress: Segment,
     /// With a budget, a page has only as many items as one portion pays for.
     limit: f64,
@@ -68,14 +69,16 @@ pub(super) struct Pages {
 
 impl Pages {
     pub fn new(table: &str, segments: &[Segment], number: usize) -> Self {
-        let call = json!({
-            "TableName": table,
-            "ConsistentRead": true,
-            "ReturnConsumedCapacity": "TOTAL",
-            "Segment": number,
-            "TotalSegments": segments.len(),
-        });
-        Self { call, progress: segments[number].clone(), limit: 1.0 }
+        let request = Scan { return_consumed_capacity: Some("TOTAL"), ..Scan::segment(table, number, segments.len()) };
+        Self { request, progress: segments[number].clone(), limit: 1.0 }
+    }
+}
+
+impl DynamoDb for End {
+    type Error = Error;
+
+    async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value> {
+        self.client.call(operation, parameters).await.map_err(|error| self.explain(operation.name(), error))
     }
 }
 
@@ -88,12 +91,8 @@ impl End {
             is_aws,
             units_per_s: read_units.map(f64::from),
             paid_until_ms: Cell::new(0.0),
-            turn: Mutex::new(()),
+            payment: Mutex::new(()),
         }
-    }
-
-    pub(super) async fn call(&self, operation: Operation, parameters: &Value) -> Result<Value> {
-        self.client.call(operation, parameters).await.map_err(|error| self.explain(operation.name(), error))
     }
 
     /// Says what has failed at which end. An error of the API keeps its name.
@@ -123,19 +122,13 @@ impl End {
     }
 
     /// `None` if there is no such table.
-    pub(super) async fn find(&self, table: &str) -> Result<Option<Description>> {
-        let mut call = json!({ "TableName": table });
-        if !self.is_aws {
-            call["ReturnCluster"] = true.into();
-        }
-        match self.call(Operation::DescribeTable, &call).await {
-            Err(error) if error.is_not_found() => Ok(None),
-            response => Ok(Some(Description(response?["Table"].take()))),
-        }
+    pub(super) async fn find(&self, table: &str) -> Result<Option<TableDescription>> {
+        let request = if self.is_aws { DescribeTable::new(table) } else { DescribeTable::with_cluster(table) };
+        self.find_table(&request).await
     }
 
     /// The table with this identity. An empty one matches any table.
-    pub(super) async fn describe(&self, table: &str, identity: &str) -> Result<Description> {
+    pub(super) async fn describe(&self, table: &str, identity: &str) -> Result<TableDescription> {
         let role = self.role;
         let flag = role.flag();
         let missing = || Error::Usage(format!("the {role} has no table {table}. Check {flag} and {flag}-region"));
@@ -154,10 +147,10 @@ impl End {
     }
 
     /// Waits until the table takes writes, and its stream records them, if it has one or `needs_stream`.
-    pub(super) async fn until_active(&self, table: &str, needs_stream: bool) -> Result<Description> {
+    pub(super) async fn until_active(&self, table: &str, needs_stream: bool) -> Result<TableDescription> {
         let mut backoff = Backoff::new(&self.client);
         loop {
-            if let Some(found) = self.find(table).await?.filter(Description::takes_writes) {
+            if let Some(found) = self.find(table).await?.filter(TableDescription::takes_writes) {
                 match found.stream() {
                     Some(stream) if self.is_enabled(stream).await? => return Ok(found),
                     None if !needs_stream && found.view().is_none() => return Ok(found),
@@ -170,19 +163,19 @@ impl End {
     }
 
     pub(super) async fn is_enabled(&self, stream: &str) -> Result<bool> {
-        match self.call(Operation::DescribeStream, &json!({ "StreamArn": stream, "Limit": 1 })).await {
+        match self.send(&DescribeStream::brief(stream)).await {
             Err(error) if error.is_not_found() => Ok(false),
-            response => Ok(response?["StreamDescription"]["StreamStatus"] == "ENABLED"),
+            response => Ok(response?.stream_description.stream_status == "ENABLED"),
         }
     }
 
     /// Makes an `UpdateTable` as soon as the table is not busy with another one.
-    pub(super) async fn update_table(&self, call: &Value) -> Result<Description> {
+    pub(super) async fn update_table(&self, request: &UpdateTable) -> Result<TableDescription> {
         let mut backoff = Backoff::new(&self.client);
         loop {
-            match self.call(Operation::UpdateTable, call).await {
+            match self.send(request).await {
                 Err(error) if error.is("ResourceInUseException") => backoff.pause(error, 0).await?,
-                response => return Ok(Description(response?["TableDescription"].take())),
+                response => return Ok(response?.table_description),
             }
         }
     }
@@ -199,58 +192,40 @@ impl End {
 
     /// The stream may not record yet when this returns.
     pub(super) async fn switch_stream_on(&self, table: &str, view: &str) -> Result<()> {
-        let stream = json!({ "StreamEnabled": true, "StreamViewType": view });
-        let call = json!({ "TableName": table, "StreamSpecification": stream });
+        let request = UpdateTable::set_stream(table, Some(view));
         let has_stream = async || Ok(self.describe(table, "").await?.view().is_some());
-        self.unless_made(self.update_table(&call).await, has_stream).await
+        self.unless_made(self.update_table(&request).await, has_stream).await
     }
 
     /// The attribute by which its items expire.
     pub(super) async fn ttl(&self, table: &str) -> Result<Option<String>> {
-        let response = self.call(Operation::DescribeTimeToLive, &json!({ "TableName": table })).await?;
-        let ttl = &response["TimeToLiveDescription"];
-        Ok(text(&ttl["TimeToLiveStatus"]).starts_with("ENABL").then(|| text(&ttl["AttributeName"]).to_owned()))
-    }
-
-    pub(super) async fn tags(&self, arn: &str) -> Result<Vec<Value>> {
-        let mut call = json!({ "ResourceArn": arn });
-        let mut tags = Vec::new();
-        loop {
-            let mut page = self.call(Operation::ListTagsOfResource, &call).await?;
-            tags.extend(take_list(&mut page["Tags"]));
-            call["NextToken"] = page["NextToken"].take();
-            if call["NextToken"].is_null() {
-                return Ok(tags);
-            }
-        }
+        Ok(self.time_to_live(table).await?.attribute())
     }
 
     /// The mark of the copy that fills a table.
     pub(super) async fn mark(&self, arn: &str) -> Result<Option<String>> {
-        Ok(self.tags(arn).await?.iter().find(|tag| tag["Key"] == TAG).map(|tag| text(&tag["Value"]).to_owned()))
+        Ok(self.tags(arn).await?.into_iter().find(|tag| tag.key == TAG).map(|tag| tag.value))
     }
 
     /// The items of the next page. `None` behind the last one.
     pub(super) async fn scan(&self, pages: &mut Pages) -> Result<Option<Vec<Value>>> {
         match &pages.progress {
             Segment::New => {}
-            Segment::After(key) => pages.call["ExclusiveStartKey"] = key.clone(),
+            Segment::After(key) => pages.request.exclusive_start_key = Some(key.clone()),
             Segment::Done => return Ok(None),
         }
         let portion = self.portion();
         if portion < PAGE_UNITS {
-            pages.call["Limit"] = (pages.limit as u64).into();
+            pages.request.limit = Some(pages.limit as u64);
         }
         self.pay(portion).await;
-        let mut page = self.call(Operation::Scan, &pages.call).await?;
-        let items = take_list(&mut page["Items"]);
-        let used = units(&page["ConsumedCapacity"], items.iter().map(item_bytes).sum::<usize>().div_ceil(UNIT_BYTES));
+        let page = self.send(&pages.request).await?;
+        let items = page.items;
+        let estimate = items.iter().map(item_bytes).sum::<usize>().div_ceil(UNIT_BYTES);
+        let used = units(page.consumed_capacity.capacity_units, estimate);
         self.charge(used - portion);
         pages.limit = (items.len() as f64 * portion / used).clamp(1.0, 1e6).min(8.0 * pages.limit);
-        pages.progress = match page["LastEvaluatedKey"].take() {
-            Value::Null => Segment::Done,
-            key => Segment::After(key),
-        };
+        pages.progress = page.last_evaluated_key.map_or(Segment::Done, Segment::After);
         Ok(Some(items))
     }
 
@@ -266,7 +241,8 @@ impl End {
                 let mut response = self.client.call(Operation::BatchGetItem, &call).await?;
                 let found = take_list(&mut response["Responses"][table]);
                 let estimate = found.iter().map(|item| item_bytes(item).div_ceil(UNIT_BYTES)).sum();
-                self.charge(units(&response["ConsumedCapacity"][0], estimate) - paid);
+                let reported = response["ConsumedCapacity"][0]["CapacityUnits"].as_f64().unwrap_or_default();
+                self.charge(units(reported, estimate) - paid);
                 items.extend(found);
                 *left = take_list(&mut response["UnprocessedKeys"][table]["Keys"]);
                 Ok(())
@@ -285,7 +261,7 @@ impl End {
     /// Waits until the budget has room, and charges it. Readers take turns, so a comparison starves no refresh.
     async fn pay(&self, units: f64) {
         let host = &self.client.host;
-        let _turn = self.turn.lock().await;
+        let _payment = self.payment.lock().await;
         // Another call may be corrected meanwhile.
         while self.paid_until_ms.get() as u64 > host.now_ms() {
             host.sleep_until(self.paid_until_ms.get() as u64).await;
@@ -302,6 +278,6 @@ impl End {
 }
 
 /// Emulators report too few units, or none.
-fn units(reported: &Value, estimate: usize) -> f64 {
-    reported["CapacityUnits"].as_f64().unwrap_or_default().max(estimate.max(1) as f64).min(1e6)
+fn units(reported: f64, estimate: usize) -> f64 {
+    reported.max(estimate.max(1) as f64).min(1e6)
 }

@@ -4,14 +4,10 @@
 //! region arrives as a plain deletion. Only its old image shows that the item had expired. A client's deletion of such
 //! an item counts as an expiry too, which loses nothing, because the other table deletes the item by itself.
 
+use dynamo_dynamodb_client::{Result, json::text, stream::time_ms, types::TableDescription};
 use serde_json::Value;
 
 use super::End;
-use crate::{
-    Result,
-    description::{Description, text},
-    stream::time_ms,
-};
 
 /// DynamoDB leaves an item alone whose time of expiry is longer ago.
 const EXPIRY_MAX_S: f64 = 5.0 * 365.0 * 86_400.0;
@@ -33,7 +29,7 @@ pub(super) struct Expiries {
 }
 
 impl Expiries {
-    pub async fn of(end: &End, table: &Description) -> Result<Self> {
+    pub async fn of(end: &End, table: &TableDescription) -> Result<Self> {
         let replicated_by = if table.is_global() { end.ttl(table.name()).await? } else { None };
         Ok(Self { replicated_by })
     }

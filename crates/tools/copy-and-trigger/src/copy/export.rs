@@ -2,11 +2,12 @@
 
 use std::cell::RefCell;
 
+use dynamo_dynamodb_client::Result;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::Run;
-use crate::{Result, host::Folder};
+use crate::host::Folder;
 
 /// A longer name of a table would not fit into that of a file.
 const NAME_BYTES_MAX: usize = 180;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use dynamo_dynamodb_client::{Error, Result, types::TableDescription};
 use dynamo_dynamodb_server::portable::{ItemFormat, with_keys};
 use dynamo_text::inert;
 use serde_json::{Value, json};
@@ -13,7 +14,6 @@ use super::{
     expiry,
     state::{damaged, decode},
 };
-use crate::{Error, Result, description::Description};
 
 /// The key of an item.
 #[derive(Debug, Clone)]
@@ -76,7 +76,7 @@ pub(super) struct Items {
 }
 
 impl Items {
-    pub fn new(source: &Description, ttl: Option<String>) -> Result<Self> {
+    pub fn new(source: &TableDescription, ttl: Option<String>) -> Result<Self> {
         let table = source.name().to_owned();
         let key_names = source.key_names();
         let keys = Vec::from_iter(key_names.iter().map(|key| (key.clone(), source.type_of(key).to_owned())));

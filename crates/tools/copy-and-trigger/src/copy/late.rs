@@ -7,6 +7,11 @@
 
 use std::{cell::Cell, convert::Infallible, future::pending};
 
+use dynamo_dynamodb_client::{
+    BATCH_ITEMS, Error, Result,
+    host::unless,
+    stream::{CaughtUp, Search, Shard, StreamReader, time_ms},
+};
 use dynamo_dynamodb_server::streams::Start;
 use dynamo_text::counted;
 use serde_json::Value;
@@ -19,17 +24,11 @@ use super::{
     state::{KeySpace, OldTable, SpaceKind},
     table::{RETENTION_MS, STREAM_PAUSE_MS},
 };
-use crate::{
-    Error, Result,
-    calls::BATCH_ITEMS,
-    host::unless,
-    stream::{CaughtUp, Search, Shard, StreamReader, time_ms},
-};
 
 const EXAMPLES: usize = 50;
 
 /// A table at one end.
-struct Place<'a> {
+struct TableAt<'a> {
     end: &'a End,
     table: String,
 }
@@ -43,8 +42,8 @@ enum Stage {
 
 pub(super) struct LateWrites<'a> {
     run: &'a Run,
-    old: Place<'a>,
-    new: Place<'a>,
+    old: TableAt<'a>,
+    new: TableAt<'a>,
     /// Those of the old table.
     expiries: Expiries,
     reader: StreamReader<'a>,
@@ -62,7 +61,7 @@ pub(super) struct LateWrites<'a> {
 }
 
 impl<'a> LateWrites<'a> {
-    fn new(run: &'a Run, name: &str, old: Place<'a>, new: Place<'a>, expiries: Expiries, stored: OldTable) -> Self {
+    fn new(run: &'a Run, name: &str, old: TableAt<'a>, new: TableAt<'a>, expiries: Expiries, stored: OldTable) -> Self {
         let is_too_old = stored.position.complete_ms + RETENTION_MS < run.host.wall_ms();
         let late_writes = Self {
             run,
@@ -86,8 +85,8 @@ impl<'a> LateWrites<'a> {
     }
 
     pub fn in_way_back(run: &'a Run, source: &str, target: &str, expiries: Expiries, stored: OldTable) -> Self {
-        let old = Place { end: &run.target, table: target.to_owned() };
-        let new = Place { end: &run.source, table: source.to_owned() };
+        let old = TableAt { end: &run.target, table: target.to_owned() };
+        let new = TableAt { end: &run.source, table: source.to_owned() };
         let written = Some(KeySpace::new(&*run.folder, SpaceKind::Written, source));
         Self { written, ..Self::new(run, source, old, new, expiries, stored) }
     }
@@ -95,8 +94,8 @@ impl<'a> LateWrites<'a> {
     /// Fails if the source of a finished copy has late writes, or if its stream can't tell.
     pub async fn check_after_cut(table: &TableCopy<'a>) -> Result<()> {
         let TableCopy { run, name, .. } = table;
-        let old = Place { end: &run.source, table: name.clone() };
-        let new = Place { end: &run.target, table: table.target.clone() };
+        let old = TableAt { end: &run.source, table: name.clone() };
+        let new = TableAt { end: &run.target, table: table.target.clone() };
         let stored = table.state().as_old_table();
         let late_writes = Self::new(run, name, old, new, table.expiries.clone(), stored);
         let caught_up = beside(late_writes.read(table), late_writes.catch_up(Search::Thorough)).await?;
@@ -192,7 +191,7 @@ impl<'a> LateWrites<'a> {
     }
 
     async fn read(&self, table: &TableCopy<'_>) -> Result<Infallible> {
-        let Place { end, table: name } = &self.old;
+        let TableAt { end, table: name } = &self.old;
         let why = loop {
             match self.reader.run(Start::Oldest, |shard| self.read_shard(table, shard)).await {
                 Ok(_) => self.run.host.sleep(STREAM_PAUSE_MS).await,
@@ -289,7 +288,7 @@ impl<'a> LateWrites<'a> {
             let old_items = items.read(old.end, &old.table, &keys).await?;
             let new_items = items.read(new.end, &new.table, &keys).await?;
             let digests =
-                |all: &[Option<Value>]| Result::<Vec<_>>::from_iter(all.iter().map(|its| items.digest(its.as_ref())));
+                |all: &[Option<Value>]| Result::<Vec<_>>::from_iter(all.iter().map(|item| items.digest(item.as_ref())));
             let found = digests(&old_items)?;
             let wanted = digests(&new_items)?;
             let late = Vec::from_iter((0..keys.len()).filter(|at| found[*at].hash != wanted[*at].hash));

@@ -38,6 +38,10 @@ mod writer;
 
 use std::{convert::Infallible, future::pending, rc::Rc};
 
+use dynamo_dynamodb_client::{
+    Error, Result,
+    host::{Host, LocalBoxFuture, race},
+};
 use dynamo_wire::COPY_TAG as TAG;
 use futures_util::{
     FutureExt, StreamExt, TryStreamExt,
@@ -51,10 +55,7 @@ pub use self::{
     state::{Proof, TableState},
     table::{Phase, TableCopy},
 };
-use crate::{
-    Error, Result,
-    host::{Folder, Host, LocalBoxFuture, race},
-};
+use crate::host::Folder;
 
 /// How long the source has to get no write before the cut. That shows forgotten writers, and proves nothing.
 pub const QUIET_MS: u64 = 10_000;

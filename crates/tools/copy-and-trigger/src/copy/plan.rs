@@ -1,5 +1,12 @@
 //! Looks at both ends of a table, and refuses or asks before anything is changed. Then it prepares them.
 
+use dynamo_dynamodb_client::{
+    DynamoDb, Error, Result, Rule,
+    definition::Key,
+    retry::Backoff,
+    stream::Position,
+    types::{TableDescription, Tag, TagResource},
+};
 use dynamo_dynamodb_server::{Operation, streams::Bookmark};
 use serde_json::{Value, json};
 
@@ -11,13 +18,7 @@ use super::{
     state::{Segment, TableState},
     writer::TAG_MS,
 };
-use crate::{
-    Error, Result, Rule,
-    calls::Backoff,
-    description::{Description, list, text},
-    host::Folder,
-    stream::Position,
-};
+use crate::host::Folder;
 
 /// The source's clock may differ by this much, or it would refuse the signatures.
 const SKEW_MS: u64 = 15 * 60_000;
@@ -37,7 +38,7 @@ pub struct Plan {
     pub questions: Vec<String>,
     pub(super) name: String,
     pub(super) state: TableState,
-    pub(super) source: Description,
+    pub(super) source: TableDescription,
     pub(super) target_arn: String,
     pub(super) target_ttl: Option<String>,
     pub(super) source_expiries: Expiries,
@@ -112,7 +113,7 @@ impl Plan {
 
     async fn check_source(&mut self, run: &Run) -> Result<()> {
         let name = &self.name;
-        let is_untagged = async || match run.source.mark(self.source.arn()).await? {
+        let is_untagged = async || match run.source.mark(&self.source.table_arn).await? {
             None => Ok(()),
             Some(_) => Err(Error::Usage(format!(
                 "another copy fills the source's table {name}, so changes could go round in a loop. Run that copy with \
@@ -166,17 +167,17 @@ impl Plan {
         self.target_expiries = Expiries::of(&run.target, &found).await?;
         let definitions = Definitions::of(run, self.source.clone(), found).await?;
         if !self.is_resumed && matches!(self.target_step, TargetStep::Tag) {
-            self.state.left_out_indexes = definitions.missing_indexes().map(str::to_owned).collect();
+            self.state.left_out_indexes = definitions.missing_indexes().map(|index| index.name.clone()).collect();
         }
         definitions.judge(run, &self.state)?;
         self.target_ttl = definitions.target_ttl;
         Ok(())
     }
 
-    async fn check_own_target(&mut self, run: &Run) -> Result<Description> {
+    async fn check_own_target(&mut self, run: &Run) -> Result<TableDescription> {
         let target = &self.state.target;
         let found = run.target.describe(target, &self.state.target_id).await?;
-        if run.target.mark(found.arn()).await?.as_ref() != Some(&self.state.mark) {
+        if run.target.mark(&found.table_arn).await?.as_ref() != Some(&self.state.mark) {
             self.questions.push(format!(
                 "The target's table {target} has lost this copy's tag, through an interrupted cut or because it is in \
                  use. Make it equal to the source anyway?"
@@ -187,26 +188,26 @@ impl Plan {
         Ok(found)
     }
 
-    async fn check_existing_target(&mut self, run: &Run, found: Description) -> Result<Description> {
+    async fn check_existing_target(&mut self, run: &Run, found: TableDescription) -> Result<TableDescription> {
         let Self { name, source, state, questions, .. } = self;
         let target = &state.target;
         let refuse = |why: &str| Err(Error::Usage(format!("the target's table {target} {why}")));
-        if found.identity() == source.identity() && found.arn() == source.arn() {
+        if found.identity() == source.identity() && found.table_arn == source.table_arn {
             return refuse("is the source itself. Check --from and --to");
         }
-        let region = source.arn().split(':').nth(3).unwrap_or_default();
-        let is_replica = list(&found.0["Replicas"]).any(|replica| replica["RegionName"] == region);
+        let region = source.table_arn.split(':').nth(3).unwrap_or_default();
+        let is_replica = found.replicas().iter().any(|replica| replica.region_name == region);
         if is_replica && *name == *target && source.is_global() {
             return refuse("is a replica of the source, so changes would go round in a loop");
         }
-        let own_key = found.key_of(&found.0);
-        let wanted_key = source.key_of(&source.0);
+        let own_key = Key::of_table(&found);
+        let wanted_key = Key::of_table(source);
         if own_key != wanted_key {
             return refuse(&format!(
                 "has the key {own_key}, not {wanted_key}. Delete it, or give --table {name}=OTHER"
             ));
         }
-        let mark = run.target.mark(found.arn()).await?;
+        let mark = run.target.mark(&found.table_arn).await?;
         let is_own = mark.as_ref() == Some(&state.mark);
         let skips_scan = state.segments.is_empty();
         if !skips_scan && !is_own && mark.is_some() {
@@ -238,16 +239,16 @@ impl Plan {
         let name = &self.name;
         let mut notes = Vec::new();
         let mut parameters = definition::to_create(&self.source, &self.state.target, &mut notes)?;
-        let mut tags = run.source.tags(self.source.arn()).await?;
-        tags.retain(|tag| !["aws:", "dynamo-k8s.io/"].iter().any(|prefix| text(&tag["Key"]).starts_with(prefix)));
-        tags.push(json!({ "Key": TAG, "Value": self.state.mark }));
-        parameters["Tags"] = tags.into();
+        let mut tags = run.source.tags(&self.source.table_arn).await?;
+        tags.retain(|tag| !["aws:", "dynamo-k8s.io/"].iter().any(|prefix| tag.key.starts_with(prefix)));
+        tags.push(Tag::new(TAG, &self.state.mark));
+        parameters["Tags"] = json!(tags);
 
         let mut left_out = Vec::new();
         if self.source.is_global() {
             left_out.push("its other regions");
         }
-        if !self.source.0["SSEDescription"].is_null() {
+        if self.source.sse_description.is_some() {
             left_out.push("its key for encryption");
         }
         if run.source.is_aws {
@@ -282,11 +283,11 @@ impl Plan {
         }
         self.source = run.source.until_active(name, self.follows(run)).await?;
         let found = run.target.until_active(target, false).await?;
-        found.arn().clone_into(&mut self.target_arn);
+        found.table_arn.clone_into(&mut self.target_arn);
         if let TargetStep::Tag = self.target_step {
-            let replaces_copy = run.target.mark(found.arn()).await?.is_some();
-            let call = json!({ "ResourceArn": found.arn(), "Tags": [{ "Key": TAG, "Value": self.state.mark }] });
-            run.target.call(Operation::TagResource, &call).await?;
+            let replaces_copy = run.target.mark(&found.table_arn).await?.is_some();
+            let tags = vec![Tag::new(TAG, &self.state.mark)];
+            run.target.send(&TagResource { resource_arn: found.table_arn.clone(), tags }).await?;
             if replaces_copy {
                 run.host.waiting(&format!("the other copy into {target} gets time to notice that it is replaced"));
                 run.host.sleep(STALE_MS + TAG_MS).await;
@@ -294,7 +295,7 @@ impl Plan {
         }
         // AWS shows a tag only after a while.
         let mut backoff = Backoff::new(&run.target.client);
-        while run.target.mark(found.arn()).await?.as_ref() != Some(&self.state.mark) {
+        while run.target.mark(&found.table_arn).await?.as_ref() != Some(&self.state.mark) {
             let why = format!("the target's table {target} does not keep this copy's tag");
             backoff.pause(Error::Unavailable(why), 0).await?;
         }
@@ -311,7 +312,7 @@ impl Plan {
 async fn first_state(
     run: &Run,
     names: &TableNames,
-    source: &Description,
+    source: &TableDescription,
     forward: Option<&dyn Folder>,
 ) -> Result<TableState> {
     let settings = &run.settings;

@@ -6,17 +6,17 @@
 
 use std::convert::Infallible;
 
+use dynamo_dynamodb_client::{
+    Error, Result, Rule,
+    host::POLL_MS,
+    retry::Backoff,
+    stream::{CaughtUp, Search, StreamReader, label},
+    types::UpdateTable,
+};
 use futures_util::future::{join_all, try_join_all};
 use jiff::SignedDuration;
-use serde_json::json;
 
 use super::{Move, Proof, QUIET_MS, TableCopy, beside, definition, end::UNIT_BYTES, late::LateWrites};
-use crate::{
-    Error, Result, Rule,
-    calls::Backoff,
-    host::POLL_MS,
-    stream::{CaughtUp, Search, StreamReader, label},
-};
 
 /// Returns the proof of each table. All hold at that moment, and no write to the target is under way.
 pub(super) async fn prove(copy: &Move<'_>) -> Result<Vec<Proof>> {
@@ -154,10 +154,9 @@ async fn close_stream(table: &TableCopy<'_>) -> Result<()> {
     table.save()?;
 
     let closed_ms = run.host.wall_ms();
-    let call = json!({ "TableName": name, "StreamSpecification": { "StreamEnabled": false } });
-    let closed = run.source.update_table(&call).await?;
+    let closed = run.source.update_table(&UpdateTable::set_stream(name, None)).await?;
     // A stream that ended before the last write would prove nothing. So only this call's own success counts.
-    let closed = closed.0["LatestStreamArn"].as_str().or(found.stream());
+    let closed = closed.latest_stream_arn.as_deref().or(found.stream());
     if closed.map(label) != Some(label(&stream)) || reader_of(table).stream() != stream {
         return Err(Error::Unavailable(format!("the stream of {name} was replaced during the cut")));
     }

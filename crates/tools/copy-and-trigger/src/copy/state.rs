@@ -2,14 +2,11 @@
 //!
 //! All is in one [`Folder`], so a position is never on disk without the keys and digests in front of it.
 
+use dynamo_dynamodb_client::{Error, Result, stream::Position};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{
-    Error, Result,
-    host::{Entry, Folder},
-    stream::Position,
-};
+use crate::host::{Entry, Folder};
 
 /// The first byte of the key of a table's state. Its name follows.
 const STATE: u8 = 0;

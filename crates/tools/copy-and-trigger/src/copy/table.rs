@@ -6,6 +6,11 @@ use std::{
     future::pending,
 };
 
+use dynamo_dynamodb_client::{
+    Error, Result, Rule,
+    host::race,
+    stream::{CaughtUp, Search, Shard, StreamEnd, StreamReader, label, time_ms},
+};
 use dynamo_dynamodb_server::streams::Start;
 use tokio::sync::Mutex;
 
@@ -19,11 +24,7 @@ use super::{
     transfer::{self, Queue},
     writer::Writer,
 };
-use crate::{
-    Error, Result, Rule,
-    host::{Entry, race},
-    stream::{CaughtUp, Search, Shard, StreamEnd, StreamReader, label, time_ms},
-};
+use crate::host::Entry;
 
 /// How often it checks that both tables are still the same, and the target still its own.
 const CHECK_PAUSE_MS: u64 = 15_000;
@@ -110,8 +111,8 @@ impl<'a> TableCopy<'a> {
         }
         let old_table = state.old_table.clone().filter(|_| state.finished_ms.is_none());
         Ok(Self {
-            expected_items: source.0["ItemCount"].as_u64().unwrap_or_default(),
-            expected_bytes: source.0["TableSizeBytes"].as_u64().unwrap_or_default(),
+            expected_items: source.item_count,
+            expected_bytes: source.table_size_bytes,
             unexplained: Cell::new(0),
             run,
             target: state.target.clone(),

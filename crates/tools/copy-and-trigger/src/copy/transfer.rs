@@ -5,8 +5,14 @@
 
 use std::{cell::Cell, convert::Infallible};
 
+use dynamo_dynamodb_client::{
+    BATCH_ITEMS, Result, Rule,
+    host::Host,
+    json::{delete_request, put_request},
+    retry::LOST_WRITE_MS,
+    stream::StreamReader,
+};
 use futures_util::{StreamExt, TryStreamExt, future::try_join_all, stream};
-use serde_json::json;
 
 use super::{
     Run, TableCopy, compare,
@@ -15,12 +21,7 @@ use super::{
     state::{KeySpace, SpaceKind, damaged},
     writer::{queue_rechecks, write},
 };
-use crate::{
-    Result, Rule,
-    calls::{BATCH_ITEMS, LOST_WRITE_MS, put_request},
-    host::{Entry, Host},
-    stream::StreamReader,
-};
+use crate::host::Entry;
 
 /// How many batches each segment of the scan writes at once, and how many the refreshing.
 const SCAN_BATCHES: usize = 4;
@@ -161,7 +162,7 @@ async fn refresh_batch(table: &TableCopy<'_>, round: u64, keys: &[ItemKey]) -> R
     };
     let mut requests = Vec::new();
     for (at, item) in items.into_iter().enumerate().filter(|(at, _)| is_due[*at]) {
-        requests.push(item.map_or_else(|| json!({ "DeleteRequest": { "Key": keys[at].json } }), put_request));
+        requests.push(item.map_or_else(|| delete_request(&keys[at].json), put_request));
     }
     let written = requests.len() as u64;
     write(table, requests).await?;

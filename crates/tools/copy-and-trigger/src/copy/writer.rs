@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 
+use dynamo_dynamodb_client::{Result, Rule, retry::Backoff};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -13,7 +14,6 @@ use super::{
     items::ItemKey,
     state::{KeySpace, SpaceKind, TableState},
 };
-use crate::{Result, Rule, calls::Backoff};
 
 /// A write begins at most this long after the copy has asked for its tag.
 pub(super) const TAG_MS: u64 = 5000;

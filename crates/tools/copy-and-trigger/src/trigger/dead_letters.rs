@@ -1,5 +1,9 @@
 //! Dead letters: the records that a trigger has discarded. They stay in its [`Store`] until a redrive sends them again.
 
+use dynamo_dynamodb_client::{
+    Error, Result,
+    json::{list, text},
+};
 use dynamo_dynamodb_server::Operation;
 use dynamo_text::counted;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -8,10 +12,6 @@ use serde_json::{Value, json};
 use super::{
     handler::{Event, Handler, Verdict, fitting},
     store::{State, Store, key, number, numeric},
-};
-use crate::{
-    Error, Result,
-    description::{list, text},
 };
 
 /// A record with two images does not fit into one item.

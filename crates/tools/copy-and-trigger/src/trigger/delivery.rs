@@ -4,6 +4,7 @@
 
 use std::cell::RefCell;
 
+use dynamo_dynamodb_client::{Result, Rule, stream::Shard};
 use dynamo_text::counted;
 use futures_util::future::{try_join, try_join_all};
 use serde_json::Value;
@@ -16,7 +17,6 @@ use super::{
     handler::{Event, Verdict},
     session::Session,
 };
-use crate::{Result, Rule, stream::Shard};
 
 const PAUSE_MIN_MS: u64 = 100;
 const PAUSE_MAX_MS: u64 = 10_000;

@@ -3,15 +3,16 @@
 
 use std::{rc::Rc, time::Duration};
 
+use dynamo_dynamodb_client::{
+    Rule,
+    host::{Host, HttpResponse},
+    json::{list, text},
+    stream::time_ms,
+};
 use dynamo_text::inert;
 use serde_json::Value;
 
-use crate::{
-    Rule,
-    description::{list, text},
-    host::{Function, Host, HttpResponse, Invocation},
-    stream::time_ms,
-};
+use crate::host::{Function, Invocation};
 
 /// Lambda's limit for a request and for a response.
 pub const BODY_BYTES_MAX: usize = 6_000_000;

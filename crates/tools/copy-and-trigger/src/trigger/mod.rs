@@ -25,6 +25,12 @@ use std::{
     rc::Rc,
 };
 
+use dynamo_dynamodb_client::{
+    Client, DynamoDb, Error, Result, Rule,
+    host::{Host, Transport, unless},
+    stream::{self, Position, label},
+    types::{DescribeTable, TableDescription},
+};
 use dynamo_dynamodb_server::{
     Operation,
     streams::{Start, Watermark},
@@ -37,13 +43,6 @@ pub use self::{
     store::{Gap, State, Store},
 };
 use self::{filter::Pattern, session::Session};
-use crate::{
-    Error, Result, Rule,
-    calls::Client,
-    description::Description,
-    host::{Host, Server, unless},
-    stream::{Position, label},
-};
 
 /// Another process takes a trigger over if its state has not changed for this long.
 const LEASE_MS: u64 = 10_000;
@@ -124,7 +123,7 @@ impl Trigger {
     pub async fn prepare(&self, store: &Store, no_stream: &str) -> Result<()> {
         let table = &self.settings.table;
         let described = self.describe(store).await;
-        let Some(stream) = described.as_ref().ok().and_then(Description::stream) else {
+        let Some(stream) = described.as_ref().ok().and_then(TableDescription::stream) else {
             if store.states().await?.is_empty() {
                 return described.and(Err(Error::Usage(format!("the table {table} has no stream. {no_stream}"))));
             }
@@ -142,7 +141,7 @@ impl Trigger {
             // The flag may stay in a manifest for longer than its stream lives.
             let is_past = position.is_some_and(|position| label(&position.bookmark.stream) >= start.label());
             let is_real = async || {
-                let now = crate::stream::watermark(&store.client, stream).await?;
+                let now = stream::watermark(&store.client, stream).await?;
                 Ok(start.is_in(stream) && now.is_none_or(|now| now.covers(start)))
             };
             if (start.is_in(stream) || !is_past) && !is_real().await? {
@@ -156,14 +155,13 @@ impl Trigger {
         store.create_table().await
     }
 
-    async fn describe(&self, store: &Store) -> Result<Description> {
-        let call = json!({ "TableName": self.settings.table, "ReturnCluster": true });
-        Ok(Description(store.client.call(Operation::DescribeTable, &call).await?["Table"].take()))
+    async fn describe(&self, store: &Store) -> Result<TableDescription> {
+        Ok(store.client.send(&DescribeTable::with_cluster(&self.settings.table)).await?.table)
     }
 
     /// Stands by or delivers until `stop`, and then finishes its calls. No failure ends it. It connects again after
     /// each, because the nodes and their authority may have changed.
-    pub async fn serve(&self, connect: impl AsyncFn() -> Result<Box<dyn Server>>, stop: impl Future) {
+    pub async fn serve(&self, connect: impl AsyncFn() -> Result<Box<dyn Transport>>, stop: impl Future) {
         let is_stopped = Cell::new(false);
         let mut stop = pin!(async {
             stop.await;
@@ -171,8 +169,8 @@ impl Trigger {
         });
         loop {
             let session = async {
-                let Some(server) = unless(&mut stop, connect()).await else { return Ok(()) };
-                let store = self.store(server?);
+                let Some(transport) = unless(&mut stop, connect()).await else { return Ok(()) };
+                let store = self.store(transport?);
                 let Some(lease) = unless(&mut stop, self.acquire(&store)).await else { return Ok(()) };
                 Session::new(self, &store, lease?).run(&mut stop).await
             };
@@ -185,10 +183,10 @@ impl Trigger {
         }
     }
 
-    fn store(&self, server: Box<dyn Server>) -> Store {
+    fn store(&self, transport: Box<dyn Transport>) -> Store {
         let problems = self.problems.clone();
         let on_wait = Box::new(move |why: &str| problems.set(CLUSTER, why));
-        let client = Client { host: self.host.clone(), server, timeout_ms: TIMEOUT_MS, on_wait };
+        let client = Client { host: self.host.clone(), transport, timeout_ms: TIMEOUT_MS, on_wait };
         Store::new(client, &self.settings.table, &self.settings.name)
     }
 

@@ -6,6 +6,12 @@ use std::{
     future::pending,
 };
 
+use dynamo_dynamodb_client::{
+    Error, Result, Rule,
+    host::{LocalBoxFuture, race, unless},
+    stream::{Position, StreamReader, label},
+    types::TableDescription,
+};
 use dynamo_dynamodb_server::streams::{Bookmark, Start};
 use tokio::sync::Semaphore;
 
@@ -14,12 +20,6 @@ use super::{
     delivery::deliver_shard,
     handler::{Event, Verdict},
     store::{Report, Store},
-};
-use crate::{
-    Error, Result, Rule,
-    description::Description,
-    host::{LocalBoxFuture, race, unless},
-    stream::{Position, StreamReader, label},
 };
 
 /// The holder begins no call later than this after its last renewal began.
@@ -48,7 +48,7 @@ pub(super) struct Session<'a> {
     held_until_ms: Cell<u64>,
     /// Rises with each write of the state.
     beat: Cell<u64>,
-    turns: Semaphore,
+    permits: Semaphore,
     /// When each call that is under way began.
     calls_ms: RefCell<Vec<u64>>,
     longest_call_ms: Cell<u64>,
@@ -73,7 +73,7 @@ impl<'a> Session<'a> {
             stage: Cell::new(Stage::Delivering),
             held_until_ms: Cell::new(began_ms + HELD_MS),
             beat: Cell::new(before.beat + 1),
-            turns: Semaphore::new(settings.concurrency),
+            permits: Semaphore::new(settings.concurrency),
             calls_ms: RefCell::default(),
             longest_call_ms: Cell::new(0),
             gap: Cell::new(is_deleted.then_some("the trigger's state was deleted, with any dead letters")),
@@ -140,11 +140,11 @@ impl<'a> Session<'a> {
         self.longest_call_ms.get().max(oldest_ms)
     }
 
-    /// Calls the handler when this process may, and the call has its turn.
+    /// Calls the handler when this process may, and the limit of concurrent calls allows it.
     pub async fn invoke(&self, events: &[Event], on_timeout: impl Fn(&str)) -> Verdict {
         let Trigger { host, handler, abandoned_until_ms, settings, .. } = self.trigger;
         host.sleep_until(abandoned_until_ms.get()).await;
-        let _turn = self.turns.acquire().await;
+        let _permit = self.permits.acquire().await;
         if self.stage.get() == Stage::Draining {
             return pending().await;
         }
@@ -231,7 +231,7 @@ impl<'a> Session<'a> {
                 Err(error) if error.is_not_found() => None,
                 described => Some(described?),
             };
-            let newest = table.as_ref().and_then(Description::stream);
+            let newest = table.as_ref().and_then(TableDescription::stream);
             let is_due = self.reader.stream().is_empty() || self.reader.end().is_some();
             let is_skipped_to = |stream| settings.start_after.as_ref().is_some_and(|start| start.is_in(stream));
             match newest {
@@ -250,7 +250,7 @@ impl<'a> Session<'a> {
                 _ => {}
             }
             problems.clear("stream");
-            let region = table.as_ref().and_then(Description::cluster_region);
+            let region = table.as_ref().and_then(TableDescription::cluster_region);
             self.reader.run(start, |shard| deliver_shard(self, shard, region)).await?;
             start = Start::Oldest;
         }

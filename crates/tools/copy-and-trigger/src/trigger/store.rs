@@ -1,17 +1,16 @@
 //! The state of a table's triggers, in the table `NAME.triggers`. So the rights on tables guard it, and dead letters
 //! reach no caller that may only read buckets. docs/internals/FORMATS.md lists its items.
 
+use dynamo_dynamodb_client::{
+    Client, DynamoDb, Error, Result,
+    json::{take_list, text},
+    stream::Position,
+};
 use dynamo_dynamodb_server::Operation;
 use dynamo_wire::TRIGGERS_SUFFIX;
 use serde_json::{Map, Value, json};
 
 use super::LEASE_MS;
-use crate::{
-    Error, Result,
-    calls::Client,
-    description::{take_list, text},
-    stream::Position,
-};
 
 /// The partition key of all triggers' states.
 const STATES: &str = "triggers";

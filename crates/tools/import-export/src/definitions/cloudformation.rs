@@ -3,24 +3,26 @@
 
 use std::cell::Cell;
 
+use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Map, Value, json};
 
-use super::{Definitions, GUARDS, SETTINGS, is_known, list, members, references::References, text};
+use super::{Definitions, GUARDS, SETTINGS, global_table, is_known, list, members, references::References, text};
 
-const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", "AWS::DynamoDB::GlobalTable", SIMPLE];
+const TABLE_TYPES: [&str; 3] = ["AWS::DynamoDB::Table", GLOBAL, SIMPLE];
+const GLOBAL: &str = "AWS::DynamoDB::GlobalTable";
 const SIMPLE: &str = "AWS::Serverless::SimpleTable";
-const OF_REPLICA: [&str; 4] = ["PointInTimeRecoverySpecification", "DeletionProtectionEnabled", "TableClass", "Tags"];
-/// What a replica may have beside those. It concerns only AWS or the other regions.
-const OF_REPLICA_AT_AWS: [&str; 8] = [
-    "Region",
-    "GlobalSecondaryIndexes",
-    "ReadOnDemandThroughputSettings",
-    "ReadProvisionedThroughputSettings",
-    "ContributorInsightsSpecification",
-    "GlobalTableSettingsReplicationMode",
-    "SSESpecification",
-    "Fn::If",
+/// The settings for which a simple table has no properties.
+const NOT_IN_SIMPLE: [Setting; 7] = [
+    Setting::GlobalIndexes,
+    Setting::LocalIndexes,
+    Setting::Limits,
+    Setting::Stream,
+    Setting::Ttl,
+    Setting::Protection,
+    Setting::Class,
 ];
+/// A global table that is billed by capacity has rules for auto scaling, and no units.
+const NOT_IN_PROVISIONED_GLOBAL: [Setting; 2] = [Setting::Provisioning, Setting::IndexThroughput];
 /// What CloudFormation and SAM allow beside a resource's properties.
 const OF_RESOURCE: [&str; 11] = [
     "Type",
@@ -37,9 +39,11 @@ const OF_RESOURCE: [&str; 11] = [
 ];
 /// Stands for a variable of the Serverless Framework that has no value: its text, and the parameter that supplies it.
 pub const MISSING: &str = "Fn::Missing";
+/// The pseudo parameter with the region for which a template is evaluated.
+pub const REGION: &str = "AWS::Region";
 /// The values that the nodes' ARNs have.
 pub const PSEUDO: [(&str, &str); 4] = [
-    ("AWS::Region", "us-east-1"),
+    (REGION, "us-east-1"),
     ("AWS::AccountId", "000000000000"),
     ("AWS::Partition", "aws"),
     ("AWS::URLSuffix", "amazonaws.com"),
@@ -56,7 +60,7 @@ pub fn add(found: &mut Definitions, document: &Value, references: &References, p
         let allowed = Vec::from_iter(list(&parameter["AllowedValues"]).filter_map(text));
         let is_wrong = |given: &&str| {
             !allowed.is_empty()
-                && given.split(',').any(|its| !allowed.iter().any(|one| one == its.trim() || one == given))
+                && given.split(',').any(|part| !allowed.iter().any(|one| one == part.trim() || one == given))
         };
         if let Some(given) = references.get(name).filter(is_wrong) {
             return Err(format!("the parameter {name} is one of {}, and not {given}", allowed.join(", ")));
@@ -80,7 +84,7 @@ pub fn add(found: &mut Definitions, document: &Value, references: &References, p
     first_error
 }
 
-struct Template<'a> {
+pub struct Template<'a> {
     document: &'a Value,
     references: &'a References<'a>,
     pseudo: &'a Value,
@@ -101,83 +105,88 @@ impl Template<'_> {
         if let Some((key, _)) = members(resource).find(|(key, _)| !OF_RESOURCE.contains(&key.as_str())) {
             return Err(in_resource(format!("{key} stands beside its Properties: move it there, or correct it")));
         }
+
+        let properties = self.take_branch(&resource["Properties"]).map_err(in_resource)?;
         let mut settings = json!({});
-        // A global table has some of its settings in each replica. Unknown ones are refused with those of the table.
-        let replicas = &resource["Properties"]["Replicas"];
-        let of_replica = members(&replicas[0]).filter(|(key, _)| OF_REPLICA.contains(&key.as_str()));
-        let is_unknown = |key: &str| !OF_REPLICA.contains(&key) && !OF_REPLICA_AT_AWS.contains(&key);
-        let unknown = list(replicas).flat_map(members).filter(|(key, _)| is_unknown(key));
-        for (key, value) in members(&resource["Properties"]).chain(of_replica).chain(unknown) {
-            if key.starts_with("Fn::") {
-                settings = self.evaluate(&resource["Properties"]).map_err(in_resource)?;
-                break;
+        for (key, value) in members(&properties) {
+            settings[key] = self.evaluate_property(key, value).map_err(in_resource)?;
+        }
+
+        let mut lacking: &[Setting] = &[];
+        let mut other_regions = Vec::new();
+        if resource["Type"] == SIMPLE {
+            expand_primary_key(&mut settings).map_err(in_resource)?;
+            lacking = &NOT_IN_SIMPLE;
+        } else if resource["Type"] == GLOBAL || !properties["Replicas"].is_null() {
+            other_regions = global_table::add_replica(self, &properties, &mut settings).map_err(in_resource)?;
+            if settings["BillingMode"] == "PROVISIONED" || settings.get("WriteProvisionedThroughputSettings").is_some()
+            {
+                lacking = &NOT_IN_PROVISIONED_GLOBAL;
             }
-            let is_kept = SETTINGS.contains(&key.as_str()) || key == "PrimaryKey";
-            settings[key] = if is_kept {
-                self.evaluate(value).map_err(in_resource)?
-            } else if GUARDS.contains(&key.as_str()) {
-                self.evaluate_guard(value).map_err(in_resource)?
-            } else if is_known(key) {
-                Value::Null
-            } else {
-                // It is refused, unless a condition removes it.
-                self.evaluate(value).unwrap_or_else(|_| value.clone())
-            };
         }
-        if resource["Type"] == TABLE_TYPES[1] && settings.is_object() {
-            self.add_global_limits(&resource["Properties"], &mut settings).map_err(in_resource)?;
+        found.add_table(&settings, Some(name), lacking)?.other_regions = other_regions;
+        Ok(())
+    }
+
+    /// The region for which the template is evaluated.
+    pub fn region(&self) -> Result<String, String> {
+        self.text(&json!({ "Ref": REGION }))
+    }
+
+    /// Whether the user has named that region.
+    pub fn is_region_given(&self) -> bool {
+        self.references.get(REGION).is_some()
+    }
+
+    /// Evaluates as much of a property as the table needs.
+    pub fn evaluate_property(&self, key: &str, value: &Value) -> Evaluated {
+        if SETTINGS.contains(&key) || key == "PrimaryKey" {
+            self.evaluate(value)
+        } else if GUARDS.contains(&key) {
+            self.evaluate_guard(value)
+        } else if is_known(key) {
+            Ok(Value::Null)
+        } else {
+            // It is refused, unless a condition removes it.
+            Ok(self.evaluate(value).unwrap_or_else(|_| value.clone()))
         }
-        if let Some(simple) = settings.as_object_mut().filter(|_| resource["Type"] == SIMPLE) {
-            let key = simple.remove("PrimaryKey").unwrap_or_default();
-            if let Some((other, _)) = members(&key).find(|(member, _)| !["Name", "Type"].contains(&member.as_str())) {
-                return Err(in_resource(format!("PrimaryKey has a Name and a Type, and no {other}")));
-            }
-            let name = text(&key["Name"]).unwrap_or("id".to_owned());
-            let kind = match text(&key["Type"]).as_deref() {
-                None | Some("String" | "S") => "S",
-                Some("Number" | "N") => "N",
-                Some("Binary" | "B") => "B",
-                Some(other) => return Err(in_resource(format!("its key is a String, Number or Binary, not {other}"))),
-            };
-            settings["AttributeDefinitions"] = json!([{ "AttributeName": name, "AttributeType": kind }]);
-            settings["KeySchema"] = json!([{ "AttributeName": name, "KeyType": "HASH" }]);
+    }
+
+    /// Replaces a function by its result. The branch that `Fn::If` takes keeps the references within it.
+    fn take_branch(&self, mut value: &Value) -> Evaluated {
+        while let Some(("Fn::If", arguments)) = function_in(value) {
+            value = self.branch(arguments)?;
         }
-        found.add_table(&settings, Some(name)).map(drop)
+        if function_in(value).is_some() { self.evaluate(value) } else { Ok(value.clone()) }
+    }
+
+    /// The objects of a list. Conditions may choose the list, and each of its elements.
+    pub fn objects_in(&self, value: &Value, name: &str) -> Result<Vec<Value>, String> {
+        let elements = self.take_branch(value)?;
+        let mut objects = list(&elements).map(|element| self.take_branch(element)).collect::<Result<Vec<_>, _>>()?;
+        objects.retain(|object| !object.is_null());
+        if !(elements.is_null() || elements.is_array()) || !objects.iter().all(Value::is_object) {
+            return Err(format!("{name} is no list of objects"));
+        }
+        Ok(objects)
+    }
+
+    /// The second or the third argument of `Fn::If`.
+    fn branch<'v>(&self, arguments: &'v Value) -> Result<&'v Value, String> {
+        Ok(if self.holds(&self.text(&arguments[0])?)? { &arguments[1] } else { &arguments[2] })
     }
 
     /// Finds out only whether a policy or an encryption is on. Its keys and roles exist only at AWS.
     fn evaluate_guard(&self, guard: &Value) -> Evaluated {
-        if guard.get("Fn::If").is_some() {
-            return self.evaluate(guard);
-        }
-        let mut guard = guard.clone();
+        let mut guard = self.take_branch(guard)?;
         if let Some(switch) = guard.get_mut("SSEEnabled") {
             *switch = self.evaluate(switch)?;
         }
         Ok(guard)
     }
 
-    /// A global table has its limit for writes once, and that for reads in each replica.
-    fn add_global_limits(&self, properties: &Value, settings: &mut Value) -> Result<(), String> {
-        const WRITES: &str = "WriteOnDemandThroughputSettings";
-        let limits = self.evaluate(&properties[WRITES])?;
-        if let Some((key, _)) = members(&limits).find(|(key, _)| *key != "MaxWriteRequestUnits") {
-            return Err(format!("{WRITES} has no setting {key}"));
-        }
-        let read =
-            self.evaluate(&properties["Replicas"][0]["ReadOnDemandThroughputSettings"]["MaxReadRequestUnits"])?;
-        let write = &limits["MaxWriteRequestUnits"];
-        if !read.is_null() || !write.is_null() {
-            settings["OnDemandThroughput"] = json!({ "MaxReadRequestUnits": read, "MaxWriteRequestUnits": write });
-        }
-        if let Some(settings) = settings.as_object_mut().filter(|_| !write.is_null()) {
-            settings.remove(WRITES);
-        }
-        Ok(())
-    }
-
     /// `AWS::NoValue` gives null.
-    fn evaluate(&self, value: &Value) -> Evaluated {
+    pub fn evaluate(&self, value: &Value) -> Evaluated {
         if self.depth.get() >= DEPTH_MAX {
             return Err(format!("its references go round in a circle, or have over {DEPTH_MAX} levels"));
         }
@@ -185,19 +194,18 @@ impl Template<'_> {
         self.depth.update(|depth| depth + 1);
         let misses = self.references.misses();
         let result = match value {
-            Value::Object(members) => match members.iter().next().filter(|_| members.len() == 1) {
-                Some((name, argument)) if name.starts_with("Fn::") || ["Ref", "Condition"].contains(&name.as_str()) => {
-                    self.call(name.trim_start_matches("Fn::"), argument)
-                }
-                _ => members
-                    .iter()
-                    .map(|(key, value)| Ok((key.clone(), self.evaluate(value)?)))
-                    .collect::<Result<Map<_, _>, _>>()
-                    .map(Value::from),
-            },
-            Value::Array(elements) => {
-                elements.iter().map(|value| self.evaluate(value)).filter(|its| *its != Ok(Value::Null)).collect()
+            _ if let Some((name, argument)) = function_in(value) => {
+                self.call(name.trim_start_matches("Fn::"), argument)
             }
+            Value::Object(members) => {
+                let evaluated = members.iter().map(|(key, value)| Ok((key.clone(), self.evaluate(value)?)));
+                evaluated.collect::<Result<Map<_, _>, _>>().map(Value::from)
+            }
+            Value::Array(elements) => elements
+                .iter()
+                .map(|value| self.evaluate(value))
+                .filter(|element| *element != Ok(Value::Null))
+                .collect(),
             Value::String(text) => Ok(self.dynamic(text)),
             scalar => Ok(scalar.clone()),
         };
@@ -218,7 +226,7 @@ impl Template<'_> {
             "Ref" => self.reference(&self.text(argument)?)?,
             "Sub" if argument.is_array() => self.substitute(&self.text(&argument[0])?, &argument[1])?,
             "Sub" => self.substitute(
-                argument.as_str().map_or_else(|| self.text(argument), |its| Ok(its.to_owned()))?.as_str(),
+                argument.as_str().map_or_else(|| self.text(argument), |pattern| Ok(pattern.to_owned()))?.as_str(),
                 &Value::Null,
             )?,
             "Join" => {
@@ -242,7 +250,7 @@ impl Template<'_> {
                 let found = self.document["Mappings"][&map][&first].get(&second).or(argument[3].get("DefaultValue"));
                 self.evaluate(found.ok_or(format!("the mapping {map} has no {first}.{second}"))?)?
             }
-            "If" => self.evaluate(&argument[if self.holds(&self.text(&argument[0])?)? { 1 } else { 2 }])?,
+            "If" => self.evaluate(self.branch(argument)?)?,
             "Condition" => self.holds(&self.text(argument)?)?.into(),
             "Equals" => (text(&self.evaluate(&argument[0])?) == text(&self.evaluate(&argument[1])?)).into(),
             "And" => truths()?.into_iter().all(|holds| holds).into(),
@@ -334,4 +342,29 @@ impl Template<'_> {
         }
         given.unwrap_or(name).into()
     }
+}
+
+/// The name and the argument of the function that a value calls.
+fn function_in(value: &Value) -> Option<(&str, &Value)> {
+    let members = value.as_object().filter(|members| members.len() == 1)?;
+    let (name, argument) = members.iter().next()?;
+    (name.starts_with("Fn::") || ["Ref", "Condition"].contains(&name.as_str())).then_some((name, argument))
+}
+
+/// Replaces the `PrimaryKey` of a simple table by the members of `CreateTable`.
+fn expand_primary_key(settings: &mut Value) -> Result<(), String> {
+    let key = settings.as_object_mut().and_then(|members| members.remove("PrimaryKey")).unwrap_or_default();
+    if let Some((other, _)) = members(&key).find(|(member, _)| !["Name", "Type"].contains(&member.as_str())) {
+        return Err(format!("PrimaryKey has a Name and a Type, and no {other}"));
+    }
+    let name = text(&key["Name"]).unwrap_or("id".to_owned());
+    let kind = match text(&key["Type"]).as_deref() {
+        None | Some("String" | "S") => "S",
+        Some("Number" | "N") => "N",
+        Some("Binary" | "B") => "B",
+        Some(other) => return Err(format!("its key is a String, Number or Binary, not {other}")),
+    };
+    settings["AttributeDefinitions"] = json!([{ "AttributeName": name, "AttributeType": kind }]);
+    settings["KeySchema"] = json!([{ "AttributeName": name, "KeyType": "HASH" }]);
+    Ok(())
 }

@@ -1,11 +1,15 @@
 //! Reads and writes the resource `DynamoTable`. Its fields have the names of DynamoDB's API, with a small first letter.
 
+use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Value, json};
 
 use super::{TableDefinition, list, members};
 
 /// The fields that are about the resource, and not about its table.
 const OWN_FIELDS: [&str; 3] = ["Cluster", "DeletionPolicy", "Adopt"];
+
+/// The settings for which the resource has no fields.
+pub const LACKING: [Setting; 3] = [Setting::Provisioning, Setting::IndexThroughput, Setting::Class];
 
 /// The input of `CreateTable`, with the resource's defaults.
 pub fn read(resource: &Value) -> Value {
@@ -42,7 +46,8 @@ pub fn write(table: &TableDefinition, cluster: &str) -> String {
 }
 
 fn renamed(value: &Value, first: fn(&char) -> char) -> Value {
-    let name = |name: &str| String::from_iter(name.chars().take(1).map(|its| first(&its)).chain(name.chars().skip(1)));
+    let name =
+        |name: &str| String::from_iter(name.chars().take(1).map(|letter| first(&letter)).chain(name.chars().skip(1)));
     match value {
         Value::Object(members) => members.iter().map(|(key, value)| (name(key), renamed(value, first))).collect(),
         Value::Array(elements) => elements.iter().map(|value| renamed(value, first)).collect(),

@@ -6,6 +6,7 @@
 //! | `bounds` | the same, only to measure them first |
 //! | `table` | the input of `CreateTable`, and a table's description. Each other format is first turned into that |
 //! | `cloudformation` | templates of CloudFormation and SAM |
+//! | `global_table` | the replicas of a global table in such a template |
 //! | `serverless` | the variables of the Serverless Framework, whose resources are such a template |
 //! | `workbench` | data models of NoSQL Workbench |
 //! | `manifest` | the resource `DynamoTable`, which it also writes |
@@ -14,6 +15,7 @@
 mod bounds;
 mod cloudformation;
 mod document;
+mod global_table;
 mod manifest;
 mod references;
 mod serverless;
@@ -27,6 +29,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dynamo_dynamodb_client::definition::Setting;
 use dynamo_dynamodb_server::portable::settings::{GUARDS, SETTINGS, is_known, list, members, text};
 use dynamo_terminal::failure::Failure;
 use serde_json::Value;
@@ -38,6 +41,13 @@ use crate::{input, manifest::unreadable};
 
 /// The endings of the files that a folder stands for. `.gz` may follow.
 const ENDINGS: [&str; 8] = ["json", "yaml", "yml", "template", "jsonl", "ndjson", "csv", "tsv"];
+
+/// The settings that have calls of their own, and so are no parameters of `CreateTable`.
+const NOT_IN_CREATE_TABLE: [Setting; 2] = [Setting::Ttl, Setting::Recovery];
+/// What `DescribeTable` does not tell. Old descriptions, and those of emulators, also lack the protection.
+const NOT_IN_DESCRIPTION: [Setting; 4] = [Setting::Ttl, Setting::Recovery, Setting::Tags, Setting::Protection];
+/// The members that tell a description from the parameters of `CreateTable`.
+const ONLY_IN_DESCRIPTION: [&str; 4] = ["TableStatus", "TableArn", "TableId", "CreationDateTime"];
 
 /// What the files hold.
 #[derive(Default)]
@@ -111,23 +121,40 @@ impl Definitions {
 
     fn add(&mut self, document: &Value, path: &Path, references: &References) -> Result<(), String> {
         let has = |name: &str| document.get(name).is_some();
-        let inner = ["Table", "TableDescription", "tables", "Tables", "items"].iter().find_map(|its| document.get(its));
+        let inner = ["Table", "TableDescription", "tables", "Tables", "items"].iter().find_map(|key| document.get(key));
         match document {
             Value::Array(all) => all.iter().try_for_each(|document| self.add(document, path, references)),
-            _ if has("KeySchema") => self.add_table(document, None).map(drop),
+            _ if has("KeySchema") => {
+                let is_description = ONLY_IN_DESCRIPTION.into_iter().any(has);
+                self.add_table(
+                    document,
+                    None,
+                    if is_description { &NOT_IN_DESCRIPTION } else { &NOT_IN_CREATE_TABLE },
+                )?;
+                Ok(())
+            }
             _ if has("service") && (has("provider") || has("resources")) => {
                 serverless::add(self, document, path, references)
             }
             _ if has("Resources") => cloudformation::add(self, document, references, &Value::Null),
             _ if has("DataModel") => workbench::add(self, document),
-            _ if document["kind"] == "DynamoTable" => self.add_table(&manifest::read(document), None).map(drop),
+            _ if document["kind"] == "DynamoTable" => {
+                self.add_table(&manifest::read(document), None, &manifest::LACKING)?;
+                Ok(())
+            }
             _ => inner.map_or(Ok(()), |inner| self.add(inner, path, references)),
         }
     }
 
-    /// `resource` is the table's name in a template.
-    fn add_table(&mut self, given: &Value, resource: Option<&str>) -> Result<&mut TableDefinition, String> {
-        let table = TableDefinition::of(given, resource, &mut self.notes)?;
+    /// `resource` is the table's name in a template. `lacking` has the settings for which the format has no words.
+    fn add_table(
+        &mut self,
+        given: &Value,
+        resource: Option<&str>,
+        lacking: &[Setting],
+    ) -> Result<&mut TableDefinition, String> {
+        let mut table = TableDefinition::of(given, resource, &mut self.notes)?;
+        table.unstated = table::unstated(given, lacking);
         match self.tables.iter().position(|other| other.name == table.name) {
             Some(at) if self.tables[at].settings == table.settings => Ok(&mut self.tables[at]),
             Some(_) => Err(format!("the table {} is defined twice, with different settings", table.name)),

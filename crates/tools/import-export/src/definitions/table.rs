@@ -2,6 +2,10 @@
 
 use std::path::PathBuf;
 
+use dynamo_dynamodb_client::{
+    definition::{Definition, Setting},
+    types::TableDescription,
+};
 use dynamo_dynamodb_server::portable::{ItemFormat, settings};
 use serde_json::Value;
 
@@ -17,6 +21,12 @@ pub struct TableDefinition {
     /// The parameters of `CreateTable`. They may also have `TimeToLiveSpecification` and
     /// `PointInTimeRecoverySpecification`, which need calls of their own.
     pub settings: Value,
+    /// The same settings, to compare them with those of a table.
+    pub definition: Definition,
+    /// The settings for which the file's format has no words. A table that exists keeps them.
+    pub unstated: Vec<Setting>,
+    /// The regions for which a template has other settings than these, unless the user has named the region.
+    pub other_regions: Vec<String>,
     /// The files with the items that belong to the definition.
     pub items: Vec<PathBuf>,
     /// What is wrong with an item that stands within the definition.
@@ -39,15 +49,34 @@ impl TableDefinition {
         let earlier_notes = notes.len();
         let settings = settings::read(&name, given, notes)?;
         let has_omissions = notes.len() > earlier_notes;
-        let table = Self {
+        let mut table = Self {
             name,
             resource: resource.map(str::to_owned),
             settings,
+            definition: Definition::default(),
+            unstated: Vec::new(),
+            other_regions: Vec::new(),
             items: Vec::new(),
             bad_item: None,
             has_omissions,
         };
-        table.format().map(|_| table)
+        // This check comes first, because it has the API's own messages.
+        table.format()?;
+        let description = TableDescription::from_json(table.settings.clone()).map_err(|error| error.to_string())?;
+        table.definition = Definition::of(&description);
+        Ok(table)
+    }
+
+    /// The same table under another name.
+    ///
+    /// # Errors
+    /// `CreateTable` would refuse the name.
+    pub fn renamed(mut self, name: &str) -> Result<Self, String> {
+        self.name = name.to_owned();
+        self.resource = None;
+        self.settings["TableName"] = name.into();
+        self.format()?;
+        Ok(self)
     }
 
     /// What checks its items.
@@ -72,4 +101,26 @@ impl TableDefinition {
     pub fn manifest(&self, cluster: &str) -> String {
         manifest::write(self, cluster)
     }
+}
+
+/// Those settings that a format lacks, and that this file of it does not have either. Each format may borrow the
+/// members of the others.
+pub(super) fn unstated(given: &Value, lacking: &[Setting]) -> Vec<Setting> {
+    let has = |member: &str| !given[member].is_null();
+    let has_throughput =
+        |index: &Value| !index["ProvisionedThroughput"].is_null() || !index["OnDemandThroughput"].is_null();
+    let is_stated = |setting: Setting| match setting {
+        Setting::GlobalIndexes => has("GlobalSecondaryIndexes"),
+        Setting::LocalIndexes => has("LocalSecondaryIndexes"),
+        Setting::Provisioning => has("ProvisionedThroughput") || given["BillingMode"] == "PAY_PER_REQUEST",
+        Setting::Limits => has("OnDemandThroughput"),
+        Setting::IndexThroughput => settings::list(&given["GlobalSecondaryIndexes"]).any(has_throughput),
+        Setting::Stream => has("StreamSpecification"),
+        Setting::Ttl => has("TimeToLiveSpecification"),
+        Setting::Recovery => has("PointInTimeRecoverySpecification"),
+        Setting::Protection => has("DeletionProtectionEnabled"),
+        Setting::Class => has("TableClass"),
+        Setting::Tags => has("Tags"),
+    };
+    lacking.iter().copied().filter(|setting| !is_stated(*setting)).collect()
 }

@@ -1,5 +1,6 @@
 use std::fs;
 
+use dynamo_dynamodb_client::definition::Throughput;
 use serde_json::{Value, json};
 
 use super::*;
@@ -208,7 +209,7 @@ resources:
 }
 
 #[test]
-fn a_global_table_has_the_settings_of_its_first_replica_and_a_wrong_value_is_refused() {
+fn a_global_table_has_the_settings_of_its_only_replica_and_a_wrong_value_is_refused() {
     let template = "Parameters: {Units: {Default: 5}, Stage: {Default: dev, AllowedValues: [dev, live]}}
 Resources:
   Orders:
@@ -226,11 +227,56 @@ fn a_resource_with_a_misplaced_or_misspelt_part_is_refused() {
         ("DynamoDB::Table", "{KEYS, TableName: abc}, DeletionProtectionEnabled: true", "beside its Properties"),
         ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{DeletionProtection: true}]}", "no setting DeletionProtection"),
         ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{}, {ResourcePolicy: {a: b}}]}", "has a ResourcePolicy"),
+        ("DynamoDB::GlobalTable", "{KEYS, Replicas: [!If [Is, {ResourcePolicy: {a: b}}, {}]]}", "has a ResourcePolicy"),
+        ("DynamoDB::GlobalTable", "{KEYS, Replicas: !If [Is, [{Tag: []}], []]}", "no setting Tag"),
+        ("DynamoDB::GlobalTable", "{KEYS, Replicas: [{GlobalSecondaryIndexes: [{IndexName: a}]}]}", "has the index"),
         ("DynamoDB::GlobalTable", "{KEYS, WriteOnDemandThroughputSettings: {Max: 1}}", "has no setting Max"),
         ("Serverless::SimpleTable", "{PrimaryKey: {name: user}}", "and no name"),
         ("Serverless::SimpleTable", "{PrimaryKey: {Name: user, Type: Numbr}}", "not Numbr"),
     ] {
-        let refusal = names(&[("t", &format!("Resources: {{abc: {{Type: 'AWS::{kind}', Properties: {rest}}}}}"))], &[]);
+        let resources = format!("Resources: {{abc: {{Type: 'AWS::{kind}', Properties: {rest}}}}}");
+        let refusal = names(&[("t", &format!("Conditions: {{Is: !Equals [a, a]}}\n{resources}"))], &[]);
         assert!(refusal.contains(cause), "{refusal}");
     }
+}
+
+#[test]
+fn a_global_table_has_the_settings_of_the_replica_in_the_region_of_its_template() {
+    let template = |replicas: &str| {
+        let own = "{Region: !Ref 'AWS::Region', DeletionProtectionEnabled: true, \
+            SSESpecification: {KMSMasterKeyId: !GetAtt Key.Arn}, \
+            PointInTimeRecoverySpecification: {PointInTimeRecoveryEnabled: true, RecoveryPeriodInDays: 30}, \
+            ReadOnDemandThroughputSettings: {MaxReadRequestUnits: 10}, \
+            GlobalSecondaryIndexes: [{IndexName: one, ReadOnDemandThroughputSettings: {MaxReadRequestUnits: 30}}]}";
+        let other = "{Region: eu-west-1, \
+            PointInTimeRecoverySpecification: {PointInTimeRecoveryEnabled: true, RecoveryPeriodInDays: 2}}";
+        let index = "{IndexName: one, KeySchema: [{AttributeName: id, KeyType: HASH}], \
+            Projection: {ProjectionType: ALL}, WriteOnDemandThroughputSettings: {MaxWriteRequestUnits: 40}}";
+        let replicas = replicas.replace("OWN", own).replace("OTHER", other);
+        format!(
+            "Conditions: {{Is: !Equals [a, a], IsNot: !Equals [a, b]}}
+Resources:
+  Orders:
+    Type: AWS::DynamoDB::GlobalTable
+    Properties: {{KEYS, GlobalSecondaryIndexes: [{index}], Replicas: {replicas},
+      WriteOnDemandThroughputSettings: {{MaxWriteRequestUnits: 20}}}}"
+        )
+    };
+    let limits = |read, write| Throughput::OnDemand { read: Some(read), write: Some(write) };
+    for replicas in [
+        "[OTHER, OWN]",
+        "[OTHER, !If [Is, OWN, !Ref 'AWS::NoValue']]",
+        "!If [IsNot, [OTHER], [!If [IsNot, {Region: us-east-1}, !Ref 'AWS::NoValue'], OTHER, OWN]]",
+    ] {
+        let table = read(&[("t.yaml", &template(replicas))], &[]).unwrap().tables.remove(0);
+        let definition = table.definition;
+        assert_eq!((definition.recovery_days, definition.protected), (Some(30), true), "{replicas}");
+        assert_eq!([definition.throughput, definition.indexes[0].throughput], [limits(10, 20), limits(30, 40)]);
+        assert_eq!(table.other_regions, ["eu-west-1"]);
+    }
+
+    let abroad = template("[{Region: ap-south-1}, OTHER]");
+    assert!(names(&[("t.yaml", &abroad)], &[]).ends_with("choose one with --param AWS::Region=NAME"));
+    let chosen = read(&[("t.yaml", &abroad)], &[("AWS::Region", "eu-west-1")]).unwrap().tables.remove(0);
+    assert_eq!((chosen.definition.recovery_days, chosen.other_regions.len()), (Some(2), 0));
 }

@@ -2,11 +2,26 @@
 
 use std::{collections::BTreeMap, io::Write};
 
+use dynamo_dynamodb_client::definition::Setting;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::{Definitions, list, members};
 use crate::plain;
+
+/// A model has only keys, global indexes, and perhaps a billing mode.
+const LACKING: [Setting; 10] = [
+    Setting::LocalIndexes,
+    Setting::Provisioning,
+    Setting::Limits,
+    Setting::IndexThroughput,
+    Setting::Stream,
+    Setting::Ttl,
+    Setting::Recovery,
+    Setting::Protection,
+    Setting::Class,
+    Setting::Tags,
+];
 
 pub fn add(found: &mut Definitions, model: &Value) -> Result<(), String> {
     list(&model["DataModel"]).try_for_each(|table| add_table(found, table))
@@ -47,7 +62,7 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
         "BillingMode": given["BillingMode"],
         "ProvisionedThroughput": given["ProvisionedCapacitySettings"]["ProvisionedThroughput"],
     });
-    let table = found.add_table(&settings, None)?;
+    let table = found.add_table(&settings, None, &LACKING)?;
     let format = table.format()?;
     let mut lines = BTreeMap::new();
     let mut replaced = 0;

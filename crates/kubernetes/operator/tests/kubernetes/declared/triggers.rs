@@ -1,5 +1,5 @@
-use dynamo_copy_and_trigger::stream::Position;
 use dynamo_crd::{DynamoAccessKey, DynamoTrigger};
+use dynamo_dynamodb_client::stream::Position;
 use dynamo_operator::gauges::without_withdrawn;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::{Patch, PatchParams};

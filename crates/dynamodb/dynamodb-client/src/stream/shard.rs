@@ -9,14 +9,14 @@ use dynamo_dynamodb_server::{
 use serde_json::Value;
 
 use super::{Position, ReaderState, StreamReader, TRIMMED, time_ms};
-use crate::Result;
+use crate::{DynamoDb, Result};
 
 /// The least time between two pages of another server. Lambda asks as often, and AWS bills each call.
 pub const PAGE_PAUSE_MS: u64 = 250;
 /// The pause after an empty page at the present end: in our clusters, and at most at another server.
 const OWN_IDLE_MS: u64 = 200;
 const IDLE_MAX_MS: u64 = 2000;
-/// AWS gives empty pages for the stretches of a shard that have no records. They count as the present end after this
+/// AWS gives empty pages for the parts of a shard that have no records. They count as the present end after this
 /// time, or in a thorough search after so many in a row. Both numbers are guesses.
 const USUAL_MS: u64 = 8000;
 const THOROUGH_PAGES: u32 = 100;
@@ -26,6 +26,7 @@ const FRESH_MS: u64 = 10_000;
 /// One shard, while it is read.
 pub struct Shard<'a> {
     owner: &'a StreamReader<'a>,
+    /// The shard's id.
     pub id: String,
     /// The stream's ARN.
     pub stream: String,
@@ -54,11 +55,11 @@ enum Pace {
 const NEW_SEARCH: Pace = Pace::Searching { empty_pages: 0, since_ms: None };
 
 impl<'a> Shard<'a> {
-    pub(super) fn new(owner: &'a StreamReader<'a>, position: &Position, id: &str, place: &ShardCursor) -> Self {
+    pub(super) fn new(owner: &'a StreamReader<'a>, position: &Position, id: &str, start: &ShardCursor) -> Self {
         let iterator = position.iterators.get(id).cloned();
         let cursor = Cursor {
             is_inherited: iterator.is_some(),
-            reader: ShardReader { cursor: place.clone(), iterator },
+            reader: ShardReader { cursor: start.clone(), iterator },
             pace: NEW_SEARCH,
             next_call_ms: 0,
             read_ms: position.complete_ms,
@@ -75,20 +76,21 @@ impl<'a> Shard<'a> {
         let host = &self.owner.client.host;
         let next_call_ms = self.cursor.borrow().next_call_ms;
         host.sleep_until(next_call_ms).await;
-        let asked_ms = host.wall_ms();
+        let requested_ms = host.wall_ms();
         let (operation, call) = self.cursor.borrow().reader.call(&self.stream, &self.id);
         let client = self.owner.client;
         let is_inherited = std::mem::take(&mut self.cursor.borrow_mut().is_inherited);
-        // Some emulators answer an iterator that they have forgotten with the status 500.
-        let response = match is_inherited {
-            true => match client.attempt(operation, &call).await {
+        let response = if is_inherited {
+            // Some emulators answer an iterator that they have forgotten with the status 500, which no retry mends.
+            match client.attempt(operation, &call).await {
                 Err(error) if error.is_throttled() => client.call(operation, &call).await,
-                reply => reply,
-            },
-            false => client.call(operation, &call).await,
+                response => response,
+            }
+        } else {
+            client.call(operation, &call).await
         };
         match response {
-            Ok(response) => return Ok(Some(self.on_page(operation, response, asked_ms))),
+            Ok(response) => return Ok(Some(self.on_page(operation, response, requested_ms))),
             Err(error) if is_inherited || error.is("ExpiredIteratorException") => {
                 self.cursor.borrow_mut().reader.iterator = None;
             }
@@ -99,7 +101,7 @@ impl<'a> Shard<'a> {
                 let cursor = if is_gone { ShardCursor::Done } else { ShardCursor::At(Start::Oldest) };
                 self.cursor.borrow_mut().reader = ShardReader { cursor, iterator: None };
             }
-            // The place stays, and the next listing says what is left.
+            // The position stays, and the next listing says what is left.
             Err(error) if error.is_not_found() => {
                 host.sleep(PAGE_PAUSE_MS).await;
                 return Ok(None);
@@ -110,7 +112,7 @@ impl<'a> Shard<'a> {
         Ok(Some(Vec::new()))
     }
 
-    fn on_page(&self, operation: Operation, response: Value, asked_ms: u64) -> Vec<Value> {
+    fn on_page(&self, operation: Operation, response: Value, requested_ms: u64) -> Vec<Value> {
         let mut cursor = self.cursor.borrow_mut();
         let mut state = self.owner.state.borrow_mut();
         let records = cursor.reader.on_response(Ok(response)).expect("only an error is a problem");
@@ -125,17 +127,17 @@ impl<'a> Shard<'a> {
         }
         let pause_ms = match records.last() {
             Some(last) => {
-                cursor.on_record(time_ms(last).unwrap_or(asked_ms), asked_ms);
+                cursor.on_record(time_ms(last).unwrap_or(requested_ms), requested_ms);
                 if is_ours { 0 } else { PAGE_PAUSE_MS }
             }
             None if operation == Operation::GetShardIterator || !is_open => 0,
             None if is_ours => {
-                cursor.read_ms = asked_ms;
+                cursor.read_ms = requested_ms;
                 OWN_IDLE_MS
             }
-            // It has an end, and this is not it.
+            // A closed shard has an end, so an empty page before that is only a gap between records.
             None if state.closed.contains(&self.id) => PAGE_PAUSE_MS,
-            None => cursor.on_empty_page(asked_ms),
+            None => cursor.on_empty_page(requested_ms),
         };
         cursor.next_call_ms = self.owner.client.host.now_ms() + pause_ms;
         records
@@ -144,7 +146,9 @@ impl<'a> Shard<'a> {
     /// Moves the position behind all records that [`Shard::next`] has returned.
     pub fn pass_all(&self) {
         let Cursor { reader, read_ms, .. } = &*self.cursor.borrow();
-        self.advance(reader.cursor.clone(), *read_ms, reader.iterator.clone().filter(|_| !reader.is_ours()));
+        // Our iterators say no more than the cursor does.
+        let iterator = if reader.is_ours() { None } else { reader.iterator.clone() };
+        self.advance(reader.cursor.clone(), *read_ms, iterator);
     }
 
     /// Moves the position in front of the record with this sequence number and time.
@@ -170,19 +174,19 @@ impl Cursor {
         self.read_ms < self.thorough_until_ms
     }
 
-    fn on_record(&mut self, made_ms: u64, asked_ms: u64) {
-        self.read_ms = made_ms.min(asked_ms);
-        let is_fresh = asked_ms < self.read_ms + FRESH_MS && !self.is_thorough();
+    fn on_record(&mut self, created_ms: u64, requested_ms: u64) {
+        self.read_ms = created_ms.min(requested_ms);
+        let is_fresh = requested_ms < self.read_ms + FRESH_MS && !self.is_thorough();
         self.pace = if is_fresh { Pace::AtEnd { pause_ms: PAGE_PAUSE_MS } } else { NEW_SEARCH };
     }
 
     /// Returns the pause before the next page.
-    fn on_empty_page(&mut self, asked_ms: u64) -> u64 {
+    fn on_empty_page(&mut self, requested_ms: u64) -> u64 {
         let pause_ms = match self.pace {
             Pace::Searching { empty_pages, since_ms } => {
-                let since_ms = since_ms.unwrap_or(asked_ms);
+                let since_ms = since_ms.unwrap_or(requested_ms);
                 let goes_on =
-                    if self.is_thorough() { empty_pages < THOROUGH_PAGES } else { asked_ms < since_ms + USUAL_MS };
+                    if self.is_thorough() { empty_pages < THOROUGH_PAGES } else { requested_ms < since_ms + USUAL_MS };
                 if goes_on {
                     self.pace = Pace::Searching { empty_pages: empty_pages + 1, since_ms: Some(since_ms) };
                     return PAGE_PAUSE_MS;
@@ -191,7 +195,7 @@ impl Cursor {
             }
             Pace::AtEnd { pause_ms } => pause_ms,
         };
-        self.read_ms = asked_ms;
+        self.read_ms = requested_ms;
         if self.is_thorough() {
             return PAGE_PAUSE_MS;
         }

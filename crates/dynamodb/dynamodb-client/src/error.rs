@@ -1,4 +1,4 @@
-//! Why a call, a copy or a trigger has failed.
+//! Why a call has failed, or a job that is made of calls, such as a copy.
 
 use dynamo_text::inert;
 
@@ -89,7 +89,9 @@ impl Error {
         self.reword(|message| format!("{}. {more}", message.trim_end_matches('.')))
     }
 
-    pub(crate) fn reword(self, change: impl FnOnce(&str) -> String) -> Self {
+    /// Changes the message. The result is no longer an error of the API.
+    #[must_use]
+    pub fn reword(self, change: impl FnOnce(&str) -> String) -> Self {
         let message = change(&self.to_string());
         match self {
             Self::Differs(_) => Self::Differs(message),

@@ -11,22 +11,15 @@ use std::{
     future::pending,
 };
 
-use dynamo_dynamodb_server::{
-    Operation,
-    streams::{Bookmark, Parents, ShardCursor, Start, Watermark},
-};
+use dynamo_dynamodb_server::streams::{Bookmark, Parents, ShardCursor, Start, Watermark};
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-pub(crate) use self::shard::{PAGE_PAUSE_MS, Shard};
-use crate::{
-    Result, Rule,
-    calls::Client,
-    description::{take_list, text},
-    host::race,
-};
+pub(crate) use self::shard::PAGE_PAUSE_MS;
+pub use self::shard::Shard;
+use crate::{Client, DynamoDb, Error, Result, Rule, host::race, json::text, types::DescribeStream};
 
 /// The pauses between two listings: while a shard is awaited, and otherwise. AWS allows ten calls a second.
 const LISTING_SOON_MS: u64 = 250;
@@ -40,7 +33,7 @@ const TRIMMED: &str = "the stream has deleted old records before they were read"
 const REPLACED: &str = "the table has a new stream: it was switched off and on, restored, or may have lost writes";
 
 /// When a record was made. Some emulators give a text.
-pub(crate) fn time_ms(record: &Value) -> Option<u64> {
+pub fn time_ms(record: &Value) -> Option<u64> {
     let time = &record["dynamodb"]["ApproximateCreationDateTime"];
     let in_text = || text(time).parse::<Timestamp>().or_else(|_| format!("{}Z", text(time)).parse()).ok();
     let seconds = time.as_f64().or_else(|| Some(in_text()?.as_second() as f64))?;
@@ -48,38 +41,40 @@ pub(crate) fn time_ms(record: &Value) -> Option<u64> {
 }
 
 /// The end of a stream's ARN: the time at which it began. The rest depends on the region that a call is signed for.
-pub(crate) fn label(stream: &str) -> &str {
+pub fn label(stream: &str) -> &str {
     stream.rsplit('/').next().unwrap_or_default()
 }
 
 /// Asks a cluster of ours where an enabled stream has all acknowledged writes. Other servers give `None`.
-pub(crate) async fn watermark(client: &Client, stream: &str) -> Result<Option<Watermark>> {
-    let call = json!({ "StreamArn": stream, "Limit": 1, "ReturnWatermark": true });
-    match client.call(Operation::DescribeStream, &call).await {
+pub async fn watermark(client: &Client, stream: &str) -> Result<Option<Watermark>> {
+    let request = DescribeStream { return_watermark: Some(true), ..DescribeStream::brief(stream) };
+    match client.send(&request).await {
         Err(error) if error.is_not_found() => Ok(None),
-        response => Ok(text(&response?["StreamDescription"]["Watermark"]).parse().ok()),
+        response => Ok(response?.stream_description.watermark.and_then(|text| text.parse().ok())),
     }
 }
 
 /// How far a stream is handled.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Position {
-    pub(crate) bookmark: Bookmark,
+    /// The stream, and the cursor of each shard.
+    pub bookmark: Bookmark,
     /// All records before about this time seem to be handled. This gives the lag, and proves nothing.
-    pub(crate) complete_ms: u64,
+    pub complete_ms: u64,
     /// For the shards of another server. They spare the empty pages since the last record.
     iterators: BTreeMap<String, String>,
 }
 
 impl Position {
-    pub(crate) fn new(bookmark: Bookmark, complete_ms: u64) -> Self {
+    /// A position without iterators.
+    pub fn new(bookmark: Bookmark, complete_ms: u64) -> Self {
         Self { bookmark, complete_ms, iterators: BTreeMap::new() }
     }
 }
 
 /// Why [`StreamReader::run`] has returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StreamEnd {
+pub enum StreamEnd {
     /// The stream is switched off, and each shard was read to its end.
     Closed,
     /// The server does not know the stream.
@@ -88,7 +83,8 @@ pub(crate) enum StreamEnd {
 
 /// How many empty pages [`StreamReader::catch_up`] reads, if the server gives no watermark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Search {
+pub enum Search {
+    /// As many as come in some seconds.
     Usual,
     /// For a caller that would raise a false alarm, or miss a true one, because of an unread record.
     Thorough,
@@ -96,7 +92,7 @@ pub(crate) enum Search {
 
 /// What shows that a reader has caught up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CaughtUp {
+pub enum CaughtUp {
     /// It has passed a watermark.
     Proven,
     /// No shard has had anything new.
@@ -106,7 +102,7 @@ pub(crate) enum CaughtUp {
 }
 
 /// The reader of one table's streams.
-pub(crate) struct StreamReader<'a> {
+pub struct StreamReader<'a> {
     client: &'a Client,
     /// It skips the records up to here.
     start_after: Option<&'a Watermark>,
@@ -145,6 +141,7 @@ enum ReaderEvent {
 }
 
 impl<'a> StreamReader<'a> {
+    /// It skips the records up to `start_after`. It makes no call before [`StreamReader::run`].
     pub fn new(client: &'a Client, position: Position, start_after: Option<&'a Watermark>) -> Self {
         Self { client, start_after, state: RefCell::new(ReaderState { position, ..ReaderState::default() }) }
     }
@@ -161,6 +158,7 @@ impl<'a> StreamReader<'a> {
         self.state.borrow_mut().gap.take()
     }
 
+    /// See [`Position::complete_ms`].
     pub fn complete_ms(&self) -> u64 {
         self.state.borrow().position.complete_ms
     }
@@ -170,6 +168,12 @@ impl<'a> StreamReader<'a> {
         self.state.borrow().position.bookmark.stream.clone()
     }
 
+    /// Whether the stream is known to be in one of our clusters, which give watermarks.
+    pub fn is_ours(&self) -> bool {
+        self.state.borrow().is_ours == Some(true)
+    }
+
+    /// `None` while the stream may have more records.
     pub fn end(&self) -> Option<StreamEnd> {
         self.state.borrow().end
     }
@@ -195,11 +199,11 @@ impl<'a> StreamReader<'a> {
 
     /// A new watermark of the stream, if its server gives them.
     pub async fn watermark(&self) -> Result<Option<Watermark>> {
-        let is_ours = || self.state.borrow().is_ours;
+        let is_known = || self.state.borrow().is_ours.is_some();
         // The stream of another server may have no shard to read for a while.
         let is_foreign = || !self.state.borrow().childless.is_empty();
-        self.client.host.until(|| is_ours().is_some() || is_foreign() || self.end().is_some()).await;
-        if is_ours() == Some(true) { watermark(self.client, &self.stream()).await } else { Ok(None) }
+        self.client.host.until(|| is_known() || is_foreign() || self.end().is_some()).await;
+        if self.is_ours() { watermark(self.client, &self.stream()).await } else { Ok(None) }
     }
 
     /// Lets all shards of a closed stream read at full rate.
@@ -235,7 +239,11 @@ impl<'a> StreamReader<'a> {
     }
 
     /// Gives each shard to `each`, which reads it to its end. `start` counts only for a new position.
-    pub async fn run(&'a self, start: Start, each: impl AsyncFn(Shard<'a>) -> Result<()>) -> Result<StreamEnd> {
+    pub async fn run<E: From<Error>>(
+        &'a self,
+        start: Start,
+        each: impl AsyncFn(Shard<'a>) -> Result<(), E>,
+    ) -> Result<StreamEnd, E> {
         let host = &self.client.host;
         let mut work = FuturesUnordered::new();
         let mut running = BTreeSet::new();
@@ -243,7 +251,7 @@ impl<'a> StreamReader<'a> {
         loop {
             let listed = async {
                 host.sleep_until(listing_due_ms).await;
-                self.list().await.map(ReaderEvent::Listed)
+                self.list().await.map(ReaderEvent::Listed).map_err(E::from)
             };
             let ended = async {
                 match work.next().await {
@@ -254,9 +262,10 @@ impl<'a> StreamReader<'a> {
             let listing = match race(listed, ended).await? {
                 ReaderEvent::Listed(listing) => listing,
                 ReaderEvent::ShardEnded(id) => {
-                    assert!(running.remove(&id));
-                    let is_ours = self.state.borrow().is_ours == Some(true);
-                    listing_due_ms = if is_ours { 0 } else { listing_due_ms.min(host.now_ms() + LISTING_SOON_MS) };
+                    assert!(running.remove(&id), "only a shard that is being read can end");
+                    // Its children can begin now. AWS limits the listings, and our clusters do not.
+                    listing_due_ms =
+                        if self.is_ours() { 0 } else { listing_due_ms.min(host.now_ms() + LISTING_SOON_MS) };
                     continue;
                 }
             };
@@ -278,25 +287,24 @@ impl<'a> StreamReader<'a> {
     }
 
     async fn list(&self) -> Result<Listing> {
-        let mut call = json!({ "StreamArn": self.stream() });
+        let mut request = DescribeStream { stream_arn: self.stream(), ..DescribeStream::default() };
         let mut listing = Listing { began_ms: self.client.host.now_ms(), shards: Vec::new(), end: None };
         loop {
-            let mut page = match self.client.call(Operation::DescribeStream, &call).await {
+            let page = match self.client.send(&request).await {
                 Err(error) if error.is_not_found() => {
                     return Ok(Listing { shards: Vec::new(), end: Some(StreamEnd::Gone), ..listing });
                 }
-                response => response?["StreamDescription"].take(),
+                response => response?.stream_description,
             };
-            let shards = take_list(&mut page["Shards"]);
             // The status of the first page counts, because shards may be added between two pages.
-            if listing.shards.is_empty() && page["StreamStatus"] == "DISABLED" {
-                listing.end = Some(if shards.is_empty() { StreamEnd::Gone } else { StreamEnd::Closed });
+            if listing.shards.is_empty() && page.stream_status == "DISABLED" {
+                listing.end = Some(if page.shards.is_empty() { StreamEnd::Gone } else { StreamEnd::Closed });
             }
-            listing.shards.extend(shards);
-            if page["LastEvaluatedShardId"].is_null() {
+            listing.shards.extend(page.shards);
+            if page.last_evaluated_shard_id.is_none() {
                 return Ok(listing);
             }
-            call["ExclusiveStartShardId"] = page["LastEvaluatedShardId"].take();
+            request.exclusive_start_shard_id = page.last_evaluated_shard_id;
         }
     }
 

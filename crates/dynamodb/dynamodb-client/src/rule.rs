@@ -1,4 +1,6 @@
 //! The rules that the simulator can switch off, to show that its checkers notice.
+//!
+//! The list also has the rules of copies and triggers, because they share their host with the client.
 
 /// A rule of docs/internals/CONSUMERS.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,0 +1,158 @@
+//! The comparison of two table definitions.
+//!
+//! It only says what differs. `dynamo table apply`, a copy and the operator each decide which differences they mend,
+//! and in which order.
+
+use std::collections::BTreeMap;
+
+use super::{Definition, Index, Key, Throughput};
+
+/// A setting that differs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Changed<T> {
+    /// What the table has.
+    pub from: T,
+    /// What it should have.
+    pub to: T,
+}
+
+/// How a table differs from the wanted one. The default is no difference. Indexes keep the order of their definitions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(missing_docs, reason = "a field without a comment has the name of a setting of `Definition`")]
+pub struct Diff {
+    /// Only a new table can have another key.
+    pub key: Option<Changed<Key>>,
+    /// The table's indexes that are not wanted. An index that has to change its shape is both removed and added.
+    pub removed_indexes: Vec<Index>,
+    /// The wanted indexes that the table lacks.
+    pub added_indexes: Vec<Index>,
+    pub throughput: Option<Changed<Throughput>>,
+    /// For the indexes that stay, by their names.
+    pub index_throughputs: Vec<(String, Changed<Throughput>)>,
+    pub stream: Option<Changed<Option<String>>>,
+    pub ttl: Option<Changed<Option<String>>>,
+    pub recovery_days: Option<Changed<Option<u64>>>,
+    pub protected: Option<Changed<bool>>,
+    pub class: Option<Changed<String>>,
+    /// The keys of the tags that are not wanted.
+    pub removed_tags: Vec<String>,
+    /// The tags that are missing, or have another value.
+    pub set_tags: BTreeMap<String, String>,
+    pub removed_replicas: Vec<String>,
+    pub added_replicas: Vec<String>,
+}
+
+/// Compares a table with the definition that it should have.
+pub fn diff(current: &Definition, wanted: &Definition) -> Diff {
+    let mut diff = Diff {
+        key: changed(&current.key, &wanted.key),
+        throughput: changed(&current.throughput, &wanted.throughput),
+        stream: changed(&current.stream, &wanted.stream),
+        ttl: changed(&current.ttl, &wanted.ttl),
+        recovery_days: changed(&current.recovery_days, &wanted.recovery_days),
+        protected: changed(&current.protected, &wanted.protected),
+        class: changed(&current.class, &wanted.class),
+        ..Diff::default()
+    };
+
+    for index in &current.indexes {
+        if !wanted.indexes.iter().any(|other| other.is_like(index)) {
+            diff.removed_indexes.push(index.clone());
+        }
+    }
+    for index in &wanted.indexes {
+        let Some(existing) = current.indexes.iter().find(|other| other.is_like(index)) else {
+            diff.added_indexes.push(index.clone());
+            continue;
+        };
+        if let Some(throughput) = changed(&existing.throughput, &index.throughput) {
+            diff.index_throughputs.push((index.name.clone(), throughput));
+        }
+    }
+
+    diff.removed_tags = current.tags.keys().filter(|key| !wanted.tags.contains_key(*key)).cloned().collect();
+    diff.set_tags = wanted.tags.clone();
+    diff.set_tags.retain(|key, value| current.tags.get(key) != Some(value));
+
+    if let (Some(current), Some(wanted)) = (&current.replicas, &wanted.replicas) {
+        diff.removed_replicas = current.difference(wanted).cloned().collect();
+        diff.added_replicas = wanted.difference(current).cloned().collect();
+    }
+    diff
+}
+
+fn changed<T: PartialEq + Clone>(from: &T, to: &T) -> Option<Changed<T>> {
+    (from != to).then(|| Changed { from: from.clone(), to: to.clone() })
+}
+
+impl Diff {
+    /// Whether the local indexes differ. Only a new table can have other ones.
+    pub fn changes_local_indexes(&self) -> bool {
+        self.removed_indexes.iter().chain(&self.added_indexes).any(|index| !index.is_global)
+    }
+}
+
+/// A part of a definition for which some format has no words.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs, reason = "a variant without a comment has the name of a setting of `Definition`")]
+pub enum Setting {
+    GlobalIndexes,
+    LocalIndexes,
+    /// That the table is billed by capacity, and its units.
+    Provisioning,
+    /// The limits of a table that is billed by request.
+    Limits,
+    /// The units or the limits of the global indexes.
+    IndexThroughput,
+    Stream,
+    Ttl,
+    Recovery,
+    Protection,
+    Class,
+    Tags,
+}
+
+impl Definition {
+    /// Takes from the present table the settings that this definition's source can't state. Otherwise their absence
+    /// would switch them off.
+    pub fn inherit(&mut self, current: &Self, unstated: &[Setting]) {
+        let indexes = |is_global: bool| current.indexes.iter().filter(move |index| index.is_global == is_global);
+        for setting in unstated {
+            match setting {
+                Setting::GlobalIndexes => self.indexes.extend(indexes(true).cloned()),
+                Setting::LocalIndexes => self.indexes.extend(indexes(false).cloned()),
+                Setting::Provisioning => {
+                    // A source with limits does say that the table is billed by request.
+                    if current.throughput.is_provisioned() && self.throughput == Throughput::default() {
+                        self.throughput = current.throughput;
+                    }
+                }
+                Setting::Limits => {
+                    if !current.throughput.is_provisioned() && !self.throughput.is_provisioned() {
+                        self.throughput = current.throughput;
+                    }
+                }
+                Setting::IndexThroughput => self.inherit_index_throughput(current),
+                Setting::Stream => self.stream.clone_from(&current.stream),
+                Setting::Ttl => self.ttl.clone_from(&current.ttl),
+                Setting::Recovery => self.recovery_days = current.recovery_days,
+                Setting::Protection => self.protected = current.protected,
+                Setting::Class => self.class.clone_from(&current.class),
+                Setting::Tags => self.tags.clone_from(&current.tags),
+            }
+        }
+
+        // The billing mode may now come from one side, and an index from the other.
+        for index in self.indexes.iter_mut().filter(|index| index.is_global) {
+            index.throughput = index.throughput.billed_like(self.throughput);
+        }
+    }
+
+    fn inherit_index_throughput(&mut self, current: &Self) {
+        for index in self.indexes.iter_mut().filter(|index| index.is_global) {
+            if let Some(existing) = current.index(&index.name) {
+                index.throughput = existing.throughput;
+            }
+        }
+    }
+}

@@ -37,6 +37,8 @@ const WRITE_LIMIT: Limit = Limit { section: "WriteOnDemandThroughputSettings", m
 
 struct Replica {
     region: String,
+    /// Whether its name is a reference to `AWS::Region`, so that it is the own one in any region.
+    is_always_own: bool,
     /// Without the region. They are not evaluated yet, because only one replica's references need values.
     properties: Value,
 }
@@ -44,9 +46,9 @@ struct Replica {
 /// Adds the limits and the own replica's settings to the evaluated `settings`. If the user has named no region, it
 /// returns the regions whose settings it has passed over.
 pub fn add_replica(template: &Template, properties: &Value, settings: &mut Value) -> Result<Vec<String>, String> {
-    let replicas = read_replicas(template, properties)?;
-    for replica in &replicas {
-        add_unknown_members(template, replica, settings)?;
+    let mut replicas = read_replicas(template, properties)?;
+    for replica in &mut replicas {
+        move_unknown_members(template, replica, settings)?;
     }
     let own = choose(template, &replicas)?;
 
@@ -79,13 +81,17 @@ fn read_replicas(template: &Template, properties: &Value) -> Result<Vec<Replica>
     let mut replicas = Vec::new();
     for mut properties in template.objects_in(&properties["Replicas"], "Replicas")? {
         let region = properties.as_object_mut().and_then(|members| members.remove("Region")).unwrap_or_default();
-        replicas.push(Replica { region: text(&template.evaluate(&region)?).unwrap_or_default(), properties });
+        replicas.push(Replica {
+            is_always_own: region["Ref"] == REGION,
+            region: text(&template.evaluate(&region)?).unwrap_or_default(),
+            properties,
+        });
     }
     Ok(replicas)
 }
 
 /// Moves a policy or a misspelt setting to the table's settings, where it is refused.
-fn add_unknown_members(template: &Template, replica: &Replica, settings: &mut Value) -> Result<(), String> {
+fn move_unknown_members(template: &Template, replica: &mut Replica, settings: &mut Value) -> Result<(), String> {
     let is_known = |key: &str| OF_REPLICA.contains(&key) || OTHERS_OF_REPLICA.contains(&key);
     for (key, value) in members(&replica.properties).filter(|(key, _)| !is_known(key)) {
         let value = template.evaluate_property(key, value)?;
@@ -94,14 +100,19 @@ fn add_unknown_members(template: &Template, replica: &Replica, settings: &mut Va
             settings[key] = value;
         }
     }
+    if let Some(members) = replica.properties.as_object_mut() {
+        members.retain(|key, _| is_known(key));
+    }
     Ok(())
 }
 
 /// `None` if there is no replica.
 fn choose<'a>(template: &Template, replicas: &'a [Replica]) -> Result<Option<&'a Replica>, String> {
     let region = template.region()?;
-    if let Some(named) = replicas.iter().find(|replica| replica.region == region) {
-        return Ok(Some(named));
+    // The default region may also be the name of another replica.
+    let by_reference = replicas.iter().find(|replica| replica.is_always_own);
+    if let Some(own) = by_reference.or(replicas.iter().find(|replica| replica.region == region)) {
+        return Ok(Some(own));
     }
     if replicas.iter().all(|replica| replica.properties == replicas[0].properties) {
         return Ok(replicas.first());

@@ -275,6 +275,9 @@ Resources:
         assert_eq!(table.other_regions, ["eu-west-1"]);
     }
 
+    let twice = read(&[("t.yaml", &template("[{Region: us-east-1}, OWN]"))], &[]).unwrap();
+    assert_eq!(twice.tables[0].definition.recovery_days, Some(30));
+
     let abroad = template("[{Region: ap-south-1}, OTHER]");
     assert!(names(&[("t.yaml", &abroad)], &[]).ends_with("choose one with --param AWS::Region=NAME"));
     let chosen = read(&[("t.yaml", &abroad)], &[("AWS::Region", "eu-west-1")]).unwrap().tables.remove(0);

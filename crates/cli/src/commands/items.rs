@@ -55,8 +55,9 @@ impl Item {
         let bad = |why: String| Failure::usage(format!("nothing was written: {why}"));
         let names = self.table.key_names();
         let json = dynamo_text::decode(json).map_err(|why| bad(why.to_string()))?;
+        // Too few values are fine, because the item may have the others.
         if self.values.len() > names.len() {
-            return self.whole_key().map(drop);
+            self.whole_key()?;
         }
         let example =
             format!("give the item as one JSON object, as in '{{\"{}\": \"a\", \"city\": \"Oslo\"}}'", names[0]);
@@ -121,10 +122,10 @@ impl Item {
     }
 
     fn report(&self, verb: &str, key: &Value) -> Result<(), Failure> {
-        match self.output.json() {
-            true => output::line(format!("{{\"table\":{},\"key\":{}}}", json!(self.table.name()), self.shown(key))),
-            false => output::line(format!("{verb} {}", self.shown(key))),
+        if self.output.json() {
+            return output::line(format!("{{\"table\":{},\"key\":{}}}", json!(self.table.name()), self.shown(key)));
         }
+        output::line(format!("{verb} {}", self.shown(key)))
     }
 }
 

@@ -19,7 +19,7 @@ use super::region::status::span;
 use crate::{
     args, confirm,
     consumers::{self, HttpFunction, HttpTransport, Process, failure, wall_ms},
-    failure::Failure,
+    failure::{Exit, Failure},
     moment::time,
     output,
     progress::{Progress, counted},
@@ -41,6 +41,7 @@ with the same name stands by. docs/using/TRIGGERS.md has more.";
 
 /// How long one call to the cluster may take before another node is tried.
 const ATTEMPT: Duration = Duration::from_secs(4);
+const LETTERS_PER_PAGE: usize = 100;
 
 /// Posts the changes of a DynamoDB table to a URL, as AWS Lambda would get them
 #[derive(Debug, Args)]
@@ -248,7 +249,7 @@ impl Command {
             Ok(Box::new(HttpTransport { tables: api.clone(), streams: api, attempt: ATTEMPT }) as Box<dyn Transport>)
         };
         let stopping = Notify::new();
-        let told_twice = async {
+        let second_signal = async {
             stop.told().await;
             stopping.notify_one();
             // A supervisor may send SIGTERM both to the process and to its group.
@@ -256,7 +257,9 @@ impl Command {
         };
         tokio::select! {
             () = trigger.serve(connect, stopping.notified()) => Ok(()),
-            () = told_twice => Err(Failure::unavailable("stopped at once. The next process repeats the last records")),
+            () = second_signal => {
+                Err(Failure::unavailable("stopped at once. The next process repeats the last records"))
+            }
         }
     }
 
@@ -266,41 +269,56 @@ impl Command {
         let sent = store.redrive(&handler, self.lambda.batch_size.into(), |count| progress.add(count, 0)).await;
         let sent = sent.map_err(failure)?;
         progress.finish();
-        match self.output.json() {
-            true => output::document(&json!({ "sent": sent })),
-            false => output::line(format!("The handler has taken {}. None is left.", counted(sent, "dead letter"))),
+        if self.output.json() {
+            return output::document(&json!({ "sent": sent }));
         }
+        output::line(format!("The handler has taken {}. None is left.", counted(sent, "dead letter")))
     }
 
+    /// Exits with 1 while a trigger has a gap that the user has not accepted.
     fn show(&self, states: Vec<State>) -> Result<(), Failure> {
-        let document = |state: &State| {
-            json!({
-                "name": state.name,
-                "table": self.table,
-                "handler": state.handler,
-                "running": state.is_running(wall_ms()),
-                "reported": time(state.seen_ms),
-                "oldest_waiting_ms": state.waiting_ms(wall_ms()),
-                "delivered": state.delivered,
-                "dead_letters": state.dead_letters,
-                "problem": Some(&state.problem).filter(|why| !why.is_empty()),
-                "gap": state.gap.as_ref().map(|gap| json!({ "since": time(gap.since_ms), "cause": gap.why })),
-            })
-        };
+        if self.output.json() {
+            let triggers = Value::from_iter(states.iter().map(|state| self.document(state)));
+            output::document(&json!({ "triggers": triggers }))?;
+        } else if states.is_empty() {
+            output::line(format!("The table {} has no trigger.", self.table))?;
+        } else {
+            output::line(self.text(&states))?;
+        }
+        if states.iter().any(|state| state.gap.is_some()) { Err(Failure::Silent(Exit::NotFound)) } else { Ok(()) }
+    }
+
+    fn document(&self, state: &State) -> Value {
+        json!({
+            "name": state.name,
+            "table": self.table,
+            "handler": state.handler,
+            "running": state.is_running(wall_ms()),
+            "reported": time(state.seen_ms),
+            "oldest_waiting_ms": state.waiting_ms(wall_ms()),
+            "delivered": state.delivered,
+            "dead_letters": state.dead_letters,
+            "problem": Some(&state.problem).filter(|why| !why.is_empty()),
+            "gap": state.gap.as_ref().map(|gap| json!({ "since": time(gap.since_ms), "cause": gap.why })),
+        })
+    }
+
+    /// A row for each trigger, and then their problems and gaps.
+    fn text(&self, states: &[State]) -> String {
         let mut rows = Vec::new();
         let mut notes = String::new();
-        for state @ State { name, problem, .. } in &states {
-            let word = match state.is_running(wall_ms()) {
-                true if problem.is_empty() => "running",
-                true => "failing",
-                false => "stopped",
+        for state @ State { name, problem, .. } in states {
+            let status = if !state.is_running(wall_ms()) {
+                "stopped"
+            } else if problem.is_empty() {
+                "running"
+            } else {
+                notes += &format!("\n{}", inert(&format!("{name}: {problem}")));
+                "failing"
             };
             let [delivered, dead] = [state.delivered, state.dead_letters].map(|count| HumanCount(count).to_string());
-            let cells = [name, word, &span(state.waiting_ms(wall_ms())), &delivered, &dead, &state.handler];
+            let cells = [name, status, &span(state.waiting_ms(wall_ms())), &delivered, &dead, &state.handler];
             rows.push(cells.map(|cell| inert(cell).into_owned()).to_vec());
-            if word == "failing" {
-                notes += &format!("\n{}", inert(&format!("{name}: {problem}")));
-            }
             if let Some(Gap { why, since_ms }) = &state.gap {
                 let accept =
                     self.endpoint.command(&format!("trigger {} --table {} --accept-gap", inert(name), self.table));
@@ -309,22 +327,14 @@ impl Command {
             }
         }
         let header = ["TRIGGER", "STATE", "OLDEST WAITING", "DELIVERED", "DEAD LETTERS", "HANDLER"];
-        match self.output.json() {
-            true => output::document(&json!({ "triggers": Value::from_iter(states.iter().map(document)) }))?,
-            false if states.is_empty() => output::line(format!("The table {} has no trigger.", self.table))?,
-            false => output::line(output::trimmed(&output::table(&header, &header[2..5], rows)) + &notes)?,
-        }
-        match states.iter().any(|state| state.gap.is_some()) {
-            true => Err(Failure::Silent(crate::failure::Exit::NotFound)),
-            false => Ok(()),
-        }
+        output::trimmed(&output::table(&header, &header[2..5], rows)) + &notes
     }
 }
 
 async fn print_letters(store: &Store) -> Result<(), Failure> {
     let mut letters = Vec::new();
     loop {
-        letters = store.letters(letters.last(), 100).await.map_err(failure)?;
+        letters = store.letters(letters.last(), LETTERS_PER_PAGE).await.map_err(failure)?;
         for letter in &letters {
             output::line(inert(&format!(
                 r#"{{"why":{},"record":{}}}"#,

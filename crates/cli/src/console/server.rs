@@ -97,14 +97,14 @@ pub async fn listen(source: Source, port: Option<u16>) -> Result<(String, impl F
 /// The calls run here, because the client's futures for administration can't move between axum's threads. A write goes
 /// on if its page is closed.
 async fn answer_all(console: Console, mut queue: mpsc::Receiver<QueuedCall>) -> Infallible {
-    let response = async |(call, mut page): QueuedCall| {
+    let answer = async |(call, mut page): QueuedCall| {
         let only_reads = call.only_reads();
         tokio::select! {
             result = console.answer(call) => drop(page.send(result)),
             () = page.closed(), if only_reads => {}
         }
     };
-    stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(CALLS_MAX, &response).await;
+    stream::poll_fn(|context| queue.poll_recv(context)).for_each_concurrent(CALLS_MAX, &answer).await;
     unreachable!("axum goes on after each error")
 }
 
@@ -148,8 +148,9 @@ fn file(name: &str) -> Response {
 
 impl Server {
     async fn call(&self, request: Request) -> Response {
-        let shown = request.headers().get(header::AUTHORIZATION).and_then(|value| dynamo_tls::bearer(value.as_bytes()));
-        if shown.is_none_or(|token| !self.tokens.have(&Token::of(token))) {
+        let bearer =
+            request.headers().get(header::AUTHORIZATION).and_then(|value| dynamo_tls::bearer(value.as_bytes()));
+        if bearer.is_none_or(|token| !self.tokens.have(&Token::of(token))) {
             let why = "this page lacks the console's token, which is new at each start: open the whole URL that the \
                 console has printed";
             return refusal(StatusCode::UNAUTHORIZED, why);

@@ -32,11 +32,9 @@ pub struct HttpFunction {
 impl HttpFunction {
     /// `timeout` is that of a whole call.
     pub fn new(url: Url, headers: Option<PathBuf>, timeout: Duration) -> Result<Self, Failure> {
-        headers
-            .as_deref()
-            .map(read_headers)
-            .transpose()
-            .map_err(|why| Failure::usage(format!("{why}. Nothing was sent")))?;
+        if let Some(folder) = &headers {
+            read_headers(folder).map_err(|why| Failure::usage(format!("{why}. Nothing was sent")))?;
+        }
         // A connection that the handler closes for idleness would cost a batch an attempt.
         let builder = Client::builder().no_proxy().redirect(Policy::none()).pool_idle_timeout(Duration::from_secs(1));
         let builder = builder.connect_timeout(Duration::from_secs(5).min(timeout / 2));

@@ -38,14 +38,27 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// The nodes of one cluster. Clones share their connections.
 #[derive(Clone)]
 pub struct Api {
-    /// As they were given, and as they are called.
-    urls: Vec<(Url, Url)>,
-    /// The one that has answered last.
+    nodes: Vec<NodeUrl>,
+    /// The number of the node that has answered last.
     preferred: Arc<AtomicUsize>,
     client: Client,
     signer: Arc<Signer>,
     /// Whether it is an end of a copy, which may be any server.
     is_any_server: bool,
+}
+
+#[derive(Clone)]
+struct NodeUrl {
+    /// For messages.
+    given: Url,
+    /// It may have the name in the node's certificate in the place of an address.
+    called: Url,
+}
+
+impl NodeUrl {
+    fn new(url: &Url) -> Self {
+        Self { given: url.clone(), called: url.clone() }
+    }
 }
 
 /// Why a call has failed. As a [`Failure`], it gets an exit code and the advice for our own clusters.
@@ -147,48 +160,54 @@ impl Api {
         if is_plain || !trusted.is_empty() {
             builder = builder.tls_certs_only(trusted);
         }
-        // For a forwarded port, the URL gets the name that the certificate has.
-        let name = variable("DYNAMO_DYNAMODB_SERVER_NAME").or_else(|| tls?.server_name.clone()).filter(|_| !is_plain);
-        let mut urls = Vec::from_iter(urls.iter().map(|url| (url.clone(), url.clone())));
-        let mut addresses = Vec::new();
-        for (_, url) in urls.iter_mut().filter(|_| name.is_some()) {
-            let address = url.host_str().and_then(|host| host.trim_matches(['[', ']']).parse::<IpAddr>().ok());
-            addresses
-                .extend(address.filter(|_| url.set_host(name.as_deref()).is_ok()).map(|ip| SocketAddr::new(ip, 0)));
+
+        // For a forwarded port, the URL gets the name that the certificate has, and that name resolves to the address.
+        let mut nodes = Vec::from_iter(urls.iter().map(NodeUrl::new));
+        let server_name = variable("DYNAMO_DYNAMODB_SERVER_NAME").or_else(|| tls?.server_name.clone());
+        if let Some(name) = server_name
+            && !is_plain
+        {
+            let mut addresses = Vec::new();
+            for node in &mut nodes {
+                if let Some(address) = address_in(&node.given)
+                    && node.called.set_host(Some(&name)).is_ok()
+                {
+                    addresses.push(SocketAddr::new(address, 0));
+                }
+            }
+            if !addresses.is_empty() {
+                builder = builder.resolve_to_addrs(&name, &addresses);
+            }
         }
-        if let Some(name) = name.filter(|_| !addresses.is_empty()) {
-            builder = builder.resolve_to_addrs(&name, &addresses);
-        }
+
         let certificate =
             tls.and_then(|files| files.certificate.as_ref()).map(|(certificate, _)| certificate.as_path());
-        Self::with(urls, builder, Arc::new(Signer::for_cluster(certificate)))
+        Self::with(nodes, builder, Arc::new(Signer::for_cluster(certificate)))
     }
 
     /// A client of any server, which signs as AWS's tools do. It trusts `ca` beside the system's authorities.
     pub fn of_any(urls: &[Url], ca: Option<PathBuf>, signer: Arc<Signer>) -> Result<Self, Failure> {
-        let builder = match urls.iter().all(|url| url.scheme() == "http") {
-            true => builder().tls_certs_only([]),
-            false => builder().tls_certs_merge(authorities(ca)?),
-        };
+        let is_plain = urls.iter().all(|url| url.scheme() == "http");
+        let builder = if is_plain { builder().tls_certs_only([]) } else { builder().tls_certs_merge(authorities(ca)?) };
         let builder = if urls.iter().any(is_loopback) { builder.no_proxy() } else { builder };
-        let urls = urls.iter().map(|url| (url.clone(), url.clone())).collect();
-        Ok(Self { is_any_server: true, ..Self::with(urls, builder, signer)? })
+        let nodes = urls.iter().map(NodeUrl::new).collect();
+        Ok(Self { is_any_server: true, ..Self::with(nodes, builder, signer)? })
     }
 
-    fn with(urls: Vec<(Url, Url)>, builder: ClientBuilder, signer: Arc<Signer>) -> Result<Self, Failure> {
+    fn with(nodes: Vec<NodeUrl>, builder: ClientBuilder, signer: Arc<Signer>) -> Result<Self, Failure> {
         let no_tls = |error| Failure::usage(format!("can't use TLS: {}. Set AWS_CA_BUNDLE", cause(&error)));
         let client = builder.build().map_err(no_tls)?;
-        Ok(Self { urls, preferred: Arc::default(), client, signer, is_any_server: false })
+        Ok(Self { nodes, preferred: Arc::default(), client, signer, is_any_server: false })
     }
 
     /// Its URLs, as they were given.
     pub fn urls(&self) -> impl Iterator<Item = &Url> {
-        self.urls.iter().map(|(given, _)| given)
+        self.nodes.iter().map(|node| &node.given)
     }
 
     /// Whether a DynamoDB API answers at the first URL. The request has no credentials.
     pub async fn is_there(&self) -> bool {
-        let response = self.client.get(self.urls[0].1.clone()).send().await;
+        let response = self.client.get(self.nodes[0].called.clone()).send().await;
         response.is_ok_and(|response| response.headers().contains_key("x-amzn-requestid"))
     }
 
@@ -240,7 +259,10 @@ impl Api {
         let node = self.preferred.load(Ordering::Relaxed);
         let Ok(exchanged) = tokio::time::timeout(limit, self.exchange(None, operation, parameters)).await else {
             self.preferred.store(node + 1, Ordering::Relaxed);
-            return Err(Error::Unavailable(format!("{} does not answer in time", self.urls[node % self.urls.len()].0)));
+            return Err(Error::Unavailable(format!(
+                "{} does not answer in time",
+                self.nodes[node % self.nodes.len()].given
+            )));
         };
         let (_, response) = exchanged?;
         if response.status >= 500 {
@@ -249,7 +271,7 @@ impl Api {
         Ok(response)
     }
 
-    /// Also returns the URL that has answered.
+    /// Tries the nodes one after the other, while that is safe. Also returns the URL that has answered.
     async fn exchange(
         &self,
         node: Option<usize>,
@@ -260,8 +282,8 @@ impl Api {
         let body = Bytes::from(serde_json::to_vec(parameters).expect("JSON can be written"));
         let first = node.unwrap_or(self.preferred.load(Ordering::Relaxed));
         let mut failure = Error::Usage(super::find::UNKNOWN.to_owned());
-        for at in (0..self.urls.len()).map(|step| (first + step) % self.urls.len()) {
-            let (given, url) = &self.urls[at];
+        for at in (0..self.nodes.len()).map(|step| (first + step) % self.nodes.len()) {
+            let NodeUrl { given, called: url } = &self.nodes[at];
             let request = self.signer.request(&self.client, url, &target, &body).await.map_err(unsent)?;
             let exchange = async {
                 let response = request.send().await?;
@@ -283,6 +305,7 @@ impl Api {
                         break;
                     }
                 }
+                // The call has changed nothing, so the next node may get it.
                 Err(error) if error.is_connect() || only_reads(operation, parameters) => {
                     let advice = "nothing was written; check that the nodes run, and for TLS set AWS_CA_BUNDLE";
                     failure = Error::Unavailable(format!("{given} does not answer ({}): {advice}", cause(&error)));
@@ -304,9 +327,13 @@ fn builder() -> ClientBuilder {
     builder.connect_timeout(Duration::from_secs(10)).timeout(Duration::from_secs(30))
 }
 
+/// The host of a URL, if that is an IP address.
+fn address_in(url: &Url) -> Option<IpAddr> {
+    url.host_str()?.trim_matches(['[', ']']).parse().ok()
+}
+
 fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    url.host_str() == Some("localhost") || address_in(url).is_some_and(|address| address.is_loopback())
 }
 
 fn variable(name: &str) -> Option<String> {

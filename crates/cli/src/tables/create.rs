@@ -59,8 +59,8 @@ pub async fn compare<'a>(api: &Api, tables: &'a [TableDefinition]) -> Result<Com
             )));
         }
         for change in changes::between(api, found, table).await? {
-            let cure = if change.calls.is_empty() { "Only a new table can" } else { "`dynamo table apply` would" };
-            comparison.differences.push(format!("the table {name} exists, and differs. {cure} {}", change.sentence));
+            let remedy = if change.calls.is_empty() { "Only a new table can" } else { "`dynamo table apply` would" };
+            comparison.differences.push(format!("the table {name} exists, and differs. {remedy} {}", change.sentence));
         }
     }
     Ok(comparison)
@@ -102,10 +102,9 @@ pub async fn check_items(table: &TableDefinition, progress: &Progress) -> Result
 pub async fn fill(api: &Api, table: &TableDefinition, progress: &Progress) -> Result<(), Failure> {
     let import = Import::of_seed(table.items.clone(), Some(Name::Table(table.name.clone())));
     let unfinished = format!("The table {} lacks some of its items: delete it, and create it again", table.name);
-    seed(&import, &ApiStore::new(api.clone(), TIMEOUT, progress), progress)
-        .await
-        .map(drop)
-        .map_err(|failure| failure.and(&unfinished))
+    let store = ApiStore::new(api.clone(), TIMEOUT, progress);
+    seed(&import, &store, progress).await.map_err(|failure| failure.and(&unfinished))?;
+    Ok(())
 }
 
 /// Runs the import of a seed, which has to take each item. Returns where they went, and their number.

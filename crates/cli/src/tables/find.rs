@@ -19,7 +19,7 @@ pub const TO_USE_THE_KEY: &str = "To use the key, give the URL of the DynamoDB A
 /// A command knows this many nodes, so that it gets past a lost one.
 pub const NODES: usize = 3;
 /// How long to wait for a response without which the command can go on.
-const GLANCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Which cluster to ask, for a command that may use the DynamoDB API.
 #[derive(Debug, Clone, Args)]
@@ -75,13 +75,18 @@ impl ApiEndpoint {
         let Some(url) = given.and_then(|text| url(text).ok()).filter(|url| url.path() != "/") else { return Ok(None) };
         let mut cluster = self.cluster.clone();
         cluster.endpoint = url.host_str().zip(url.port_or_known_default()).map(|(host, port)| format!("{host}:{port}"));
-        let url = self.dynamodb_endpoint.clone().filter(|_| is_flag()).unwrap_or(url);
+        let url = self.flag().cloned().unwrap_or(url);
         Api::new(&[url], cluster.config()?.tls.as_ref()).map(Some)
     }
 
     /// Whether the user has named only the API's URL. A local cluster would be another one.
     pub fn is_only_api(&self) -> bool {
-        self.dynamodb_endpoint.is_some() && is_flag() && !self.cluster.is_given()
+        self.flag().is_some() && !self.cluster.is_given()
+    }
+
+    /// The URL, if the flag has given it and not the variable.
+    fn flag(&self) -> Option<&Url> {
+        if is_flag() { self.dynamodb_endpoint.as_ref() } else { None }
     }
 
     /// The given URL, or else those of up to so many nodes of the client's cluster.
@@ -95,8 +100,7 @@ impl ApiEndpoint {
 
     /// As [`args::Endpoint::command`].
     pub fn command(&self, command: &str) -> String {
-        let flag =
-            self.dynamodb_endpoint.as_ref().filter(|_| is_flag()).map(|url| format!(" --dynamodb-endpoint {url}"));
+        let flag = self.flag().map(|url| format!(" --dynamodb-endpoint {url}"));
         self.cluster.command(command) + &flag.unwrap_or_default()
     }
 }
@@ -117,7 +121,8 @@ pub fn note_unused_key(advice: &str) {
 async fn urls_of(client: &Client, nodes: usize) -> Result<Vec<Url>, Failure> {
     let status = client.status().await?;
     let others = status.nodes.iter().filter(|node| node.state == "up" && node.name != status.asked);
-    let others = join_all(others.take(nodes - 1).map(|node| timeout(GLANCE, client.status_at(&node.client_address))));
+    let others =
+        join_all(others.take(nodes - 1).map(|node| timeout(PROBE_TIMEOUT, client.status_at(&node.client_address))));
     let others = others.await.into_iter().flatten().flatten().map(|status| status.dynamodb_url);
     Ok([status.dynamodb_url.clone()].into_iter().chain(others).filter_map(|text| url(&text).ok()).collect())
 }
@@ -136,21 +141,23 @@ pub async fn api_port(config: &Config) -> Option<ApiPort> {
     let [address] = &config.endpoints[..] else { return None };
     if let Some(tls) = &config.tls {
         // Only the clients' port takes certificates and tokens.
-        let url = url(&format!("https://{address}"))
-            .ok()
-            .filter(|_| config.wants_tls && tls.certificate.is_none() && tls.token.is_none())?;
+        if !config.wants_tls || tls.certificate.is_some() || tls.token.is_some() {
+            return None;
+        }
+        let url = url(&format!("https://{address}")).ok()?;
         let is_api = Api::new(std::slice::from_ref(&url), Some(tls)).ok()?.is_there().await;
         return is_api.then_some(ApiPort { url, endpoint: None });
     }
     if config.wants_tls {
         return Some(ApiPort { url: url(&format!("https://{address}")).ok()?, endpoint: None });
     }
-    let builder = reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(GLANCE);
+    let builder =
+        reqwest::Client::builder().no_proxy().redirect(Policy::none()).tls_certs_only([]).timeout(PROBE_TIMEOUT);
     let url = url(address).ok()?;
     let response = builder.build().ok()?.get(url.clone()).send().await.ok()?;
-    let is_near = response.remote_addr().is_some_and(|node| node.ip().is_loopback());
+    let is_on_loopback = response.remote_addr().is_some_and(|node| node.ip().is_loopback());
     let named = response.headers().get(dynamo_wire::ENDPOINT_HEADER).and_then(|address| address.to_str().ok());
-    let endpoint = named.filter(|address| is_near && address.starts_with("127.0.0.1:")).map(str::to_owned);
+    let endpoint = named.filter(|address| is_on_loopback && address.starts_with("127.0.0.1:")).map(str::to_owned);
     response.headers().contains_key("x-amzn-requestid").then_some(ApiPort { url, endpoint })
 }
 

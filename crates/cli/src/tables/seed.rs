@@ -46,7 +46,11 @@ impl SeedFlags {
     /// Reads the definitions, so that a bad one starts no node. `None` if there are no seeds.
     pub fn read(&self) -> Result<Option<Seeds>, Failure> {
         let with_table = |path: &Path| {
-            let (table, file) = path.to_str().filter(|_| !path.exists())?.split_once('=')?;
+            // A file's own name may have an equals sign.
+            if path.exists() {
+                return None;
+            }
+            let (table, file) = path.to_str()?.split_once('=')?;
             Some((table.to_owned(), PathBuf::from(file)))
         };
         let paths = Vec::from_iter(self.seeds.iter().filter(|path| with_table(path).is_none()).cloned());
@@ -54,7 +58,9 @@ impl SeedFlags {
         if let Some(why) = definitions.tables.iter().find_map(|table| table.bad_item.as_ref()) {
             return Err(Failure::usage(format!("nothing was started: {why}")));
         }
-        definitions.notes.iter().for_each(|note| dynamo_output::errln!("note: {}", dynamo_text::inert(note)));
+        for note in &definitions.notes {
+            dynamo_output::errln!("note: {}", dynamo_text::inert(note));
+        }
         let named = Vec::from_iter(self.seeds.iter().filter_map(|path| with_table(path)));
         if !self.seeds.is_empty() && definitions.tables.is_empty() && definitions.others.is_empty() && named.is_empty()
         {
@@ -120,7 +126,7 @@ impl Seeds {
             tables
                 .iter()
                 .find(|name| given == name.as_str())
-                .or_else(|| tables.iter().find(|its| is_meant(its)))
+                .or_else(|| tables.iter().find(|name| is_meant(name)))
                 .or_else(by_resource)
         };
         let advice = |path: &Path| match tables {
@@ -138,7 +144,8 @@ impl Seeds {
                 imports.push(import);
                 continue;
             }
-            let table = path.file_prefix().and_then(find).or(tables.first().filter(|_| tables.len() == 1));
+            let only_table = if let [only] = tables { Some(only) } else { None };
+            let table = path.file_prefix().and_then(find).or(only_table);
             let unclear = || {
                 Failure::usage(format!(
                     "{} defines no table, and names none for its items. {}",

@@ -8,7 +8,7 @@ use reqwest::Url;
 use super::{api::Api, aws_hosts::AwsHosts, find, signer::Signer};
 use crate::failure::Failure;
 
-/// The place that stands for the endpoints which AWS's tools would use.
+/// The word that stands for the endpoints which AWS's tools would use.
 const AWS: &str = "aws";
 
 /// What the user says about a server.
@@ -16,7 +16,7 @@ pub struct ServerFlags<'a> {
     /// `--from` or `--to`, for messages.
     pub flag: &'a str,
     /// `aws`, or URLs with commas.
-    pub place: &'a str,
+    pub address: &'a str,
     pub profile: Option<&'a str>,
     pub region: Option<&'a str>,
     pub streams: Option<&'a str>,
@@ -35,7 +35,7 @@ impl ServerFlags<'_> {
     /// Makes no connection yet.
     pub fn open(&self) -> Result<Server, Failure> {
         let profile = AwsProfile::read(self.profile)?;
-        let given = match self.place {
+        let given = match self.address {
             AWS => self.configured(&profile, "DYNAMODB", "tables")?,
             list => Some(self.urls(list)?),
         };
@@ -54,7 +54,7 @@ impl ServerFlags<'_> {
         };
         let streams = self.streams(&profile, hosts.as_ref())?.unwrap_or_else(|| tables.clone());
 
-        let is_aws = self.place == AWS || hosts.is_some();
+        let is_aws = self.address == AWS || hosts.is_some();
         // With a profile for this very end, the user says that it needs keys.
         let audience = if is_aws || self.profile.is_some() { Audience::ServerWithKeys } else { Audience::AnyServer };
         let lookup = Lookup { audience, path: None, profile: Some(&profile), region: &region, authorities: None };
@@ -68,7 +68,7 @@ impl ServerFlags<'_> {
         if let Some(list) = self.streams {
             return self.urls(list).map(Some);
         }
-        if self.place == AWS
+        if self.address == AWS
             && let Some(urls) = self.configured(profile, "DYNAMODB_STREAMS", "streams")?
         {
             return Ok(Some(urls));

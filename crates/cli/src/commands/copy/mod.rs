@@ -34,6 +34,7 @@ use crate::{
 
 /// The way back's folder has the name of the move's, and this.
 const BACK_SUFFIX: &str = "-back";
+const PROGRESS_PAUSE: Duration = Duration::from_millis(100);
 const UNTOUCHED: &str = "Nothing was changed";
 
 const EXAMPLES: &str = "\
@@ -158,7 +159,8 @@ enum Ending {
 fn table(text: &str) -> Result<TableNames, &'static str> {
     let (source, target) = text.split_once('=').unwrap_or((text, text));
     let is_name = |name: &str| {
-        (3..=255).contains(&name.len()) && name.chars().all(|sign| sign.is_ascii_alphanumeric() || "_.-".contains(sign))
+        (3..=255).contains(&name.len())
+            && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_.-".contains(letter))
     };
     let names = TableNames { source: source.to_owned(), target: target.to_owned() };
     (is_name(source) && is_name(target)).then_some(names).ok_or("a table's name has 3 to 255 letters, digits, _ . or -")
@@ -170,9 +172,13 @@ fn since_ms(text: &str) -> Result<u64, String> {
 }
 
 /// The flags of an end as arguments, for the role that it has in the way back.
-fn words(flags: &ServerFlags<'_>, role: Role) -> String {
-    let texts =
-        [("", Some(flags.place)), ("-profile", flags.profile), ("-region", flags.region), ("-streams", flags.streams)];
+fn arguments(flags: &ServerFlags<'_>, role: Role) -> String {
+    let texts = [
+        ("", Some(flags.address)),
+        ("-profile", flags.profile),
+        ("-region", flags.region),
+        ("-streams", flags.streams),
+    ];
     let texts = texts.into_iter().map(|(name, text)| (name, text.map(hints::word)));
     let all = texts.chain([("-ca", flags.ca.map(hints::word))]);
     all.filter_map(|(name, word)| Some(format!(" {}{name} {}", role.flag(), word?))).collect()
@@ -237,13 +243,13 @@ impl Command {
 
     /// What a failure means for the data.
     fn advice(&self, is_finished: bool) -> &'static str {
-        match self.finish {
-            _ if is_finished => "No item was changed",
-            true => {
-                "The cut is not made, and no copy follows now. The same command resumes. If no writer has run \
-                 meanwhile, --still-stopped keeps what was proven"
-            }
-            false => "The target is not complete. The same command resumes",
+        if is_finished {
+            "No item was changed"
+        } else if self.finish {
+            "The cut is not made, and no copy follows now. The same command resumes. If no writer has run meanwhile, \
+             --still-stopped keeps what was proven"
+        } else {
+            "The target is not complete. The same command resumes"
         }
     }
 
@@ -275,7 +281,7 @@ impl Command {
         match role {
             Role::Source => ServerFlags {
                 flag: role.flag(),
-                place: &self.from,
+                address: &self.from,
                 profile: ends.from_profile.as_deref(),
                 region: ends.from_region.as_deref(),
                 streams: ends.from_streams.as_deref(),
@@ -283,7 +289,7 @@ impl Command {
             },
             Role::Target => ServerFlags {
                 flag: role.flag(),
-                place: &self.to,
+                address: &self.to,
                 profile: ends.to_profile.as_deref(),
                 region: ends.to_region.as_deref(),
                 streams: ends.to_streams.as_deref(),
@@ -304,7 +310,7 @@ impl Command {
         Ok(End::new(role, client, is_aws, self.read_units.filter(|_| role == Role::Source)))
     }
 
-    /// Looks at both ends, and asks the user what has to be asked.
+    /// Inspects both ends, and asks the user what has to be asked.
     async fn plan(&self, run: &Run, folder: &StateFolder) -> Result<Vec<Plan>, Failure> {
         let forward = self.forward_folder(folder).await.map_err(|failure| failure.and(UNTOUCHED))?;
         let plans = run.plan(&self.tables, forward.as_ref().map(|folder| folder as &dyn Folder)).await;
@@ -342,20 +348,21 @@ impl Command {
     /// Shows how far the tables are. Returns when another process wants to finish.
     async fn show(&self, copy: &Move<'_>, folder: &StateFolder, progress: &Progress) -> Result<(), Failure> {
         let mut pace = Pace::default();
-        let mut is_told = false;
+        let mut is_announced = false;
         while !folder.is_wanted() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            progress.describe(match copy.is_finished() {
-                true => "looking for writes after the cut".to_owned(),
-                false => Vec::from_iter(copy.tables.iter().map(report::progress)).join("; "),
-            });
+            tokio::time::sleep(PROGRESS_PAUSE).await;
+            if copy.is_finished() {
+                progress.describe("looking for writes after the cut".to_owned());
+            } else {
+                progress.describe(Vec::from_iter(copy.tables.iter().map(report::progress)).join("; "));
+            }
             if self.follow && self.output.json() && pace.is_due() {
                 // A script may kill the copy because of what it reads.
                 copy.save().map_err(failure)?;
                 report::document(&copy.tables, false)?;
             }
-            if self.follow && !is_told && copy.tables.iter().all(|table| table.phase() == Phase::Following) {
-                is_told = true;
+            if self.follow && !is_announced && copy.tables.iter().all(|table| table.phase() == Phase::Following) {
+                is_announced = true;
                 progress.note(
                     "Both sides are equal, and the changes follow. To cut over, stop the writers, and run this command \
                      with --finish instead of --follow.",
@@ -379,8 +386,8 @@ impl Command {
             command +=
                 &if source == target { format!(" --table {source}") } else { format!(" --table {target}={source}") };
         }
-        command += &words(&self.flags(Role::Target), Role::Source);
-        command += &words(&self.flags(Role::Source), Role::Target);
+        command += &arguments(&self.flags(Role::Target), Role::Source);
+        command += &arguments(&self.flags(Role::Source), Role::Target);
         let mut folder = self.state.components().as_path().as_os_str().to_owned();
         command += &format!(" --back-from {}", hints::word(&folder));
         if self.cut.keep_definition {

@@ -17,9 +17,12 @@ fn phase(table: &TableCopy<'_>) -> &'static str {
 
 pub fn progress(table: &TableCopy<'_>) -> String {
     let expected = table.expected_items;
-    let of_expected = |items| match items < expected {
-        true => format!("{} of about {}", HumanCount(items), counted(expected, "item")),
-        false => counted(items, "item"),
+    let of_expected = |items| {
+        if items < expected {
+            format!("{} of about {}", HumanCount(items), counted(expected, "item"))
+        } else {
+            counted(items, "item")
+        }
     };
     let lag = table.lag_ms().map(|ms| format!(", {:.1} s behind", ms as f64 / 1000.0)).unwrap_or_default();
     let amount = match table.phase() {
@@ -117,7 +120,7 @@ fn cut_of(name: &str, state: &TableState) -> String {
         Proof::Silence => "none",
     };
     let triggers = match &state.trigger_start {
-        Some(place) => format!("start them with --start-after {place}"),
+        Some(watermark) => format!("start them with --start-after {watermark}"),
         None => "create new ones at LATEST, and wait until they read before the application writes".to_owned(),
     };
     format!(

@@ -54,20 +54,27 @@ pub struct Remove {
     endpoint: ApiEndpoint,
 }
 
-/// Waits while a replica has the status `passing`. Returns the table's regions then, unless it has no other one.
-async fn outlast(records: &Records, name: &str, region: &str, passing: &str) -> Result<Option<TableRegions>, Failure> {
+/// Waits while a replica has the status `transitional`. Returns the table's regions then, unless it has no other one.
+async fn wait_while(
+    records: &Records,
+    name: &str,
+    region: &str,
+    transitional: &str,
+) -> Result<Option<TableRegions>, Failure> {
     let judge = |status: &RegionStatus| {
         let Some(table) = status.table(name) else { return Ok(ControlFlow::Break(None)) };
         if let Some(split) = table.split {
             return Err(Failure::unavailable(split.explain(name)));
         }
-        if table.regions.get(region).is_none_or(|now| now != passing) {
+        if table.regions.get(region).is_none_or(|now| now != transitional) {
             return Ok(ControlFlow::Break(Some(table.clone())));
         }
         let progress = match status.flow(name, region).filter(|flow| flow.state != FlowState::Sending) {
             Some(flow) if let Some(why) = &flow.problem => format!("{}, {why}", state(flow)),
             Some(flow) => state(flow),
-            None if passing == "DELETING" => "it sends its last writes. See `dynamo region status` there".to_owned(),
+            None if transitional == "DELETING" => {
+                "it sends its last writes. See `dynamo region status` there".to_owned()
+            }
             None => "it opens when it has all copies. See `dynamo region status` there".to_owned(),
         };
         Ok(ControlFlow::Continue(waiting::obstacle_or(status, table, format!("{name} in {region}: {progress}"))))
@@ -85,7 +92,7 @@ impl Add {
                 "{table} is being copied to {region}. `dynamo region status` shows how far it is."
             ));
         }
-        match outlast(&records, table, region, "CREATING").await? {
+        match wait_while(&records, table, region, "CREATING").await? {
             Some(now) if now.regions.get(region).is_some_and(|status| status == "ACTIVE") => {
                 dynamo_output::errln!(
                     "note: recovery, deletion protection and tags are not copied. Set them in {region}"
@@ -120,13 +127,15 @@ impl Remove {
     pub async fn run(self) -> Result<(), Failure> {
         let region = &self.region;
         let records = connect(&self.endpoint.cluster).await?;
-        if let Some(table) = self.table.as_ref().filter(|_| !self.force) {
+        if let Some(table) = &self.table
+            && !self.force
+        {
             confirm::ask(&format!("{region} stops serving {table}, and deletes its copy. Go on?"), self.yes)?;
             self.endpoint.api().await?.send(&UpdateTable::delete_replica(table, region)).await?;
             if self.no_wait {
                 return output::line(format!("{region} is leaving {table}"));
             }
-            outlast(&records, table, region, "DELETING").await?;
+            wait_while(&records, table, region, "DELETING").await?;
             return output::line(format!("{region} has left {table}"));
         }
         let status = describe(&records).await?;
@@ -141,7 +150,9 @@ impl Remove {
         if names.is_empty() {
             return Err(Failure::usage(format!("no such table has the region {region}: nothing was changed")));
         }
-        tables.for_each(|table| dynamo_output::errln!("note: {}", loss(&status, table, region)));
+        for table in tables {
+            dynamo_output::errln!("note: {}", loss(&status, table, region));
+        }
         let question =
             format!("The writes of {region} to {} that have not arrived yet never will. Remove it?", names.join(", "));
         confirm::ask(&question, self.yes)?;

@@ -129,12 +129,10 @@ fn chosen<'a>(status: &'a RegionStatus, name: Option<&str>) -> Result<Vec<&'a Ta
 
 /// Fails unless the replicator reports.
 fn check_replicator(status: &RegionStatus) -> Result<(), Failure> {
-    match status.site.as_ref().is_some_and(|site| site.is_alive(status.now_ms)) {
-        true => Ok(()),
-        false => Err(Failure::unavailable(
-            "this region's replicator does not report: start it. The cluster keeps the writes for it",
-        )),
+    if status.site.as_ref().is_some_and(|site| site.is_alive(status.now_ms)) {
+        return Ok(());
     }
+    Err(Failure::unavailable("this region's replicator does not report: start it. The cluster keeps the writes for it"))
 }
 
 #[cfg(test)]

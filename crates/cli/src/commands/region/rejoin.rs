@@ -105,10 +105,10 @@ fn filled(status: &RegionStatus, name: &str) -> Result<ControlFlow<TableRegions,
     if let Some(split) = &table.split {
         return Err(Failure::unavailable(split.explain(name)));
     }
-    Ok(match table.regions.get(status.region()).is_some_and(|own| own == "CREATING") {
-        true => ControlFlow::Continue(waiting::obstacle_or(status, table, waiting::incoming(table))),
-        false => ControlFlow::Break(table.clone()),
-    })
+    if table.regions.get(status.region()).is_some_and(|own| own == "CREATING") {
+        return Ok(ControlFlow::Continue(waiting::obstacle_or(status, table, waiting::incoming(table))));
+    }
+    Ok(ControlFlow::Break(table.clone()))
 }
 
 impl Rejoin {
@@ -149,7 +149,7 @@ impl Rejoin {
         let mut failures = Vec::new();
         for (name, begun) in begun {
             let finished = async {
-                begun.map(drop)?;
+                begun?;
                 self.finish(&records, name, status.region(), &progress).await
             };
             match finished.await {
@@ -162,7 +162,10 @@ impl Rejoin {
             output::document(&json!({ "tables": documents }))?;
         }
         let last = failures.pop();
-        failures.iter().for_each(|failure| dynamo_output::errln!("error: {}", failure.message()));
+        // The caller prints the last one, and exits with its code.
+        for failure in &failures {
+            dynamo_output::errln!("error: {}", failure.message());
+        }
         last.map_or(Ok(()), Err)
     }
 
@@ -170,24 +173,26 @@ impl Rejoin {
     async fn finish(&self, records: &Records, name: &str, own: &str, progress: &Progress) -> Result<Value, Failure> {
         let table = waiting::until(records, |status| filled(status, name)).await?;
         let others = Vec::from_iter(table.others(own).map(String::as_str));
-        self.tell(match others.is_empty() {
-            true => format!("{name} serves, without other regions."),
-            false => format!("{name} has rejoined {}, and serves.", others.join(", ")),
-        })?;
+        if others.is_empty() {
+            self.print(format!("{name} serves, without other regions."))?;
+        } else {
+            self.print(format!("{name} has rejoined {}, and serves.", others.join(", ")))?;
+        }
         let mut saved = Vec::new();
         for &former in &table.former {
             let files = saving::save(records, name, former, &self.save, progress).await;
             let files = files.map_err(|why| why.and("The former copy stays in the cluster: run this command again"))?;
-            self.tell(self.summary(name, &files))?;
+            self.print(self.summary(name, &files))?;
             call(records, name, RejoinCall::Release(former)).await?;
             saved.extend(files.iter().map(|file| {
-                json!({ "kind": saving::words(file.kind).0, "items": file.items, "path": file.path.to_string_lossy() })
+                let kind = saving::kind_name(file.kind);
+                json!({ "kind": kind, "items": file.items, "path": file.path.to_string_lossy() })
             }));
         }
         Ok(json!({ "table": name, "regions": others, "saved": saved }))
     }
 
-    fn tell(&self, text: String) -> Result<(), Failure> {
+    fn print(&self, text: String) -> Result<(), Failure> {
         if self.output.json() { Ok(()) } else { output::line(text) }
     }
 
@@ -197,7 +202,7 @@ impl Rejoin {
         }
         let mut lines = vec!["These files are the only copy of what differed:".to_owned()];
         for SavedFile { kind, path, items, .. } in files {
-            lines.push(format!("  {}: {}, {}", path.display(), counted(*items, "item"), saving::words(*kind).1));
+            lines.push(format!("  {}: {}, {}", path.display(), counted(*items, "item"), saving::explanation(*kind)));
         }
         if let Some(file) = files.iter().find(|file| file.kind == DifferenceKind::Newer) {
             let import = self.endpoint.command(&format!("import {} --table {name} --winner file", file.path.display()));

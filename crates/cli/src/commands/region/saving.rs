@@ -24,13 +24,23 @@ pub(super) struct SavedFile {
     writer: BufWriter<File>,
 }
 
-/// The name of a kind, and what a person should know about its items.
-pub(super) fn words(kind: DifferenceKind) -> (&'static str, &'static str) {
+/// The name of a kind's file, and of the kind in JSON.
+pub(super) fn kind_name(kind: DifferenceKind) -> &'static str {
     match kind {
-        DifferenceKind::Newer => ("newer", "written here last. The table lacks these writes"),
-        DifferenceKind::Missing => ("missing", "only here. The other regions have deleted them, or never got them"),
-        DifferenceKind::Replaced => ("replaced", "changed or deleted in the other regions, probably later"),
-        DifferenceKind::Deleted => ("deleted", "deleted here last. The table has them again"),
+        DifferenceKind::Newer => "newer",
+        DifferenceKind::Missing => "missing",
+        DifferenceKind::Replaced => "replaced",
+        DifferenceKind::Deleted => "deleted",
+    }
+}
+
+/// What the user should know about the items of a kind.
+pub(super) fn explanation(kind: DifferenceKind) -> &'static str {
+    match kind {
+        DifferenceKind::Newer => "written here last. The table lacks these writes",
+        DifferenceKind::Missing => "only here. The other regions have deleted them, or never got them",
+        DifferenceKind::Replaced => "changed or deleted in the other regions, probably later",
+        DifferenceKind::Deleted => "deleted here last. The table has them again",
     }
 }
 
@@ -96,7 +106,7 @@ pub(super) async fn save(
 
 impl SavedFile {
     fn create(folder: &Path, kind: DifferenceKind) -> io::Result<Self> {
-        let path = folder.join(format!("{}.jsonl", words(kind).0));
+        let path = folder.join(format!("{}.jsonl", kind_name(kind)));
         let writer = BufWriter::new(File::create_new(dynamo_files::temporary(&path))?);
         Ok(Self { kind, path, items: 0, writer })
     }

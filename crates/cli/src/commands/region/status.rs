@@ -38,8 +38,13 @@ pub async fn of_cluster(client: &Client) -> Result<Value, Failure> {
     Ok(document(&super::describe(&client.records().with_patience(std::time::Duration::ZERO)).await?))
 }
 
+/// `None` for 0, which stands for never.
 pub(super) fn time(ms: u64) -> Option<String> {
-    Timestamp::from_millisecond(ms.try_into().ok()?).ok().filter(|_| ms > 0).map(|time| format!("{time:.0}"))
+    if ms == 0 {
+        return None;
+    }
+    let time = Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
+    Some(format!("{time:.0}"))
 }
 
 fn document(status: &RegionStatus) -> Value {
@@ -94,7 +99,7 @@ fn document(status: &RegionStatus) -> Value {
 
 /// A text that may come from another region, without the characters that steer a terminal.
 pub(super) fn printable(text: &str) -> String {
-    text.replace(|sign: char| sign.is_control() && sign != '\n', "?")
+    text.replace(|letter: char| letter.is_control() && letter != '\n', "?")
 }
 
 fn lacks(TableRegions { name, lacks, .. }: &TableRegions) -> Option<String> {
@@ -149,54 +154,88 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
                 `dynamo local --region NAME --link NAME=DIR`."
             .to_owned();
     };
-    let ago = |ms: u64| format!("{} ago", span(now_ms.saturating_sub(ms)));
-    let mut parts = vec![format!("This is the region {}.", site.region)];
-    let mut notes = Vec::from_iter(status.problems().into_iter().map(|problem| problem.message));
-    if super::check_replicator(status).is_err() {
-        parts[0] += &format!(
-            " ITS REPLICATOR DOES NOT RUN, so nothing is sent. It reported the following {}.",
-            ago(site.seen_ms)
-        );
+    let is_alive = site.is_alive(*now_ms);
+    let mut heading = format!("This is the region {}.", site.region);
+    if !is_alive {
+        let reported = ago(*now_ms, site.seen_ms);
+        heading += &format!(" ITS REPLICATOR DOES NOT RUN, so nothing is sent. It reported the following {reported}.");
     }
-    let mut links = Vec::new();
+
     let mut flows = Vec::new();
-    for link @ LinkReport { region, .. } in &site.links {
-        let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, span(link.skew_ms.unsigned_abs()));
-        let (state, round_trip, skew) = match link.problem {
-            None => ("up", span(link.round_trip_ms), skew),
-            Some(_) => ("down", "-".to_owned(), "-".to_owned()),
-        };
-        links.push(vec![region.clone(), state.to_owned(), round_trip, skew, link.endpoint.clone()]);
+    for link in &site.links {
+        let is_stuck = link.problem.is_some() || !is_alive;
+        flows.extend(link.tables.iter().map(|flow| flow_row(status, &link.region, flow, is_stuck)));
+    }
+    flows.sort();
+
+    let table = |header: &[&str], right: &[&str], rows| output::trimmed(&output::table(header, right, rows));
+    let links = site.links.iter().map(link_row).collect();
+    let mut parts = vec![heading];
+    parts.push(table(&["LINK", "STATE", "ROUND TRIP", "SKEW", "ENDPOINT"], &["ROUND TRIP", "SKEW"], links));
+    if !flows.is_empty() {
+        parts.push(table(&["TABLE", "TO", "REPLICA", "STATE", "LAG", "BACKLOG", "CHECK"], &["LAG", "BACKLOG"], flows));
+    } else if tables.iter().any(|table| table.split.is_some()) {
+        parts.push("No table replicates.".to_owned());
+    } else {
+        parts.push("No table has other regions. `dynamo region add REGION --table NAME` adds one.".to_owned());
+    }
+    let received = received_rows(tables, *now_ms);
+    if !received.is_empty() {
+        parts.push(table(&["TABLE", "FROM", "RECEIVED", "COMPLETE UNTIL"], &[], received));
+    }
+    let notes = notes(status, &site.links);
+    if !notes.is_empty() {
+        parts.push(printable(&notes.join("\n")));
+    }
+    parts.join("\n\n")
+}
+
+fn ago(now_ms: u64, then_ms: u64) -> String {
+    format!("{} ago", span(now_ms.saturating_sub(then_ms)))
+}
+
+fn link_row(link: &LinkReport) -> Vec<String> {
+    let skew = format!("{}{}", if link.skew_ms < 0 { "-" } else { "+" }, span(link.skew_ms.unsigned_abs()));
+    let [state, round_trip, skew] = match link.problem {
+        None => ["up".to_owned(), span(link.round_trip_ms), skew],
+        Some(_) => ["down", "-", "-"].map(str::to_owned),
+    };
+    vec![link.region.clone(), state, round_trip, skew, link.endpoint.clone()]
+}
+
+/// What one table sends to one region. With `is_stuck`, the link or the replicator is down.
+fn flow_row(status: &RegionStatus, region: &str, flow: &FlowReport, is_stuck: bool) -> Vec<String> {
+    let mut row = vec![flow.table.clone(), region.to_owned()];
+    if flow.is_split {
+        row.extend(["SPLIT", "stopped", "-", "-", "-"].map(str::to_owned));
+        return row;
+    }
+    let replica = status.table(&flow.table).and_then(|table| table.regions.get(region));
+    let replica = replica.map_or("-".to_owned(), |replica| replica.to_lowercase());
+    let state = if is_stuck && flow.state == FlowState::Sending { "waiting".to_owned() } else { state(flow) };
+    let check = match (&flow.check, flow.checking) {
+        (_, Some(items)) => format!("running: {}", counted(items, "item")),
+        (Some(check), _) if check.differences == 0 => format!("equal, {}", ago(status.now_ms, check.ended_ms)),
+        (Some(check), _) => format!("{} DIFFER, {}", HumanCount(check.differences), ago(status.now_ms, check.ended_ms)),
+        (None, _) => "-".to_owned(),
+    };
+    row.extend([replica, state, span(flow.lag_ms), HumanCount(flow.backlog).to_string(), check]);
+    row
+}
+
+/// The problems, and then what else the user should know about each link and each table.
+fn notes(status: &RegionStatus, links: &[LinkReport]) -> Vec<String> {
+    let mut notes = Vec::from_iter(status.problems().into_iter().map(|problem| problem.message));
+    for link @ LinkReport { region, .. } in links {
         if link.problem.is_some() && link.heard_ms > 0 {
-            notes.push(format!("The link to {region} last worked {}.", ago(link.heard_ms)));
+            notes.push(format!("The link to {region} last worked {}.", ago(status.now_ms, link.heard_ms)));
         }
-        let expiry = link.expires_ms.filter(|ms| *ms < now_ms + EXPIRY_NOTICE_MS).and_then(time);
-        notes.extend(
-            expiry.map(|time| format!("The certificate of the link to {region} is valid until {time}: renew it.")),
-        );
-        for flow in &link.tables {
-            let replica =
-                tables.iter().find(|table| table.name == flow.table).and_then(|table| table.regions.get(region));
-            let check = match (&flow.check, flow.checking) {
-                (_, Some(items)) => format!("running: {}", counted(items, "item")),
-                (Some(check), _) if check.differences == 0 => format!("equal, {}", ago(check.ended_ms)),
-                (Some(check), _) => format!("{} DIFFER, {}", HumanCount(check.differences), ago(check.ended_ms)),
-                (None, _) => "-".to_owned(),
-            };
-            let replica = replica.map_or("-".to_owned(), |its| its.to_lowercase());
-            let backlog = HumanCount(flow.backlog).to_string();
-            let is_stuck = link.problem.is_some() || !site.is_alive(*now_ms);
-            let state =
-                if is_stuck && flow.state == FlowState::Sending { "waiting".to_owned() } else { self::state(flow) };
-            let facts = match flow.is_split {
-                true => ["SPLIT", "stopped", "-", "-", "-"].map(str::to_owned),
-                false => [replica, state, span(flow.lag_ms), backlog, check],
-            };
-            flows.push([flow.table.clone(), region.clone()].into_iter().chain(facts).collect::<Vec<_>>());
+        if let Some(expiry) = link.expires_ms.filter(|ms| *ms < status.now_ms + EXPIRY_NOTICE_MS).and_then(time) {
+            notes.push(format!("The certificate of the link to {region} is valid until {expiry}: renew it."));
         }
     }
-    for table in tables {
-        let sent = site.links.iter().flat_map(|link| &link.tables).filter(|flow| flow.table == table.name);
+    for table in &status.tables {
+        let sent = links.iter().flat_map(|link| &link.tables).filter(|flow| flow.table == table.name);
         if let Some(ahead_ms) = sent.map(|flow| flow.ahead_ms).max().filter(|ms| *ms > 0) {
             notes.push(format!(
                 "{} has writes whose times are {} ahead, from a wrong clock. Until then, write each of those items in \
@@ -207,18 +246,5 @@ fn text(status @ RegionStatus { site, now_ms, tables, .. }: &RegionStatus) -> St
         }
         notes.extend(lacks(table));
     }
-    flows.sort();
-    let table = |header: &[&str], right: &[&str], rows| output::trimmed(&output::table(header, right, rows));
-    parts.push(table(&["LINK", "STATE", "ROUND TRIP", "SKEW", "ENDPOINT"], &["ROUND TRIP", "SKEW"], links));
-    parts.push(match flows.is_empty() {
-        true if tables.iter().any(|table| table.split.is_some()) => "No table replicates.".to_owned(),
-        true => "No table has other regions. `dynamo region add REGION --table NAME` adds one.".to_owned(),
-        false => table(&["TABLE", "TO", "REPLICA", "STATE", "LAG", "BACKLOG", "CHECK"], &["LAG", "BACKLOG"], flows),
-    });
-    let received = received_rows(tables, *now_ms);
-    if !received.is_empty() {
-        parts.push(table(&["TABLE", "FROM", "RECEIVED", "COMPLETE UNTIL"], &[], received));
-    }
-    parts.extend((!notes.is_empty()).then(|| printable(&notes.join("\n"))));
-    parts.join("\n\n")
+    notes
 }

@@ -123,7 +123,7 @@ impl Command {
         call["ConsistentRead"] = (is_select && !is_of_index && !self.eventual).then_some(true).into();
         let most = self.limit.unwrap_or(u64::MAX);
         let mut printed = 0;
-        let mut asked_at = SCREEN_ITEMS;
+        let mut next_question_at = SCREEN_ITEMS;
         let has_more = loop {
             let mut page = api.call(Operation::ExecuteStatement, &call).await.map_err(|error| match error {
                 CallError(Error::Api { name, message }) if message.ends_with("not found") && is_select => {
@@ -132,19 +132,22 @@ impl Command {
                 other => other,
             })?;
             call["NextToken"] = page["NextToken"].take();
-            let mut items = list(&page["Items"]).peekable();
-            while printed < most && items.peek().is_some() {
-                if may_ask && printed == asked_at {
+            let mut items = list(&page["Items"]);
+            while printed < most
+                && let Some(item) = items.next()
+            {
+                if may_ask && printed == next_question_at {
                     printer.flush()?;
                     if !confirm::is_yes(&confirm::answer(&format!("{printed} items so far. More? [y/N] "), "")?) {
                         return printer.finish();
                     }
-                    asked_at += SCREEN_ITEMS;
+                    next_question_at += SCREEN_ITEMS;
                 }
-                printed += items.next().map(|item| printer.add(item)).transpose()?.map_or(0, |()| 1);
+                printer.add(item)?;
+                printed += 1;
             }
             if printed == most || call["NextToken"].is_null() {
-                break items.peek().is_some() || !call["NextToken"].is_null();
+                break items.next().is_some() || !call["NextToken"].is_null();
             }
         };
         let is_for_people = self.output == Format::Text && !self.typed;

@@ -20,6 +20,12 @@ use crate::{
 /// A table for people begins again, with its own columns, after this many items or bytes.
 const TABLE_ITEMS: usize = 1000;
 const TABLE_BYTES: usize = 4 << 20;
+/// The spaces between two columns.
+const COLUMN_GAP: usize = 2;
+/// The widest table without a terminal. Padding all rows to one long cell would multiply the output.
+const PIPED_WIDTH_MAX: usize = 2000;
+/// A longer name is not aligned, when each item is printed by itself.
+const NAME_WIDTH_MAX: usize = 40;
 
 /// For whom the output is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Default)]
@@ -109,18 +115,19 @@ impl Printer {
         let header = Vec::from_iter(columns.iter().map(|name| inert(name)));
         let header = Vec::from_iter(header.iter().map(AsRef::as_ref));
         let table = output::table(&header, &[], rows.clone());
-        let width = table.column_max_content_widths().iter().map(|width| usize::from(*width) + 2).sum::<usize>();
-        // Padding all rows to one long cell would multiply the output.
-        if table
-            .width()
-            .filter(|columns| *columns > 0)
-            .map_or(width <= 2000, |terminal| width <= usize::from(terminal) + 2)
-        {
+        let width: usize = table.column_max_content_widths().iter().map(|width| usize::from(*width) + COLUMN_GAP).sum();
+        let width_max = match table.width() {
+            Some(terminal @ 1..) => usize::from(terminal) + COLUMN_GAP,
+            _ => PIPED_WIDTH_MAX,
+        };
+        if width <= width_max {
             return if columns.is_empty() { Ok(()) } else { output::print_table(&table) };
         }
+
+        // The table is too wide, so each item gets a line for each of its attributes.
         rows.iter().try_for_each(|row| {
             let cells = || header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
-            let width = cells().map(|(name, _)| name.chars().count()).max().unwrap_or(0).min(40);
+            let width = cells().map(|(name, _)| name.chars().count()).max().unwrap_or(0).min(NAME_WIDTH_MAX);
             output::line(String::from_iter(cells().map(|(name, cell)| format!("{name:width$}  {cell}\n"))))
         })
     }

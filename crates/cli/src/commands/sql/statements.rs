@@ -36,7 +36,7 @@ fn trimmed(statement: &str) -> Option<String> {
 }
 
 /// The parts of a SELECT before and behind its FROM.
-fn around_from(statement: &str) -> Option<(&str, &str)> {
+fn split_at_from(statement: &str) -> Option<(&str, &str)> {
     let upper = statement.to_ascii_uppercase();
     let is_word = |at: &usize| {
         upper[..*at].ends_with([' ', '\n', '\t', '*']) && upper[at + 4..].starts_with([' ', '\n', '\r', '\t', '"'])
@@ -47,7 +47,7 @@ fn around_from(statement: &str) -> Option<(&str, &str)> {
 
 /// The table of a SELECT, and whether it reads an index.
 pub fn table(statement: &str) -> (String, bool) {
-    let source = around_from(statement).map_or("", |(_, source)| source);
+    let source = split_at_from(statement).map_or("", |(_, source)| source);
     let (name, rest) = match source.strip_prefix('"') {
         Some(quoted) => quoted.split_once('"').unwrap_or_default(),
         None => {
@@ -59,14 +59,17 @@ pub fn table(statement: &str) -> (String, bool) {
 
 /// A name in double quotes behind a comparison. It was probably meant as a string.
 pub fn quoted_operand(statement: &str) -> Option<&str> {
-    let mut behind =
-        around_from(statement)?.1.split('\'').step_by(2).flat_map(|code| code.split(['=', '<', '>', '[', ',']).skip(1));
+    let mut behind = split_at_from(statement)?
+        .1
+        .split('\'')
+        .step_by(2)
+        .flat_map(|code| code.split(['=', '<', '>', '[', ',']).skip(1));
     behind.find_map(|rest| Some(rest.trim_start().strip_prefix('"')?.split_once('"')?.0))
 }
 
 /// The names of the columns that a SELECT asks for. `None` for `*`.
 pub fn columns(statement: &str) -> Option<Vec<String>> {
-    let paths = around_from(statement).map(|(paths, _)| paths.trim()).filter(|paths| *paths != "*")?;
+    let paths = split_at_from(statement).map(|(paths, _)| paths.trim()).filter(|paths| *paths != "*")?;
     let name = |path: &str| path.rsplit('.').next().unwrap_or(path).trim().trim_matches('"').to_owned();
     Some(paths.split(',').map(name).collect())
 }

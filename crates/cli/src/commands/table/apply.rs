@@ -65,7 +65,9 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let definitions = Definitions::read(&self.from, &self.parameters.parameters)?;
         let progress = Progress::default();
-        definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {note}")));
+        for note in &definitions.notes {
+            progress.note(format_args!("note: {note}"));
+        }
         if definitions.tables.is_empty() {
             return Err(Failure::usage(
                 "nothing was changed: the files define no table. See `dynamo table create --help`",
@@ -88,7 +90,7 @@ impl Command {
         let count: usize = plans.iter().map(|plan| plan.sentences().len()).sum();
         if count > 0 && !self.dry_run {
             if self.yes {
-                plans.iter().try_for_each(TablePlan::check_unseen)?;
+                plans.iter().try_for_each(TablePlan::check_unattended)?;
             }
             confirm::ask(&format!("Make {}?", counted(count as u64, "change")), self.yes)?;
             for plan in &plans {
@@ -136,6 +138,7 @@ impl TablePlan<'_> {
         }
     }
 
+    /// Refuses a difference that only a new table can have.
     fn check(&self) -> Result<(), Failure> {
         let Some(change) = self.changes.iter().flatten().find(|change| change.calls.is_empty()) else { return Ok(()) };
         Err(Failure::usage(format!(
@@ -144,8 +147,8 @@ impl TablePlan<'_> {
         )))
     }
 
-    /// A misspelt setting looks like one that the user has removed.
-    fn check_unseen(&self) -> Result<(), Failure> {
+    /// With --yes, no user sees the plan. A part that was left out looks like one that the user has removed.
+    fn check_unattended(&self) -> Result<(), Failure> {
         match self.changes.iter().flatten().find(|change| change.removes && self.table.has_omissions) {
             Some(change) => Err(Failure::usage(format!(
                 "nothing was changed: a part of the definition of {} is left out, so --yes is not enough to {}. \

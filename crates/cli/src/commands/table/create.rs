@@ -71,7 +71,9 @@ impl Command {
     pub async fn run(self) -> Result<(), Failure> {
         let definitions = self.definitions()?;
         let progress = Progress::default();
-        definitions.notes.iter().for_each(|note| progress.note(format_args!("note: {}", inert(note))));
+        for note in &definitions.notes {
+            progress.note(format_args!("note: {}", inert(note)));
+        }
         if let Some(cluster) = &self.manifest {
             for table in &definitions.tables {
                 for what in table.lacking_in_manifest() {
@@ -127,6 +129,7 @@ impl Command {
     }
 
     async fn create(&self, tables: &[TableDefinition], progress: &Progress) -> Result<Vec<Value>, Failure> {
+        // All items are checked before the first table is created.
         let mut counts = Vec::new();
         for table in tables {
             counts.push(if self.no_items { 0 } else { create::check_items(table, progress).await? });
@@ -146,7 +149,9 @@ impl Command {
         for (table, count) in tables.iter().zip(counts) {
             let name = &table.name;
             let is_new = new.iter().any(|other| other.name == table.name);
-            if let Some(api) = api.as_ref().filter(|_| is_new) {
+            if let Some(api) = &api
+                && is_new
+            {
                 create::create(api, table).await?;
                 if count > 0 {
                     create::fill(api, table, progress).await?;

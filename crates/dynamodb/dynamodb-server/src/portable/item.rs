@@ -70,7 +70,7 @@ impl ItemFormat {
         Program { condition, wanted, indexes: Vec::new(), change: Change::Put { value, index_keys } }.to_mutation(&[])
     }
 
-    /// Checks an item that comes in the stored format. Returns its places in local indexes.
+    /// Checks an item that comes in the stored format. Returns its keys in local indexes.
     pub(crate) fn check_stored(&self, key: &Key, value: &Bytes) -> Result<Vec<IndexKey>> {
         let item = Document::open(value.clone()).ok().filter(|item| is_canonical(item.root()));
         let item = item.ok_or_else(|| ApiError::validation("the item is damaged, or in a later release's format"))?;
@@ -149,7 +149,7 @@ fn naming_attribute(error: ApiError, json: &[u8]) -> ApiError {
     line.get("Item").into_iter().flatten().find_map(own_error).unwrap_or(error)
 }
 
-/// Whether the API could have made these bytes. Expressions rely on the order, and answers on valid UTF-8.
+/// Whether the API could have made these bytes. Expressions rely on the order, and responses on valid UTF-8.
 fn is_canonical(value: Value<'_>) -> bool {
     match value.kind {
         Type::String => str::from_utf8(value.payload).is_ok(),

@@ -68,7 +68,9 @@ pub async fn tables(backend: &dyn Backend) -> Result<Vec<PortableTable>> {
         for (name, entry) in entries {
             let table = Table::open(&name, &entry);
             let table = table.map_err(|error| ApiError::from(error).prefixed(&format!("table {name}: ")))?;
-            tables.extend((!table.definition.deleting).then(|| PortableTable::of(&table)));
+            if !table.definition.deleting {
+                tables.push(PortableTable::of(&table));
+            }
             after = name;
         }
         has_more = !end;
@@ -122,13 +124,11 @@ pub async fn open(
     access: Access,
 ) -> Result<ItemFormat> {
     check_name(name, "tableName")?;
-    let table = match database
-        .catalog
-        .cached(name, backend.now_ms())
-        .filter(|table| table.id.0 == id && table.definition.is_open())
-    {
-        None => database.catalog.read(backend, name).await?,
-        cached => cached,
+    // The cache may be stale, so it counts only if it shows the table as the caller expects it.
+    let cached = database.catalog.cached(name, backend.now_ms());
+    let table = match cached {
+        Some(table) if table.id.0 == id && table.definition.is_open() => Some(table),
+        _ => database.catalog.read(backend, name).await?,
     };
     match table.filter(|table| table.id.0 == id && !table.definition.deleting) {
         Some(table) if access == Access::Read => ItemFormat::new(&table.definition),

@@ -116,19 +116,23 @@ pub fn unusable(given: &Value) -> Vec<String> {
             found.push(format!("{key} is no list"));
         }
     }
-    let mut check = |section: &Value, place: &str, known: &str| {
+    let mut check = |section: &Value, path: &str, known: &str| {
         if !section.is_null() && !section.is_object() {
-            found.push(format!("{place} is no object"));
+            found.push(format!("{path} is no object"));
         }
         for (key, _) in members(section).filter(|(key, _)| !has_word(known, key) && !has_word(OF_GLOBAL_TABLE, key)) {
-            found.push(format!("{place} has no setting {key}"));
+            found.push(format!("{path} has no setting {key}"));
         }
     };
-    indexes_in(given).for_each(|index| check(index, &format!("the index {}", index["IndexName"]), OF_INDEX));
+    for index in indexes_in(given) {
+        check(index, &format!("the index {}", index["IndexName"]), OF_INDEX);
+    }
     for owner in indexes_in(given).chain([given]) {
         for (section, known) in OF_SECTIONS {
             if has_word(LISTED, section) {
-                list(&owner[section]).for_each(|element| check(element, section, known));
+                for element in list(&owner[section]) {
+                    check(element, section, known);
+                }
             } else {
                 check(&owner[section], section, known);
             }
@@ -137,7 +141,9 @@ pub fn unusable(given: &Value) -> Vec<String> {
     for owner in indexes_in(given).chain([given]) {
         let sections = OF_SECTIONS.iter().filter(|(section, _)| !has_word(LISTED, section));
         let values = members(owner).chain(sections.flat_map(|(section, _)| members(&owner[section])));
-        found.extend(values.filter_map(|(key, value)| Some(format!("{key} is {value}, and {}", lack(key, value)?))));
+        found.extend(
+            values.filter_map(|(key, value)| Some(format!("{key} is {value}, and {}", expectation(key, value)?))),
+        );
     }
     for index in indexes_in(given).filter(|index| index["Projection"].is_null()) {
         found.push(format!("the index {} lacks its Projection", index["IndexName"]));
@@ -146,7 +152,7 @@ pub fn unusable(given: &Value) -> Vec<String> {
 }
 
 /// What a value should be, if it does not fit its member. Otherwise a typing error would switch its feature off.
-fn lack(key: &str, value: &Value) -> Option<&'static str> {
+fn expectation(key: &str, value: &Value) -> Option<&'static str> {
     if value.is_null() {
         None
     } else if key.ends_with("Enabled") && flag(value).is_none() {
@@ -162,13 +168,16 @@ fn lack(key: &str, value: &Value) -> Option<&'static str> {
     }
 }
 
+/// The members that a table keeps, with the types that the API wants.
 fn settings(name: &str, given: &Value) -> Value {
     let mode = text(&given["BillingMode"]).or_else(|| text(&given["BillingModeSummary"]["BillingMode"]));
-    let provisioned = throughput(given).filter(|_| mode.as_deref() != Some("PAY_PER_REQUEST"));
+    // A definition may have the figures of the other billing mode, which the API would refuse.
+    let provisioned = if mode.as_deref() == Some("PAY_PER_REQUEST") { None } else { throughput(given) };
+    let on_demand = |owner: &Value| if provisioned.is_some() { None } else { limits(owner) };
     let global = |given: &Value| {
         let mut index = index(given);
         index["ProvisionedThroughput"] = provisioned.clone().map(|table| throughput(given).unwrap_or(table)).into();
-        index["OnDemandThroughput"] = limits(given).filter(|_| provisioned.is_none()).into();
+        index["OnDemandThroughput"] = on_demand(given).into();
         index
     };
     let stream = &given["StreamSpecification"];
@@ -188,7 +197,7 @@ fn settings(name: &str, given: &Value) -> Value {
         "GlobalSecondaryIndexes": Vec::from_iter(list(&given["GlobalSecondaryIndexes"]).map(global)),
         "BillingMode": if provisioned.is_some() { "PROVISIONED" } else { "PAY_PER_REQUEST" },
         "ProvisionedThroughput": provisioned,
-        "OnDemandThroughput": limits(given).filter(|_| provisioned.is_none()),
+        "OnDemandThroughput": on_demand(given),
         "StreamSpecification": is_on(stream, "StreamEnabled")
             .then(|| json!({ "StreamEnabled": true, "StreamViewType": stream["StreamViewType"] })),
         "TimeToLiveSpecification": is_on(ttl, "Enabled")
@@ -270,7 +279,7 @@ fn flag(value: &Value) -> Option<bool> {
 /// Removes nulls and empty lists, which the API refuses in some places.
 fn without_empty(value: Value) -> Value {
     let is_there =
-        |(_, value): &(String, Value)| !value.is_null() && value.as_array().is_none_or(|its| !its.is_empty());
+        |(_, value): &(String, Value)| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
     match value {
         Value::Object(members) => {
             Map::from_iter(members.into_iter().filter(is_there).map(|(key, value)| (key, without_empty(value)))).into()

@@ -25,7 +25,8 @@ use crate::{
     status::ReportedError,
 };
 
-/// The members of a spec that `CreateTable` takes as they are. The stream is one of them, so that it has the first write.
+/// The members of a spec that `CreateTable` takes as they are. A stream that begins with its table has the first
+/// write.
 const CREATED_WITH: [&str; 6] = [
     "KeySchema",
     "LocalSecondaryIndexes",

@@ -67,13 +67,16 @@ fn is_needed(table: &TableCopy<'_>) -> bool {
 pub(super) async fn keep_compared(Move { run, tables }: &Move<'_>) -> Result<Infallible> {
     let mut is_wanted = vec![run.settings.goal == Goal::Finish; tables.len()];
     loop {
-        let Some(at) = tables.iter().position(is_needed).or_else(|| is_wanted.iter().position(|is| *is)) else {
+        let Some(next) =
+            tables.iter().position(is_needed).or_else(|| is_wanted.iter().position(|is_wanted| *is_wanted))
+        else {
             run.host.sleep(POLL_MS).await;
             continue;
         };
-        let is_in_the_way = || !is_needed(&tables[at]) && tables.iter().any(is_needed);
-        if unless(run.host.until(is_in_the_way), until_equal(&tables[at])).await.transpose()?.is_some() {
-            is_wanted[at] = false;
+        // A comparison that is only wanted gives way to one that is needed.
+        let is_in_the_way = || !is_needed(&tables[next]) && tables.iter().any(is_needed);
+        if unless(run.host.until(is_in_the_way), until_equal(&tables[next])).await.transpose()?.is_some() {
+            is_wanted[next] = false;
         }
     }
 }
@@ -88,7 +91,11 @@ async fn until_equal(table: &TableCopy<'_>) -> Result<()> {
         };
         let is_void = || current(table) != Some(id);
         let compared = unless(table.run.host.until(is_void), compare(table, id)).await.transpose()?;
-        let Some(tally) = compared.filter(|_| !is_void()) else { continue };
+        let Some(tally) = compared else { continue };
+        if is_void() {
+            continue;
+        }
+
         let mut state = table.state.borrow_mut();
         let comparison = state.comparison.take().expect("it is not void");
         state.has_gap = false;
@@ -101,7 +108,7 @@ async fn until_equal(table: &TableCopy<'_>) -> Result<()> {
             state.expired = tally.expired;
             return Ok(());
         }
-        assert!(state.is_in_doubt);
+        assert!(state.is_in_doubt, "a difference puts the table in doubt");
         failures += 1;
     }
     Err(Error::Differs(format!(
@@ -161,6 +168,7 @@ async fn compare(table: &TableCopy<'_>, id: u64) -> Result<Tally> {
     mend(table, id).await
 }
 
+/// Stores a sighting for each item of one segment of one side.
 async fn scan(table: &TableCopy<'_>, begun: &Comparison, role: Role, number: usize) -> Result<()> {
     let host = &table.run.host;
     let began_ms = host.now_ms();
@@ -179,7 +187,7 @@ async fn scan(table: &TableCopy<'_>, begun: &Comparison, role: Role, number: usi
         }
         // After a gap the comparison is void, and its caller is about to drop it.
         if let Some(comparison) = &mut table.state.borrow_mut().comparison {
-            assert_eq!(comparison.id, begun.id);
+            assert_eq!(comparison.id, begun.id, "a table has one comparison at a time");
             comparison.worked_ms = begun.worked_ms + host.now_ms() - began_ms;
             if is_source {
                 comparison.source[number] = pages.progress.clone();
@@ -216,7 +224,12 @@ async fn mend(table: &TableCopy<'_>, id: u64) -> Result<Tally> {
         examples.extend(differences.iter().take(EXAMPLES - examples.len()).map(example));
         let keys = Vec::from_iter(differences.iter().map(|difference| difference.key.clone()));
         export.save_items(items.read(&run.target, &table.target, &keys).await?.iter().flatten())?;
-        if stops { Ok(()) } else { keys.iter().try_for_each(|key| table.queue.add(key)) }
+        if !stops {
+            for key in &keys {
+                table.queue.add(key)?;
+            }
+        }
+        Ok(())
     };
     let tally = judge_all(table, id, replace).await?;
     let count = counted(tally.different, "item");
@@ -280,6 +293,7 @@ async fn judge_all(
         if is_last_page {
             return Ok(tally);
         }
+        // Judging makes no call, so it has to let the stream and the refreshes run.
         table.run.host.sleep(0).await;
     }
 }

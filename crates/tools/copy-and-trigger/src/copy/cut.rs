@@ -22,10 +22,11 @@ struct CutPositions {
 }
 
 pub(super) async fn make(copy: &Move<'_>, proofs: &[Proof]) -> Result<()> {
-    assert_eq!(proofs.len(), copy.tables.len());
-    assert!(copy.tables.iter().all(|table| table.is_scanned() && !table.is_in_doubt()));
+    assert_eq!(proofs.len(), copy.tables.len(), "the cut needs a proof for each table");
+    assert!(copy.tables.iter().all(|table| table.is_scanned() && !table.is_in_doubt()), "no table is cut in doubt");
     copy.save()?;
     let finished_ms = copy.run.host.wall_ms();
+    // The user has stopped the writers before this run began.
     let stopped_ms = finished_ms.saturating_sub(copy.run.host.now_ms() - copy.run.began_ms);
     let positions = try_join_all(copy.tables.iter().map(switch_settings_on)).await?;
     try_join_all(copy.tables.iter().map(untag)).await?;
@@ -59,7 +60,8 @@ pub(super) async fn confirm(Move { run, tables }: &Move<'_>) -> Result<()> {
         }
         LateWrites::check_after_cut(table).await
     };
-    try_join_all(tables.iter().map(confirm)).await.map(drop)
+    try_join_all(tables.iter().map(confirm)).await?;
+    Ok(())
 }
 
 async fn switch_settings_on(table: &TableCopy<'_>) -> Result<CutPositions> {
@@ -70,7 +72,7 @@ async fn switch_settings_on(table: &TableCopy<'_>) -> Result<CutPositions> {
             table.name
         )));
     }
-    let closed_view = table.state().closed_view.clone().filter(|_| table.is_closed());
+    let closed_view = if table.is_closed() { table.state().closed_view.clone() } else { None };
     let view = match closed_view {
         Some(view) => view,
         None => table.run.source.until_active(&table.name, true).await?.view().unwrap_or_default().to_owned(),
@@ -99,11 +101,11 @@ async fn open_target(table: &TableCopy<'_>, found: &Definitions, view: &str) -> 
     }
     let active = target.until_active(name, true).await?;
     // Before TTL is on, so that the triggers get the target's expiries.
-    let start = match active.stream().filter(|_| !target.is_aws) {
-        Some(arn) => {
+    let start = match active.stream() {
+        Some(arn) if !target.is_aws => {
             stream::watermark(&target.client, arn).await.map_err(|error| target.explain("a watermark", error))?
         }
-        None => None,
+        _ => None,
     };
     if let (Some(attribute), None) = (&found.source_ttl, &found.target_ttl) {
         let has_ttl = async || Ok(target.ttl(name).await? == found.source_ttl);

@@ -24,13 +24,24 @@ use super::{
     state::{KeySpace, OldTable, SpaceKind},
     table::{RETENTION_MS, STREAM_PAUSE_MS},
 };
+use crate::host::Entry;
 
+/// The most late writes that a message names.
 const EXAMPLES: usize = 50;
 
 /// A table at one end.
 struct TableAt<'a> {
     end: &'a End,
     table: String,
+}
+
+/// A key that may have had a late write.
+struct Suspect {
+    key: ItemKey,
+    old_item: Option<Value>,
+    old_digest: Digest,
+    /// Whether the new table has another item. Only then has the write done harm.
+    differs: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -210,7 +221,7 @@ impl<'a> LateWrites<'a> {
 
     async fn read_shard(&self, table: &TableCopy<'_>, shard: Shard<'_>) -> Result<()> {
         // A record has whole seconds, so this leaves out the second in which the cut began.
-        let is_after_stop = |record: &Value| time_ms(record).is_none_or(|made_ms| made_ms >= self.stopped_ms);
+        let is_after_stop = |record: &Value| time_ms(record).is_none_or(|created_ms| created_ms >= self.stopped_ms);
         let is_expiry = |record: &Value| self.expiries.include(record, self.run.host.wall_ms());
         while let Some(records) = shard.next().await? {
             for record in records.iter().filter(|record| !is_expiry(record) && is_after_stop(record)) {
@@ -247,7 +258,9 @@ impl<'a> LateWrites<'a> {
                     self.suspect(key)?;
                     continue;
                 }
-                originals.extend(old_items[at].as_ref().filter(|_| left.is_none()));
+                if left.is_none() {
+                    originals.extend(&old_items[at]);
+                }
                 is_due[at] = true;
             }
             digests.push((key, [found.encode(), wanted.encode()].concat()));
@@ -274,8 +287,7 @@ impl<'a> LateWrites<'a> {
 
     /// Saves and names the suspects whose items differ. Fails if there are any, unless it is to overwrite them.
     async fn judge_suspects(&self, table: &TableCopy<'_>) -> Result<()> {
-        let Self { run, old, new, .. } = self;
-        let items = &table.items;
+        let Self { run, old, .. } = self;
         let overwrites = run.settings.overwrites_late_writes && self.written.is_some();
         let export = Export::new(run, &old.table, "late");
         let mut examples = Vec::new();
@@ -283,24 +295,20 @@ impl<'a> LateWrites<'a> {
         let mut after = Vec::new();
         while let page @ [.., last] = &self.suspects.page(&after, BATCH_ITEMS)?[..] {
             after.clone_from(&last.key);
-            let keys =
-                page.iter().map(|entry| ItemKey::decode(&entry.key, &entry.value)).collect::<Result<Vec<_>>>()?;
-            let old_items = items.read(old.end, &old.table, &keys).await?;
-            let new_items = items.read(new.end, &new.table, &keys).await?;
-            let digests =
-                |all: &[Option<Value>]| Result::<Vec<_>>::from_iter(all.iter().map(|item| items.digest(item.as_ref())));
-            let found = digests(&old_items)?;
-            let wanted = digests(&new_items)?;
-            let late = Vec::from_iter((0..keys.len()).filter(|at| found[*at].hash != wanted[*at].hash));
-            export.save_items(late.iter().filter_map(|at| old_items[*at].as_ref()))?;
-            export.save_deletions(late.iter().filter(|at| !found[**at].exists()).map(|at| &keys[*at].json))?;
-            count += late.len() as u64;
-            for at in late.iter().take(EXAMPLES - examples.len()) {
-                let how = if found[*at].exists() { "written" } else { "deleted" };
-                examples.push(format!("\n  {} was {how}", items.show_key(&keys[*at].json)));
+            let suspects = self.read_suspects(table, page).await?;
+            let late = || suspects.iter().filter(|suspect| suspect.differs);
+
+            // The items are saved before any key is released, because the way back may then overwrite them.
+            export.save_items(late().filter_map(|suspect| suspect.old_item.as_ref()))?;
+            export
+                .save_deletions(late().filter(|suspect| suspect.old_item.is_none()).map(|suspect| &suspect.key.json))?;
+            count += late().count() as u64;
+            for suspect in late().take(EXAMPLES - examples.len()) {
+                let how = if suspect.old_item.is_some() { "written" } else { "deleted" };
+                examples.push(format!("\n  {} was {how}", table.items.show_key(&suspect.key.json)));
             }
-            for (at, key) in keys.iter().enumerate().filter(|(at, _)| overwrites || !late.contains(at)) {
-                self.release(table, key, found[at])?;
+            for suspect in suspects.iter().filter(|suspect| overwrites || !suspect.differs) {
+                self.release(table, &suspect.key, suspect.old_digest)?;
             }
         }
         if count == 0 {
@@ -321,6 +329,21 @@ impl<'a> LateWrites<'a> {
             "{message}\nThey were not overwritten. Stop their writer. Then make these changes in the new table, \
              unless it has newer ones for these items. The way back drops the rest with --overwrite-late-writes"
         )))
+    }
+
+    /// Reads the items of some stored keys in both tables.
+    async fn read_suspects(&self, table: &TableCopy<'_>, entries: &[Entry]) -> Result<Vec<Suspect>> {
+        let items = &table.items;
+        let keys = entries.iter().map(|entry| ItemKey::decode(&entry.key, &entry.value)).collect::<Result<Vec<_>>>()?;
+        let old_items = items.read(self.old.end, &self.old.table, &keys).await?;
+        let new_items = items.read(self.new.end, &self.new.table, &keys).await?;
+        let mut suspects = Vec::new();
+        for ((key, old_item), new_item) in keys.into_iter().zip(old_items).zip(new_items) {
+            let old_digest = items.digest(old_item.as_ref())?;
+            let differs = old_digest.hash != items.digest(new_item.as_ref())?.hash;
+            suspects.push(Suspect { key, old_item, old_digest, differs });
+        }
+        Ok(suspects)
     }
 
     /// Lets the way back write a key again, as long as the old table has this item.

@@ -59,8 +59,11 @@ use crate::host::Folder;
 
 /// How long the source has to get no write before the cut. That shows forgotten writers, and proves nothing.
 pub const QUIET_MS: u64 = 10_000;
+/// How many tables are scanned at once.
 const SCANS_AT_ONCE: usize = 2;
+/// How long [`Move::halt`] waits for the writes that are under way.
 const HALT_MS: u64 = 20_000;
+/// The pause between two checkpoints.
 const SAVING_MS: u64 = 1000;
 
 /// When a run ends.
@@ -115,12 +118,13 @@ pub struct Move<'a> {
 impl Run {
     /// No other process may use the folder any more.
     pub fn new(source: End, target: End, folder: Rc<dyn Folder>, settings: Settings) -> Self {
-        assert!(settings.segments > 0 && settings.fallback != Proof::Watermark);
+        assert!(settings.segments > 0, "a scan has at least one segment");
+        assert_ne!(settings.fallback, Proof::Watermark, "the fallback is for a source without watermarks");
         let host = source.client.host.clone();
         Self { began_ms: host.now_ms(), host, source, target, folder, settings }
     }
 
-    /// Looks at both ends, and changes nothing. `forward` is the folder of the move whose way back this is.
+    /// Inspects both ends, and changes nothing. `forward` is the folder of the move whose way back this is.
     pub async fn plan(&self, tables: &[TableNames], forward: Option<&dyn Folder>) -> Result<Vec<Plan>> {
         for (number, TableNames { source, target }) in tables.iter().enumerate() {
             if tables[..number].iter().any(|earlier| earlier.source == *source || earlier.target == *target) {
@@ -128,9 +132,9 @@ impl Run {
             }
         }
         let plans = try_join_all(tables.iter().map(|names| Plan::make(self, names, forward))).await?;
-        let repeats =
+        let repeats_cut =
             self.settings.goal == Goal::Finish && !self.settings.compares && plans.iter().all(Plan::is_finished);
-        if let Some(Plan { name, .. }) = plans.iter().find(|plan| plan.is_finished() && !repeats) {
+        if let Some(Plan { name, .. }) = plans.iter().find(|plan| plan.is_finished() && !repeats_cut) {
             let why = format!(
                 "the copy of {name} was finished, and its target may be in use. Only --finish alone can be repeated"
             );
@@ -196,7 +200,8 @@ impl Move<'_> {
                     self.run.host.until(|| !self.tables.iter().any(TableCopy::is_in_doubt)).await;
                     // A way back may have held keys back for a late write.
                     join_all(self.tables.iter().map(|table| table.queue.until_refreshed())).await;
-                    try_join_all(self.tables.iter().map(definition::until_indexed)).await.map(|_| None)
+                    try_join_all(self.tables.iter().map(definition::until_indexed)).await?;
+                    Ok(None)
                 }
             }
         };
@@ -213,10 +218,15 @@ impl Move<'_> {
     /// Lets no further write begin, and waits a while for those under way. [`Move::run`] has to go on meanwhile.
     pub async fn halt(&self) {
         let host = &self.run.host;
-        self.tables.iter().for_each(|table| table.writer.is_halted.set(true));
+        for table in &self.tables {
+            table.writer.is_halted.set(true);
+        }
         let busy = || self.tables.iter().filter(|table| table.writer.in_flight.get() > 0);
         host.within(HALT_MS, host.until(|| busy().next().is_none())).await;
-        busy().for_each(|table| table.state.borrow_mut().lost_write_ms = host.wall_ms());
+        // These writes may still arrive, so the next run has to recheck their keys.
+        for table in busy() {
+            table.state.borrow_mut().lost_write_ms = host.wall_ms();
+        }
     }
 
     /// Stores how far all tables are.

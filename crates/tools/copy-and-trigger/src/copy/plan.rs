@@ -1,4 +1,4 @@
-//! Looks at both ends of a table, and refuses or asks before anything is changed. Then it prepares them.
+//! Inspects both ends of a table, and refuses or asks before anything is changed. Then it prepares them.
 
 use dynamo_dynamodb_client::{
     DynamoDb, Error, Result, Rule,
@@ -61,7 +61,9 @@ impl Plan {
     pub(super) async fn make(run: &Run, names: &TableNames, forward: Option<&dyn Folder>) -> Result<Self> {
         let TableNames { source: name, target } = names;
         let saved = TableState::load(&*run.folder, name)?;
-        if let Some(TableState { target: known, .. }) = saved.as_ref().filter(|saved| saved.target != *target) {
+        if let Some(TableState { target: known, .. }) = &saved
+            && known != target
+        {
             return Err(Error::Usage(format!("the folder of --state copies {name} to {known}, not {target}")));
         }
         let is_of_earlier_cut =
@@ -195,6 +197,7 @@ impl Plan {
         if found.identity() == source.identity() && found.table_arn == source.table_arn {
             return refuse("is the source itself. Check --from and --to");
         }
+        // An ARN begins with `arn:aws:dynamodb:REGION`.
         let region = source.table_arn.split(':').nth(3).unwrap_or_default();
         let is_replica = found.replicas().iter().any(|replica| replica.region_name == region);
         if is_replica && *name == *target && source.is_global() {
@@ -209,6 +212,7 @@ impl Plan {
         }
         let mark = run.target.mark(&found.table_arn).await?;
         let is_own = mark.as_ref() == Some(&state.mark);
+        // With --since, the user says that the target has the items already.
         let skips_scan = state.segments.is_empty();
         if !skips_scan && !is_own && mark.is_some() {
             return refuse("is filled by another copy. Give that copy's --state, or take over with --since 0");
@@ -240,6 +244,7 @@ impl Plan {
         let mut notes = Vec::new();
         let mut parameters = definition::to_create(&self.source, &self.state.target, &mut notes)?;
         let mut tags = run.source.tags(&self.source.table_arn).await?;
+        // These belong to CloudFormation and to the operator, which do not manage the new table.
         tags.retain(|tag| !["aws:", "dynamo-k8s.io/"].iter().any(|prefix| tag.key.starts_with(prefix)));
         tags.push(Tag::new(TAG, &self.state.mark));
         parameters["Tags"] = json!(tags);
@@ -260,7 +265,9 @@ impl Plan {
         if run.source.is_aws && parameters["BillingMode"] == "PROVISIONED" {
             notes.push(format!("the copy shares the read units of {name} with its users. --read-units limits it"));
         }
-        notes.iter().for_each(|note| run.host.tell(&format!("note: {note}")));
+        for note in notes {
+            run.host.tell(&format!("note: {note}"));
+        }
         self.target_step = TargetStep::Create(parameters);
         Ok(())
     }
@@ -270,6 +277,7 @@ impl Plan {
         let name = &self.name;
         let target = &self.state.target;
         self.state.owns_stream |= self.needs_stream && self.state.closed_view.is_none();
+        // The mark is stored before the target gets it, so that a run after a crash knows its own table.
         run.folder.commit(vec![self.state.entry(name)])?;
         if self.needs_stream {
             run.source.switch_stream_on(name, self.state.closed_view.as_deref().unwrap_or("KEYS_ONLY")).await?;
@@ -309,6 +317,7 @@ impl Plan {
     }
 }
 
+/// The state of a copy that begins now. A way back also learns where the old table's stream was at the cut.
 async fn first_state(
     run: &Run,
     names: &TableNames,
@@ -327,7 +336,9 @@ async fn first_state(
         is_in_doubt: true,
         ..TableState::default()
     };
-    if let Some(forward) = forward.filter(|_| run.host.keeps(Rule::LateWritesStop)) {
+    if let Some(forward) = forward
+        && run.host.keeps(Rule::LateWritesStop)
+    {
         let is_reverse = |cut: &TableState| cut.finished_ms.is_some() && cut.target == names.source;
         let Some(cut) = TableState::load(forward, &names.target)?.filter(is_reverse) else {
             let TableNames { source, target } = names;

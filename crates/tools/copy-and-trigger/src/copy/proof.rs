@@ -32,13 +32,13 @@ pub(super) async fn prove(copy: &Move<'_>) -> Result<Vec<Proof>> {
 
 /// `None` if something has voided a proof.
 async fn attempt(Move { run, tables }: &Move<'_>) -> Result<Option<Vec<Proof>>> {
-    let ways = try_join_all(tables.iter().map(choose)).await?;
+    let methods = try_join_all(tables.iter().map(choose)).await?;
     try_join_all(tables.iter().map(definition::until_indexed)).await?;
     run.host.until(|| tables.iter().all(is_ready)).await;
 
     let changes = || Vec::from_iter(tables.iter().map(|table| table.changes.get()));
     let before = changes();
-    let proofs = try_join_all(tables.iter().zip(ways).map(|(table, way)| prove_table(table, way))).await?;
+    let proofs = try_join_all(tables.iter().zip(methods).map(|(table, method)| prove_table(table, method))).await?;
 
     // Items go on expiring, and such a deletion must not arrive after a write of the application.
     join_all(tables.iter().map(|table| table.queue.pause())).await;
@@ -48,11 +48,13 @@ async fn attempt(Move { run, tables }: &Move<'_>) -> Result<Option<Vec<Proof>>> 
     };
     let are_defined = try_join_all(tables.iter().map(is_defined)).await?;
     let holds = !are_defined.contains(&false) && tables.iter().all(is_ready) && changes() == before;
-    let proofs = Option::from_iter(proofs).filter(|_| holds);
-    if proofs.is_none() {
-        tables.iter().for_each(|table| table.queue.resume());
+    if holds && let Some(proofs) = Option::from_iter(proofs) {
+        return Ok(Some(proofs));
     }
-    Ok(proofs)
+    for table in tables {
+        table.queue.resume();
+    }
+    Ok(None)
 }
 
 fn reader_of<'a>(table: &'a TableCopy<'a>) -> &'a StreamReader<'a> {
@@ -83,6 +85,7 @@ async fn choose(table: &TableCopy<'_>) -> Result<Proof> {
     Ok(run.settings.fallback)
 }
 
+/// A sentence for the user, who may choose another proof.
 fn cost_of_comparison(table: &TableCopy<'_>) -> String {
     let state = table.state();
     let units = state.compared_bytes.max(table.expected_bytes).div_ceil(UNIT_BYTES as u64);
@@ -105,20 +108,20 @@ fn is_ready(table: &TableCopy<'_>) -> bool {
     is_quiet && is_compared && is_certain && table.late_writes.iter().all(LateWrites::is_clear)
 }
 
-/// `None` if this way has led to no proof.
-async fn prove_table(table: &TableCopy<'_>, way: Proof) -> Result<Option<Proof>> {
+/// `None` if this method has led to no proof.
+async fn prove_table(table: &TableCopy<'_>, method: Proof) -> Result<Option<Proof>> {
     let changes = table.changes.get();
     if let Some(late_writes) = &table.late_writes {
         late_writes.catch_up(Search::Usual).await?;
     }
-    if matches!(way, Proof::ClosedStream | Proof::Silence) && !table.is_closed() {
+    if matches!(method, Proof::ClosedStream | Proof::Silence) && !table.is_closed() {
         until_children_are_listed(table).await?;
     }
     // Without a watermark this proves nothing, but it shows most writers that were forgotten.
     let caught_up = table.catch_up(Search::Usual).await?;
     let is_proven = caught_up == CaughtUp::Proven || !table.run.host.keeps(Rule::CutNeedsProof);
     let is_compared = table.state().is_compared_finally;
-    Ok(match way {
+    Ok(match method {
         _ if table.is_closed() => is_proven.then_some(Proof::ClosedStream),
         _ if is_proven => Some(Proof::Watermark),
         _ if is_compared => Some(Proof::Comparison),
@@ -150,6 +153,7 @@ async fn close_stream(table: &TableCopy<'_>) -> Result<()> {
     let TableCopy { run, name, .. } = table;
     let stream = reader_of(table).stream();
     let found = run.source.until_active(name, true).await?;
+    // The view type is stored first, so that a run after a crash can switch the same kind of stream on again.
     table.state.borrow_mut().closed_view = found.view().map(str::to_owned);
     table.save()?;
 
@@ -177,7 +181,9 @@ async fn refuse_live_writers(Move { run, tables }: &Move<'_>) -> Result<Infallib
         }
         let waited_ms = host.now_ms() - since_ms;
         let busy = tables.iter().find(|table| host.now_ms() < table.last_write_ms.get() + QUIET_MS / 2);
-        if let Some(TableCopy { name, may_be_expiring, .. }) = busy.filter(|_| waited_ms > QUIET_MS) {
+        if let Some(TableCopy { name, may_be_expiring, .. }) = busy
+            && waited_ms > QUIET_MS
+        {
             let why = format!("{name} still gets writes at the source");
             if waited_ms > run.source.client.timeout_ms {
                 let advice = if may_be_expiring.get() {

@@ -184,7 +184,7 @@ impl TableState {
 
     /// The source of a finished copy.
     pub(super) fn as_old_table(&self) -> OldTable {
-        assert!(self.finished_ms.is_some());
+        assert!(self.finished_ms.is_some(), "only a cut leaves an old table");
         OldTable { position: self.position.clone(), has_gap: false, stopped_ms: self.stopped_ms }
     }
 
@@ -243,25 +243,25 @@ impl<'a> KeySpace<'a> {
         Self { folder, prefix: [&[kind as u8], table.as_bytes(), &[0]].concat() }
     }
 
-    fn whole(&self, key: &[u8]) -> Vec<u8> {
+    fn prefixed(&self, key: &[u8]) -> Vec<u8> {
         [&self.prefix, key].concat()
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        self.folder.get(&self.whole(key))
+        self.folder.get(&self.prefixed(key))
     }
 
     pub fn put(&self, key: &[u8], value: &[u8]) -> Result<()> {
-        self.folder.set(self.whole(key), Some(value))
+        self.folder.set(self.prefixed(key), Some(value))
     }
 
     pub fn remove(&self, key: &[u8]) -> Result<()> {
-        self.folder.set(self.whole(key), None)
+        self.folder.set(self.prefixed(key), None)
     }
 
     /// Up to so many entries behind a key. No key begins with the byte 255.
     pub fn page(&self, after: &[u8], most: usize) -> Result<Vec<Entry>> {
-        let mut entries = self.folder.range(&self.whole(after), &self.whole(&[u8::MAX]), most)?;
+        let mut entries = self.folder.range(&self.prefixed(after), &self.prefixed(&[u8::MAX]), most)?;
         for entry in &mut entries {
             entry.key.drain(..self.prefix.len());
         }

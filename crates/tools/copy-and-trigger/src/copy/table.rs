@@ -94,22 +94,24 @@ impl<'a> TableCopy<'a> {
             // A comparison that a cut has made in passing is not resumed.
             state.comparison.take_if(|comparison| !state.is_in_doubt && !comparison.is_final);
             state.is_in_doubt |= run.settings.compares || run.settings.goal == Goal::Once;
-            let own = StreamReader::new(&run.source.client, state.position.clone(), None);
+            let resumed = StreamReader::new(&run.source.client, state.position.clone(), None);
             match source.stream() {
-                _ if state.closed_ms.is_some() => reader = Some(own),
+                // The cut has switched the stream off, and still has to read it to its end.
+                _ if state.closed_ms.is_some() => reader = Some(resumed),
                 Some(stream) => {
-                    if is_resumed && own.stream().is_empty() {
+                    // The earlier run had no stream, so nothing has recorded the changes since.
+                    if is_resumed && resumed.stream().is_empty() {
                         state.on_gap();
                     }
-                    own.switch_to(stream);
-                    reader = Some(own);
+                    resumed.switch_to(stream);
+                    reader = Some(resumed);
                 }
                 // Nothing says what has changed since the last run.
                 None => state.has_gap |= is_resumed,
             }
             assert!(reader.is_some() || run.settings.goal == Goal::Once, "the plan has waited for a stream");
         }
-        let old_table = state.old_table.clone().filter(|_| state.finished_ms.is_none());
+        let old_table = if state.finished_ms.is_none() { state.old_table.clone() } else { None };
         Ok(Self {
             expected_items: source.item_count,
             expected_bytes: source.table_size_bytes,
@@ -155,7 +157,10 @@ impl<'a> TableCopy<'a> {
     /// The state to store, with the readers' positions.
     pub(super) fn checkpoint(&self) -> Entry {
         let mut state = self.state().clone();
-        if let Some(reader) = self.reader.as_ref().filter(|_| state.finished_ms.is_none()) {
+        // After the cut, the position is that of the cut.
+        if let Some(reader) = &self.reader
+            && state.finished_ms.is_none()
+        {
             state.position = reader.position();
             state.old_table = self.late_writes.as_ref().map(LateWrites::checkpoint);
         }
@@ -241,7 +246,8 @@ impl<'a> TableCopy<'a> {
             let target = run.target.describe(&self.target, &state.target_id).await?;
             self.check_tag().await?;
             let found = Definitions::of(run, source, target).await?;
-            found.refuse_conflicts(run, &state).map(|()| found)
+            found.refuse_conflicts(run, &state)?;
+            Ok(found)
         };
         let found = run.target.despite_staleness(check).await?;
         if found.source.possible_losses() > self.state().source_losses {
@@ -295,25 +301,26 @@ impl<'a> TableCopy<'a> {
             if self.is_closed() && end == StreamEnd::Closed {
                 return pending().await;
             }
-            match source.until_active(&self.name, false).await?.stream().filter(|_| !self.is_closed()) {
-                Some(stream) => Ok(stream.to_owned()),
-                None => Err(Error::Usage(format!("the stream of {} was switched off at the source", self.name))),
+            match source.until_active(&self.name, false).await?.stream() {
+                Some(stream) if !self.is_closed() => Ok(stream.to_owned()),
+                _ => Err(Error::Usage(format!("the stream of {} was switched off at the source", self.name))),
             }
         };
         source.despite_staleness(next).await
     }
 
+    /// Lets the key of each record wait for its refresh.
     async fn queue_keys(&self, shard: Shard<'_>) -> Result<()> {
         while let Some(records) = shard.next().await? {
             for record in &records {
-                let made_ms = time_ms(record).unwrap_or(u64::MAX);
-                if self.is_before_copy(made_ms) {
+                let created_ms = time_ms(record).unwrap_or(u64::MAX);
+                if self.is_before_copy(created_ms) {
                     continue;
                 }
                 self.queue.add(&self.items.key(&record["dynamodb"]["Keys"])?)?;
                 if !self.expiries.include(record, self.run.host.wall_ms()) {
                     self.may_be_expiring.set(self.expiries.may_include(record));
-                    self.on_write(made_ms)?;
+                    self.on_write(created_ms)?;
                 }
             }
             shard.pass_all();
@@ -322,18 +329,20 @@ impl<'a> TableCopy<'a> {
     }
 
     /// A record's time may be wrong. So it counts only while the first comparison is still to come.
-    fn is_before_copy(&self, made_ms: u64) -> bool {
+    fn is_before_copy(&self, created_ms: u64) -> bool {
         let state = self.state();
-        made_ms < state.since_ms && state.compared.is_none() && state.comparison.is_none()
+        created_ms < state.since_ms && state.compared.is_none() && state.comparison.is_none()
     }
 
-    fn on_write(&self, made_ms: u64) -> Result<()> {
+    /// A write of a client voids each proof that is under way.
+    fn on_write(&self, created_ms: u64) -> Result<()> {
         let mut state = self.state.borrow_mut();
         state.on_write();
         self.changes.update(|changes| changes + 1);
         match state.closed_ms {
             None => self.last_write_ms.set(self.run.host.now_ms()),
-            Some(closed_ms) if made_ms < closed_ms.saturating_sub(QUIET_MS / 2) => {}
+            // The record is from well before the stream was switched off, and was only read late.
+            Some(closed_ms) if created_ms < closed_ms.saturating_sub(QUIET_MS / 2) => {}
             Some(_) => {
                 state.closed_ms = None;
                 let why = format!("{} still got writes when its stream was switched off. Stop its writers", self.name);

@@ -47,6 +47,7 @@ pub(super) struct Queue<'a> {
 impl<'a> Queue<'a> {
     pub fn open(run: &'a Run, table: &str, is_resumed: bool) -> Result<Self> {
         let keys = KeySpace::new(&*run.folder, SpaceKind::Waiting, table);
+        // The keys of earlier runs count as closed rounds, so the open one lies behind the last of them.
         let mut open_round = 0_u64;
         while let Some(entry) = keys.page(&open_round.to_be_bytes(), 1)?.first() {
             open_round = round_of(entry)? + 1;
@@ -112,7 +113,8 @@ pub(super) async fn scan(table: &TableCopy<'_>) -> Result<()> {
         }
         Ok(())
     };
-    try_join_all((0..segments.len()).map(copy)).await.map(drop)
+    try_join_all((0..segments.len()).map(copy)).await?;
+    Ok(())
 }
 
 /// Refreshes round after round. It begins after the scan, whose writes may be older.
@@ -123,6 +125,7 @@ pub(super) async fn refresh(table: &TableCopy<'_>) -> Result<Infallible> {
     loop {
         queue.host.until(|| !queue.is_paused.get()).await;
         queue_rechecks(table)?;
+        // The target has the changes up to this time once the round that closes now is refreshed.
         let complete_ms = table.reader.as_ref().map_or(0, StreamReader::complete_ms);
         queue.open_round.update(|round| round + 1);
         refresh_closed_rounds(table).await?;
@@ -152,7 +155,8 @@ async fn refresh_closed_rounds(table: &TableCopy<'_>) -> Result<()> {
 }
 
 async fn refresh_batch(table: &TableCopy<'_>, round: u64, keys: &[ItemKey]) -> Result<()> {
-    assert!(round < table.queue.open_round.get() && table.is_scanned());
+    assert!(round < table.queue.open_round.get(), "only a closed round is refreshed");
+    assert!(table.is_scanned(), "a write of the scan could overwrite a refresh");
     table.writer.before_refresh(keys)?;
     let items = table.items.read(&table.run.source, &table.name, keys).await?;
     let exists = Vec::from_iter(items.iter().map(Option::is_some));

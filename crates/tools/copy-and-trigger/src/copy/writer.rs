@@ -53,6 +53,7 @@ impl<'a> Writer<'a> {
         self.recheck_ms.get().is_some()
     }
 
+    /// Notes the first keys of a resumed run for a recheck. The run before may still have writes of them on the way.
     pub fn before_refresh(&self, keys: &[ItemKey]) -> Result<()> {
         for key in keys.iter().take(self.inherited_keys.get()) {
             self.rechecks.put(&key.bytes, &key.json_bytes())?;
@@ -71,9 +72,11 @@ pub(super) fn queue_rechecks(table: &TableCopy<'_>) -> Result<()> {
     let mut after = Vec::new();
     while let page @ [.., last] = &writer.rechecks.page(&after, INHERITED_KEYS)?[..] {
         after.clone_from(&last.key);
-        for entry in page.iter().filter(|_| run.host.keeps(Rule::LostWriteIsAwaited)) {
-            queue.add(&ItemKey::decode(&entry.key, &entry.value)?)?;
-            writer.rechecks.remove(&entry.key)?;
+        if run.host.keeps(Rule::LostWriteIsAwaited) {
+            for entry in page {
+                queue.add(&ItemKey::decode(&entry.key, &entry.value)?)?;
+                writer.rechecks.remove(&entry.key)?;
+            }
         }
     }
     writer.recheck_ms.set(None);
@@ -82,26 +85,28 @@ pub(super) fn queue_rechecks(table: &TableCopy<'_>) -> Result<()> {
 }
 
 /// The item or the key of a request.
-fn subject(request: &Value) -> &Value {
+fn item_or_key(request: &Value) -> &Value {
     request["PutRequest"].get("Item").unwrap_or(&request["DeleteRequest"]["Key"])
 }
 
+/// Notes the key of a write without a response for its recheck.
 fn on_lost(table: &TableCopy<'_>, request: &Value) -> Result<()> {
     let TableCopy { writer, run, .. } = table;
-    let key = table.items.key(subject(request))?;
+    let key = table.items.key(item_or_key(request))?;
     writer.recheck_ms.set(Some(run.host.now_ms() + RECHECK_MS));
     table.state.borrow_mut().lost_write_ms = run.host.wall_ms();
     table.changes.update(|changes| changes + 1);
     writer.rechecks.put(&key.bytes, &key.json_bytes())
 }
 
+/// Writes a batch, once the copy has lately seen its tag at the target.
 async fn send(table: &TableCopy<'_>, requests: &mut Vec<Value>, parameters: Value) -> Result<()> {
     let TableCopy { writer, run, .. } = table;
     let mut seen_ms = writer.tag_seen_ms.lock().await;
     if run.host.wall_ms().abs_diff(*seen_ms) > TAG_MS {
-        let asked_ms = run.host.wall_ms();
+        let requested_ms = run.host.wall_ms();
         run.target.despite_staleness(async || table.check_tag().await).await?;
-        *seen_ms = asked_ms;
+        *seen_ms = requested_ms;
     }
     drop(seen_ms);
     run.host.until(|| !writer.is_halted.get()).await;
@@ -123,12 +128,14 @@ pub(super) async fn write(table: &TableCopy<'_>, mut requests: Vec<Value>) -> Re
     let target = &table.run.target;
     let mut written = send(table, &mut requests, json!({})).await;
     let is_invalid = |written: &Result<()>| written.as_ref().is_err_and(|error| error.is("ValidationException"));
+    // An item may be older than an index that it does not fit. Our clusters take it if they are told so.
     if is_invalid(&written) && !target.is_aws {
         written = send(table, &mut requests, json!({ "AllowIndexKeyViolations": true })).await;
     }
     if !is_invalid(&written) {
         return written.map_err(|error| target.explain("BatchWriteItem", error));
     }
+    // The refusal does not say which item is the cause.
     for request in requests {
         Box::pin(write_alone(table, request)).await?;
     }
@@ -138,7 +145,7 @@ pub(super) async fn write(table: &TableCopy<'_>, mut requests: Vec<Value>) -> Re
 /// Writes one request of a batch that the target has refused.
 async fn write_alone(table: &TableCopy<'_>, request: Value) -> Result<()> {
     let target = &table.run.target;
-    let item = subject(&request);
+    let item = item_or_key(&request);
     let mut backoff = Backoff::new(&target.client);
     loop {
         let written = send(table, &mut vec![request.clone()], json!({})).await;

@@ -22,7 +22,7 @@ pub(super) enum Fate {
     DeadLetter,
 }
 
-struct Slot {
+struct QueuedRecord {
     event: Event,
     lane: usize,
     fate: Fate,
@@ -41,42 +41,51 @@ pub(super) enum LaneStep {
 pub(super) struct Backlog<'a> {
     settings: &'a Settings,
     /// In the order of the shard. The first one is waiting.
-    slots: VecDeque<Slot>,
+    records: VecDeque<QueuedRecord>,
     bytes: usize,
     pub has_ended: bool,
 }
 
 impl<'a> Backlog<'a> {
     pub fn new(settings: &'a Settings) -> Self {
-        Self { settings, slots: VecDeque::new(), bytes: 0, has_ended: false }
+        Self { settings, records: VecDeque::new(), bytes: 0, has_ended: false }
     }
 
     pub fn push(&mut self, event: Event, lane: usize, now_ms: u64) {
-        assert!(lane < self.settings.lanes && !self.has_ended);
+        assert!(lane < self.settings.lanes, "the lane exists");
+        assert!(!self.has_ended, "no record follows the end of a shard");
         self.bytes += event.json.len();
-        self.slots.push_back(Slot { event, lane, fate: Fate::Waiting, due_ms: now_ms + self.settings.window_ms });
+        self.records.push_back(QueuedRecord {
+            event,
+            lane,
+            fate: Fate::Waiting,
+            due_ms: now_ms + self.settings.window_ms,
+        });
     }
 
     pub fn is_full(&self) -> bool {
         let Settings { lanes, batch_size, .. } = *self.settings;
         let most = if lanes == 1 { batch_size } else { RECORDS_AHEAD.max(BATCHES_AHEAD * lanes * batch_size) };
-        self.slots.len() >= most || self.bytes >= lanes * BODY_BYTES_MAX
+        self.records.len() >= most || self.bytes >= lanes * BODY_BYTES_MAX
     }
 
     /// The oldest record that is not settled.
     pub fn oldest(&self) -> Option<&Event> {
-        self.slots.front().inspect(|slot| assert_eq!(slot.fate, Fate::Waiting)).map(|slot| &slot.event)
+        let oldest = self.records.front()?;
+        assert_eq!(oldest.fate, Fate::Waiting, "settled records leave the front of the backlog");
+        Some(&oldest.event)
     }
 
     pub fn next_step(&self, lane: usize, now_ms: u64) -> LaneStep {
-        let waiting = self.slots.iter().filter(|slot| slot.lane == lane && slot.fate == Fate::Waiting);
+        let waiting = self.records.iter().filter(|record| record.lane == lane && record.fate == Fate::Waiting);
         let Some(first) = waiting.clone().next() else {
             return if self.has_ended { LaneStep::End } else { LaneStep::Wait(None) };
         };
-        let mut batch = Vec::from_iter(waiting.take(self.settings.batch_size).map(|slot| slot.event.clone()));
+        let mut batch = Vec::from_iter(waiting.take(self.settings.batch_size).map(|record| record.event.clone()));
         let count = fitting(&batch);
         let is_whole = count == self.settings.batch_size || count < batch.len();
-        let holds_up_reading = self.is_full() && self.slots[0].lane == lane;
+        // No further record can come until this lane has sent the oldest one, so waiting would not fill its batch.
+        let holds_up_reading = self.is_full() && self.records[0].lane == lane;
         if is_whole || holds_up_reading || self.has_ended || first.due_ms <= now_ms {
             batch.truncate(count);
             return LaneStep::Send(batch);
@@ -86,17 +95,17 @@ impl<'a> Backlog<'a> {
 
     /// Settles the oldest records of a lane. Returns how many handled records the position can pass now.
     pub fn settle(&mut self, lane: usize, events: &[Event], fate: Fate) -> u64 {
-        assert_ne!(fate, Fate::Waiting);
-        let mut waiting = self.slots.iter_mut().filter(|slot| slot.lane == lane && slot.fate == Fate::Waiting);
+        assert_ne!(fate, Fate::Waiting, "a settled record no longer waits");
+        let mut waiting = self.records.iter_mut().filter(|record| record.lane == lane && record.fate == Fate::Waiting);
         for event in events {
-            let slot = waiting.next().expect("a record is settled once");
-            assert_eq!(slot.event.sequence, event.sequence, "a lane keeps its order");
-            slot.fate = fate;
+            let record = waiting.next().expect("a record is settled once");
+            assert_eq!(record.event.sequence, event.sequence, "a lane keeps its order");
+            record.fate = fate;
         }
         let mut handled = 0;
-        while let Some(slot) = self.slots.pop_front_if(|slot| slot.fate != Fate::Waiting) {
-            self.bytes -= slot.event.json.len();
-            handled += u64::from(slot.fate == Fate::Handled);
+        while let Some(record) = self.records.pop_front_if(|record| record.fate != Fate::Waiting) {
+            self.bytes -= record.event.json.len();
+            handled += u64::from(record.fate == Fate::Handled);
         }
         handled
     }

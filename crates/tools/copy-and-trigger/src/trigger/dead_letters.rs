@@ -15,13 +15,13 @@ use super::{
 };
 
 /// A record with two images does not fit into one item.
-const PIECE_BYTES: usize = 380_000;
+const CHUNK_BYTES: usize = 380_000;
 const CALLS_AT_ONCE: usize = 8;
 
 /// A dead letter, without its content.
 pub struct Letter {
     id: String,
-    pieces: u64,
+    chunks: u64,
     /// Why the record was discarded.
     pub why: String,
 }
@@ -35,8 +35,8 @@ impl Store {
         format!("content#{}", self.name)
     }
 
-    fn piece_key(&self, id: &str, piece: u64) -> Value {
-        key(&self.content_partition(), &format!("{id}-{piece:03}"))
+    fn chunk_key(&self, id: &str, chunk: u64) -> Value {
+        key(&self.content_partition(), &format!("{id}-{chunk:03}"))
     }
 
     /// Their order is that of the stream, and one that is stored again replaces itself.
@@ -44,20 +44,21 @@ impl Store {
         let add = async |event: &Event| {
             let id = format!("{:013}-{:0>40}", event.time_ms, event.sequence);
             let mut rest = &*event.json;
-            let mut pieces = 0;
+            let mut chunks = 0;
             while !rest.is_empty() {
-                let end = rest.floor_char_boundary(PIECE_BYTES);
-                let mut piece = self.piece_key(&id, pieces);
-                piece["json"] = json!({ "S": rest[..end] });
-                self.call(Operation::PutItem, json!({ "Item": piece })).await?;
+                let end = rest.floor_char_boundary(CHUNK_BYTES);
+                let mut chunk = self.chunk_key(&id, chunks);
+                chunk["json"] = json!({ "S": rest[..end] });
+                self.call(Operation::PutItem, json!({ "Item": chunk })).await?;
                 rest = &rest[end..];
-                pieces += 1;
+                chunks += 1;
             }
             // Last, so that a listed letter is whole.
             let mut letter = key(&self.letters_partition(), &id);
-            letter["pieces"] = numeric(pieces);
+            letter["pieces"] = numeric(chunks);
             letter["why"] = json!({ "S": why });
-            self.call(Operation::PutItem, json!({ "Item": letter })).await.map(drop)
+            self.call(Operation::PutItem, json!({ "Item": letter })).await?;
+            Ok(())
         };
         stream::iter(events).map(Ok).try_for_each_concurrent(CALLS_AT_ONCE, add).await
     }
@@ -74,7 +75,7 @@ impl Store {
         let call = json!({ "Limit": most, "ExclusiveStartKey": after.map(|letter| key(&partition, &letter.id)) });
         let letter = |item: &Value| Letter {
             id: text(&item["name"]["S"]).to_owned(),
-            pieces: number(&item["pieces"]),
+            chunks: number(&item["pieces"]),
             why: text(&item["why"]["S"]).to_owned(),
         };
         Ok(list(&self.query(&partition, "", call).await?["Items"]).map(letter).collect())
@@ -82,21 +83,23 @@ impl Store {
 
     /// The record of a dead letter.
     pub async fn open(&self, letter: &Letter) -> Result<Event> {
-        let pieces = self.all(&self.content_partition(), &letter.id).await?;
-        let json: String = pieces.iter().map(|piece| text(&piece["json"]["S"])).collect();
+        let chunks = self.all(&self.content_partition(), &letter.id).await?;
+        let json: String = chunks.iter().map(|chunk| text(&chunk["json"]["S"])).collect();
         let damaged = |_| Error::Unavailable(format!("the dead letter {} is incomplete", letter.id));
         Ok(Event::of(&serde_json::from_str(&json).map_err(damaged)?, self.client.host.wall_ms()))
     }
 
     async fn delete(&self, key: Value) -> Result<()> {
-        self.call(Operation::DeleteItem, json!({ "Key": key })).await.map(drop)
+        self.call(Operation::DeleteItem, json!({ "Key": key })).await?;
+        Ok(())
     }
 
     async fn delete_letters(&self, letters: &[Letter]) -> Result<()> {
-        let delete = async |Letter { id, pieces, .. }: &Letter| {
+        let delete = async |Letter { id, chunks, .. }: &Letter| {
+            // The letter goes before its content, so that a listed letter is whole.
             self.delete(key(&self.letters_partition(), id)).await?;
-            for piece in 0..*pieces {
-                self.delete(self.piece_key(id, piece)).await?;
+            for chunk in 0..*chunks {
+                self.delete(self.chunk_key(id, chunk)).await?;
             }
             Ok(())
         };

@@ -29,7 +29,7 @@ struct Delivery<'a> {
     changed: Notify,
 }
 
-/// A batch, or the piece of one that is left to send.
+/// A batch, or the part of one that is left to send.
 struct BatchPart<'a> {
     events: &'a [Event],
     /// How often its first record has failed.
@@ -42,7 +42,7 @@ pub(super) async fn deliver_shard(session: &Session<'_>, shard: Shard<'_>, regio
     let delivery = Delivery { session, shard, backlog: Backlog::new(settings).into(), changed: Notify::new() };
     let lanes = (0..settings.lanes).map(|lane| delivery.run_lane(lane));
     try_join(delivery.read(region), try_join_all(lanes)).await?;
-    assert!(delivery.backlog.borrow().oldest().is_none());
+    assert!(delivery.backlog.borrow().oldest().is_none(), "a child begins only when its parent is settled");
     Ok(())
 }
 
@@ -76,10 +76,13 @@ impl Delivery<'_> {
         (hash % settings.lanes as u64) as usize
     }
 
+    /// Moves the position in front of the oldest record that is not settled, and wakes the reader and the lanes.
     fn on_change(&self) {
-        match self.backlog.borrow().oldest().filter(|_| self.session.trigger.host.keeps(Rule::PositionWaits)) {
-            Some(event) => self.shard.pass_until(&event.sequence, event.time_ms),
-            None => self.shard.pass_all(),
+        match self.backlog.borrow().oldest() {
+            Some(event) if self.session.trigger.host.keeps(Rule::PositionWaits) => {
+                self.shard.pass_until(&event.sequence, event.time_ms)
+            }
+            _ => self.shard.pass_all(),
         }
         self.changed.notify_waiters();
     }
@@ -102,7 +105,7 @@ impl Delivery<'_> {
         let Trigger { host, settings, problems, .. } = self.session.trigger;
         let name = format!("{} {lane}", self.shard.id);
         let mut pause_ms = PAUSE_MIN_MS;
-        // The next one is the last.
+        // This is a stack: the last part is sent next.
         let mut parts = vec![BatchPart { events: batch, failures: 0 }];
         while let Some(BatchPart { events, mut failures }) = parts.pop() {
             let is_old = |event: &&Event| settings.age_ms.is_some_and(|age_ms| event.time_ms + age_ms < host.wall_ms());

@@ -42,8 +42,9 @@ impl Event {
         record["eventSourceARN"] = arn.join(":").into();
         if let Some(identity) = record.get_mut("userIdentity").and_then(Value::as_object_mut) {
             for (api, lambda) in [("Type", "type"), ("PrincipalId", "principalId")] {
-                let value = identity.remove(api);
-                identity.extend(value.map(|value| (lambda.to_owned(), value)));
+                if let Some(value) = identity.remove(api) {
+                    identity.insert(lambda.to_owned(), value);
+                }
             }
         }
     }
@@ -69,7 +70,7 @@ pub(super) fn fitting(events: &[Event]) -> usize {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Handled,
-    /// The handler has not looked at it, so this uses up no attempt.
+    /// The handler has not got it, so this uses up no attempt.
     Away(String),
     /// Only its first records are handled.
     Failed {
@@ -88,7 +89,7 @@ impl Verdict {
             Self::Handled => count,
             Self::Away(_) => 0,
             Self::Failed { handled, .. } => {
-                assert!(handled < count);
+                assert!(handled < count, "a failed batch has a record that is not handled");
                 handled
             }
         }
@@ -110,7 +111,7 @@ pub struct Handler {
 impl Handler {
     /// Makes one call.
     pub(super) async fn invoke(&self, host: &dyn Host, events: &[Event], on_timeout: impl Fn(&str)) -> Verdict {
-        assert!(!events.is_empty() && fitting(events) == events.len());
+        assert!(!events.is_empty() && fitting(events) == events.len(), "a batch is one request");
         let records = Vec::from_iter(events.iter().map(|event| &*event.json)).join(",");
         let mut call = self.function.post(format!(r#"{{"Records":[{records}]}}"#));
         let Some(invocation) = host.within(self.timeout_ms, &mut call).await else {
@@ -163,7 +164,7 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
     }
     let body = String::from_utf8_lossy(&response.body);
     // Byte order marks and UTF-16 must not hide that it is JSON.
-    let body = body.trim_start_matches(|sign: char| sign.is_whitespace() || "\0\u{feff}\u{fffd}".contains(sign));
+    let body = body.trim_start_matches(|letter: char| letter.is_whitespace() || "\0\u{feff}\u{fffd}".contains(letter));
     let parsed = if body.is_empty() { Some(Value::Null) } else { serde_json::from_str(body).ok() };
     let reply = parsed.as_ref().unwrap_or(&Value::Null);
     // An exception without a message has only its type.
@@ -195,9 +196,10 @@ fn judge(events: &[Event], response: &HttpResponse, is_error: bool, reports_item
         // Lambda would ignore them, and the records would be lost.
         _ if !reports_items => failed("names failed records, which needs ReportBatchItemFailures"),
         _ => {
-            let place = |failure: &Value| events.iter().position(|event| failure["itemIdentifier"] == *event.sequence);
+            let position =
+                |failure: &Value| events.iter().position(|event| failure["itemIdentifier"] == *event.sequence);
             // An unknown one is `None`, which is the lowest.
-            match failures.as_array().and_then(|failures| failures.iter().map(place).min()?) {
+            match failures.as_array().and_then(|failures| failures.iter().map(position).min()?) {
                 Some(handled) => {
                     Verdict::Failed { handled, why: format!("the handler fails on {}", events[handled].sequence) }
                 }

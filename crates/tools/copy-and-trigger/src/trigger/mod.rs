@@ -89,7 +89,7 @@ pub struct Trigger {
     problems: Rc<Problems>,
     /// The name of this process in the lease.
     holder: String,
-    /// Until then, the handler may be working on a call whose answer no process awaits.
+    /// Until then, the handler may be working on a call whose response no process awaits.
     abandoned_until_ms: Cell<u64>,
     /// The last position that it has seen stored. It goes on from there if the state is deleted.
     known_position: RefCell<Option<Position>>,
@@ -104,7 +104,7 @@ struct Lease {
 impl Trigger {
     /// It makes no call yet.
     pub fn new(host: Rc<dyn Host>, settings: Settings, handler: Handler) -> Self {
-        assert!(settings.lanes > 0 && settings.concurrency > 0 && settings.batch_size > 0);
+        assert!(settings.lanes > 0 && settings.concurrency > 0 && settings.batch_size > 0, "no record would flow");
         let problems = Rc::new(Problems { host: host.clone(), parts: RefCell::default() });
         let holder = format!("{:016x}", host.random());
         Self {
@@ -127,9 +127,10 @@ impl Trigger {
             if store.states().await?.is_empty() {
                 return described.and(Err(Error::Usage(format!("the table {table} has no stream. {no_stream}"))));
             }
+            // A trigger that has run before waits for the table's next stream.
             return Ok(());
         };
-        // This is refused in any case, but for a lack of rights first.
+        // The shard does not exist, but a node checks the rights first. So the error shows whether the key may read.
         let call = json!({ "StreamArn": stream, "ShardId": "none".repeat(8), "ShardIteratorType": "TRIM_HORIZON" });
         if let Err(error) = store.client.call(Operation::GetShardIterator, &call).await
             && error.is("AccessDeniedException")
@@ -140,11 +141,11 @@ impl Trigger {
         if let Some(start) = &self.settings.start_after {
             // The flag may stay in a manifest for longer than its stream lives.
             let is_past = position.is_some_and(|position| label(&position.bookmark.stream) >= start.label());
-            let is_real = async || {
+            let is_in_stream = async || {
                 let now = stream::watermark(&store.client, stream).await?;
                 Ok(start.is_in(stream) && now.is_none_or(|now| now.covers(start)))
             };
-            if (start.is_in(stream) || !is_past) && !is_real().await? {
+            if (start.is_in(stream) || !is_past) && !is_in_stream().await? {
                 return Err(Error::Usage(format!(
                     "--start-after names no place in the present stream of {table}. No trigger was started. Give what \
                      the cut has printed for this table. If the table has got a new stream since, leave the flag out, \
@@ -205,6 +206,7 @@ impl Trigger {
             if is_held && seen_beat.is_none() {
                 host.tell("another process has this trigger. This one takes over when that is silent for 10s");
             }
+            // Only a change of the beat shows that the holder lives, so no clocks are compared.
             if seen_beat.replace(before.beat) != Some(before.beat) {
                 silent_since_ms = began_ms;
             }

@@ -63,6 +63,7 @@ impl<'a> Session<'a> {
         let settings = &trigger.settings;
         let position = trigger.known_position.borrow().clone();
         let is_new = position.is_none() && settings.start_after.is_none();
+        // This process knows a position, and the stored state has none.
         let is_deleted = position.is_some() && before.position.is_none();
         let first = || Position::new(Bookmark::new(&settings.table), trigger.host.wall_ms());
         Self {
@@ -152,7 +153,7 @@ impl<'a> Session<'a> {
         if began_ms >= self.held_until_ms.get() {
             return Verdict::Away("the lease has run out".to_owned());
         }
-        assert!(self.calls_ms.borrow().len() < settings.concurrency);
+        assert!(self.calls_ms.borrow().len() < settings.concurrency, "each call has a permit");
         self.calls_ms.borrow_mut().push(began_ms);
         let verdict = handler.invoke(&**host, events, on_timeout).await;
         if verdict == Verdict::Handled {
@@ -166,7 +167,9 @@ impl<'a> Session<'a> {
 
     fn report(&self) -> Report {
         let Trigger { host, problems, handler, .. } = self.trigger;
-        if let Some(why) = self.reader.take_gap().filter(|_| host.keeps(Rule::GapIsReported)) {
+        if let Some(why) = self.reader.take_gap()
+            && host.keeps(Rule::GapIsReported)
+        {
             host.tell(&format!("the handler has MISSED records: {why}"));
             self.gap.set(Some(why));
         }
@@ -232,17 +235,17 @@ impl<'a> Session<'a> {
                 described => Some(described?),
             };
             let newest = table.as_ref().and_then(TableDescription::stream);
-            let is_due = self.reader.stream().is_empty() || self.reader.end().is_some();
+            let needs_stream = self.reader.stream().is_empty() || self.reader.end().is_some();
             let is_skipped_to = |stream| settings.start_after.as_ref().is_some_and(|start| start.is_in(stream));
             match newest {
-                Some(stream) if is_due || is_skipped_to(stream) => {
+                Some(stream) if needs_stream || is_skipped_to(stream) => {
                     // The description may be stale.
                     if self.reader.end().is_some() && label(stream) == label(&self.reader.stream()) {
                         host.sleep(NO_STREAM_PAUSE_MS).await;
                     }
                     self.reader.switch_to(stream);
                 }
-                None if is_due => {
+                None if needs_stream => {
                     problems.set("stream", &format!("the table {} has no stream", settings.table));
                     host.sleep(NO_STREAM_PAUSE_MS).await;
                     continue;
@@ -252,6 +255,7 @@ impl<'a> Session<'a> {
             problems.clear("stream");
             let region = table.as_ref().and_then(TableDescription::cluster_region);
             self.reader.run(start, |shard| deliver_shard(self, shard, region)).await?;
+            // The next stream is read from its beginning, so that none of its records is missed.
             start = Start::Oldest;
         }
     }

@@ -34,7 +34,7 @@ pub struct State {
     /// The process that has the lease. It is empty after a stop.
     pub(super) holder: String,
     pub(super) beat: u64,
-    /// `None` until the trigger has a fixed place in a stream.
+    /// `None` until the trigger has a fixed position in a stream.
     pub position: Option<Position>,
     /// When the holder has last reported.
     pub seen_ms: u64,
@@ -125,7 +125,7 @@ struct StateUpdate<'a> {
     /// The attributes to set. The expressions know each as `#NAME` and `:NAME`.
     set: Value,
     /// The rest of the update expression.
-    more: &'a str,
+    rest: &'a str,
     condition: &'a str,
     /// The further values of the expressions.
     values: Value,
@@ -179,6 +179,7 @@ impl Store {
         }
     }
 
+    /// All pages of [`Store::query`].
     pub(super) async fn all(&self, partition: &str, prefix: &str) -> Result<Vec<Value>> {
         let mut items = Vec::new();
         let mut after = Value::Null;
@@ -199,7 +200,7 @@ impl Store {
     }
 
     /// Returns whether the condition has held.
-    async fn update(&self, StateUpdate { set, more, condition, mut values }: StateUpdate<'_>) -> Result<bool> {
+    async fn update(&self, StateUpdate { set, rest, condition, mut values }: StateUpdate<'_>) -> Result<bool> {
         let mut names = Map::new();
         let mut parts = Vec::new();
         for (name, value) in set.as_object().into_iter().flatten() {
@@ -209,7 +210,7 @@ impl Store {
         }
         let call = json!({
             "Key": State::key(&self.name),
-            "UpdateExpression": format!("SET {}{more}", parts.join(", ")),
+            "UpdateExpression": format!("SET {}{rest}", parts.join(", ")),
             "ConditionExpression": condition,
             "ExpressionAttributeNames": names,
             "ExpressionAttributeValues": values,
@@ -224,12 +225,15 @@ impl Store {
     pub(super) async fn take(&self, holder: &str, beat: u64) -> Result<bool> {
         let update = StateUpdate {
             set: json!({ "holder": { "S": holder }, "beat": numeric(beat + 1) }),
-            more: "",
+            rest: "",
             condition: "attribute_not_exists(#beat) OR #beat = :before",
             values: json!({ ":before": numeric(beat) }),
         };
         match self.update(update).await {
-            Err(error) if error.is_not_found() => self.create_table().await.map(|()| false),
+            Err(error) if error.is_not_found() => {
+                self.create_table().await?;
+                Ok(false)
+            }
             is_taken => is_taken,
         }
     }
@@ -250,13 +254,13 @@ impl Store {
         if report.position.bookmark.is_fixed() {
             set["position"] = json!({ "S": json!(report.position).to_string() });
         }
-        let mut more = "";
+        let mut rest = "";
         if let Some(why) = report.gap {
             set["gap"] = json!({ "S": why });
-            more = ", gap_ms = if_not_exists(gap_ms, :seen_ms)";
+            rest = ", gap_ms = if_not_exists(gap_ms, :seen_ms)";
         }
         let condition = "#holder = :own AND #beat <= :beat";
-        if self.update(StateUpdate { set, more, condition, values: json!({ ":own": { "S": holder } }) }).await? {
+        if self.update(StateUpdate { set, rest, condition, values: json!({ ":own": { "S": holder } }) }).await? {
             return Ok(());
         }
         Err(Error::Unavailable("another process has taken the trigger over, or its state was deleted".to_owned()))
@@ -266,10 +270,11 @@ impl Store {
     pub async fn accept_gap(&self, gap: &Gap) -> Result<()> {
         let update = StateUpdate {
             set: json!({ "accepted_ms": numeric(self.client.host.wall_ms()) }),
-            more: " REMOVE gap, gap_ms",
+            rest: " REMOVE gap, gap_ms",
             condition: "gap_ms = :gap",
             values: json!({ ":gap": numeric(gap.since_ms) }),
         };
-        self.update(update).await.map(drop)
+        self.update(update).await?;
+        Ok(())
     }
 }

@@ -66,6 +66,7 @@ pub fn add(found: &mut Definitions, document: &Value, references: &References, p
             return Err(format!("the parameter {name} is one of {}, and not {given}", allowed.join(", ")));
         }
     }
+    // The other tables are evaluated after an error too, so that one message names all missing values.
     let mut first_error = Ok(());
     for (name, resource) in members(&document["Resources"]) {
         let kind = resource["Type"].as_str().unwrap_or_default();
@@ -286,7 +287,7 @@ impl Template<'_> {
         let resource = &self.document["Resources"][name];
         let kind = parameter["Type"].as_str().unwrap_or_default();
         // The default of a parameter from SSM is the name of its value.
-        let default = parameter.get("Default").filter(|_| !kind.starts_with("AWS::SSM::Parameter::Value"));
+        let default = if kind.starts_with("AWS::SSM::Parameter::Value") { None } else { parameter.get("Default") };
         let pseudo =
             self.pseudo[name].as_str().or(PSEUDO.iter().find(|(own, _)| *own == name).map(|(_, value)| *value));
         let value = match (self.references.get(name).or(pseudo), default) {
@@ -298,9 +299,9 @@ impl Template<'_> {
             }
             _ => self.supplied(if resource.is_null() { "the parameter" } else { "the resource" }, name),
         };
-        Ok(match value.as_str().filter(|_| kind.contains("List")) {
-            Some(joined) => self.list_of(joined.split(',').map(str::trim))?,
-            None => value,
+        Ok(match value.as_str() {
+            Some(joined) if kind.contains("List") => self.list_of(joined.split(',').map(str::trim))?,
+            _ => value,
         })
     }
 
@@ -325,11 +326,11 @@ impl Template<'_> {
     fn dynamic(&self, text: &str) -> Value {
         let mut parts = text.split("{{resolve:");
         let first = parts.next().unwrap_or_default().to_owned();
-        let replaced = parts.map(|part| match part.split_once("}}").filter(|_| !part.contains("${")) {
-            Some((name, rest)) => {
+        let replaced = parts.map(|part| match part.split_once("}}") {
+            Some((name, rest)) if !part.contains("${") => {
                 self.supplied("the dynamic reference", name).as_str().unwrap_or_default().to_owned() + rest
             }
-            None => format!("{{{{resolve:{part}"),
+            _ => format!("{{{{resolve:{part}"),
         });
         String::from_iter([first].into_iter().chain(replaced)).into()
     }

@@ -32,9 +32,13 @@ pub fn read(resource: &Value) -> Value {
 pub fn write(table: &TableDefinition, cluster: &str) -> String {
     let mut spec = json!({ "Cluster": cluster });
     let is_field = |name: &str| !["BillingMode", "ProvisionedThroughput", "TableClass"].contains(&name);
-    members(&table.settings).filter(|(name, _)| is_field(name)).for_each(|(name, value)| spec[name] = value.clone());
+    for (name, value) in members(&table.settings).filter(|(name, _)| is_field(name)) {
+        spec[name] = value.clone();
+    }
     let indexes = spec.get_mut("GlobalSecondaryIndexes").and_then(Value::as_array_mut).into_iter().flatten();
-    indexes.filter_map(Value::as_object_mut).for_each(|index| index.retain(|name, _| !name.ends_with("Throughput")));
+    for index in indexes.filter_map(Value::as_object_mut) {
+        index.retain(|name, _| !name.ends_with("Throughput"));
+    }
     let name = table.name.to_lowercase().replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
     let resource = json!({
         "apiVersion": "dynamo-k8s.io/v1alpha1",
@@ -45,6 +49,7 @@ pub fn write(table: &TableDefinition, cluster: &str) -> String {
     block(&resource).join("\n") + "\n"
 }
 
+/// Changes the first letter of each member's name, at all levels.
 fn renamed(value: &Value, first: fn(&char) -> char) -> Value {
     let name =
         |name: &str| String::from_iter(name.chars().take(1).map(|letter| first(&letter)).chain(name.chars().skip(1)));
@@ -66,10 +71,10 @@ fn block(object: &Value) -> Vec<String> {
                 .map(|(at, line)| format!("{} {line}", if at == 0 { '-' } else { ' ' }))
                 .collect(),
         };
-        let (own, below) = match flow(value).filter(|_| name != "metadata") {
-            Some(line) => (format!(" {line}"), Vec::new()),
-            None if value.is_array() => (String::new(), list(value).flat_map(element).collect()),
-            None => (String::new(), block(value)),
+        let (own, below) = match flow(value) {
+            Some(line) if name != "metadata" => (format!(" {line}"), Vec::new()),
+            _ if value.is_array() => (String::new(), list(value).flat_map(element).collect()),
+            _ => (String::new(), block(value)),
         };
         lines.push(format!("{name}:{own}"));
         lines.extend(below.into_iter().map(|line| format!("  {line}")));

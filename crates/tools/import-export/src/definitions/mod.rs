@@ -85,7 +85,9 @@ impl Definitions {
         if path.join("schema.json").is_file() {
             let before = self.tables.len();
             self.add_file(&path.join("schema.json"), references)?;
-            if let ([table], true) = (&mut self.tables[before..], path.join("data").is_dir()) {
+            if let [table] = &mut self.tables[before..]
+                && path.join("data").is_dir()
+            {
                 table.items = entries(&path.join("data"))?.into_iter().filter(|file| is_data(file)).collect();
                 return Ok(());
             }
@@ -111,7 +113,9 @@ impl Definitions {
         // A later table may have a missing reference, too.
         let added = Vec::from_iter(documents.iter().map(|document| self.add(document, path, references)));
         added.into_iter().collect::<Result<(), _>>().map_err(in_file)?;
-        self.notes[notes..].iter_mut().for_each(|note| *note = in_file(std::mem::take(note)));
+        for note in &mut self.notes[notes..] {
+            *note = in_file(std::mem::take(note));
+        }
         let is_template = documents.iter().any(|value| value.get("Resources").or(value.get("provider")).is_some());
         if self.tables.len() == before && !is_template {
             self.others.push(path.to_owned());

@@ -9,14 +9,22 @@ use dynamo_terminal::hints;
 
 /// References can multiply each other's work. Each reference, and each value or 64 bytes that it yields, is a step.
 const STEPS_MAX: usize = 1_000_000;
+const BYTES_PER_STEP: usize = 64;
 
 pub struct References<'a> {
     steps: Cell<usize>,
     given: &'a [(String, String)],
     /// The names that a template has declared or asked for.
     known: RefCell<BTreeSet<String>>,
-    /// Each time that a value was missing: the reference as its template has it, and the name that supplies it.
-    missing: RefCell<Vec<(String, String)>>,
+    /// An entry for each time that a value was missing.
+    missing: RefCell<Vec<Missing>>,
+}
+
+struct Missing {
+    /// As the template has it.
+    reference: String,
+    /// The name for `--param` that supplies it.
+    name: String,
 }
 
 impl<'a> References<'a> {
@@ -31,7 +39,7 @@ impl<'a> References<'a> {
 
     /// Counts a step that handles so many bytes. Once it has failed, it always does.
     pub fn spend(&self, bytes: usize) -> Result<(), String> {
-        self.steps.update(|steps| steps.saturating_add(1 + bytes / 64));
+        self.steps.update(|steps| steps.saturating_add(1 + bytes / BYTES_PER_STEP));
         if self.steps.get() > STEPS_MAX {
             return Err(format!(
                 "the references take more than the limit of {STEPS_MAX} steps: write their results into the file"
@@ -41,7 +49,7 @@ impl<'a> References<'a> {
     }
 
     pub fn note_missing(&self, reference: &str, name: &str) {
-        self.missing.borrow_mut().push((reference.to_owned(), name.to_owned()));
+        self.missing.borrow_mut().push(Missing { reference: reference.to_owned(), name: name.to_owned() });
     }
 
     /// It grows while a value is computed that needs a missing one.
@@ -51,9 +59,9 @@ impl<'a> References<'a> {
 
     pub fn check_missing(&self) -> Result<(), String> {
         let mut missing = self.missing.take();
-        missing.sort_by(|one, other| one.1.cmp(&other.1));
-        missing.dedup_by(|one, other| one.1 == other.1);
-        let line = |(reference, name): &(String, String)| {
+        missing.sort_by(|one, other| one.name.cmp(&other.name));
+        missing.dedup_by(|one, other| one.name == other.name);
+        let line = |Missing { reference, name }: &Missing| {
             format!("\n  {reference} has no value: give --param {}", hints::word(format!("{name}=VALUE")))
         };
         let lines = String::from_iter(missing.iter().map(line));

@@ -22,6 +22,8 @@ use super::{
 
 /// The most levels of variables and values within each other.
 const DEPTH_MAX: u32 = 200;
+/// The most variables that wait for each other.
+const OPEN_MAX: usize = 64;
 
 pub fn add(found: &mut Definitions, root: &Value, path: &Path, references: &References) -> Result<(), String> {
     let folder = path.parent().unwrap_or(Path::new(""));
@@ -52,7 +54,9 @@ fn template(resources: &Value) -> Result<Value, String> {
             template["Resources"][lacking.to_string()] = lacking.clone();
         }
         for (section, entries) in members(part).filter(|(_, entries)| entries.get(MISSING).is_none()) {
-            members(entries).for_each(|(name, entry)| template[section][name] = entry.clone());
+            for (name, entry) in members(entries) {
+                template[section][name] = entry.clone();
+            }
         }
     }
     for (name, extension) in members(&template["extensions"].take()) {
@@ -70,7 +74,7 @@ fn add_seeds(found: &mut Definitions, first: usize, plugin: &Value, service: &Se
     let is_chosen = |group: &str| {
         plugin["start"]["seed"]
             .as_str()
-            .is_none_or(|names| names == "true" || names.split(',').any(|its| its.trim() == group))
+            .is_none_or(|names| names == "true" || names.split(',').any(|name| name.trim() == group))
     };
     let groups = Vec::from_iter(members(&plugin["seed"]).filter(|(name, _)| is_chosen(name) || *name == MISSING));
     for (name, group) in groups {
@@ -162,9 +166,10 @@ impl Service<'_> {
             let is_own = ["file(", "strToBool("].iter().any(|call| inner.trim_start().starts_with(call))
                 || inner.contains(':') && !inner.starts_with("AWS::");
             let value = if is_own { self.deeper(0, || self.variable(inner))? } else { format!("${{{inner}}}").into() };
-            match text(&value).filter(|_| inner.len() + 3 < whole.len()) {
-                Some(text) => result += &format!("{before}{text}"),
-                None => return Ok(value),
+            let is_whole = "${}".len() + inner.len() >= whole.len();
+            match text(&value) {
+                Some(text) if !is_whole => result += &format!("{before}{text}"),
+                _ => return Ok(value),
             }
             rest = &after[end + 1..];
         }
@@ -202,7 +207,7 @@ impl Service<'_> {
         if let Some(given) = self.references.get(parameter_of(source)) {
             return Ok(Some(given.into()));
         }
-        if self.open.borrow().iter().any(|open| open == source) || self.open.borrow().len() > 64 {
+        if self.open.borrow().iter().any(|open| open == source) || self.open.borrow().len() > OPEN_MAX {
             return Ok(None);
         }
         self.open.borrow_mut().push(source.to_owned());
@@ -250,14 +255,18 @@ impl Service<'_> {
     }
 
     fn is_script(&self, source: &str) -> bool {
-        let is_data = |path: &Path| path.extension().is_some_and(|str| str == "yml" || str == "yaml" || str == "json");
+        let is_data = |path: &Path| {
+            path.extension().is_some_and(|ending| ending == "yml" || ending == "yaml" || ending == "json")
+        };
         self.file(source).is_some_and(|(path, _)| path.is_file() && !is_data(&path))
     }
 
     /// A variable in the file `.env.STAGE`, or else in `.env`.
     fn in_dotenv(&self, name: &str) -> Option<String> {
-        let stage =
-            self.references.get("stage").or(self.root["provider"]["stage"].as_str().filter(|its| !its.contains('$')));
+        let stage = self
+            .references
+            .get("stage")
+            .or(self.root["provider"]["stage"].as_str().filter(|stage| !stage.contains('$')));
         let files = [format!(".env.{}", stage.unwrap_or("dev")), ".env".to_owned()];
         let text = files.iter().find_map(|file| dynamo_text::decode(fs::read(self.folder.join(file)).ok()?).ok())?;
         let mut pairs = text.lines().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
@@ -272,7 +281,7 @@ impl Service<'_> {
         }
         // An included file may refer to itself, so only the part at the address is resolved.
         let inner = value.as_str().and_then(|text| text.strip_prefix("${")?.strip_suffix('}'));
-        if let Some(file) = inner.filter(|its| its.starts_with("file(") && outside_brackets(its, ',').is_none()) {
+        if let Some(file) = inner.filter(|inner| inner.starts_with("file(") && outside_brackets(inner, ',').is_none()) {
             return self
                 .variable(&format!("{file}{}{address}", if file.ends_with(')') { ':' } else { '.' }))
                 .map(known);
@@ -302,16 +311,16 @@ fn marker(source: &str) -> Value {
 fn outside_brackets(text: &str, wanted: char) -> Option<usize> {
     let mut depth = 0u32;
     let mut quote = None;
-    let is_it = |(_, letter): &(usize, char)| {
-        match (*letter, quote) {
-            (letter, Some(open)) => quote = Some(open).filter(|_| letter != open),
-            (letter, None) if letter == wanted && depth == 0 => return true,
-            ('"' | '\'', None) => quote = Some(*letter),
-            ('{' | '(', None) => depth += 1,
-            ('}' | ')', None) => depth = depth.saturating_sub(1),
+    for (at, letter) in text.char_indices() {
+        match letter {
+            _ if quote == Some(letter) => quote = None,
+            _ if quote.is_some() => {}
+            _ if letter == wanted && depth == 0 => return Some(at),
+            '"' | '\'' => quote = Some(letter),
+            '{' | '(' => depth += 1,
+            '}' | ')' => depth = depth.saturating_sub(1),
             _ => {}
         }
-        false
-    };
-    text.char_indices().find(is_it).map(|(at, _)| at)
+    }
+    None
 }

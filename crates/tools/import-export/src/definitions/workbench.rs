@@ -64,48 +64,60 @@ fn add_table(found: &mut Definitions, given: &Value) -> Result<(), String> {
     });
     let table = found.add_table(&settings, None, &LACKING)?;
     let format = table.format()?;
+    let key_names = Vec::from_iter(attributes.iter().filter_map(|attribute| attribute["AttributeName"].as_str()));
+
+    // By key, because a later item replaces an earlier one.
     let mut lines = BTreeMap::new();
     let mut replaced = 0;
-    let facets = [given].into_iter().chain(list(&given["TableFacets"]));
-    let items =
-        facets.flat_map(|facet| (1..).zip(list(&facet["TableData"])).map(move |its| (&facet["FacetName"], its)));
-    for (facet, (number, item)) in items {
-        // Workbench saves an empty cell as an empty text, which no key and no number may be.
-        let is_key = |name: &str| attributes.iter().any(|value| value["AttributeName"] == name);
-        let is_empty =
-            |name: &str, value: &Value| value["N"] == "" || is_key(name) && (value["S"] == "" || value["NULL"] == true);
-        // It also saves a map that was typed with its type as a map within a map.
-        let unwrapped = |value: &Value| match value["M"].get("M") {
-            Some(inner) if plain::is_typed(&value["M"]) && !plain::is_typed(inner) => value["M"].clone(),
-            _ => value.clone(),
-        };
-        let item: Value = members(item)
-            .filter(|(name, value)| !is_empty(name, value))
-            .map(|(name, value)| (name, unwrapped(value)))
-            .collect();
-        let line = json!({ "Item": item }).to_string();
-        let key =
-            match format.from_json(line.as_bytes()).and_then(|(key, its)| format.misfit(&its).map_or(Ok(key), Err)) {
+    for facet in [given].into_iter().chain(list(&given["TableFacets"])) {
+        for (number, item) in (1..).zip(list(&facet["TableData"])) {
+            let line = json!({ "Item": repaired(item, &key_names) }).to_string();
+            let checked = format.from_json(line.as_bytes()).and_then(|(key, stored)| match format.misfit(&stored) {
+                Some(error) => Err(error),
+                None => Ok(key),
+            });
+            let key = match checked {
                 Ok(key) => key,
                 Err(error) => {
-                    let facet = facet.as_str().map(|name| format!("the facet {name} of ")).unwrap_or_default();
-                    table.bad_item =
-                        Some(format!("item {number} of {facet}the table {}: {}", table.name, error.message()));
+                    let facet = facet["FacetName"].as_str().map(|name| format!("the facet {name} of "));
+                    let owner = format!("{}the table {}", facet.unwrap_or_default(), table.name);
+                    table.bad_item = Some(format!("item {number} of {owner}: {}", error.message()));
                     return Ok(());
                 }
             };
-        let earlier = lines.insert((key.partition_key, key.sort_key), line.clone() + "\n");
-        replaced += u32::from(earlier.is_some_and(|earlier| earlier.trim_end() != line));
+            let earlier = lines.insert((key.partition_key, key.sort_key), line.clone() + "\n");
+            if earlier.is_some_and(|earlier| earlier.trim_end() != line) {
+                replaced += 1;
+            }
+        }
     }
     if lines.is_empty() {
         return Ok(());
     }
+
+    // An import reads only files.
     let text = String::from_iter(lines.into_values());
     let file = NamedTempFile::new().and_then(|mut file| file.write_all(text.as_bytes()).map(|()| file));
     let file = file.map_err(|error| format!("can't write a temporary file: {error}. Set TMPDIR"))?;
     table.items.push(file.path().to_owned());
-    let note = format!("{replaced} of the items of {} have the key of an earlier one, and replace it", table.name);
-    found.notes.extend((replaced > 0).then_some(note));
+    if replaced > 0 {
+        let note = format!("{replaced} of the items of {} have the key of an earlier one, and replace it", table.name);
+        found.notes.push(note);
+    }
     found.spilled.push(file);
     Ok(())
+}
+
+/// An item without the oddities that Workbench saves.
+fn repaired(item: &Value, key_names: &[&str]) -> Value {
+    // Workbench saves an empty cell as an empty text, which no key and no number may be.
+    let is_empty = |name: &str, value: &Value| {
+        value["N"] == "" || key_names.contains(&name) && (value["S"] == "" || value["NULL"] == true)
+    };
+    // It also saves a map that was typed with its type as a map within a map.
+    let unwrapped = |value: &Value| match value["M"].get("M") {
+        Some(inner) if plain::is_typed(&value["M"]) && !plain::is_typed(inner) => value["M"].clone(),
+        _ => value.clone(),
+    };
+    members(item).filter(|(name, value)| !is_empty(name, value)).map(|(name, value)| (name, unwrapped(value))).collect()
 }

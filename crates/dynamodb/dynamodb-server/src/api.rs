@@ -1,4 +1,7 @@
 //! The entry point: runs a call, and runs it again if it has used an outdated definition of a table.
+//!
+//! A listener has already checked the signature and admitted the call. The operations get a [`Context`], through which
+//! they find tables, check rights, and report what they have used.
 
 use std::sync::Arc;
 
@@ -17,13 +20,13 @@ use crate::{
     definition::{Catalog, Database, Table},
     error::{ApiError, ErrorKind, Result},
     fields, items,
-    limits::Need,
+    limits::{Need, WRITE_UNIT_BYTES},
     parameters,
     program::Touch,
     recovery, regions, streams, tables,
 };
 
-/// Only a node in trouble needs this long to deliver its logs.
+/// How long a read waits for the delivery of logs, if all reads do. Only a node in trouble needs this long.
 const DELIVERY_MS: u64 = 60_000;
 
 /// The tag that puts the calls about a table's items into the audit log: `writes`, or `all`.
@@ -36,6 +39,7 @@ pub struct Api {
     pub database: Arc<Database>,
     /// What the cluster's owner has declared.
     pub declared: Declarations,
+    /// See [`Context::delivery_ms`].
     delivery_ms: Option<u64>,
 }
 
@@ -65,11 +69,11 @@ pub struct Call<'a> {
     pub rights: &'a Rights,
     /// Counts the units, if the call may meet a limit.
     pub meter: Option<&'a dyn Meter>,
-    /// What the response says about its surroundings.
+    /// What the listener knows about the call besides its body.
     pub setting: &'a Setting<'a>,
 }
 
-/// What answers say about the place that they come from.
+/// What a listener knows about a call from its headers and from the node's configuration.
 pub struct Setting<'a> {
     /// The region for which the client has signed. It appears in ARNs.
     pub region: &'a str,
@@ -96,7 +100,7 @@ impl<'a> Setting<'a> {
 /// The result of a call.
 #[derive(Debug)]
 pub struct CallOutcome {
-    /// The response as JSON, or the error. Pass a long answer through [`whole_json`](crate::whole_json).
+    /// The response as JSON, or the error. Pass a long response through [`whole_json`](crate::whole_json).
     pub result: Result<Bytes, ApiError>,
     /// The existing tables that the call has used.
     pub tables: Vec<Arc<str>>,
@@ -113,7 +117,7 @@ pub struct Report {
     pub exceeded: Option<(Arc<str>, LimitKind)>,
     /// A table to which the caller lacks a right.
     pub denied: Option<String>,
-    /// The tables that it has tried to create or change, or whose backups. They need not exist.
+    /// The tables that it has tried to create or change, or whose backups it has. They need not exist.
     pub managed: Vec<String>,
     /// Whether it is about the items of a table whose tag asks for an audit.
     pub is_audited: bool,
@@ -140,35 +144,36 @@ impl Api {
     /// Runs a call. Dropping the future is safe, but a write may still happen.
     pub fn call<'a>(&'a self, backend: &'a dyn Backend, call: Call<'a>) -> BoxFuture<'a, CallOutcome> {
         Box::pin(async move {
-            let (Database { catalog, own_writes, .. }, delivery_ms) = (&*self.database, self.delivery_ms);
-            let (used, report, cached) = Default::default();
-            let arrived_ms = call.setting.arrived_ms.unwrap_or_else(|| backend.now_ms());
             let mut context = Context {
                 backend,
-                catalog,
-                own_writes,
+                catalog: &self.database.catalog,
+                own_writes: &self.database.own_writes,
                 declared: &self.declared,
-                delivery_ms,
+                delivery_ms: self.delivery_ms,
+                arrived_ms: call.setting.arrived_ms.unwrap_or_else(|| backend.now_ms()),
                 call,
-                arrived_ms,
-                used,
-                report,
-                cached,
+                used_tables: Vec::new(),
+                report: Mutex::default(),
+                cached: Vec::new(),
             };
             let mut result = context.run().await;
-            if let Some(kind) = result.as_ref().err().filter(|error| error.may_be_outdated()).map(|error| error.kind) {
+            if let Err(error) = &result
+                && error.may_be_outdated()
+            {
+                let is_not_found = error.kind == ErrorKind::NotFound;
                 match context.refresh().boxed().await {
                     Ok(true) => result = context.run().await,
                     // The table may have been created again, so "not found" could be wrong.
-                    Err(error) if kind == ErrorKind::NotFound => result = Err(error),
+                    Err(error) if is_not_found => result = Err(error),
                     Ok(false) | Err(_) => {}
                 }
             }
+
             let mut report = context.report.into_inner();
             if result.as_ref().is_err_and(ApiError::has_used_units) && report.usage.is_empty() {
                 report.usage = std::mem::take(&mut report.attempted);
             }
-            CallOutcome { result, tables: context.used, report }
+            CallOutcome { result, tables: context.used_tables, report }
         })
     }
 }
@@ -184,15 +189,17 @@ pub(crate) struct Context<'a> {
     pub call: Call<'a>,
     /// When the call reached the node. A transaction's token has to be valid only then.
     pub arrived_ms: u64,
-    pub used: Vec<Arc<str>>,
+    /// See [`CallOutcome::tables`].
+    pub used_tables: Vec<Arc<str>>,
     pub report: Mutex<Report>,
     /// The definitions that came from the cache.
     cached: Vec<Arc<Table>>,
 }
 
 impl<'a> Context<'a> {
+    /// Runs the call from its start. Each operation is boxed, so that a call's future is only as large as its own one.
     fn run(&mut self) -> BoxFuture<'_, Result<Bytes>> {
-        self.used.clear();
+        self.used_tables.clear();
         *self.report.get_mut() = Report::default();
         match self.call.operation {
             Operation::GetItem => items::get(self).boxed(),
@@ -238,10 +245,11 @@ impl<'a> Context<'a> {
     pub async fn table(&mut self, name: Option<&str>, access: Access) -> Result<Arc<Table>> {
         arn::check_account(name.unwrap_or_default(), &self.declared.account)?;
         let name = parameters::table_name(name)?;
-        self.check(access, name)?;
+
+        self.check_access(access, name)?;
         let table = match self.catalog.cached(name, self.backend.now_ms()) {
             Some(table) => {
-                if !self.used.contains(&table.name) {
+                if !self.used_tables.contains(&table.name) {
                     self.cached.push(table.clone());
                 }
                 table
@@ -251,15 +259,18 @@ impl<'a> Context<'a> {
                 table.filter(|table| !table.definition.deleting).ok_or_else(ApiError::not_found)?
             }
         };
-        if !self.used.contains(&table.name) {
-            self.used.push(table.name.clone());
+
+        if !self.used_tables.contains(&table.name) {
+            self.used_tables.push(table.name.clone());
         }
         self.note_access(&table, access);
-        recovery::check_restored(&table).and(regions::check_open(&table)).map(|()| table)
+        recovery::check_restored(&table)?;
+        regions::check_open(&table)?;
+        Ok(table)
     }
 
     /// Refuses a caller that lacks this access to a table.
-    pub fn check(&self, access: Access, table: &str) -> Result<()> {
+    pub fn check_access(&self, access: Access, table: &str) -> Result<()> {
         if access == Access::Manage && !self.report.lock().managed.iter().any(|known| known == table) {
             self.report.lock().managed.push(table.to_owned());
         }
@@ -285,13 +296,12 @@ impl<'a> Context<'a> {
 
     /// Notes the units that the call uses even if it fails.
     pub fn note_attempt(&self, needs: &[Need<'_>]) {
-        let writes = needs.iter().filter_map(|need| match (need.direction, need.demand) {
-            (direction @ Direction::Write, Demand::Item(halves)) => {
-                Some(Usage { table: need.table.name.clone(), index: None, direction, halves })
+        let mut report = self.report.lock();
+        for &Need { table, direction, demand, .. } in needs {
+            if let (Direction::Write, Demand::Item(halves)) = (direction, demand) {
+                report.attempted.push(Usage { table: table.name.clone(), index: None, direction, halves });
             }
-            _ => None,
-        });
-        self.report.lock().attempted.extend(writes);
+        }
     }
 
     /// Notes the halves of units that the call has used of a table, or of the global index with this number.
@@ -302,8 +312,9 @@ impl<'a> Context<'a> {
 
     /// Charges a write that has reached its item and has failed: what it brought, or what it found if that is larger.
     pub fn charge_failed(&self, table: &Table, size: usize, error: Option<&ApiError>) {
-        let units = (size.div_ceil(1024).max(1) as u32).max(error.map_or(0, |error| error.item_units));
-        self.charge(table, None, Direction::Write, 2 * units);
+        let brought_units = size.div_ceil(WRITE_UNIT_BYTES).max(1) as u32;
+        let found_units = error.map_or(0, |error| error.item_units);
+        self.charge(table, None, Direction::Write, 2 * brought_units.max(found_units));
     }
 
     /// Remembers what a write to a partition has changed in the table's global indexes.

@@ -9,7 +9,9 @@ use crate::{
 
 /// The account of a cluster that declares none. No account of AWS has this number.
 pub const DEFAULT_ACCOUNT: &str = "000000000000";
-/// More than any request has at its top.
+/// The longest ARN that AWS allows.
+const ARN_BYTES_MAX: usize = 1024;
+/// More parameters than any request has at its top level.
 const PARAMETERS_MAX: usize = 256;
 
 /// The region and the account in the ARNs of a response.
@@ -33,7 +35,10 @@ struct Parts<'a> {
 }
 
 fn parts(arn: &str) -> Option<Parts<'_>> {
-    let rest = arn.strip_prefix("arn:").filter(|_| arn.len() <= 1024)?;
+    if arn.len() > ARN_BYTES_MAX {
+        return None;
+    }
+    let rest = arn.strip_prefix("arn:")?;
     let [_partition, "dynamodb", region, account, resource] = Vec::from_iter(rest.splitn(5, ':'))[..] else {
         return None;
     };
@@ -50,29 +55,29 @@ pub(crate) fn region_in_arn(arn: &str) -> Option<&str> {
     parts(arn).map(|parts| parts.region)
 }
 
-/// Refuses an ARN of another account than `own`. A plain name passes.
-pub(crate) fn check_account(name: &str, own: &str) -> Result<()> {
+/// Refuses an ARN of another account than `own_account`. A plain name passes.
+pub(crate) fn check_account(name: &str, own_account: &str) -> Result<()> {
     let Some(Parts { account, .. }) = parts(name) else { return Ok(()) };
     // Clients keep the ARNs that they got before the cluster declared its account. A tool that knows no account
     // leaves it empty.
-    if [own, DEFAULT_ACCOUNT, ""].contains(&account) {
+    if [own_account, DEFAULT_ACCOUNT, ""].contains(&account) {
         return Ok(());
     }
     let message = format!(
-        "the ARN names the account {account}, and this cluster is the account {own}: nothing was read or written; send \
-         the call to that account, or declare it as the cluster's, see docs/using/DYNAMODB.md#arns"
+        "the ARN names the account {account}, and this cluster is the account {own_account}: nothing was read or \
+         written; send the call to that account, or declare it as the cluster's, see docs/using/DYNAMODB.md#arns"
     );
     Err(ApiError::new(ErrorKind::AccessDenied, message))
 }
 
 /// The same for each parameter that can hold an ARN, in a call that is not about items.
-pub(crate) fn check_accounts(body: &[u8], own: &str) -> Result<()> {
+pub(crate) fn check_accounts(body: &[u8], own_account: &str) -> Result<()> {
     let parameters: Members<Box<RawValue>, PARAMETERS_MAX> = parse(body)?;
     for (name, value) in parameters.iter() {
         if (name.ends_with("Arn") || name.ends_with("TableName"))
             && let Ok(text) = serde_json::from_str::<String>(value.get())
         {
-            check_account(&text, own)?;
+            check_account(&text, own_account)?;
         }
     }
     Ok(())

@@ -1,4 +1,7 @@
 //! Tells the attempts of one call from other calls, by the headers that AWS's SDKs send.
+//!
+//! A partition's leader keeps an idempotency record under the resulting id, so that a retry does not write twice. See
+//! rule 13 in docs/internals/TABLES.md.
 
 use dynamo_item::{Invocation, Key, TableId};
 use http::{HeaderMap, HeaderName, header::USER_AGENT};
@@ -13,10 +16,10 @@ pub static ATTEMPT_HEADER: HeaderName = HeaderName::from_static("amz-sdk-request
 /// A page in a browser can't set `User-Agent`, so the JavaScript SDK names itself here.
 static SDK_AGENT_HEADER: HeaderName = HeaderName::from_static("x-amz-user-agent");
 
-/// How the SDKs begin their word in `User-Agent` whose invocation ids come from the system's random source.
+/// The prefixes in `User-Agent` of the SDKs whose invocation ids come from the system's random source.
 ///
-/// The SDKs for C++, Java and Rust seed a generator once, so the clones of a process send the same ids. A receipt for
-/// one clone's write would then swallow the other's.
+/// The SDKs for C++, Java and Rust seed a generator once, so the clones of a process send the same ids. The idempotency
+/// record of one clone's write would then swallow the other's.
 const SDKS_WITH_UNIQUE_IDS: [&str; 7] = [
     // `uuid.uuid4`, in boto3, aiobotocore and the AWS CLI
     "Botocore/",
@@ -35,8 +38,10 @@ const SDKS_WITH_UNIQUE_IDS: [&str; 7] = [
 /// One attempt of a call that writes single items.
 #[derive(Debug, Clone, Copy)]
 pub struct CallAttempt {
+    /// A hash that all attempts of the call share.
     call: u128,
     is_retry: bool,
+    /// When the client has signed the attempt, in seconds since 1970.
     signed_s: u32,
 }
 
@@ -75,6 +80,7 @@ fn attempt_number(headers: &HeaderMap) -> Option<u32> {
     pairs.find_map(|pair| pair.trim().strip_prefix("attempt="))?.parse().ok()
 }
 
+/// Chains the hashes of the parts, so that the borders between them count too.
 fn hash(start: u128, parts: &[&[u8]]) -> u128 {
     parts.iter().fold(start, |sum, part| sum.rotate_left(64) ^ xxh3_128_with_seed(part, sum as u64))
 }

@@ -22,13 +22,14 @@ pub(crate) type Catalog = dynamo_table_layer::catalog::Catalog<Schema>;
 impl TableSchema for Schema {
     fn of(definition: &Definition) -> Option<Schema> {
         let sort = match &definition.sort_key {
-            Some(name) => Some(attribute(definition, name)?),
+            Some(name) => Some(key_attribute(definition, name)?),
             None => None,
         };
-        let indexes: Vec<_> = definition.indexes.iter().map(|other| index(definition, other)).collect::<Option<_>>()?;
-        let partition = attribute(definition, &definition.partition_key)?;
+        let indexes: Vec<_> =
+            definition.indexes.iter().map(|index| local_index(definition, index)).collect::<Option<_>>()?;
+        let partition = key_attribute(definition, &definition.partition_key)?;
         let globals: Vec<_> =
-            definition.global_indexes.iter().map(|index| global(definition, index)).collect::<Option<_>>()?;
+            definition.global_indexes.iter().map(|index| global_index(definition, index)).collect::<Option<_>>()?;
         let fits = indexes.len() <= INDEXES_MAX && globals.len() <= GLOBAL_INDEXES_MAX;
         fits.then_some(Schema { partition, sort, indexes, globals })
     }
@@ -50,24 +51,25 @@ impl TableSchema for Schema {
     }
 }
 
-fn attribute(definition: &Definition, name: &str) -> Option<KeyAttribute> {
-    let (name, kind) = definition.attributes.iter().find(|(own, _)| own == name)?;
+fn key_attribute(definition: &Definition, name: &str) -> Option<KeyAttribute> {
+    let (name, kind) = definition.attributes.iter().find(|(defined, _)| defined == name)?;
     Some(KeyAttribute { name: name.clone().into(), kind: Type::from_name(kind.as_bytes())? })
 }
 
-fn index(definition: &Definition, index: &IndexDefinition) -> Option<Index> {
+/// An index shows its own keys and those of its table, besides what it projects.
+fn local_index(definition: &Definition, index: &IndexDefinition) -> Option<Index> {
     let keys = [&definition.partition_key, &index.sort_key].into_iter().chain(&definition.sort_key);
-    let shown = index.projected.as_ref().map(|others| keys.chain(others).map(String::as_bytes));
+    let projected_names = index.projected.as_ref().map(|others| keys.chain(others).map(String::as_bytes));
     let name = index.name.clone().into();
-    let projection = shown.map(Projection::of_attributes);
-    Some(Index { name, sort: attribute(definition, &index.sort_key)?, projection })
+    let projection = projected_names.map(Projection::of_attributes);
+    Some(Index { name, sort: key_attribute(definition, &index.sort_key)?, projection })
 }
 
-fn global(definition: &Definition, index: &GlobalIndexDefinition) -> Option<GlobalIndex> {
+fn global_index(definition: &Definition, index: &GlobalIndexDefinition) -> Option<GlobalIndex> {
     let keys = index.partition_key.iter().chain(&index.sort_key).chain([&definition.partition_key]);
-    let shown = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
-    let projection = shown.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
-    let attributes = |names: &[String]| names.iter().map(|name| attribute(definition, name)).collect::<Option<_>>();
+    let projected_names = index.projected.as_ref().map(|others| keys.chain(&definition.sort_key).chain(others));
+    let projection = projected_names.map(|names| Projection::of_attributes(names.map(String::as_bytes)));
+    let attributes = |names: &[String]| names.iter().map(|name| key_attribute(definition, name)).collect::<Option<_>>();
     let partition = attributes(&index.partition_key)?;
     let sort = attributes(&index.sort_key)?;
     Some(GlobalIndex { name: index.name.clone().into(), partition, sort, projection })

@@ -16,6 +16,7 @@ pub(crate) type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 /// Messages quote the request, which may be large.
 const MESSAGE_BYTES_MAX: usize = 2048;
+/// The prefix of DynamoDB's message about one wrong parameter.
 const DETECTED: &str = "1 validation error detected: ";
 
 /// Returns a `ValidationException` with the formatted message.
@@ -44,7 +45,7 @@ pub struct ApiError {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
     pub(crate) extra: Option<Box<Extra>>,
-    /// The write units of the item for which a condition has failed, if its leader has told them.
+    /// The write units of the item for which a condition has failed, if its leader has reported them.
     pub(crate) item_units: u32,
 }
 
@@ -61,6 +62,7 @@ pub(crate) enum Extra {
     Throttled { reason: String, resource: String },
 }
 
+/// Decides an error's name and HTTP status. See [`ApiError::namespace_and_name`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorKind {
     Validation,
@@ -78,6 +80,7 @@ pub(crate) enum ErrorKind {
     Cancelled,
     /// A transaction is cancelled before it has asked a partition, perhaps because of an outdated definition.
     Unfit,
+    /// A transaction's token was used with other parameters.
     OtherRequest,
     NotFound,
     TableNotFound,
@@ -152,17 +155,20 @@ impl ApiError {
         Self { extra, ..Self::new(ErrorKind::ConditionFailed, "The conditional request failed") }
     }
 
+    /// See [`Extra::NeverValid`].
     pub(crate) fn never_valid(message: impl Into<String>) -> Self {
         Self { extra: Some(Box::new(Extra::NeverValid)), ..Self::validation(message) }
     }
 
     /// What a failed condition means for an `INSERT`.
     pub(crate) fn of_insert(self) -> Self {
-        let duplicate = || Self {
+        if self.kind != ErrorKind::ConditionFailed {
+            return self;
+        }
+        Self {
             item_units: self.item_units,
             ..Self::new(ErrorKind::DuplicateItem, "Duplicate primary key exists in table")
-        };
-        if self.kind == ErrorKind::ConditionFailed { duplicate() } else { self }
+        }
     }
 
     pub(crate) fn cancelled(reasons: Vec<Option<ApiError>>) -> Self {
@@ -223,7 +229,7 @@ impl ApiError {
         }
     }
 
-    /// Whether the caller was turned away for its credentials, or for its write timestamp.
+    /// Whether the caller was turned away for its credentials or its rights, or by the port.
     pub fn is_denial(&self) -> bool {
         use ErrorKind::{AccessDenied, Forbidden, IncompleteSignature, InvalidSignature, MissingToken, UnknownKey};
         matches!(
@@ -313,14 +319,15 @@ impl ApiError {
         let (namespace, name) = self.namespace_and_name();
         let mut json = JsonWriter::object();
         json.key("__type").string(format!("{namespace}#{name}").as_bytes());
-        let is_capital = matches!(
+        // DynamoDB is not consistent in the case of these keys, and SDKs expect each as it is.
+        let has_capital_key = matches!(
             self.kind,
             ErrorKind::Serialization | ErrorKind::Cancelled | ErrorKind::Unfit | ErrorKind::OtherRequest
         );
-        self.write_members(if is_capital { "Message" } else { "message" }, &mut json);
+        self.write_members(if has_capital_key { "Message" } else { "message" }, &mut json);
         if let Some(Extra::Throttled { reason, resource }) = self.extra.as_deref() {
-            let is_small = self.kind == ErrorKind::Exceeded(LimitKind::OnDemand);
-            json.key(if is_small { "throttlingReasons" } else { "ThrottlingReasons" }).open(b'[').open(b'{');
+            let has_small_key = self.kind == ErrorKind::Exceeded(LimitKind::OnDemand);
+            json.key(if has_small_key { "throttlingReasons" } else { "ThrottlingReasons" }).open(b'[').open(b'{');
             json.key("reason").string(reason.as_bytes()).key("resource").string(resource.as_bytes());
             json.close(b'}').close(b']');
         }
@@ -331,13 +338,17 @@ impl ApiError {
         json.key(message_key).string(self.message.as_bytes());
         match self.extra.as_deref() {
             None | Some(Extra::NeverValid | Extra::Throttled { .. }) => {}
-            Some(Extra::Item(item)) => _ = json.key("Item").document_or_later(item),
+            Some(Extra::Item(item)) => {
+                json.key("Item").document_or_later(item);
+            }
             Some(Extra::Reasons(reasons)) => {
                 json.key("CancellationReasons").open(b'[');
                 for reason in reasons {
                     match reason {
                         Some(error) => error.write_part(json),
-                        None => _ = json.open(b'{').key("Code").string(b"None").close(b'}'),
+                        None => {
+                            json.open(b'{').key("Code").string(b"None").close(b'}');
+                        }
                     }
                 }
                 json.close(b']');

@@ -30,7 +30,8 @@ pub(crate) fn push_part(payload: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&[0, 0]);
 }
 
-/// `None` if an attribute is missing, empty or of another type, or if together they have more than `bytes_max`.
+/// The parts of these attributes of an item. `None` if one is missing, empty or of another type, or if together they
+/// have more than `bytes_max`.
 fn parts<'a>(
     attributes: impl IntoIterator<Item = &'a KeyAttribute>,
     item: &Document,
@@ -41,7 +42,10 @@ fn parts<'a>(
     for KeyAttribute { name, kind } in attributes {
         let value = item.root().get(name).filter(|value| value.kind == *kind && !value.payload.is_empty())?;
         bytes += value.payload.len();
-        push_part((bytes <= bytes_max).then_some(value.payload)?, &mut out);
+        if bytes > bytes_max {
+            return None;
+        }
+        push_part(value.payload, &mut out);
     }
     Some(out)
 }
@@ -53,12 +57,12 @@ impl GlobalIndex {
 
     /// The entry's partition key, and the beginning of its sort key. `None` if the item is not in the index. An item
     /// that is older than the index may have keys that a write would refuse. It is left out too.
-    pub fn place(&self, item: &Document) -> Option<(Vec<u8>, Vec<u8>)> {
+    pub fn index_key(&self, item: &Document) -> Option<(Vec<u8>, Vec<u8>)> {
         Some((parts(&self.partition, item, PARTITION_KEY_MAX)?, parts(&self.sort, item, SORT_KEY_MAX)?))
     }
 
     pub fn entry_key(&self, table: &Schema, item: &Document) -> Option<Key> {
-        let (partition_key, mut sort_key) = self.place(item)?;
+        let (partition_key, mut sort_key) = self.index_key(item)?;
         sort_key.extend(parts(table.key_attributes(), item, PARTITION_KEY_MAX + SORT_KEY_MAX)?);
         Some(Key { partition_key: partition_key.into(), sort_key: sort_key.into() })
     }
@@ -68,21 +72,17 @@ impl GlobalIndex {
     }
 
     pub fn has_attribute(&self, name: &[u8]) -> bool {
-        self.projection.as_ref().is_none_or(|projection| projection.attributes().any(|own| own == name))
+        self.projection.as_ref().is_none_or(|projection| projection.attributes().any(|projected| projected == name))
     }
 
-    /// Refuses a write that gives the index a key that it can't take. An update answers only for what it changes.
-    pub fn check(
-        &self,
-        item: &Document,
-        write_timestamp: ItemSource,
-        is_changed: impl Fn(&[u8]) -> bool,
-    ) -> Result<()> {
+    /// Refuses a write that gives the index a key that it can't take. An update is refused only for what it changes.
+    pub fn check(&self, item: &Document, source: ItemSource, is_changed: impl Fn(&[u8]) -> bool) -> Result<()> {
         for (attributes, bytes_max) in [(&self.partition, PARTITION_KEY_MAX), (&self.sort, SORT_KEY_MAX)] {
             let values = attributes.iter().filter_map(|attribute| Some((attribute, item.root().get(&attribute.name)?)));
+            // The limit is for all attributes of a key together.
             let bytes = values.clone().map(|(_, value)| value.payload.len()).sum();
             for (attribute, value) in values.filter(|(attribute, _)| is_changed(&attribute.name)) {
-                attribute.check_in_index(&self.name, value, write_timestamp)?;
+                attribute.check_in_index(&self.name, value, source)?;
                 attribute.check_size_in_index(&self.name, bytes, bytes_max)?;
             }
         }

@@ -42,7 +42,9 @@ impl KeySpace {
     pub fn readable(&self, partition_key: &[u8]) -> Vec<u8> {
         let parts = if self.index.is_some() { parts(partition_key) } else { vec![partition_key.to_vec()] };
         let readable = parts.into_iter().zip(&self.attributes).map(|(mut part, attribute)| {
-            if let Some(number) = (attribute.kind == Type::Number).then(|| Number::decode(&part)).flatten() {
+            if attribute.kind == Type::Number
+                && let Some(number) = Number::decode(&part)
+            {
                 part.clear();
                 number.print(&mut part);
             }
@@ -58,7 +60,12 @@ fn parts(key: &[u8]) -> Vec<Vec<u8>> {
     let mut part = Vec::new();
     let mut bytes = key.iter();
     while let Some(&byte) = bytes.next() {
-        if byte == 0 && bytes.next() == Some(&0) { parts.push(std::mem::take(&mut part)) } else { part.push(byte) }
+        // A zero is followed by another one at a part's end, and else by the 0xff of its escape.
+        if byte == 0 && bytes.next() == Some(&0) {
+            parts.push(std::mem::take(&mut part));
+        } else {
+            part.push(byte);
+        }
     }
     parts
 }

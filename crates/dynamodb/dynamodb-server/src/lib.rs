@@ -1,7 +1,7 @@
 //! The DynamoDB API, without network, disk or clock.
 //!
 //! [`Api::call`] turns the JSON body of a call into requests to partitions, sends them through a [`Backend`], and
-//! writes the JSON answer. A write travels as a small program, which the partition's leader runs with [`evaluate`].
+//! writes the JSON response. A write travels as a small program, which the partition's leader runs with [`evaluate`].
 //! `dynamo_table_layer` has the catalog, and the work that no client waits for.
 //!
 //! | module | subject |

@@ -1,4 +1,6 @@
 //! Finds the limits that a call has to keep, and words the refusals as DynamoDB does. The node counts the units.
+//!
+//! Demands are in halves of capacity units, because an eventually consistent read costs half a unit.
 
 use dynamo_admission::{Demand, Direction, Limit, LimitId};
 use dynamo_table_layer::definition::Billing;
@@ -9,6 +11,11 @@ use crate::{
     definition::Table,
     error::{ApiError, ErrorKind, Extra, Result},
 };
+
+/// A write costs one capacity unit for each started piece of this size.
+pub(crate) const WRITE_UNIT_BYTES: usize = 1024;
+/// So does a consistent read.
+pub(crate) const READ_UNIT_BYTES: usize = 4096;
 
 /// Which throughput in a table's definition limits the table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,12 +71,13 @@ impl<'a> Need<'a> {
 
     /// `size` is that of the item, or of the key if the call does not bring a whole item.
     pub fn to_write(table: &'a Table, size: usize) -> Self {
-        let halves = 2 * size.div_ceil(1024).max(1) as u32;
+        let halves = 2 * size.div_ceil(WRITE_UNIT_BYTES).max(1) as u32;
         Self { table, global: None, direction: Direction::Write, demand: Demand::Item(halves) }
     }
 }
 
-fn stored(billing: &Billing, direction: Direction, setting: TableLimits) -> Option<(LimitKind, u64)> {
+/// The limit that a table's or an index's definition sets, in units a second.
+fn defined_limit(billing: &Billing, direction: Direction, setting: TableLimits) -> Option<(LimitKind, u64)> {
     let (kind, units) = match (billing.provisioned, setting) {
         (Some(units), TableLimits::All) => (LimitKind::Provisioned, units[direction as usize]),
         (None, TableLimits::All | TableLimits::OnDemand) => {
@@ -81,45 +89,83 @@ fn stored(billing: &Billing, direction: Direction, setting: TableLimits) -> Opti
     Some((kind, units.try_into().ok().filter(|units| *units > 0)?))
 }
 
-impl Context<'_> {
-    /// Reserves the units of all these needs, or of none. Call it before their first request.
-    pub fn take(&self, needs: &[Need<'_>]) -> Result<()> {
-        let mut demands = Vec::new();
-        let mut subjects = Vec::new();
-        for (meter, need) in self.call.meter.iter().flat_map(|meter| needs.iter().map(move |need| (meter, need))) {
-            let &Need { table, global, direction, demand } = need;
-            let indexes = table.definition.global_indexes.iter().enumerate();
-            // A write uses the units of each index that it changes, but only its leader knows which these are.
-            let used = indexes.filter(|(number, _)| direction == Direction::Write || Some(*number) == global);
-            let of_index = if direction == Direction::Write { Demand::Item(0) } else { demand };
-            let own = global.is_none().then_some((None, &table.definition.billing, demand));
-            for (index, billing, demand) in
-                own.into_iter().chain(used.map(|(_, index)| (Some(&*index.name), &index.billing, of_index)))
-            {
-                let Some((kind, units)) = stored(billing, direction, meter.table_limits()) else { continue };
-                demands.push((Limit { id: LimitId::of_table(&table.name, index, direction), units }, demand));
-                subjects.push((kind, need, index));
-            }
-            if let Some(limit) = meter.key_limit(direction) {
-                demands.push((limit, demand));
-                subjects.push((
-                    LimitKind::Key,
-                    need,
-                    global.map(|number| &*table.definition.global_indexes[number].name),
-                ));
+/// The limits that apply to a call's needs.
+#[derive(Default)]
+struct Reservation<'a> {
+    demands: Vec<(Limit, Demand)>,
+    /// What each of these limits is of, for the message.
+    subjects: Vec<LimitSubject<'a>>,
+}
+
+#[derive(Clone, Copy)]
+struct LimitSubject<'a> {
+    kind: LimitKind,
+    need: &'a Need<'a>,
+    index: Option<&'a str>,
+}
+
+impl<'a> Reservation<'a> {
+    /// Adds the limits of a need's table, of its indexes, and of the access key.
+    fn add(&mut self, meter: &dyn Meter, need: &'a Need<'a>) {
+        let &Need { table, global, direction, demand } = need;
+        let indexes = &table.definition.global_indexes;
+        if global.is_none() {
+            self.add_defined(meter, need, None, &table.definition.billing, demand);
+        }
+        for (number, index) in indexes.iter().enumerate() {
+            if direction == Direction::Write {
+                // A write uses the units of each index that it changes, but only its leader knows which these are. So
+                // it only needs each index to have some left.
+                self.add_defined(meter, need, Some(&index.name), &index.billing, Demand::Item(0));
+            } else if global == Some(number) {
+                self.add_defined(meter, need, Some(&index.name), &index.billing, demand);
             }
         }
-        if let Some(Err(at)) = self.call.meter.filter(|_| !demands.is_empty()).map(|meter| meter.take(&demands)) {
-            let (kind, need, index) = subjects[at];
-            self.report.lock().exceeded = Some((need.table.name.clone(), kind));
-            return Err(self.exceeded(kind, need, index, demands[at].0.units));
+        if let Some(limit) = meter.key_limit(direction) {
+            let index = global.map(|number| indexes[number].name.as_str());
+            self.demands.push((limit, demand));
+            self.subjects.push(LimitSubject { kind: LimitKind::Key, need, index });
+        }
+    }
+
+    fn add_defined(
+        &mut self,
+        meter: &dyn Meter,
+        need: &'a Need<'a>,
+        index: Option<&'a str>,
+        billing: &Billing,
+        demand: Demand,
+    ) {
+        let Some((kind, units)) = defined_limit(billing, need.direction, meter.table_limits()) else { return };
+        self.demands.push((Limit { id: LimitId::of_table(&need.table.name, index, need.direction), units }, demand));
+        self.subjects.push(LimitSubject { kind, need, index });
+    }
+}
+
+impl Context<'_> {
+    /// Reserves the units of all these needs, or of none. Call it before their first request.
+    pub fn reserve_units(&self, needs: &[Need<'_>]) -> Result<()> {
+        if let Some(meter) = self.call.meter {
+            let mut reservation = Reservation::default();
+            for need in needs {
+                reservation.add(meter, need);
+            }
+            let Reservation { demands, subjects } = reservation;
+            if !demands.is_empty()
+                && let Err(position) = meter.take(&demands)
+            {
+                let subject = subjects[position];
+                let (limit, _) = &demands[position];
+                self.report.lock().exceeded = Some((subject.need.table.name.clone(), subject.kind));
+                return Err(self.exceeded(subject, limit.units));
+            }
         }
         self.note_attempt(needs);
         Ok(())
     }
 
     #[cold]
-    fn exceeded(&self, kind: LimitKind, need: &Need<'_>, index: Option<&str>, units: u64) -> ApiError {
+    fn exceeded(&self, LimitSubject { kind, need, index }: LimitSubject<'_>, units: u64) -> ApiError {
         let table = &need.table.name;
         let direction = format!("{:?}", need.direction);
         let subject =
@@ -135,7 +181,10 @@ impl Context<'_> {
             direction.to_lowercase()
         );
         let arn = self.arn_scope().table_arn(table);
-        let (noun, resource) = index.map_or(("Table", arn.clone()), |index| ("Index", format!("{arn}/index/{index}")));
+        let (noun, resource) = match index {
+            Some(index) => ("Index", format!("{arn}/index/{index}")),
+            None => ("Table", arn),
+        };
         let extra = Extra::Throttled { reason: format!("{noun}{direction}{reason}Exceeded"), resource };
         ApiError { extra: Some(Box::new(extra)), ..ApiError::new(ErrorKind::Exceeded(kind), message) }
     }

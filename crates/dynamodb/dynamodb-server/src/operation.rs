@@ -1,4 +1,4 @@
-//! The operations that the API has.
+//! The operations that the API has, and how much memory a call of each may need.
 
 use crate::error::{ApiError, ErrorKind, Result};
 
@@ -26,6 +26,7 @@ macro_rules! operations {
     };
 }
 
+// The order counts: `is_of_recovery` and `recovery::run` test ranges of these.
 operations! {
     GetItem PutItem UpdateItem DeleteItem Query Scan BatchGetItem BatchWriteItem TransactGetItems TransactWriteItems
     ExecuteStatement BatchExecuteStatement ExecuteTransaction
@@ -48,8 +49,8 @@ impl Operation {
     /// `UnknownOperationException`.
     pub fn from_target(target: &str) -> Result<Operation, ApiError> {
         let (service, name) = target.split_once("_20120810.").unwrap_or(("", target));
-        let is_meant = |operation: &Operation| operation.name() == name && operation.service() == service;
-        Self::ALL.iter().copied().find(is_meant).ok_or_else(|| {
+        let is_target = |operation: &Operation| operation.name() == name && operation.service() == service;
+        Self::ALL.iter().copied().find(is_target).ok_or_else(|| {
             let message = format!(
                 "the operation \"{name}\" is not supported: nothing was read or written; see \
                  docs/using/DIFFERENCES.md"
@@ -100,13 +101,16 @@ impl Operation {
     }
 }
 
-/// At least the number of statements and conditions in a body that may return an item. An escape could hide one.
+/// An upper bound for the statements and conditions in a body that may return an item. It does not parse the body.
 fn requests_for_items(body: &[u8]) -> usize {
-    let is_at = |start: usize, word: &str| {
-        body.get(start..start + word.len()).is_some_and(|its| its.eq_ignore_ascii_case(word.as_bytes()))
+    let has_word_at = |start: usize, word: &str| {
+        body.get(start..start + word.len()).is_some_and(|text| text.eq_ignore_ascii_case(word.as_bytes()))
     };
-    let in_statements = memchr::memchr2_iter(b'T', b't', body)
-        .filter(|at| is_at(at.saturating_sub(5), "SELECT") || is_at(at.saturating_sub(2), "RETURNING"));
+    // Both keywords have a T, so one fast search finds the candidates for both.
+    let in_statements = memchr::memchr2_iter(b'T', b't', body).filter(|offset| {
+        has_word_at(offset.saturating_sub(5), "SELECT") || has_word_at(offset.saturating_sub(2), "RETURNING")
+    });
+    // A JSON escape of a letter could hide any of these words, so each one counts too.
     let others =
         ["ALL_OLD", r"\u004", r"\u005", r"\u006", r"\u007"].map(|word| memchr::memmem::find_iter(body, word).count());
     in_statements.count() + others.iter().sum::<usize>()

@@ -1,4 +1,7 @@
 //! Reads the body of a call, and checks the parameters that many operations share.
+//!
+//! The collections here bound what a body can make the parser allocate. The checks word their errors as DynamoDB does.
+//! Each takes the parameter's `path` in the request, such as `keySchema.1.member`, for its message.
 
 use std::{collections::BTreeSet, fmt, marker::PhantomData, ops::Deref, ops::RangeInclusive};
 
@@ -49,7 +52,8 @@ fn too_many<E: de::Error>(limit: usize) -> E {
 /// A JSON array with a limit, so that a body of tiny elements can't fill the memory.
 pub(crate) struct List<T, const MAX: usize>(Vec<T>);
 
-/// A JSON array whose reader reports the limit. It keeps at most one element too many, and skips the others.
+/// A JSON array whose user reports a broken limit in its own words. It keeps at most one element too many, and skips
+/// the others.
 pub(crate) struct Clipped<T, const MAX: usize>(pub Vec<T>);
 
 /// A JSON object with a limit, in the order of the request.
@@ -83,6 +87,7 @@ impl<T, const MAX: usize> Deref for Members<T, MAX> {
     }
 }
 
+/// The serde visitor for these collections.
 struct Reader<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<Clipped<T, MAX>> {
@@ -95,7 +100,9 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for Reader<Clipped
     fn visit_seq<A: SeqAccess<'de>>(self, mut input: A) -> Result<Self::Value, A::Error> {
         let elements = std::iter::from_fn(|| input.next_element().transpose());
         let elements = elements.take(MAX + 1).collect::<Result<Vec<_>, _>>()?;
-        while elements.len() > MAX && input.next_element::<IgnoredAny>()?.is_some() {}
+        if elements.len() > MAX {
+            while input.next_element::<IgnoredAny>()?.is_some() {}
+        }
         Ok(Clipped(elements))
     }
 }
@@ -134,58 +141,73 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Members<T,
 }
 
 /// Reports the faults of several parameters in one error, as DynamoDB does.
-pub(crate) fn all(checks: impl IntoIterator<Item = Result<()>>) -> Result<()> {
+pub(crate) fn check_all(checks: impl IntoIterator<Item = Result<()>>) -> Result<()> {
     let faults = checks.into_iter().filter_map(Result::err).take(FAULTS_MAX);
-    match &faults.map(|fault| fault.bare().message).collect::<Vec<_>>()[..] {
+    let messages: Vec<_> = faults.map(|fault| fault.bare().message).collect();
+    match &messages[..] {
         [] => Ok(()),
         [fault] => Err(ApiError::validation(fault).detected()),
         faults => refuse!("{} validation errors detected: {}", faults.len(), faults.join("; ")),
     }
 }
 
-fn violation(value: Option<&str>, at: &str, must: &str) -> ApiError {
+fn violation(value: Option<&str>, path: &str, must: &str) -> ApiError {
     let value = value.map_or("null".to_owned(), |value| format!("'{value:.1024}'"));
-    ApiError::validation(format!("Value {value} at '{at}' failed to satisfy constraint: Member must {must}")).detected()
+    ApiError::validation(format!("Value {value} at '{path}' failed to satisfy constraint: Member must {must}"))
+        .detected()
 }
 
-pub(crate) fn required<T>(value: Option<T>, at: &str) -> Result<T> {
-    value.ok_or_else(|| violation(None, at, "not be null"))
+/// Refuses a missing parameter.
+pub(crate) fn required<T>(value: Option<T>, path: &str) -> Result<T> {
+    value.ok_or_else(|| violation(None, path, "not be null"))
 }
 
-pub(crate) fn one_of<'a>(value: Option<&'a str>, at: &str, choices: &[&str]) -> Result<Option<&'a str>> {
+/// Refuses a value that is none of the choices. A missing one passes.
+pub(crate) fn one_of<'a>(value: Option<&'a str>, path: &str, choices: &[&str]) -> Result<Option<&'a str>> {
     if value.is_none_or(|value| choices.contains(&value)) {
         return Ok(value);
     }
-    Err(violation(value, at, &format!("satisfy enum value set: [{}]", choices.join(", "))))
+    Err(violation(value, path, &format!("satisfy enum value set: [{}]", choices.join(", "))))
 }
 
+/// How a message names the bound that the number breaks, if it breaks one.
 fn broken_bound(number: i64, range: RangeInclusive<i64>) -> Option<String> {
-    let below = (number < *range.start()).then(|| format!("greater than or equal to {}", range.start()));
-    below.or_else(|| (number > *range.end()).then(|| format!("less than or equal to {}", range.end())))
-}
-
-pub(crate) fn within(value: Option<i64>, at: &str, range: RangeInclusive<i64>) -> Result<Option<i64>> {
-    match value.zip(value.and_then(|value| broken_bound(value, range))) {
-        Some((value, bound)) => Err(violation(Some(&value.to_string()), at, &format!("have value {bound}"))),
-        None => Ok(value),
+    if number < *range.start() {
+        Some(format!("greater than or equal to {}", range.start()))
+    } else if number > *range.end() {
+        Some(format!("less than or equal to {}", range.end()))
+    } else {
+        None
     }
 }
 
+/// Refuses a number outside a range. A missing one passes.
+pub(crate) fn within(value: Option<i64>, path: &str, range: RangeInclusive<i64>) -> Result<Option<i64>> {
+    if let Some(number) = value
+        && let Some(bound) = broken_bound(number, range)
+    {
+        return Err(violation(Some(&number.to_string()), path, &format!("have value {bound}")));
+    }
+    Ok(value)
+}
+
 /// Checks a `measure`, which is "value" or "length". DynamoDB's newer messages do not repeat the value.
-pub(crate) fn check_bounds(number: Option<i64>, at: &str, measure: &str, range: RangeInclusive<i64>) -> Result<()> {
+pub(crate) fn check_bounds(number: Option<i64>, path: &str, measure: &str, range: RangeInclusive<i64>) -> Result<()> {
     let Some(bound) = number.and_then(|number| broken_bound(number, range)) else { return Ok(()) };
-    let message = format!("Value at '{at}' failed to satisfy constraint: Member must have {measure} {bound}");
+    let message = format!("Value at '{path}' failed to satisfy constraint: Member must have {measure} {bound}");
     Err(ApiError::validation(message).detected())
 }
 
-pub(crate) fn check_text(text: &str, at: &str, lengths: RangeInclusive<i64>) -> Result<()> {
-    let broken = broken_bound(text.chars().count() as i64, lengths);
-    broken.map_or(Ok(()), |bound| Err(violation(Some(text), at, &format!("have length {bound}"))))
+/// Checks a text's number of characters.
+pub(crate) fn check_text(text: &str, path: &str, lengths: RangeInclusive<i64>) -> Result<()> {
+    let Some(bound) = broken_bound(text.chars().count() as i64, lengths) else { return Ok(()) };
+    Err(violation(Some(text), path, &format!("have length {bound}")))
 }
 
-pub(crate) fn check_list(elements: &[String], at: &str, lengths: RangeInclusive<i64>) -> Result<()> {
+/// Checks a list's length. The message shows its elements.
+pub(crate) fn check_list(elements: &[String], path: &str, lengths: RangeInclusive<i64>) -> Result<()> {
     let Some(bound) = broken_bound(elements.len() as i64, lengths) else { return Ok(()) };
-    Err(violation(Some(&format!("[{}]", elements.join(", "))), at, &format!("have length {bound}")))
+    Err(violation(Some(&format!("[{}]", elements.join(", "))), path, &format!("have length {bound}")))
 }
 
 /// The first name that comes a second time.
@@ -195,17 +217,18 @@ pub(crate) fn duplicate<T: Ord>(names: &[T]) -> Option<&T> {
 }
 
 /// Checks the name of a table or an index.
-pub(crate) fn check_name(name: &str, at: &str) -> Result<()> {
-    check_text(name, at, 3..=255)?;
+pub(crate) fn check_name(name: &str, path: &str) -> Result<()> {
+    check_text(name, path, 3..=255)?;
     if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
         return Ok(());
     }
-    Err(violation(Some(name), at, "satisfy regular expression pattern: [a-zA-Z0-9_.-]+"))
+    Err(violation(Some(name), path, "satisfy regular expression pattern: [a-zA-Z0-9_.-]+"))
 }
 
 /// The name in the parameter `TableName`, which may be an ARN.
 pub(crate) fn table_name(name: Option<&str>) -> Result<&str> {
     let name = required(name, "tableName")?;
     let name = name_in_arn(name).unwrap_or(name);
-    check_name(name, "tableName").map(|()| name)
+    check_name(name, "tableName")?;
+    Ok(name)
 }

@@ -1,7 +1,7 @@
 //! A write as the partition's leader runs it: check the condition, make the new item, and say what the client wants to
 //! know. The leader knows no definitions of tables, so the program brings all that it needs.
 //!
-//! Nodes of different releases exchange programs and answers. Change their encoding only under a new version.
+//! Nodes of different releases exchange programs and responses. Change their encoding only under a new version.
 
 use bytes::Bytes;
 use dynamo_item::{
@@ -13,11 +13,14 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure},
     expression::{Condition, Update},
     global_index::GlobalIndex,
+    limits::WRITE_UNIT_BYTES,
     schema::{Index, ItemSource, index_keys},
     value::{Document, text},
 };
 
-const VERSION: u8 = 1;
+// The versions of the encoding. A program's first byte is one of these.
+/// The program alone.
+const PLAIN: u8 = 1;
 /// The table's global indexes follow the program.
 const WITH_GLOBALS: u8 = 2;
 /// The same, and the sender can read [`ProgramResponse::Unmet`].
@@ -25,6 +28,7 @@ const WITH_FAILED_UNITS: u8 = 3;
 /// An item, and the values of expressions. Only the older parameters can ask for more.
 const PROGRAM_BYTES_MAX: usize = 4 << 20;
 
+/// One write, with all that its leader needs to run it.
 pub(crate) struct Program {
     pub condition: Condition,
     pub wanted: Wanted,
@@ -49,11 +53,14 @@ pub(crate) enum Change {
     },
 }
 
-/// What the response must have.
+/// What the client wants in the response.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Wanted {
+    /// `ReturnValues`.
     pub values: ReturnValues,
+    /// Whether a failed condition returns the item.
     pub item_on_failure: bool,
+    /// Whether it counts the capacity units.
     pub units: bool,
 }
 
@@ -113,8 +120,8 @@ enum_codec!(ProgramResponse {
 
 /// Runs a [`Mutation::Program`] of this API. Anything else leaves the item as it is, and the response says so.
 pub fn evaluate(program: &Bytes, item: Option<&Item>) -> Evaluated {
-    let tells_units = program.first() == Some(&WITH_FAILED_UNITS);
-    match decode(program).map(|(program, globals)| program.run(&globals, item, tells_units)) {
+    let reports_failed_units = program.first() == Some(&WITH_FAILED_UNITS);
+    match decode(program).map(|(program, globals)| program.run(&globals, item, reports_failed_units)) {
         Some(Ok(evaluated)) => evaluated,
         Some(Err(error)) if error.kind == ErrorKind::Validation => {
             refusal(&ProgramResponse::Invalid(error.message.into()))
@@ -130,7 +137,7 @@ pub fn is_deletion(program: &Bytes) -> bool {
 
 fn decode(program: &Bytes) -> Option<(Program, Vec<GlobalIndex>)> {
     match *program.first()? {
-        VERSION => Some((Program::decode(program.slice(1..))?, Vec::new())),
+        PLAIN => Some((Program::decode(program.slice(1..))?, Vec::new())),
         WITH_GLOBALS | WITH_FAILED_UNITS => Codec::decode(program.slice(1..)),
         _ => None,
     }
@@ -141,11 +148,12 @@ fn refusal(response: &ProgramResponse) -> Evaluated {
 }
 
 impl Program {
+    /// Encodes it for a table with these global indexes.
     pub fn to_mutation(&self, globals: &[GlobalIndex]) -> Result<Mutation> {
-        self.encode_as(if globals.is_empty() { VERSION } else { WITH_GLOBALS }, globals)
+        self.encode_as(if globals.is_empty() { PLAIN } else { WITH_GLOBALS }, globals)
     }
 
-    /// The same for a write that is charged. A failed condition tells the size of its item.
+    /// The same for a write that is charged. A failed condition then reports the size of its item.
     pub fn to_charged_mutation(&self, globals: &[GlobalIndex]) -> Result<Mutation> {
         if self.condition.0.is_empty() {
             return self.to_mutation(globals);
@@ -157,18 +165,13 @@ impl Program {
         let mut out = Vec::with_capacity(128);
         out.push(version);
         self.put(&mut out);
-        if version != VERSION {
+        if version != PLAIN {
             // Only units depend on what an index projects, and that list may be long.
-            let needed = |index: &GlobalIndex| {
-                let name = index.name.clone();
-                let partition = index.partition.clone();
-                let sort = index.sort.clone();
-                GlobalIndex {
-                    name,
-                    partition,
-                    sort,
-                    projection: self.wanted.units.then(|| index.projection.clone()).flatten(),
-                }
+            let needed = |index: &GlobalIndex| GlobalIndex {
+                name: index.name.clone(),
+                partition: index.partition.clone(),
+                sort: index.sort.clone(),
+                projection: if self.wanted.units { index.projection.clone() } else { None },
             };
             Vec::from_iter(globals.iter().map(needed)).put(&mut out);
         }
@@ -176,27 +179,38 @@ impl Program {
         Ok(Mutation::Program(out.into()))
     }
 
-    fn run(&self, globals: &[GlobalIndex], item: Option<&Item>, tells_units: bool) -> Result<Evaluated> {
-        let is_silent = self.wanted == Wanted::default() && globals.is_empty();
-        let is_blind = Wanted { units: false, ..self.wanted } == Wanted::default()
-            && globals.is_empty()
-            && self.condition.0.is_empty()
-            && !matches!(self.change, Change::Update { .. });
-        let old = item.filter(|_| !(is_blind && is_silent)).map(|item| Document::open(item.value.clone()));
-        // A blind write also replaces an item that can't be read.
-        let old = old.filter(|old| old.is_ok() || !is_blind).transpose()?;
+    fn run(&self, globals: &[GlobalIndex], item: Option<&Item>, reports_failed_units: bool) -> Result<Evaluated> {
+        let has_response = self.wanted != Wanted::default() || !globals.is_empty();
+        let old = match item {
+            None => None,
+            Some(item) if !self.is_blind(globals) => Some(Document::open(item.value.clone())?),
+            // A blind write needs the old item only for its units, and also replaces one that can't be read.
+            Some(item) if has_response => Document::open(item.value.clone()).ok(),
+            Some(_) => None,
+        };
+
         if !self.condition.holds(old.as_ref().unwrap_or(&Document::EMPTY)) {
             let units = write_units(old.as_ref());
-            let item = old.filter(|_| self.wanted.item_on_failure).map(|old| old.bytes().clone());
-            return Ok(refusal(&if tells_units {
+            let item = if self.wanted.item_on_failure { old.map(|old| old.bytes().clone()) } else { None };
+            let response = if reports_failed_units {
                 ProgramResponse::Unmet { item, units }
             } else {
                 ProgramResponse::ConditionFailed(item)
-            }));
+            };
+            return Ok(refusal(&response));
         }
         let decision = self.decide(globals, old.as_ref())?;
-        let response = if is_silent { Bytes::new() } else { self.report(globals, old, &decision)?.encode() };
+        let response = if has_response { self.report(globals, old, &decision)?.encode() } else { Bytes::new() };
         Ok(Evaluated { decision, response })
+    }
+
+    /// Whether neither the write's effect nor what it returns depends on the old item, apart from its units.
+    fn is_blind(&self, globals: &[GlobalIndex]) -> bool {
+        self.wanted.values == ReturnValues::None
+            && !self.wanted.item_on_failure
+            && globals.is_empty()
+            && self.condition.0.is_empty()
+            && !matches!(self.change, Change::Update { .. })
     }
 
     fn decide(&self, globals: &[GlobalIndex], old: Option<&Document>) -> Result<Decision> {
@@ -206,39 +220,31 @@ impl Program {
             Change::Check => Decision::Keep,
             Change::Update { update, .. } if old.is_none() && update.only_removes() => Decision::Keep,
             Change::Update { key, sort_key, update } => {
-                let new = update.apply(&old.cloned().map_or_else(|| Document::open(key.clone()), Ok)?)?;
+                let new = match old {
+                    Some(old) => update.apply(old)?,
+                    None => update.apply(&Document::open(key.clone())?)?,
+                };
                 let index_keys = index_keys(&self.indexes, &new, sort_key, ItemSource::Update)?;
                 let is_changed = |name: &[u8]| old.is_none_or(|old| old.root().get(name) != new.root().get(name));
-                globals.iter().try_for_each(|index| index.check(&new, ItemSource::Update, is_changed))?;
+                for index in globals {
+                    index.check(&new, ItemSource::Update, is_changed)?;
+                }
                 Decision::Put { value: new.bytes().clone(), index_keys }
             }
         })
     }
 
+    /// The response to a write that has succeeded.
     fn report(&self, globals: &[GlobalIndex], old: Option<Document>, decision: &Decision) -> Result<ProgramResponse> {
         let new = match decision {
             Decision::Put { value, .. } => Some(Document::open(value.clone())?),
             Decision::Keep | Decision::Refuse => old.clone(),
             Decision::Delete => None,
         };
-        let mut units = Vec::new();
         let both = [old.as_ref(), new.as_ref()];
-        if self.wanted.units {
-            units.push(write_units(old.as_ref()).max(write_units(new.as_ref())).max(1));
-            units.extend(self.indexes.iter().map(|index| {
-                index_units(both.map(|item| Some((item?.root().get(&index.sort.name)?, index.entry(item?)?))))
-            }));
-            units.extend(
-                globals
-                    .iter()
-                    .map(|index| index_units(both.map(|item| Some((index.place(item?)?, index.project(item?)))))),
-            );
-        }
-        let mut touches: Vec<Touch> = Vec::new();
-        for (number, index) in (0..).zip(globals) {
-            touches.extend(both.iter().filter_map(|item| Some((number, key_hash(&index.place((*item)?)?.0)))));
-        }
-        touches.dedup();
+        let units = if self.wanted.units { self.units(globals, both) } else { Vec::new() };
+        let touches = touches(globals, both);
+
         let attributes = match (self.wanted.values, &self.change, old, new) {
             (ReturnValues::AllOld, _, item, _) | (ReturnValues::AllNew, _, _, item) => item,
             (ReturnValues::UpdatedOld, Change::Update { update, .. }, Some(item), _)
@@ -255,33 +261,66 @@ impl Program {
             ProgramResponse::Indexed { written, touches }
         })
     }
+
+    /// See [`Written::units`]. `both` are the old item and the new one.
+    fn units(&self, globals: &[GlobalIndex], both: [Option<&Document>; 2]) -> Vec<u32> {
+        let [old, new] = both;
+        let mut units = Vec::with_capacity(1 + self.indexes.len() + globals.len());
+        units.push(write_units(old).max(write_units(new)).max(1));
+        for index in &self.indexes {
+            let entries = both.map(|item| Some((item?.root().get(&index.sort.name)?, index.entry(item?)?)));
+            units.push(index_units(entries));
+        }
+        for index in globals {
+            let entries = both.map(|item| Some((index.index_key(item?)?, index.project(item?))));
+            units.push(index_units(entries));
+        }
+        units
+    }
+}
+
+/// Where the old item and the new one stand in the global indexes.
+fn touches(globals: &[GlobalIndex], both: [Option<&Document>; 2]) -> Vec<Touch> {
+    let mut touches = Vec::new();
+    for (number, index) in (0..).zip(globals) {
+        for item in both.into_iter().flatten() {
+            if let Some((partition_key, _)) = index.index_key(item) {
+                touches.push((number, key_hash(&partition_key)));
+            }
+        }
+    }
+    touches.dedup();
+    touches
 }
 
 fn write_units(item: Option<&Document>) -> u32 {
-    item.map_or(0, |item| item.size().div_ceil(1024) as u32)
+    item.map_or(0, |item| item.size().div_ceil(WRITE_UNIT_BYTES) as u32)
 }
 
-/// From the old and the new entry, each with its place. An entry that moves counts as a deletion and an insertion.
-fn index_units<Place: PartialEq>([old, new]: [Option<(Place, Document)>; 2]) -> u32 {
-    let (old_place, old) = old.unzip();
-    let (new_place, new) = new.unzip();
-    match (write_units(old.as_ref()), write_units(new.as_ref())) {
-        _ if old == new => 0,
-        (before, after) if old_place == new_place => before.max(after),
-        (before, after) => before + after,
+/// The units for one index, from the old and the new entry, each with its key. An entry that moves counts as a deletion
+/// and an insertion.
+fn index_units<K: PartialEq>([old, new]: [Option<(K, Document)>; 2]) -> u32 {
+    let (old_key, old) = old.unzip();
+    let (new_key, new) = new.unzip();
+    if old == new {
+        return 0;
     }
+    let old_units = write_units(old.as_ref());
+    let new_units = write_units(new.as_ref());
+    if old_key == new_key { old_units.max(new_units) } else { old_units + new_units }
 }
 
 impl Written {
     /// Reads the leader's response to a program.
     pub fn from_response(response: Result<Response, Error>) -> Result<(Written, Vec<Touch>)> {
-        let Response::Written { response: reply, .. } = response? else { return Err(ApiError::strange_response()) };
-        Self::from_answer(reply)
+        let Response::Written { response, .. } = response? else { return Err(ApiError::strange_response()) };
+        Self::decode_response(response)
     }
 
-    pub fn from_answer(response: Bytes) -> Result<(Written, Vec<Touch>)> {
+    /// Reads the bytes that [`evaluate`] has returned. A refusal becomes the client's error.
+    pub fn decode_response(response: Bytes) -> Result<(Written, Vec<Touch>)> {
         if response.is_empty() {
-            return Ok(Default::default());
+            return Ok((Written::default(), Vec::new()));
         }
         match ProgramResponse::decode(response).ok_or_else(ApiError::strange_response)? {
             ProgramResponse::Written(written) => Ok((written, Vec::new())),

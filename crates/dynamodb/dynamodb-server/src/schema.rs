@@ -35,12 +35,14 @@ pub(crate) enum ItemSource {
     Update,
 }
 
+/// An attribute of a key, with the type that it must have.
 #[derive(Debug, Clone)]
 pub(crate) struct KeyAttribute {
     pub name: Bytes,
     pub kind: Type,
 }
 
+/// A local index.
 #[derive(Debug, Clone)]
 pub(crate) struct Index {
     pub name: Bytes,
@@ -75,11 +77,8 @@ impl KeyAttribute {
 
     fn check_not_empty(&self, payload: &[u8]) -> Result<()> {
         if payload.is_empty() {
-            return Err(ApiError::never_valid(format!(
-                "{NOT_VALID} {} Key: {}",
-                self.cannot_be_empty(),
-                text(&self.name)
-            )));
+            let message = format!("{NOT_VALID} {} Key: {}", self.cannot_be_empty(), text(&self.name));
+            return Err(ApiError::never_valid(message));
         }
         Ok(())
     }
@@ -98,12 +97,12 @@ impl KeyAttribute {
         }
         let name = text(&self.name);
         let index = text(index);
+        if actual != expected {
+            let types = format!("Expected: {expected} Actual: {actual}");
+            refuse!("{INVALID} Type mismatch for Index Key {name} {types} IndexName: {index}");
+        }
         let empty = self.cannot_be_empty();
         match source {
-            _ if actual != expected => {
-                let types = format!("Expected: {expected} Actual: {actual}");
-                refuse!("{INVALID} Type mismatch for Index Key {name} {types} IndexName: {index}")
-            }
             ItemSource::Put => Err(ApiError::never_valid(format!(
                 "{NOT_VALID} A value specified for a secondary index key is not supported. {empty} IndexName: {index}, \
                  IndexKey: {name}"
@@ -170,7 +169,7 @@ impl Index {
     }
 }
 
-/// The item's places in those indexes whose attribute it has.
+/// The item's keys in those local indexes whose attribute it has.
 pub(crate) fn index_keys(
     indexes: &[Index],
     item: &Document,
@@ -187,6 +186,7 @@ pub(crate) fn index_keys(
     Ok(keys)
 }
 
+/// The bytes by which an item sorts in a local index.
 pub(crate) fn index_order(payload: &[u8], sort_key: &[u8]) -> Bytes {
     [&escaped(payload)[..], &[0, 0], sort_key].concat().into()
 }
@@ -197,9 +197,12 @@ pub(crate) fn escaped(payload: &[u8]) -> Vec<u8> {
     out
 }
 
+/// Appends the payload with each 00 as 00 ff. So 00 00 can end it, and the order of payloads stays.
 pub(crate) fn push_escaped(payload: &[u8], out: &mut Vec<u8>) {
     for piece in payload.split_inclusive(|byte| *byte == 0) {
         out.extend_from_slice(piece);
-        out.extend(piece.ends_with(&[0]).then_some(0xff));
+        if piece.ends_with(&[0]) {
+            out.push(0xff);
+        }
     }
 }

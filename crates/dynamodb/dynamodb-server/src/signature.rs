@@ -1,5 +1,9 @@
 //! Checks and makes AWS Signature Version 4 in the `Authorization` header. Signatures in the query string are not
 //! supported.
+//!
+//! Both sides build a *canonical request* from the method, the path, the signed headers and the body's hash. Its hash
+//! goes into the *string to sign*. The signature is an HMAC of that string, under a key that is derived from the secret
+//! and the *scope*: the day, the region and the service.
 
 use std::time::Duration;
 
@@ -77,31 +81,36 @@ impl Secret {
         ];
         headers.extend(token.map(|token| ("x-amz-security-token", token.to_owned())));
         headers.push(("x-amz-target", target.to_owned()));
+
         let names = Vec::from_iter(headers.iter().map(|(name, _)| *name)).join(";");
         let lines = String::from_iter(headers.iter().flat_map(|(name, value)| [*name, ":", value, "\n"]));
         let head = format!("POST\n{}\n\n{lines}\n{names}\n", canonical_path(path));
-        let digest = sha256(&[head.as_bytes(), &sha256(body)].concat());
-        let text = [ALGORITHM.as_bytes(), date.as_bytes(), scope.as_bytes(), &digest].join(&b'\n');
+        let canonical_request = [head.as_bytes(), &sha256(body)].concat();
+        let text = string_to_sign(&date, &scope, &canonical_request);
+
         let mut last = self.last.write();
         last.take_if(|(known, _)| *known != scope);
         let (_, key) = last.get_or_insert_with(|| (scope.clone(), self.signing_key(&scope)));
-        let signature = hex(hmac::sign(key, &text).as_ref());
+        let signature = to_hex(hmac::sign(key, &text).as_ref());
         let signature = String::from_utf8_lossy(&signature);
-        let proof = format!("{ALGORITHM} Credential={key_id}/{scope}, SignedHeaders={names}, Signature={signature}");
-        headers.push(("authorization", proof));
+        let authorization =
+            format!("{ALGORITHM} Credential={key_id}/{scope}, SignedHeaders={names}, Signature={signature}");
+        headers.push(("authorization", authorization));
         headers
     }
 
     /// `scope` is `day/region/service/aws4_request`.
     fn has_signed(&self, scope: &str, text: &[u8], signature: &str) -> bool {
         let matches = |key: &hmac::Key| {
-            constant_time::verify_slices_are_equal(&hex(hmac::sign(key, text).as_ref()), signature.as_bytes()).is_ok()
+            constant_time::verify_slices_are_equal(&to_hex(hmac::sign(key, text).as_ref()), signature.as_bytes())
+                .is_ok()
         };
         if let Some((_, key)) = self.last.read().as_ref().filter(|(known, _)| known == scope) {
             return matches(key);
         }
         let key = self.signing_key(scope);
         let is_valid = matches(&key);
+        // Only a valid signature replaces the cached key, so that forged requests can't evict it.
         if is_valid {
             *self.last.write() = Some((scope.to_owned(), key));
         }
@@ -120,6 +129,7 @@ impl Secret {
 pub struct Signed {
     /// `key id/day/region/service/aws4_request`
     credential: String,
+    /// The names of the signed headers, with `;` between them.
     headers: String,
     signature: String,
     date: String,
@@ -139,6 +149,7 @@ impl Signed {
             return Err(invalid("The request has a signature both in its query string and in a header."));
         }
         let (algorithm, fields) = authorization.split_once(' ').unwrap_or((authorization, ""));
+
         let mut missing = Vec::new();
         // Some clients put only spaces between the fields. Others have a space in their key's id.
         let mut fields = Vec::from_iter(fields.split(',').map(str::trim));
@@ -147,7 +158,9 @@ impl Signed {
         }
         let [credential, signature, headers] = ["Credential", "Signature", "SignedHeaders"].map(|name| {
             let value = fields.iter().find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-            missing.extend(value.is_none().then(|| format!("Authorization header requires '{name}' parameter.")));
+            if value.is_none() {
+                missing.push(format!("Authorization header requires '{name}' parameter."));
+            }
             value.unwrap_or_default().to_owned()
         });
         let date = header("x-amz-date").or_else(|| header("date")).unwrap_or_default();
@@ -155,6 +168,7 @@ impl Signed {
         if date.is_empty() {
             missing.push("Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header.".into());
         }
+
         if !missing.is_empty() {
             return Err(incomplete(&missing.join(" ")));
         }
@@ -196,8 +210,7 @@ impl Signed {
         let scope = &self.credential[self.key_id().len() + 1..];
         let body_hash = sha256(body);
         let is_signed = |host: Option<&str>| {
-            let digest = sha256(&self.canonical(request, host, &body_hash));
-            let text = [ALGORITHM.as_bytes(), self.date.as_bytes(), scope.as_bytes(), &digest].join(&b'\n');
+            let text = string_to_sign(&self.date, scope, &self.canonical_request(request, host, &body_hash));
             secret.has_signed(scope, &text, &self.signature)
         };
         // aiodynamo sends the host with its port, and signs it without.
@@ -213,9 +226,9 @@ impl Signed {
     /// SDKs correct their clock when they see the beginnings of these messages.
     fn check_date(&self, wall_ms: u64) -> Result<()> {
         let date = &self.date;
-        let signed = self
-            .seconds()
-            .ok_or_else(|| incomplete(&format!("Date must be in ISO-8601 'basic format'. Got '{date}'.")))?;
+        let Some(signed) = self.seconds() else {
+            return Err(incomplete(&format!("Date must be in ISO-8601 'basic format'. Got '{date}'.")));
+        };
         let age = (wall_ms / 1000) as i64 - signed;
         if age.abs() <= SKEW_MAX_SECONDS {
             return Ok(());
@@ -247,7 +260,7 @@ impl Signed {
     }
 
     /// `host` replaces the value of the header `Host`.
-    fn canonical(&self, request: &Parts, host: Option<&str>, body_hash: &[u8]) -> Vec<u8> {
+    fn canonical_request(&self, request: &Parts, host: Option<&str>, body_hash: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(512);
         let query = canonical_query(request.uri.query().unwrap_or_default());
         for text in [request.method.as_str(), "\n", &canonical_path(request.uri.path()), "\n", &query, "\n"] {
@@ -256,18 +269,9 @@ impl Signed {
         for name in self.headers.split(';') {
             out.extend_from_slice(name.as_bytes());
             out.push(b':');
-            if let Some(host) = host.filter(|_| name == "host") {
-                out.extend_from_slice(host.as_bytes());
-                out.push(b'\n');
-                continue;
-            }
-            for (position, value) in request.headers.get_all(name).iter().enumerate() {
-                out.extend((position > 0).then_some(b','));
-                let words = value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-                for (position, word) in words.enumerate() {
-                    out.extend((position > 0).then_some(b' '));
-                    out.extend_from_slice(word);
-                }
+            match host {
+                Some(host) if name == "host" => out.extend_from_slice(host.as_bytes()),
+                _ => push_header_values(request, name, &mut out),
             }
             out.push(b'\n');
         }
@@ -278,10 +282,30 @@ impl Signed {
     }
 }
 
+/// Appends all values of a header, with commas between them, and with single spaces between their words.
+fn push_header_values(request: &Parts, name: &str, out: &mut Vec<u8>) {
+    for (index, value) in request.headers.get_all(name).iter().enumerate() {
+        if index > 0 {
+            out.push(b',');
+        }
+        let words = value.as_bytes().split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        for (index, word) in words.enumerate() {
+            if index > 0 {
+                out.push(b' ');
+            }
+            out.extend_from_slice(word);
+        }
+    }
+}
+
+fn string_to_sign(date: &str, scope: &str, canonical_request: &[u8]) -> Vec<u8> {
+    [ALGORITHM.as_bytes(), date.as_bytes(), scope.as_bytes(), &sha256(canonical_request)].join(&b'\n')
+}
+
 /// `None` if the header `Host` has no port. An IPv6 address loses its brackets too.
 fn host_without_port(request: &Parts) -> Option<&str> {
     let (host, port) = request.headers.get(http::header::HOST)?.to_str().ok()?.rsplit_once(':')?;
-    port.parse::<u16>().ok().map(|_| host.trim_matches(['[', ']']))
+    port.parse::<u16>().is_ok().then(|| host.trim_matches(['[', ']']))
 }
 
 /// The path without empty and relative segments, and percent-encoded once more.
@@ -290,16 +314,19 @@ fn canonical_path(path: &str) -> String {
     for segment in path.split('/') {
         match segment {
             "" | "." => {}
-            ".." => drop(segments.pop()),
+            ".." => {
+                segments.pop();
+            }
             _ => segments.push(segment),
         }
     }
     let end = if path.ends_with('/') && !segments.is_empty() { "/" } else { "" };
     let mut encoded = String::from("/");
     for byte in segments.join("/").bytes().chain(end.bytes()) {
-        match byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
-            true => encoded.push(byte.into()),
-            false => encoded += &format!("%{byte:02X}"),
+        if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
+            encoded.push(byte.into());
+        } else {
+            encoded += &format!("%{byte:02X}");
         }
     }
     encoded
@@ -325,19 +352,30 @@ fn basic_format(date: OffsetDateTime) -> String {
 
 /// Reads `20261225T060000Z`.
 fn seconds_since_1970(date: &str) -> Option<i64> {
-    let (day, time) =
-        date.strip_suffix('Z')?.split_once('T').filter(|(day, time)| day.len() == 8 && time.len() == 6)?;
-    let pair = |text: &str, at: usize| text.get(at..at + 2)?.parse::<u8>().ok();
-    let day = Date::from_calendar_date(day.get(..4)?.parse().ok()?, pair(day, 4)?.try_into().ok()?, pair(day, 6)?);
-    Some(day.ok()?.with_hms(pair(time, 0)?, pair(time, 2)?, pair(time, 4)?).ok()?.assume_utc().unix_timestamp())
+    let (day, time) = date.strip_suffix('Z')?.split_once('T')?;
+    if day.len() != 8 || time.len() != 6 {
+        return None;
+    }
+    let two_digits = |text: &str, offset: usize| text.get(offset..offset + 2)?.parse::<u8>().ok();
+    let year = day.get(..4)?.parse().ok()?;
+    let month = two_digits(day, 4)?.try_into().ok()?;
+    let day = Date::from_calendar_date(year, month, two_digits(day, 6)?).ok()?;
+    let moment = day.with_hms(two_digits(time, 0)?, two_digits(time, 2)?, two_digits(time, 4)?).ok()?;
+    Some(moment.assume_utc().unix_timestamp())
 }
 
+/// In hexadecimal digits.
 fn sha256(bytes: &[u8]) -> [u8; 64] {
-    hex(digest::digest(&digest::SHA256, bytes).as_ref())
+    to_hex(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
-fn hex(digest: &[u8]) -> [u8; 64] {
-    std::array::from_fn(|at| b"0123456789abcdef"[usize::from((digest[at / 2] >> (4 - at % 2 * 4)) & 15)])
+/// The digits of a digest of 32 bytes.
+fn to_hex(digest: &[u8]) -> [u8; 64] {
+    std::array::from_fn(|index| {
+        let byte = digest[index / 2];
+        let nibble = if index % 2 == 0 { byte >> 4 } else { byte & 0xf };
+        b"0123456789abcdef"[usize::from(nibble)]
+    })
 }
 
 fn invalid(message: &str) -> ApiError {

@@ -57,6 +57,7 @@ impl Condition {
         self.0.is_empty() || self.evaluate(item) == Some(true)
     }
 
+    /// `None` if the steps are malformed.
     fn evaluate(&self, item: &Document) -> Option<bool> {
         let mut stack: Vec<bool> = Vec::new();
         for step in &self.0 {
@@ -68,7 +69,8 @@ impl Condition {
             };
             stack.push(truth);
         }
-        stack.pop().filter(|_| stack.is_empty())
+        let result = stack.pop();
+        if stack.is_empty() { result } else { None }
     }
 
     pub fn paths(&self) -> impl Iterator<Item = &Path> {
@@ -90,6 +92,7 @@ pub(crate) struct KeyTest<'a> {
 }
 
 impl<'a> KeyTest<'a> {
+    /// `None` unless the test compares a top-level attribute with values, and holds for one range of them.
     pub fn new(operator: Operator, operands: &'a [Operand]) -> Option<Self> {
         match operands {
             [value @ Operand::Literal(_), subject] => Self::comparing(subject, operator.mirrored()?, value, value),
@@ -143,6 +146,7 @@ impl Operand {
     }
 }
 
+/// The result of the function `size`, for the types that have one.
 pub(super) fn size(value: Value<'_>) -> Option<usize> {
     match value.kind {
         Type::String => Some(value.payload.iter().map(utf16_units).sum()),
@@ -155,27 +159,33 @@ pub(super) fn size(value: Value<'_>) -> Option<usize> {
 
 /// DynamoDB measures strings in UTF-16. This is what one byte of UTF-8 adds to that length.
 fn utf16_units(byte: &u8) -> usize {
-    usize::from(byte & 0xc0 != 0x80) + usize::from(*byte >= 0xf0)
+    let begins_character = byte & 0xc0 != 0x80;
+    // A character of four bytes needs a surrogate pair.
+    let begins_pair = *byte >= 0xf0;
+    usize::from(begins_character) + usize::from(begins_pair)
 }
 
+/// Whether one test holds. `None` if it has the wrong number of operands.
 fn test(operator: Operator, operands: &[Operand], item: &Document) -> Option<bool> {
     let (first, others) = operands.split_first()?;
     let mut scratch = Vec::new();
     let subject = first.value(item, &mut scratch);
-    let is = |operator: Operator, other: &Operand| {
+    // A comparison with a missing value is false.
+    let holds = |operator: Operator, other: &Operand| {
         subject.zip(other.value(item, &mut Vec::new())).is_some_and(|(left, right)| relates(operator, left, right))
     };
     Some(match (operator, others) {
         (Operator::Exists, []) => subject.is_some(),
         (Operator::NotExists, []) => subject.is_none(),
-        (Operator::NotEqual, [other]) => !is(Operator::Equal, other),
-        (Operator::Between, [low, high]) => is(Operator::GreaterOrEqual, low) && is(Operator::LessOrEqual, high),
-        (Operator::In, _) => others.iter().any(|other| is(Operator::Equal, other)),
-        (_, [other]) => is(operator, other),
+        (Operator::NotEqual, [other]) => !holds(Operator::Equal, other),
+        (Operator::Between, [low, high]) => holds(Operator::GreaterOrEqual, low) && holds(Operator::LessOrEqual, high),
+        (Operator::In, _) => others.iter().any(|other| holds(Operator::Equal, other)),
+        (_, [other]) => holds(operator, other),
         _ => return None,
     })
 }
 
+/// Whether two values stand in the operator's relation. Payloads sort as their values do.
 fn relates(operator: Operator, left: Value<'_>, right: Value<'_>) -> bool {
     let comparable = left.kind == right.kind && left.kind.is_ordered();
     let are_sequences = comparable && left.kind != Type::Number;

@@ -27,7 +27,7 @@ pub(crate) struct Clause {
 
 /// `conjunction` is the parameter `ConditionalOperator`.
 pub(crate) fn condition(clauses: &[(String, Clause)], conjunction: Option<&str>) -> Result<Condition> {
-    let any = one_of(conjunction, "conditionalOperator", &["OR", "AND"])? == Some("OR");
+    let is_or = one_of(conjunction, "conditionalOperator", &["OR", "AND"])? == Some("OR");
     ensure!(
         conjunction.is_none() || !clauses.is_empty(),
         "ConditionalOperator cannot be used without Filter or Expected"
@@ -39,14 +39,18 @@ pub(crate) fn condition(clauses: &[(String, Clause)], conjunction: Option<&str>)
         let operands = [subject.clone()].into_iter().chain(values.iter().cloned().map(Operand::Literal)).collect();
         steps.push(Step::Test { operator: operator(comparison, values)?, operands });
         if comparison == "NOT_CONTAINS" {
+            // It does not hold for a missing attribute.
             steps.extend([Step::Not, Step::Test { operator: Operator::Exists, operands: vec![subject] }, Step::And]);
         }
-        steps.extend((position > 0).then_some(if any { Step::Or } else { Step::And }));
+        if position > 0 {
+            steps.push(if is_or { Step::Or } else { Step::And });
+        }
     }
     Ok(Condition(steps))
 }
 
 impl Clause {
+    /// The name of its comparison, and the values. `Expected` has a short form without an operator.
     fn comparison(&self, name: &str) -> Result<(&str, &[Literal])> {
         let value = self.value.as_slice();
         let list = self.attribute_value_list.as_deref();
@@ -64,6 +68,7 @@ impl Clause {
         refuse!("{INVALID} {fault} for Attribute: {name}");
     }
 
+    /// What it means in `AttributeUpdates`.
     fn action(&self) -> Result<Action> {
         let action = one_of(self.action.as_deref(), "action", &["ADD", "DELETE", "PUT"])?.unwrap_or("PUT");
         Ok(match (action, self.value.clone()) {
@@ -79,6 +84,7 @@ impl Clause {
     }
 }
 
+/// The operator with this name, if the values fit it.
 fn operator(comparison: &str, values: &[Literal]) -> Result<Operator> {
     let (operator, count) = match comparison {
         "EQ" => (Operator::Equal, 1),

@@ -48,7 +48,9 @@ impl Parser<'_, '_> {
     pub fn condition(&mut self) -> Result<Condition> {
         let mut steps = Vec::new();
         self.disjunction(&mut steps)?;
-        steps.iter().try_for_each(|_| self.budget.count_operator())?;
+        for _ in &steps {
+            self.budget.count_operator()?;
+        }
         Ok(Condition(steps))
     }
 
@@ -73,13 +75,16 @@ impl Parser<'_, '_> {
     }
 
     fn negation(&mut self, steps: &mut Vec<Step>) -> Result<bool> {
-        let negations = std::iter::from_fn(|| self.accept("NOT").then_some(())).count();
+        let mut negations = 0;
+        while self.accept("NOT") {
+            negations += 1;
+        }
         let enclosed = self.token == "(" && !self.encloses_operand();
         if enclosed {
             self.open()?;
-            let twice = self.disjunction(steps)?;
+            let is_enclosed_twice = self.disjunction(steps)?;
             self.close()?;
-            check_parentheses(twice)?;
+            check_parentheses(is_enclosed_twice)?;
         } else {
             steps.push(self.test()?);
         }
@@ -94,12 +99,14 @@ impl Parser<'_, '_> {
             depth += i32::from(byte == b'(') - i32::from(byte == b')');
             depth == 0
         });
-        let behind = end.map_or("", |end| self.rest[end + 1..].trim_ascii_start());
-        INFIXES.iter().any(|(name, _)| behind.get(..name.len()).is_some_and(|word| word.eq_ignore_ascii_case(name)))
+        let after = end.map_or("", |end| self.rest[end + 1..].trim_ascii_start());
+        INFIXES.iter().any(|(name, _)| after.get(..name.len()).is_some_and(|word| word.eq_ignore_ascii_case(name)))
     }
 
     fn test(&mut self) -> Result<Step> {
-        if let Some((operator, count)) = predicate(self.token).filter(|_| self.is_at_function()) {
+        if let Some((operator, count)) = predicate(self.token)
+            && self.is_at_function()
+        {
             let name = self.advance();
             let operands = self.operands()?;
             check_operand_count(name, operands.len(), count)?;
@@ -126,7 +133,8 @@ impl Parser<'_, '_> {
         while self.accept(",") {
             operands.push(self.operand()?);
         }
-        self.close().map(|()| operands)
+        self.close()?;
+        Ok(operands)
     }
 
     fn operand(&mut self) -> Result<Operand> {
@@ -159,6 +167,7 @@ pub(crate) fn size_of(mut operands: Vec<Operand>) -> Result<Operand> {
     match operands.remove(0) {
         Operand::Path(path) => Ok(Operand::Size(path)),
         Operand::Literal(literal) => {
+            // The size of a value is known now.
             let size = size(literal.value());
             check_type("size", literal.kind, size.is_some())?;
             let payload = number::payload_of(size.unwrap_or(0) as u64).into();
@@ -180,9 +189,11 @@ impl Operator {
     }
 }
 
+/// A test, if its operands fit the operator. `name` is how the text has spelt it.
 pub(crate) fn checked_test(name: &str, operator: Operator, operands: Vec<Operand>) -> Result<Step> {
     // `attribute_type` tests a value of any type.
-    for operand in &operands[usize::from(operator == Operator::HasType)..] {
+    let unchecked = if operator == Operator::HasType { 1 } else { 0 };
+    for operand in &operands[unchecked..] {
         match operand {
             Operand::Literal(Literal { kind, .. }) => check_type(name, *kind, operator.takes(*kind))?,
             Operand::Size(_) => check_type(name, Type::Number, operator.takes(Type::Number))?,
@@ -212,6 +223,7 @@ pub(crate) fn checked_test(name: &str, operator: Operator, operands: Vec<Operand
     Ok(Step::Test { operator, operands })
 }
 
+/// Checks the two values of `BETWEEN`.
 pub(super) fn check_bounds(low: &Literal, high: &Literal) -> Result<()> {
     let requires = "The BETWEEN operator requires";
     ensure!(low.kind == high.kind, "{requires} same data type for lower and upper bounds");

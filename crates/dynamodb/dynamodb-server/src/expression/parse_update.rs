@@ -33,9 +33,13 @@ impl Parser<'_, '_> {
         Update::new(actions)
     }
 
+    /// Reads what follows a path in this section.
     fn action(&mut self, section: &str) -> Result<Action> {
         match section {
-            "SET" => self.expect("=").and_then(|()| self.formula()).map(Action::Set),
+            "SET" => {
+                self.expect("=")?;
+                self.formula().map(Action::Set)
+            }
             "REMOVE" => Ok(Action::Remove),
             _ => {
                 let literal = self.literal()?;

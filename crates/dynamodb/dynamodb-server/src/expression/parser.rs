@@ -18,11 +18,12 @@ const OPERATORS_MAX: usize = 300;
 static RESERVED: LazyLock<Vec<&str>> =
     LazyLock::new(|| include_str!("reserved_words.txt").split_ascii_whitespace().collect());
 
+/// A recursive descent parser. `parse_condition` and `parse_update` add the rules of their grammars.
 pub(super) struct Parser<'p, 'a> {
     placeholders: &'p mut Placeholders<'a>,
     /// The next token. It is empty at the end.
     pub token: &'a str,
-    /// The text behind that token.
+    /// The text after that token.
     pub rest: &'a str,
     /// The text from the token before it on, for messages.
     from_previous: &'a str,
@@ -60,7 +61,7 @@ pub(super) fn is_word_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_'
 }
 
-/// The first token, and the text behind it.
+/// The first token, and the text after it.
 fn split_token(text: &str) -> (&str, &str) {
     let text = text.trim_ascii_start();
     text.split_at(match text.chars().next() {
@@ -143,6 +144,7 @@ impl<'p, 'a> Parser<'p, 'a> {
         self.placeholders.value(key)
     }
 
+    /// Takes an attribute's name, or a placeholder for one.
     fn name(&mut self) -> Result<Bytes> {
         let word = self.token;
         if word.starts_with('#') && word.len() > 1 {
@@ -154,8 +156,8 @@ impl<'p, 'a> Parser<'p, 'a> {
             return Err(self.syntax_error());
         }
         let upper = word.bytes().map(|byte| byte.to_ascii_uppercase());
-        let is_free = RESERVED.binary_search_by(|reserved| reserved.bytes().cmp(upper.clone())).is_err();
-        ensure!(is_free, "Attribute name is a reserved keyword; reserved keyword: {word}");
+        let is_unreserved = RESERVED.binary_search_by(|reserved| reserved.bytes().cmp(upper.clone())).is_err();
+        ensure!(is_unreserved, "Attribute name is a reserved keyword; reserved keyword: {word}");
         Ok(Bytes::copy_from_slice(self.advance().as_bytes()))
     }
 

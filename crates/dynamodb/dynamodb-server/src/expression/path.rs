@@ -27,30 +27,33 @@ enum_codec!(Segment { 1 => Name(name), 2 => Index(index) });
 struct_codec!(Path { 0 });
 struct_codec!(Projection { 0 });
 
-/// The place of a value in its map or list. It sorts as [`Segment`] does.
+/// A borrowed [`Segment`]: the name or the index of a value in its map or list. It sorts as that does.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Place<'a> {
+pub(super) enum SegmentRef<'a> {
     Name(&'a [u8]),
     Index(u32),
 }
 
-impl Place<'_> {
+impl SegmentRef<'_> {
     /// Writes what stands before the value.
     pub fn write(self, out: &mut Vec<u8>) {
-        if let Place::Name(name) = self {
+        if let SegmentRef::Name(name) = self {
             write_bytes(name, out);
         }
     }
 
+    /// The type of the values that have such a child.
     pub fn container(self) -> Type {
-        if matches!(self, Place::Name(_)) { Type::Map } else { Type::List }
+        if matches!(self, SegmentRef::Name(_)) { Type::Map } else { Type::List }
     }
 }
 
-/// The values in a map or list, in the order of their places.
-pub(super) fn children(value: Value<'_>) -> impl Iterator<Item = (Place<'_>, Value<'_>)> {
-    let elements = (0..).map(Place::Index).zip(value.elements().take_while(move |_| value.kind == Type::List));
-    value.entries().map(|(name, inner)| (Place::Name(name), inner)).chain(elements)
+/// The values in a map or list, in the order of their segments.
+pub(super) fn children(value: Value<'_>) -> impl Iterator<Item = (SegmentRef<'_>, Value<'_>)> {
+    // A set has elements too, but no path leads into it.
+    let elements = value.elements().take_while(move |_| value.kind == Type::List);
+    let entries = value.entries().map(|(name, child)| (SegmentRef::Name(name), child));
+    entries.chain((0..).map(SegmentRef::Index).zip(elements))
 }
 
 impl Path {
@@ -60,12 +63,16 @@ impl Path {
         Ok(Path(segments))
     }
 
-    /// Its last name, with the indexes behind that: `b[2]` for `a.b[2]`.
+    /// Its last name, with the indexes after that: `b[2]` for `a.b[2]`.
     pub fn last_name(&self) -> Vec<u8> {
-        self.0.iter().fold(Vec::new(), |before, segment| match segment {
-            Segment::Name(name) => name.to_vec(),
-            Segment::Index(index) => [before, format!("[{index}]").into()].concat(),
-        })
+        let mut last = Vec::new();
+        for segment in &self.0 {
+            match segment {
+                Segment::Name(name) => last = name.to_vec(),
+                Segment::Index(index) => last.extend(format!("[{index}]").bytes()),
+            }
+        }
+        last
     }
 
     pub fn of_attribute(name: &[u8]) -> Path {
@@ -77,13 +84,14 @@ impl Path {
         if let Some(Segment::Name(name)) = self.0.first() { name } else { &[] }
     }
 
-    pub(super) fn place(&self, depth: usize) -> Option<Place<'_>> {
+    pub(super) fn segment_at(&self, depth: usize) -> Option<SegmentRef<'_>> {
         self.0.get(depth).map(|segment| match segment {
-            Segment::Name(name) => Place::Name(name),
-            Segment::Index(index) => Place::Index(*index),
+            Segment::Name(name) => SegmentRef::Name(name),
+            Segment::Index(index) => SegmentRef::Index(*index),
         })
     }
 
+    /// The value at this path.
     pub fn find<'a>(&self, item: &'a Document) -> Option<Value<'a>> {
         self.0.iter().try_fold(item.root(), |value, segment| match segment {
             Segment::Name(name) => value.get(name),
@@ -94,7 +102,8 @@ impl Path {
 
     /// Refuses two paths that can't be in one expression. In a sorted list it is enough to check neighbours.
     pub(super) fn check_apart(&self, other: &Path) -> Result<()> {
-        let fault = match self.0.iter().zip(&other.0).find(|(own, segment)| own != segment) {
+        // The first segment in which they differ decides. Without one, a path lies inside the other.
+        let fault = match self.0.iter().zip(&other.0).find(|(left, right)| left != right) {
             Some((Segment::Name(_), Segment::Name(_)) | (Segment::Index(_), Segment::Index(_))) => return Ok(()),
             Some(_) => "conflict",
             None => "overlap",
@@ -119,7 +128,9 @@ impl fmt::Display for Path {
 impl Projection {
     pub fn new(mut paths: Vec<Path>) -> Result<Projection> {
         paths.sort_unstable();
-        paths.windows(2).try_for_each(|two| two[0].check_apart(&two[1]))?;
+        for pair in paths.windows(2) {
+            pair[0].check_apart(&pair[1])?;
+        }
         Ok(Projection(paths))
     }
 
@@ -145,18 +156,27 @@ impl Projection {
 
 /// Writes the payload of `value` with only these paths, which all lead through it.
 fn project(value: Value<'_>, mut paths: &[Path], depth: usize, out: &mut Vec<u8>) {
-    for (place, child) in children(value) {
-        paths = &paths[paths.iter().take_while(|path| path.place(depth) < Some(place)).count()..];
-        let inside = &paths[..paths.iter().take_while(|path| path.place(depth) == Some(place)).count()];
+    for (segment, child) in children(value) {
+        // Both the children and the paths are sorted, so one pass over each is enough.
+        let passed = paths.iter().take_while(|path| path.segment_at(depth) < Some(segment)).count();
+        paths = &paths[passed..];
+        let matching = paths.iter().take_while(|path| path.segment_at(depth) == Some(segment)).count();
+        let inside = &paths[..matching];
         let Some(first) = inside.first() else { continue };
-        let before = out.len();
-        place.write(out);
+
+        let entry_start = out.len();
+        segment.write(out);
         if first.0.len() == depth + 1 {
             child.write(out);
             continue;
         }
-        let start = out.len();
+        let payload_start = out.len();
         project(child, inside, depth + 1, out);
-        if out.len() == start { out.truncate(before) } else { wrap(child.kind, start, out) }
+        if out.len() == payload_start {
+            // No path has found anything in the child, so the result leaves it out.
+            out.truncate(entry_start);
+        } else {
+            wrap(child.kind, payload_start, out);
+        }
     }
 }

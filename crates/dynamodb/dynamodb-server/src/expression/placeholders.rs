@@ -11,6 +11,7 @@ use crate::{
 /// Each use counts, because each use is copied into the program of a write.
 const SUBSTITUTED_BYTES_MAX: usize = 2 << 20;
 
+/// The placeholders of a request, and which of them its expressions have used.
 pub(crate) struct Placeholders<'a> {
     /// All uses of a name share its bytes.
     names: Vec<(&'a String, Bytes)>,
@@ -32,7 +33,9 @@ impl<'a> Placeholders<'a> {
             let fault = "Empty attribute name";
             ensure!(!name.is_empty(), "ExpressionAttributeNames contains invalid value: {fault} for key {key}");
         }
-        values.iter().try_for_each(|(key, _)| check_key(key, ':', "Values"))?;
+        for (key, _) in values {
+            check_key(key, ':', "Values")?;
+        }
         let names: Vec<_> = names.iter().map(|(key, name)| (key, name.clone().into())).collect();
         let used = vec![false; names.len() + values.len()];
         Ok(Placeholders { names, values, used, substituted_bytes: 0, has_expressions: false })
@@ -50,33 +53,38 @@ impl<'a> Placeholders<'a> {
         self.parse("ProjectionExpression", text, |parser| parser.projection())
     }
 
+    /// Parses a whole expression by one rule of the grammars.
     fn parse<T>(&mut self, parameter: &str, text: &'a str, rule: fn(&mut Parser<'_, 'a>) -> Result<T>) -> Result<T> {
         self.has_expressions = true;
         let parsed = Parser::new(text, self).and_then(|mut parser| {
             let parsed = rule(&mut parser)?;
-            parser.expect("").map(|()| parsed)
+            // The empty token is the end.
+            parser.expect("")?;
+            Ok(parsed)
         });
         parsed.map_err(|error| error.prefixed(&format!("Invalid {parameter}: ")))
     }
 
     pub(super) fn name(&mut self, key: &str) -> Result<Bytes> {
-        let Some(at) = self.names.iter().position(|(own, _)| *own == key) else {
+        let Some(index) = self.names.iter().position(|(known, _)| *known == key) else {
             refuse!("An expression attribute name used in the document path is not defined; attribute name: {key}");
         };
-        let name = self.names[at].1.clone();
-        self.count_use(at, name.len()).map(|()| name)
+        let name = self.names[index].1.clone();
+        self.count_use(index, name.len())?;
+        Ok(name)
     }
 
     pub(super) fn value(&mut self, key: &str) -> Result<Literal> {
-        let Some(at) = self.values.iter().position(|(own, _)| own == key) else {
+        let Some(index) = self.values.iter().position(|(known, _)| known == key) else {
             refuse!("An expression attribute value used in expression is not defined; attribute value: {key}");
         };
-        let value = &self.values[at].1;
-        self.count_use(self.names.len() + at, value.payload.len()).map(|()| value.clone())
+        let value = &self.values[index].1;
+        self.count_use(self.names.len() + index, value.payload.len())?;
+        Ok(value.clone())
     }
 
-    fn count_use(&mut self, at: usize, bytes: usize) -> Result<()> {
-        self.used[at] = true;
+    fn count_use(&mut self, index: usize, bytes: usize) -> Result<()> {
+        self.used[index] = true;
         self.substituted_bytes += bytes;
         ensure!(self.substituted_bytes <= SUBSTITUTED_BYTES_MAX, "The substituted names and values exceed 2 MB");
         Ok(())
@@ -86,6 +94,7 @@ impl<'a> Placeholders<'a> {
     pub fn finish(self) -> Result<()> {
         let keys = self.names.iter().map(|(key, _)| *key).chain(self.values.iter().map(|(key, _)| key));
         let mut unused: Vec<_> = keys.zip(&self.used).filter(|(_, used)| !**used).map(|(key, _)| &key[..]).collect();
+        // The message is about the names, or else about the values.
         let Some(sigil) = unused.first().map(|key| &key[..1]) else { return Ok(()) };
         let kind = if sigil == "#" { "Names" } else { "Values" };
         ensure!(self.has_expressions, "ExpressionAttribute{kind} can only be specified when using expressions");

@@ -43,25 +43,38 @@ enum_codec!(Action { 1 => Set(formula), 2 => Remove, 3 => Add(literal), 4 => Del
 enum_codec!(Term { 1 => Path(path), 2 => Literal(literal), 3 => Plus, 4 => Minus, 5 => ListAppend, 6 => IfNotExists });
 
 /// A value that an action has found or made.
-struct Computed<'a>(Type, Cow<'a, [u8]>);
+struct Computed<'a> {
+    kind: Type,
+    payload: Cow<'a, [u8]>,
+}
 
-/// A path, with its new value unless that is removed.
-type Edit<'a> = (&'a Path, Option<Computed<'a>>);
+/// What an action does to an item.
+struct Edit<'a> {
+    path: &'a Path,
+    /// `None` removes the value.
+    new: Option<Computed<'a>>,
+}
 
 impl<'a> Computed<'a> {
     fn borrowed(value: Value<'a>) -> Self {
-        Computed(value.kind, value.payload.into())
+        Computed { kind: value.kind, payload: value.payload.into() }
+    }
+
+    fn owned(kind: Type, payload: Vec<u8>) -> Self {
+        Computed { kind, payload: payload.into() }
     }
 
     fn value(&self) -> Value<'_> {
-        Value { kind: self.0, payload: &self.1 }
+        Value { kind: self.kind, payload: &self.payload }
     }
 }
 
 impl Update {
     pub fn new(mut actions: Vec<(Path, Action)>) -> Result<Update> {
-        actions.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-        actions.windows(2).try_for_each(|two| two[0].0.check_apart(&two[1].0))?;
+        actions.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        for pair in actions.windows(2) {
+            pair[0].0.check_apart(&pair[1].0)?;
+        }
         Ok(Update(actions))
     }
 
@@ -79,14 +92,15 @@ impl Update {
         Ok(Projection::new(self.0.iter().map(|(path, _)| path.clone()).collect())?.apply(item))
     }
 
+    /// The updated item. It first computes all new values from the old item, and then writes the result in one pass.
     pub fn apply(&self, item: &Document) -> Result<Document> {
         let mut edits = Vec::with_capacity(self.0.len());
         let mut bytes = 0;
         for (path, action) in &self.0 {
             let new = action.new_value(path, item)?;
-            bytes += new.as_ref().map_or(0, |new| new.1.len());
+            bytes += new.as_ref().map_or(0, |new| new.payload.len());
             ensure!(bytes <= STORED_BYTES_MAX, "{TOO_LARGE}");
-            edits.push((path, new));
+            edits.push(Edit { path, new });
         }
         let mut out = Document::begin(item.bytes().len() + bytes + 64);
         merge(item.root(), &edits, 0, &mut out)?;
@@ -97,6 +111,7 @@ impl Update {
 }
 
 impl Action {
+    /// The value that the action gives its path. `None` removes it.
     fn new_value<'a>(&'a self, path: &Path, item: &'a Document) -> Result<Option<Computed<'a>>> {
         match self {
             Action::Set(formula) => calculate(formula, item).map(Some),
@@ -108,11 +123,15 @@ impl Action {
                 Some(old) if old.kind == Type::List => append(old, literal.value()).map(Some),
                 Some(old) => sum(number(old)?, number(literal.value())?).map(Some),
             },
-            Action::Delete(literal) => path.find(item).map_or(Ok(None), |old| change_set(old, literal.value(), false)),
+            Action::Delete(literal) => match path.find(item) {
+                None => Ok(None),
+                Some(old) => change_set(old, literal.value(), false),
+            },
         }
     }
 }
 
+/// Evaluates a formula on a stack.
 fn calculate<'a>(formula: &'a [Term], item: &'a Document) -> Result<Computed<'a>> {
     // An error counts only if its value is used, which `if_not_exists` decides later.
     let mut stack: Vec<Result<Computed<'a>>> = Vec::new();
@@ -144,17 +163,20 @@ fn call<'a>(function: &Term, left: Result<Computed<'a>>, right: Result<Computed<
 }
 
 fn number(value: Value<'_>) -> Result<Number> {
-    Number::decode(value.payload).filter(|_| value.kind == Type::Number).ok_or_else(|| ApiError::validation(WRONG_TYPE))
+    match Number::decode(value.payload) {
+        Some(number) if value.kind == Type::Number => Ok(number),
+        _ => refuse!("{WRONG_TYPE}"),
+    }
 }
 
 fn sum(left: Number, right: Number) -> Result<Computed<'static>> {
-    Ok(Computed(Type::Number, left.plus(right)?.payload().into()))
+    Ok(Computed::owned(Type::Number, left.plus(right)?.payload()))
 }
 
 fn append(left: Value<'_>, right: Value<'_>) -> Result<Computed<'static>> {
     ensure!(left.kind == Type::List && right.kind == Type::List, "{WRONG_TYPE}");
     ensure!(left.payload.len() + right.payload.len() <= STORED_BYTES_MAX, "{TOO_LARGE}");
-    Ok(Computed(Type::List, [left.payload, right.payload].concat().into()))
+    Ok(Computed::owned(Type::List, [left.payload, right.payload].concat()))
 }
 
 /// Adds or deletes members. A set without members ceases to exist.
@@ -162,45 +184,52 @@ fn change_set(set: Value<'_>, members: Value<'_>, add: bool) -> Result<Option<Co
     ensure!(set.kind == members.kind && set.kind.is_set(), "{WRONG_TYPE}");
     let mut old = set.elements().peekable();
     let mut out = Vec::with_capacity(set.payload.len() + members.payload.len());
+    // Both sets are sorted, so this is a merge.
     for member in members.elements() {
         while let Some(kept) = old.next_if(|old| old.payload < member.payload) {
             kept.write(&mut out);
         }
+        // An equal old member goes in both cases.
         old.next_if(|old| old.payload == member.payload);
         if add {
             member.write(&mut out);
         }
     }
-    old.for_each(|kept| kept.write(&mut out));
-    Ok((!out.is_empty()).then(|| Computed(set.kind, out.into())))
+    for kept in old {
+        kept.write(&mut out);
+    }
+    Ok((!out.is_empty()).then(|| Computed::owned(set.kind, out)))
 }
 
 /// Writes the payload of `value` with the edits, whose paths all lead through it.
 fn merge(value: Value<'_>, edits: &[Edit<'_>], depth: usize, out: &mut Vec<u8>) -> Result<()> {
     let mut old = children(value).peekable();
-    for inside in edits.chunk_by(|one, next| one.0.place(depth) == next.0.place(depth)) {
-        let (path, new) = &inside[0];
-        let Some(place) = path.place(depth).filter(|place| place.container() == value.kind) else {
+    for inside in edits.chunk_by(|one, next| one.path.segment_at(depth) == next.path.segment_at(depth)) {
+        let Edit { path, new } = &inside[0];
+        let Some(segment) = path.segment_at(depth).filter(|segment| segment.container() == value.kind) else {
             refuse!("{WRONG_PATH}");
         };
-        while let Some((its_place, kept)) = old.next_if(|(its_place, _)| *its_place < place) {
-            its_place.write(out);
+        // Copies the children before the edited one.
+        while let Some((kept_segment, kept)) = old.next_if(|(other, _)| *other < segment) {
+            kept_segment.write(out);
             kept.write(out);
         }
-        let replaced = old.next_if(|(its_place, _)| *its_place == place);
+
+        let replaced = old.next_if(|(other, _)| *other == segment);
         if path.0.len() > depth + 1 {
+            // The edits lie deeper, and an update creates no parents.
             let Some((_, child)) = replaced else { refuse!("{WRONG_PATH}") };
-            place.write(out);
+            segment.write(out);
             let start = out.len();
             merge(child, inside, depth + 1, out)?;
             wrap(child.kind, start, out);
         } else if let Some(new) = new {
-            place.write(out);
+            segment.write(out);
             new.value().write(out);
         }
     }
-    for (place, kept) in old {
-        place.write(out);
+    for (segment, kept) in old {
+        segment.write(out);
         kept.write(out);
     }
     Ok(())

@@ -58,5 +58,6 @@ pub(crate) fn parse<T: DeserializeOwned>(operation: Operation, body: &[u8]) -> R
 
 /// Only checks the fields, for an operation that parses its body later or in parts.
 pub(crate) fn check(operation: Operation, body: &[u8]) -> Result<()> {
-    parse(operation, body).map(|IgnoredAny| ())
+    parse::<IgnoredAny>(operation, body)?;
+    Ok(())
 }

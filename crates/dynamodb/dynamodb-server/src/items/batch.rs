@@ -1,18 +1,20 @@
 //! `BatchGetItem` and `BatchWriteItem`. What fails comes back as unprocessed, unless everything fails.
+//!
+//! A batch is not atomic. Each of its *entries* is a request of its own, and they run side by side.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_admission::Access;
 use dynamo_item::{Action, Error, Key, Request, TableId};
-use dynamo_table_layer::backend::{ResponseExt, get_request, send_all, write_request};
+use dynamo_table_layer::backend::{get_request, send_all, write_request};
 use futures_util::StreamExt;
 use serde::Deserialize;
 
 use super::{
     capacity::{Collection, ConsumedByTable, Detail},
     input::Input,
-    single::{Write, WriteKind},
+    single::{Write, WriteKind, open_item, project},
 };
 use crate::{
     api::Context,
@@ -20,7 +22,7 @@ use crate::{
     error::{ApiError, ErrorKind, Result, ensure, refuse},
     expression::{Condition, Projection},
     limits::Need,
-    parameters::{Clipped, Members, all, check_bounds, required},
+    parameters::{Clipped, Members, check_all, check_bounds, required},
     program::{Wanted, Written},
     value::{Document, JsonWriter},
 };
@@ -28,6 +30,7 @@ use crate::{
 pub(super) const GETS_MAX: usize = 100;
 const WRITES_MAX: usize = 25;
 const GETS_IN_FLIGHT: usize = 20;
+/// A response ends with the item that reaches this size.
 const ITEM_BYTES_MAX: usize = 16_000_000;
 /// Enough for [`ITEM_BYTES_MAX`] in Base64.
 const JSON_BYTES_MAX: usize = 22 << 20;
@@ -56,6 +59,19 @@ struct Subject {
     key: Option<Document>,
 }
 
+impl WriteRequest {
+    fn subject_and_kind(&self, is_copy: bool) -> Result<(&Document, WriteKind)> {
+        match (&self.put_request, &self.delete_request) {
+            (Some(put), None) => {
+                let kind = if is_copy { WriteKind::Copy } else { WriteKind::Put };
+                Ok((required(put.item.as_ref(), "putRequest.item")?, kind))
+            }
+            (None, Some(delete)) => Ok((required(delete.key.as_ref(), "deleteRequest.key")?, WriteKind::Delete)),
+            _ => refuse!("A WriteRequest must have exactly one of PutRequest and DeleteRequest"),
+        }
+    }
+}
+
 /// The part of a batch that is about one table.
 struct Part<'a> {
     /// As in the request, where it may be an ARN.
@@ -65,13 +81,17 @@ struct Part<'a> {
 
 /// One key or item of a batch.
 struct Entry<'a> {
+    /// Its index in [`Batch::parts`].
     part: usize,
+    /// The item of a put, or else the key.
     subject: &'a Document,
     is_put: bool,
     is_done: bool,
+    /// What a read returns of its item.
     found: Option<Document>,
 }
 
+/// A batch while it runs.
 #[derive(Default)]
 struct Batch<'a> {
     parts: Vec<Part<'a>>,
@@ -112,7 +132,7 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
     ensure!(!tables.is_empty(), "The requestItems parameter is required for BatchWriteItem");
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let wants_collections = Collection::is_wanted(input.return_item_collection_metrics.as_deref());
-    all([check_write_counts(tables), detail.clone().map(drop), wants_collections.clone().map(drop)])?;
+    check_all([check_write_counts(tables), detail.clone().map(drop), wants_collections.clone().map(drop)])?;
     let detail = detail?;
     let wants_collections = wants_collections?;
 
@@ -123,23 +143,20 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
         let is_copy = input.allow_index_key_violations == Some(true);
         if is_copy {
             // With this right, the caller could also delete the index and add it again.
-            context.check(Access::Manage, &table.name)?;
+            context.check_access(Access::Manage, &table.name)?;
         }
-        for WriteRequest { put_request, delete_request } in &writes.0 {
-            let (subject, kind) = match (put_request, delete_request) {
-                (Some(put), None) => (
-                    required(put.item.as_ref(), "putRequest.item")?,
-                    if is_copy { WriteKind::Copy } else { WriteKind::Put },
-                ),
-                (None, Some(delete)) => (required(delete.key.as_ref(), "deleteRequest.key")?, WriteKind::Delete),
-                _ => refuse!("A WriteRequest must have exactly one of PutRequest and DeleteRequest"),
-            };
+        for request in &writes.0 {
+            let (subject, kind) = request.subject_and_kind(is_copy)?;
             // Only here DynamoDB does not say what is wrong with an item's key.
             table.schema.key_in(subject)?;
             let write = Write { subject, kind, condition: Condition::default(), wanted };
             write.check_room(context, &table)?;
             let (key, mutation) = write.compile(&table.schema)?;
-            batch.add(subject, put_request.is_some(), write_request(context.backend, table.id, key, mutation))?;
+            batch.add(
+                subject,
+                request.put_request.is_some(),
+                write_request(context.backend, table.id, key, mutation),
+            )?;
         }
     }
     batch.write(context).await?;
@@ -160,8 +177,8 @@ pub(crate) async fn batch_write(context: &mut Context<'_>) -> Result<Bytes> {
 fn check_key_counts(tables: &[(String, Input)]) -> Result<()> {
     check_bounds(Some(tables.len() as i64), "RequestItems", "length", 1..=i64::MAX)?;
     for (name, input) in tables {
-        let at = format!("RequestItems.{name:.1024}.member.Keys");
-        check_bounds(Some(input.keys().len() as i64), &at, "length", 1..=GETS_MAX as i64)?;
+        let path = format!("RequestItems.{name:.1024}.member.Keys");
+        check_bounds(Some(input.keys().len() as i64), &path, "length", 1..=GETS_MAX as i64)?;
     }
     let keys: usize = tables.iter().map(|(_, input)| input.keys().len()).sum();
     ensure!(keys <= GETS_MAX, "Too many items requested for the BatchGetItem call");
@@ -192,6 +209,7 @@ fn item_of(request: &Request) -> Option<(TableId, &Key)> {
 impl<'a> Batch<'a> {
     fn begin_part(&mut self, name: &'a str, table: Arc<Table>) -> Arc<Table> {
         self.parts.push(Part { name, table: table.clone() });
+        // `ConsumedCapacity` lists each table, in the order of the request.
         self.consumed.of(&table);
         table
     }
@@ -205,20 +223,29 @@ impl<'a> Batch<'a> {
     }
 
     /// Takes the requests that the limits allow, and the positions of their entries. The others stay unprocessed.
-    fn allowed(&mut self, context: &Context<'_>) -> (Vec<usize>, Vec<Request>) {
-        let mut refusal = None;
-        let is_allowed = |(position, request): &(usize, Request)| {
-            let entry = &self.entries[*position];
+    fn take_allowed(&mut self, context: &Context<'_>) -> (Vec<usize>, Vec<Request>) {
+        let requests = std::mem::take(&mut self.requests);
+        let mut positions = Vec::with_capacity(requests.len());
+        let mut allowed = Vec::with_capacity(requests.len());
+        let mut last_refusal = None;
+        for (position, request) in requests.into_iter().enumerate() {
+            let entry = &self.entries[position];
             let table = &self.parts[entry.part].table;
-            let need = match request.is_write() {
-                true => Need::to_write(table, entry.subject.size()),
-                false => Need::to_read(table, request.consistent),
+            let need = if request.is_write() {
+                Need::to_write(table, entry.subject.size())
+            } else {
+                Need::to_read(table, request.consistent)
             };
-            context.take(&[need]).map_err(|error| refusal = Some(error)).is_ok()
-        };
-        let allowed = std::mem::take(&mut self.requests).into_iter().enumerate().filter(is_allowed).unzip();
-        self.errors.extend(refusal);
-        allowed
+            match context.reserve_units(&[need]) {
+                Ok(()) => {
+                    positions.push(position);
+                    allowed.push(request);
+                }
+                Err(error) => last_refusal = Some(error),
+            }
+        }
+        self.errors.extend(last_refusal);
+        (positions, allowed)
     }
 
     async fn read(
@@ -227,41 +254,35 @@ impl<'a> Batch<'a> {
         inputs: &[(String, Input)],
         projections: &[Option<Projection>],
     ) -> Result<()> {
-        let (positions, requests) = self.allowed(context);
+        let (positions, requests) = self.take_allowed(context);
         let mut responses = send_all(context.backend, requests, GETS_IN_FLIGHT);
         let mut bytes = 0;
-        // Each failure may have taken a whole deadline.
+        // It gives up after many failures, because each may have taken a whole deadline.
         while bytes < ITEM_BYTES_MAX && self.errors.len() < GETS_IN_FLIGHT {
             let Some((sent, response)) = responses.next().await else { break };
-            match response
-                .item()
-                .map_err(ApiError::from)
-                .and_then(|item| Ok(item.map(|item| Document::open(item.value)).transpose()?))
-            {
-                Ok(item) => {
-                    let entry = &mut self.entries[positions[sent]];
-                    let size = item.as_ref().map_or(0, Document::size);
-                    self.consumed.of(&self.parts[entry.part].table).add_read(
-                        None,
-                        size,
-                        inputs[entry.part].1.is_consistent(),
-                    );
-                    let projection = projections[entry.part].as_ref();
-                    entry.found = item.map(|item| projection.map(|paths| paths.apply(&item)).unwrap_or(item));
-                    entry.is_done = true;
-                    bytes += entry.found.as_ref().map_or(0, |found| found.bytes().len());
-                }
+            let item = match open_item(response) {
+                Ok(item) => item,
                 // The call starts again with new definitions.
                 Err(error) if error.kind == ErrorKind::NotFound => return Err(error),
-                Err(error) => self.errors.push(error),
-            }
+                Err(error) => {
+                    self.errors.push(error);
+                    continue;
+                }
+            };
+            let entry = &mut self.entries[positions[sent]];
+            let (_, input) = &inputs[entry.part];
+            let size = item.as_ref().map_or(0, Document::size);
+            self.consumed.of(&self.parts[entry.part].table).add_read(None, size, input.is_consistent());
+            entry.found = item.map(|item| project(projections[entry.part].as_ref(), item));
+            entry.is_done = true;
+            bytes += entry.found.as_ref().map_or(0, |found| found.bytes().len());
         }
         self.check_progress()
     }
 
     async fn write(&mut self, context: &Context<'_>) -> Result<()> {
         let partitions: Vec<u16> = self.requests.iter().map(|request| request.partition).collect();
-        let (positions, requests) = self.allowed(context);
+        let (positions, requests) = self.take_allowed(context);
         let mut responses = send_all(context.backend, requests, WRITES_MAX);
         let mut is_uncertain = false;
         while let Some((sent, response)) = responses.next().await {
@@ -285,14 +306,18 @@ impl<'a> Batch<'a> {
         if is_uncertain { Err(Error::MayBeWritten.into()) } else { self.check_progress() }
     }
 
+    /// Fails with the last error if no entry is done.
     fn check_progress(&mut self) -> Result<()> {
-        self.errors.pop().filter(|_| !self.entries.iter().any(|entry| entry.is_done)).map_or(Ok(()), Err)
+        match self.errors.pop() {
+            Some(error) if self.entries.iter().all(|entry| !entry.is_done) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// The entries that are not done, for each part that has any.
     fn unprocessed(&self) -> Vec<(usize, Vec<&Entry<'a>>)> {
         let entries: Vec<_> = self.entries.iter().filter(|entry| !entry.is_done).collect();
-        entries.chunk_by(|one, next| one.part == next.part).map(|same| (same[0].part, same.to_vec())).collect()
+        entries.chunk_by(|one, next| one.part == next.part).map(|group| (group[0].part, group.to_vec())).collect()
     }
 
     fn write_found(&mut self, json: &mut JsonWriter) {
@@ -300,8 +325,11 @@ impl<'a> Batch<'a> {
         for entries in self.entries.chunk_by_mut(|one, next| one.part == next.part) {
             json.name(self.parts[entries[0].part].name.as_bytes()).open(b'[');
             for entry in entries {
+                // An item for which the response has no room becomes an unprocessed key.
                 entry.is_done &= json.written_bytes() < JSON_BYTES_MAX;
-                if let Some(item) = entry.found.take().filter(|_| entry.is_done) {
+                if let Some(item) = entry.found.take()
+                    && entry.is_done
+                {
                     json.document(&item);
                 }
             }
@@ -310,23 +338,33 @@ impl<'a> Batch<'a> {
         json.close(b'}');
     }
 
+    /// Repeats each table's parameters with its unprocessed keys, so that a client can send them again as they are.
     fn write_unprocessed_keys(&self, inputs: &[(String, Input)], json: &mut JsonWriter) {
         json.open(b'{');
         for (part, entries) in self.unprocessed() {
             let (name, input) = &inputs[part];
             json.name(name.as_bytes()).open(b'{').key("ConsistentRead").plain(&input.is_consistent());
-            entries.iter().fold(json.key("Keys").open(b'['), |json, entry| json.document(entry.subject)).close(b']');
+            json.key("Keys").open(b'[');
+            for entry in entries {
+                json.document(entry.subject);
+            }
+            json.close(b']');
             if let Some(expression) = &input.projection_expression {
                 json.key("ProjectionExpression").string(expression.as_bytes());
             }
             if let Some(names) = &input.expression_attribute_names {
-                let json = json.key("ExpressionAttributeNames").open(b'{');
-                let names = names.iter().map(|(key, name)| (key.as_bytes(), name.as_bytes()));
-                names.fold(json, |json, (key, name)| json.name(key).string(name)).close(b'}');
+                json.key("ExpressionAttributeNames").open(b'{');
+                for (placeholder, name) in names.iter() {
+                    json.name(placeholder.as_bytes()).string(name.as_bytes());
+                }
+                json.close(b'}');
             }
             if let Some(names) = &input.attributes_to_get {
-                let json = json.key("AttributesToGet").open(b'[');
-                names.iter().fold(json, |json, name| json.string(name.as_bytes())).close(b']');
+                json.key("AttributesToGet").open(b'[');
+                for name in names.iter() {
+                    json.string(name.as_bytes());
+                }
+                json.close(b']');
             }
             json.close(b'}');
         }

@@ -16,6 +16,7 @@ use crate::{
     definition::Table,
     error::Result,
     expression::Projection,
+    limits::READ_UNIT_BYTES,
     parameters::one_of,
     value::{Document, JsonWriter},
 };
@@ -47,19 +48,25 @@ pub(super) struct Consumed {
 }
 
 impl Consumed {
+    /// `index` counts the local indexes, and then the global ones. An eventually consistent read costs half.
     pub fn add_read(&mut self, index: Option<u8>, size: usize, consistent: bool) {
-        let halves = (size.div_ceil(4096).max(1) as u32) << u8::from(consistent);
+        let halves = (size.div_ceil(READ_UNIT_BYTES).max(1) as u32) << u8::from(consistent);
         self.halves[index.map_or(0, |index| usize::from(index) + 1)] += halves;
     }
 
+    /// `units` are as in [`Written::units`](crate::program::Written::units).
     pub fn add_write(&mut self, units: &[u32]) {
         self.is_write = true;
-        self.halves.iter_mut().zip(units).for_each(|(halves, units)| *halves += 2 * units);
+        for (halves, units) in self.halves.iter_mut().zip(units) {
+            *halves += 2 * units;
+        }
     }
 
     pub fn add(&mut self, more: &Consumed) {
         self.is_write |= more.is_write;
-        self.halves.iter_mut().zip(more.halves).for_each(|(halves, more)| *halves += more);
+        for (halves, more) in self.halves.iter_mut().zip(more.halves) {
+            *halves += more;
+        }
     }
 
     /// Adds what a plain request would have used. A transaction reads or writes the table twice, and its indexes once.
@@ -70,10 +77,17 @@ impl Consumed {
 
     fn charge(&self, context: &Context<'_>, table: &Table) {
         let direction = if self.is_write { Direction::Write } else { Direction::Read };
-        let (own, global) = self.halves.split_at(1 + table.schema.indexes.len());
-        let global = global.iter().enumerate().map(|(number, halves)| (Some(number), *halves));
-        let parts = [(None, own.iter().sum())].into_iter().chain(global).filter(|(_, halves)| *halves > 0);
-        parts.for_each(|(global, halves)| context.charge(table, global, direction, halves));
+        // Local indexes use the capacity of their table.
+        let (of_table, of_globals) = self.halves.split_at(1 + table.schema.indexes.len());
+        let table_halves = of_table.iter().sum();
+        if table_halves > 0 {
+            context.charge(table, None, direction, table_halves);
+        }
+        for (number, &halves) in of_globals.iter().enumerate() {
+            if halves > 0 {
+                context.charge(table, Some(number), direction, halves);
+            }
+        }
     }
 
     /// Charges a call about one table, and ends its response.
@@ -85,24 +99,16 @@ impl Consumed {
         json.finish()
     }
 
-    /// With a `kind`, the sums stand under that name too.
-    fn write(&self, table: &Table, detail: Detail, kind: Kind, json: &mut JsonWriter) {
-        open_with_units(self.halves.iter().sum(), kind, json).key("TableName").string(table.name.as_bytes());
+    /// Writes one `ConsumedCapacity`.
+    fn write(&self, table: &Table, detail: Detail, units_key: UnitsKey, json: &mut JsonWriter) {
+        open_with_units(self.halves.iter().sum(), units_key, json).key("TableName").string(table.name.as_bytes());
         if detail == Detail::Indexes {
-            open_with_units(self.halves[0], kind, json.key("Table")).close(b'}');
+            open_with_units(self.halves[0], units_key, json.key("Table")).close(b'}');
             let (local, global) = self.halves[1..].split_at(table.schema.indexes.len());
-            write_indexes(
-                "LocalSecondaryIndexes",
-                table.schema.indexes.iter().map(|index| &index.name).zip(local),
-                kind,
-                json,
-            );
-            write_indexes(
-                "GlobalSecondaryIndexes",
-                table.schema.globals.iter().map(|index| &index.name).zip(global),
-                kind,
-                json,
-            );
+            let local = table.schema.indexes.iter().map(|index| &index.name).zip(local);
+            let global = table.schema.globals.iter().map(|index| &index.name).zip(global);
+            write_indexes("LocalSecondaryIndexes", local, units_key, json);
+            write_indexes("GlobalSecondaryIndexes", global, units_key, json);
         }
         json.close(b'}');
     }
@@ -114,19 +120,23 @@ pub(super) struct ConsumedByTable(Vec<(Arc<Table>, Consumed)>);
 
 impl ConsumedByTable {
     pub fn of(&mut self, table: &Arc<Table>) -> &mut Consumed {
-        let at = self.0.iter().position(|(known, _)| known.id == table.id).unwrap_or_else(|| {
+        let index = self.0.iter().position(|(known, _)| known.id == table.id).unwrap_or_else(|| {
             self.0.push((table.clone(), Consumed::default()));
             self.0.len() - 1
         });
-        &mut self.0[at].1
+        &mut self.0[index].1
     }
 
     /// Charges the call, and ends its response.
-    pub fn finish(&self, context: &Context<'_>, detail: Detail, kind: Kind, mut json: JsonWriter) -> Bytes {
-        self.0.iter().for_each(|(table, sum)| sum.charge(context, table));
+    pub fn finish(&self, context: &Context<'_>, detail: Detail, units_key: UnitsKey, mut json: JsonWriter) -> Bytes {
+        for (table, consumed) in &self.0 {
+            consumed.charge(context, table);
+        }
         if detail != Detail::None && !self.0.is_empty() {
             json.key("ConsumedCapacity").open(b'[');
-            self.0.iter().for_each(|(table, sum)| sum.write(table, detail, kind, &mut json));
+            for (table, consumed) in &self.0 {
+                consumed.write(table, detail, units_key, &mut json);
+            }
             json.close(b']');
         }
         json.finish()
@@ -136,30 +146,33 @@ impl ConsumedByTable {
 fn write_indexes<'a>(
     key: &'static str,
     all: impl Iterator<Item = (&'a Bytes, &'a u32)>,
-    kind: Kind,
+    units_key: UnitsKey,
     json: &mut JsonWriter,
 ) {
     let mut used = all.filter(|(_, halves)| **halves > 0).peekable();
     if used.peek().is_some() {
         json.key(key).open(b'{');
         for (name, halves) in used {
-            open_with_units(*halves, kind, json.name(name)).close(b'}');
+            open_with_units(*halves, units_key, json.name(name)).close(b'}');
         }
         json.close(b'}');
     }
 }
 
-/// `ReadCapacityUnits` or `WriteCapacityUnits`.
-type Kind = Option<&'static str>;
+/// `ReadCapacityUnits` or `WriteCapacityUnits`, under which a transaction's response repeats each sum.
+type UnitsKey = Option<&'static str>;
 
-fn open_with_units(halves: u32, kind: Kind, json: &mut JsonWriter) -> &mut JsonWriter {
-    let add = |json: &mut JsonWriter, key| _ = json.key(key).plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5));
-    add(json.open(b'{'), "CapacityUnits");
-    kind.into_iter().for_each(|kind| add(json, kind));
+/// Opens an object, and writes these units into it.
+fn open_with_units(halves: u32, units_key: UnitsKey, json: &mut JsonWriter) -> &mut JsonWriter {
+    json.open(b'{');
+    for key in std::iter::once("CapacityUnits").chain(units_key) {
+        json.key(key).plain(&format_args!("{}.{}", halves / 2, halves % 2 * 5));
+    }
     json
 }
 
-/// The size of the items with one partition key. It is at most that of the table in their partition.
+/// An *item collection*: the items with one partition key. Its size is only estimated, as at most that of the table in
+/// their partition.
 pub(super) struct Collection {
     key: Document,
     gigabytes_max: u64,
@@ -172,7 +185,9 @@ impl Collection {
 
     /// Only tables with local indexes have these metrics. The write has happened, so a failure just leaves them out.
     pub async fn measure(backend: &dyn Backend, table: &Table, item: &Document) -> Option<Collection> {
-        table.schema.indexes.first()?;
+        if table.schema.indexes.is_empty() {
+            return None;
+        }
         let attribute = &table.schema.partition;
         let partition = partition_of(backend.partitions(), &attribute.payload_in(item).ok()?);
         let count = backend.request(eventual(partition, table.id, Action::Count)).await.count().ok()?;
@@ -188,10 +203,10 @@ impl Collection {
         }
         items.sort_by_key(|(name, ..)| *name);
         json.key("ItemCollectionMetrics").open(b'{');
-        for same in items.chunk_by(|one, next| one.0 == next.0).collect::<Vec<_>>() {
+        for of_table in items.chunk_by(|one, next| one.0 == next.0).collect::<Vec<_>>() {
             let mut seen = Vec::new();
-            json.name(same[0].0.as_bytes()).open(b'[');
-            for (_, table, item) in same {
+            json.name(of_table[0].0.as_bytes()).open(b'[');
+            for (_, table, item) in of_table {
                 let key = item.root().get(&table.schema.partition.name);
                 if !seen.contains(&key) {
                     let Some(collection) = Collection::measure(backend, table, item).await else { break };

@@ -16,6 +16,7 @@ use crate::{
 /// More placeholders do not fit into the expressions of a request.
 const NAMES_MAX: usize = 4096;
 
+/// One of the parameters from before expressions, by attribute.
 pub(super) type Clauses = Members<Clause, 1024>;
 
 #[derive(Deserialize)]
@@ -36,6 +37,7 @@ pub(super) struct Input {
     pub expression_attribute_names: Option<Members<String, NAMES_MAX>>,
     pub expression_attribute_values: Option<Members<Literal, NAMES_MAX>>,
 
+    // The parameters from before expressions.
     pub expected: Option<Clauses>,
     pub attribute_updates: Option<Clauses>,
     pub attributes_to_get: Option<List<String, 1024>>,
@@ -64,8 +66,9 @@ impl Input {
         Placeholders::new(self.expression_attribute_names.as_deref(), self.expression_attribute_values.as_deref())
     }
 
+    /// Refuses a request that mixes expressions with the parameters from before them.
     fn check_one_style(&self) -> Result<()> {
-        let older = [
+        let legacy_names = [
             self.attribute_updates.as_ref().map(|_| "AttributeUpdates"),
             self.attributes_to_get.as_ref().map(|_| "AttributesToGet"),
             self.expected.as_ref().map(|_| "Expected"),
@@ -75,7 +78,7 @@ impl Input {
             // DynamoDB has had filter expressions for longer than key condition expressions.
             self.key_conditions.as_ref().and(self.key_condition_expression.as_ref()).map(|_| "KeyConditions"),
         ];
-        let newer = [
+        let expression_names = [
             self.update_expression.as_ref().map(|_| "UpdateExpression"),
             self.projection_expression.as_ref().map(|_| "ProjectionExpression"),
             self.condition_expression.as_ref().map(|_| "ConditionExpression"),
@@ -84,11 +87,11 @@ impl Input {
         ];
         let listed = |names: &[Option<&str>]| names.iter().flatten().copied().collect::<Vec<_>>().join(", ");
         ensure!(
-            older.iter().all(Option::is_none) || newer.iter().all(Option::is_none),
+            legacy_names.iter().all(Option::is_none) || expression_names.iter().all(Option::is_none),
             "Can not use both expression and non-expression parameters in the same request: Non-expression \
              parameters: {{{}}} Expression parameters: {{{}}}",
-            listed(&older),
-            listed(&newer)
+            listed(&legacy_names),
+            listed(&expression_names)
         );
         Ok(())
     }
@@ -122,10 +125,11 @@ impl Input {
     pub fn only_projection(&self) -> Result<Option<Projection>> {
         let mut placeholders = self.placeholders()?;
         let projection = self.projection(&mut placeholders)?;
-        placeholders.finish().map(|()| projection)
+        placeholders.finish()?;
+        Ok(projection)
     }
 
-    pub fn older_condition(&self, clauses: Option<&Clauses>) -> Result<Condition> {
+    pub fn legacy_condition(&self, clauses: Option<&Clauses>) -> Result<Condition> {
         legacy::condition(clauses.map_or(&[], |clauses| clauses), self.conditional_operator.as_deref())
     }
 }

@@ -1,4 +1,7 @@
 //! What `Query`, `Scan` and `SELECT` share: filter, projection, and where a page ends.
+//!
+//! The operation fetches items in their order, and gives them to a [`Page`] until that is full. The page writes the
+//! response as it goes, and counts the capacity units.
 
 use bytes::Bytes;
 use dynamo_admission::{Demand, Direction};
@@ -28,8 +31,10 @@ const SIZE_MAX: usize = 1 << 20;
 const JSON_BYTES_MAX: usize = 3 << 20;
 /// Items in one response of a partition. A page of tiny items takes several.
 const FETCH_MAX: usize = 4096;
+/// Stored items are larger than DynamoDB counts. Without this margin, a page would end with many small requests.
+const FETCH_MARGIN_BYTES: usize = 32 << 10;
 /// A filter can take a second for a page. Other calls get the thread after this time.
-const STRETCH_MS: u64 = 4;
+const YIELD_AFTER_MS: u64 = 4;
 pub(super) const WRONG_START: &str = "The provided starting key is invalid: ";
 
 /// What a read returns of the items that it finds.
@@ -41,6 +46,7 @@ pub(super) struct Selection {
     pub only_counts: bool,
     /// Whether an index also shows the attributes that it does not project.
     pub all_attributes: bool,
+    /// The most items to read, before the filter.
     pub limit: usize,
     pub consistent: bool,
     pub detail: Detail,
@@ -48,13 +54,19 @@ pub(super) struct Selection {
 
 impl Selection {
     /// The input has passed [`Input::check_limit`].
-    pub fn parse<'a>(input: &'a Input, older: Option<&Clauses>, placeholders: &mut Placeholders<'a>) -> Result<Self> {
+    pub fn parse<'a>(
+        input: &'a Input,
+        legacy_filter: Option<&Clauses>,
+        placeholders: &mut Placeholders<'a>,
+    ) -> Result<Self> {
         let choices = ["SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES", "ALL_PROJECTED_ATTRIBUTES"];
         let select = one_of(input.select.as_deref(), "select", &choices)?;
-        input.index_name.iter().try_for_each(|name| check_name(name, "indexName"))?;
+        if let Some(name) = &input.index_name {
+            check_name(name, "indexName")?;
+        }
         let filter = match &input.filter_expression {
             Some(text) => placeholders.condition("FilterExpression", text)?,
-            None => input.older_condition(older)?,
+            None => input.legacy_condition(legacy_filter)?,
         };
         let projection = input.projection(placeholders)?;
         check_select(select, input).map_err(ApiError::detected)?;
@@ -76,6 +88,7 @@ impl Selection {
     }
 }
 
+/// Refuses a `Select` that does not fit the projection or the index.
 fn check_select(select: Option<&str>, input: &Input) -> Result<()> {
     let expression = input.projection_expression.as_ref().map(|_| "ProjectionExpression");
     match (select, expression.or(input.attributes_to_get.as_ref().map(|_| "AttributesToGet"))) {
@@ -102,7 +115,9 @@ pub(super) struct Page<'a> {
     pub global: Option<GlobalRead<'a>>,
     selection: &'a Selection,
     json: JsonWriter,
+    /// The items before the filter.
     scanned: usize,
+    /// The items that have passed it.
     matched: usize,
     /// The size of the whole items that were read.
     read_size: usize,
@@ -111,21 +126,22 @@ pub(super) struct Page<'a> {
     consumed: Consumed,
     /// The item that has filled the page.
     last: Option<Document>,
-    /// The time that items have taken since the last pause.
-    stretch_ms: u64,
+    /// The time that items have taken since the page last let other work run.
+    busy_ms: u64,
 }
 
 impl<'a> Page<'a> {
     pub fn new(table: &'a Table, index_name: Option<&str>, selection: &'a Selection) -> Result<Self> {
         let is_named = |index: &Index| index_name.is_some_and(|name| index.name == name);
         let (index_number, index) = (0..).zip(&table.schema.indexes).find(|(_, index)| is_named(index)).unzip();
-        let global =
-            index_name.filter(|_| index.is_none()).map(|name| GlobalRead::new(table, name, selection)).transpose()?;
+        let global = match index_name {
+            Some(name) if index.is_none() => Some(GlobalRead::new(table, name, selection)?),
+            _ => None,
+        };
         let mut json = JsonWriter::object();
         if !selection.only_counts {
             json.key("Items").open(b'[');
         }
-        let (scanned, matched, read_size, charged_size, consumed, last, stretch_ms) = Default::default();
         Ok(Page {
             table,
             index,
@@ -133,20 +149,20 @@ impl<'a> Page<'a> {
             global,
             selection,
             json,
-            scanned,
-            matched,
-            read_size,
-            charged_size,
-            consumed,
-            last,
-            stretch_ms,
+            scanned: 0,
+            matched: 0,
+            read_size: 0,
+            charged_size: 0,
+            consumed: Consumed::default(),
+            last: None,
+            busy_ms: 0,
         })
     }
 
     /// Reserves the units of a page. Call it before the first request.
     pub fn take_units(&self, context: &Context<'_>) -> Result<()> {
         let global = self.global.map(|global| global.consumer.index);
-        context.take(&[Need { table: self.table, global, direction: Direction::Read, demand: Demand::Page }])
+        context.reserve_units(&[Need { table: self.table, global, direction: Direction::Read, demand: Demand::Page }])
     }
 
     /// The table that has the items to read.
@@ -165,8 +181,10 @@ impl<'a> Page<'a> {
     pub fn start_key(&self, start: &Document) -> Result<Key> {
         let has_only_keys = start.root().entries().all(|(name, _)| self.key_names().any(|known| known == name));
         if let Some(global) = self.global {
-            let key = global.index.entry_key(&self.table.schema, start).filter(|_| has_only_keys);
-            return key.ok_or_else(|| ApiError::validation("The provided starting key is invalid"));
+            return match global.index.entry_key(&self.table.schema, start) {
+                Some(key) if has_only_keys => Ok(key),
+                _ => refuse!("The provided starting key is invalid"),
+            };
         }
         ensure!(has_only_keys, "{WRONG_START}{MISMATCH}");
         self.table.schema.key_in(start).map_err(|error| error.prefixed(WRONG_START))
@@ -183,8 +201,7 @@ impl<'a> Page<'a> {
     /// How much to ask a partition for.
     pub fn room(&self) -> PageSize {
         let items = (self.selection.limit - self.scanned).min(FETCH_MAX) as u32;
-        // Stored items are larger than DynamoDB counts. Without the margin, a page would end with many small requests.
-        PageSize { items, bytes: (SIZE_MAX.saturating_sub(self.read_size) + (32 << 10)) as u32 }
+        PageSize { items, bytes: (SIZE_MAX.saturating_sub(self.read_size) + FETCH_MARGIN_BYTES) as u32 }
     }
 
     /// Takes items until the page is full.
@@ -193,27 +210,33 @@ impl<'a> Page<'a> {
         for (_, item) in items {
             let item = Document::open(item.value)?;
             self.read_size += item.size();
-            match self.index.map(|index| index.entry(&item)) {
-                None => self.evaluate(&item, &item)?,
-                Some(Some(entry)) => self.evaluate(&item, &entry)?,
-                Some(None) => {}
+            if let Some(index) = self.index {
+                // A scan of a local index also meets items that are not in it.
+                if let Some(entry) = index.entry(&item) {
+                    self.evaluate(&item, &entry)?;
+                }
+            } else {
+                self.evaluate(&item, &item)?;
             }
             let is_large = self.read_size >= SIZE_MAX || self.json.written_bytes() >= JSON_BYTES_MAX;
             if is_large || self.scanned == self.selection.limit {
                 self.last = Some(item);
                 break;
             }
+
             let now_ms = backend.now_ms();
-            self.stretch_ms += now_ms - std::mem::replace(&mut before_ms, now_ms);
-            if self.stretch_ms >= STRETCH_MS {
+            self.busy_ms += now_ms - before_ms;
+            before_ms = now_ms;
+            if self.busy_ms >= YIELD_AFTER_MS {
                 backend.sleep(0).await;
-                self.stretch_ms = 0;
+                self.busy_ms = 0;
                 before_ms = backend.now_ms();
             }
         }
         Ok(())
     }
 
+    /// Counts an item, and writes it if it passes the filter. `entry` is what the index has of it.
     fn evaluate(&mut self, item: &Document, entry: &Document) -> Result<()> {
         self.scanned += 1;
         self.charged_size += entry.size();

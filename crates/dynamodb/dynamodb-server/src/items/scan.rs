@@ -1,7 +1,7 @@
 //! `Scan` walks the partitions in their order. A segment is a range of partitions, which may be empty.
 //!
 //! A small table has few items or none in each partition. So the scan skips those that one request finds empty, and
-//! looks at several others at once: it asks for their counts, which needs no disk, and fetches the items of the small
+//! prefetches several others at once: it asks for their counts, which needs no disk, and fetches the items of the small
 //! ones. It reads large ones one by one.
 
 use std::ops::Range;
@@ -23,19 +23,22 @@ use crate::{
     Backend,
     api::Context,
     error::{Result, ensure, refuse},
-    parameters::{all, check_bounds},
+    parameters::{check_all, check_bounds},
     value::Document,
 };
 
-/// A partition with at most this many bytes of the table is fetched before its turn.
+/// A partition with at most this many bytes of the table is fetched ahead.
 const SMALL_BYTES: u32 = 16 << 10;
 /// If the first partition has more items, few others are empty.
 const SPARSE_ITEMS: usize = 2;
+/// A scan of a local index reads the table, of whose items only few may be in the index. So it fetches at least this
+/// many at a time.
+const LOCAL_INDEX_ITEMS_MIN: u32 = 256;
 
 pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     let input = context.input::<Input>()?;
     let backend = context.backend;
-    all([
+    check_all([
         input.check_limit(),
         check_bounds(input.segment, "Segment", "value", 0..=999_999),
         check_bounds(input.total_segments, "TotalSegments", "value", 1..=1_000_000),
@@ -45,6 +48,7 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
     let mut placeholders = input.placeholders()?;
     let selection = Selection::parse(&input, input.scan_filter.as_ref(), &mut placeholders)?;
     placeholders.finish()?;
+
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let mut page = Page::new(&table, input.index_name.as_deref(), &selection)?;
     if let (Some(start), Some(segment), Some(total)) = (&input.exclusive_start_key, input.segment, input.total_segments)
@@ -56,12 +60,13 @@ pub(crate) async fn scan(context: &mut Context<'_>) -> Result<Bytes> {
              TotalSegments: {total} Segment: {segment}"
         );
     }
+
     page.take_units(context)?;
     read_partitions(context, partitions, input.exclusive_start_key.as_ref(), &mut page).await?;
     Ok(page.finish(context))
 }
 
-/// Reads from behind a start key, which lies in these partitions, until the partitions end or the page is full.
+/// Reads from after a start key, which lies in these partitions, until the partitions end or the page is full.
 pub(super) async fn read_partitions(
     context: &Context<'_>,
     mut partitions: Range<u32>,
@@ -76,11 +81,12 @@ pub(super) async fn read_partitions(
         let key = page.start_key(start)?;
         let partition = partition_of(context.backend.partitions(), &key.partition_key);
         partitions.start = u32::from(partition) + 1;
-        scanner.read(Progress { partition, items: Vec::new(), end: false }, Some(key), page).await?;
+        scanner.read(Fetched { partition, items: Vec::new(), end: false }, Some(key), page).await?;
     }
     scanner.walk(partitions, page).await
 }
 
+/// The partitions of the call's segment.
 fn segment(input: &Input, partitions: u32) -> Result<Range<u32>> {
     let missing = "parameter is required but was not present in the request when";
     let (segment, total) = match (input.segment, input.total_segments) {
@@ -105,21 +111,26 @@ struct Scanner<'a> {
 }
 
 /// The items that have been fetched from a partition, and whether it has no more.
-struct Progress {
+struct Fetched {
     partition: u16,
     items: Vec<(Key, Item)>,
     end: bool,
 }
 
 impl Scanner<'_> {
-    fn ask(&self, partition: u16, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
+    fn request(&self, partition: u16, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
         let request = Request { partition, table: self.table, consistent: self.consistent, action };
         Box::pin(request_past_locks(self.backend, request))
     }
 
+    /// Reads the partitions in their order, until the page is full.
     async fn walk(&self, mut partitions: Range<u32>, page: &mut Page<'_>) -> Result<()> {
-        let Some(first) = partitions.next().filter(|_| !page.is_full()) else { return Ok(()) };
-        let first = self.look(first as u16, page.room().items).await?;
+        if page.is_full() {
+            return Ok(());
+        }
+        let Some(first) = partitions.next() else { return Ok(()) };
+        // The first partition shows whether a search for empty ones is worth its request.
+        let first = self.prefetch(first as u16, page.room().items).await?;
         let is_sparse = first.end && first.items.len() <= SPARSE_ITEMS;
         self.read(first, None, page).await?;
         while !page.is_full() && !partitions.is_empty() {
@@ -132,12 +143,12 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// After a failure none counts as empty. Their own requests then wait, or tell what is wrong.
+    /// The empty partitions of a run. After a failure none counts as empty. Their own requests then wait, or report
+    /// what is wrong.
     async fn find_empty(&self, run: PartitionRun) -> Vec<u16> {
-        if let Ok(Response::Empty(empty)) = self.ask(run.first, Action::FindEmpty(run)).await {
-            empty
-        } else {
-            Vec::new()
+        match self.request(run.first, Action::FindEmpty(run)).await {
+            Ok(Response::Empty(empty)) => empty,
+            _ => Vec::new(),
         }
     }
 
@@ -147,32 +158,33 @@ impl Scanner<'_> {
         let mut window = 1;
         while !page.is_full() {
             for partition in partitions.by_ref().take(window - ahead.len()) {
-                ahead.push_back(self.look(partition, page.room().items));
+                ahead.push_back(self.prefetch(partition, page.room().items));
             }
-            let Some(progress) = ahead.next().await else { break };
-            self.read(progress?, None, page).await?;
+            let Some(fetched) = ahead.next().await else { break };
+            self.read(fetched?, None, page).await?;
             window = CONCURRENCY.min(window + 1);
         }
         Ok(())
     }
 
-    async fn look(&self, partition: u16, items: u32) -> Result<Progress> {
+    /// Fetches up to `items` of a small partition. Of a large one it fetches nothing.
+    async fn prefetch(&self, partition: u16, items: u32) -> Result<Fetched> {
         // A count that finds items only chooses how they are read, so it may be stale.
         let mut count = self.backend.request(eventual(partition, self.table, Action::Count)).await.count()?;
         if count.items == 0 && self.consistent {
-            count = self.ask(partition, Action::Count).await.count()?;
+            count = self.request(partition, Action::Count).await.count()?;
         }
         if count.items == 0 || count.bytes > SMALL_BYTES.into() {
-            return Ok(Progress { partition, items: Vec::new(), end: count.items == 0 });
+            return Ok(Fetched { partition, items: Vec::new(), end: count.items == 0 });
         }
         let size = PageSize { items, bytes: 2 * SMALL_BYTES };
-        let (items, end) = self.ask(partition, Action::Scan { after: None, size }).await.page()?;
-        Ok(Progress { partition, items, end })
+        let (items, end) = self.request(partition, Action::Scan { after: None, size }).await.page()?;
+        Ok(Fetched { partition, items, end })
     }
 
     /// Reads until the partition ends or the page is full.
-    async fn read(&self, progress: Progress, mut after: Option<Key>, page: &mut Page<'_>) -> Result<()> {
-        let Progress { partition, mut items, mut end } = progress;
+    async fn read(&self, fetched: Fetched, mut after: Option<Key>, page: &mut Page<'_>) -> Result<()> {
+        let Fetched { partition, mut items, mut end } = fetched;
         loop {
             after = items.last().map(|(key, _)| key.clone()).or(after);
             page.extend(items, self.backend).await?;
@@ -180,11 +192,10 @@ impl Scanner<'_> {
                 return Ok(());
             }
             let mut size = page.room();
-            // A scan of a local index reads the table, of whose items only few may be in the index.
             if page.index.is_some() {
-                size.items = size.items.max(256);
+                size.items = size.items.max(LOCAL_INDEX_ITEMS_MIN);
             }
-            (items, end) = self.ask(partition, Action::Scan { after: after.clone(), size }).await.page()?;
+            (items, end) = self.request(partition, Action::Scan { after: after.clone(), size }).await.page()?;
         }
     }
 }

@@ -1,8 +1,9 @@
-//! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`.
+//! `GetItem`, `PutItem`, `UpdateItem` and `DeleteItem`, and the [`Write`] that batches, transactions and statements use
+//! too.
 
 use bytes::Bytes;
 use dynamo_admission::Access;
-use dynamo_item::{Key, Mutation};
+use dynamo_item::{Error, Key, Mutation, Response};
 use dynamo_table_layer::{
     backend::{ResponseExt, get_request, write_request},
     streams::blocks_deletions,
@@ -18,9 +19,9 @@ use crate::{
     api::Context,
     definition::Table,
     error::{ApiError, INVALID, Result, refuse},
-    expression::{Condition, Update, legacy},
+    expression::{Condition, Projection, Update, legacy},
     limits::Need,
-    parameters::{all, one_of, required, table_name},
+    parameters::{check_all, one_of, required, table_name},
     program::{Change, Program, ReturnValues, Wanted, Written},
     schema::{ItemSource, Schema, index_keys},
     value::{Document, ITEM_SIZE_MAX, JsonWriter, TOO_LARGE, text},
@@ -34,20 +35,30 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Bytes> {
     let projection = input.only_projection()?;
     let table = context.table(input.table_name.as_deref(), Access::Read).await?;
     let request = get_request(context.backend, table.id, table.schema.key(key)?, input.is_consistent());
-    context.take(&[Need::to_read(&table, input.is_consistent())])?;
-    let item = request_past_locks(context.backend, request)
-        .await
-        .item()?
-        .map(|item| Document::open(item.value))
-        .transpose()?;
+    context.reserve_units(&[Need::to_read(&table, input.is_consistent())])?;
+    let item = open_item(request_past_locks(context.backend, request).await)?;
 
     let mut json = JsonWriter::object();
     let mut consumed = Consumed::default();
     consumed.add_read(None, item.as_ref().map_or(0, Document::size), input.is_consistent());
     if let Some(item) = item {
-        json.key("Item").document(&projection.map(|projection| projection.apply(&item)).unwrap_or(item));
+        json.key("Item").document(&project(projection.as_ref(), item));
     }
     Ok(consumed.finish(context, &table, detail, json))
+}
+
+/// The item in the response to a read, if it exists.
+pub(super) fn open_item(response: Result<Response, Error>) -> Result<Option<Document>> {
+    let Some(item) = response.item()? else { return Ok(None) };
+    Ok(Some(Document::open(item.value)?))
+}
+
+/// What a read returns of an item.
+pub(super) fn project(projection: Option<&Projection>, item: Document) -> Document {
+    match projection {
+        Some(projection) => projection.apply(&item),
+        None => item,
+    }
 }
 
 pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
@@ -59,8 +70,10 @@ pub(crate) async fn write(context: &mut Context<'_>) -> Result<Bytes> {
     let table = context.table(input.table_name.as_deref(), Access::Write).await?;
     let backend = context.backend;
     let subject = write.subject;
-    let written = write.run(context, &table).await;
-    let written = if input.attribute_updates.is_some() { written.map_err(legacy::reworded) } else { written }?;
+    let written = match write.run(context, &table).await {
+        Err(error) if input.attribute_updates.is_some() => return Err(legacy::reworded(error)),
+        written => written?,
+    };
 
     let mut json = JsonWriter::object();
     let mut consumed = Consumed::default();
@@ -91,13 +104,16 @@ fn check_members(operation: Operation, input: &Input) -> Result<()> {
     let on_failure = input.return_values_on_condition_check_failure.as_deref();
     let on_failure = one_of(on_failure, "returnValuesOnConditionCheckFailure", &["ALL_OLD", "NONE"]).map(drop);
     if operation != Operation::UpdateItem {
-        return all([name, subject, capacity, values, metrics, on_failure]);
+        return check_all([name, subject, capacity, values, metrics, on_failure]);
     }
-    // An update reports only its first fault.
+    // An update reports only its first fault, and some faults without the usual prefix.
     name.and(subject).and(values).map_err(ApiError::detected)?;
-    on_failure.map_err(ApiError::bare).and(metrics).and(capacity.map_err(ApiError::bare))
+    on_failure.map_err(ApiError::bare)?;
+    metrics?;
+    capacity.map_err(ApiError::bare)
 }
 
+/// See [`Write::subject`].
 fn subject(operation: Operation, input: &Input) -> Result<&Document> {
     match operation {
         Operation::PutItem => required(input.item.as_ref(), "item"),
@@ -119,6 +135,7 @@ pub(super) enum WriteKind {
     /// A put of an item that may be older than a global index. An index that it does not fit leaves it out.
     Copy,
     Delete,
+    /// A transaction's `ConditionCheck`.
     Check,
     Update(Update),
 }
@@ -136,15 +153,18 @@ impl<'a> Write<'a> {
         };
         let condition = match &input.condition_expression {
             Some(text) => placeholders.condition("ConditionExpression", text)?,
-            None => input.older_condition(input.expected.as_ref())?,
+            None => input.legacy_condition(input.expected.as_ref())?,
         };
-        placeholders.finish().map(|()| Write { subject, kind, condition, wanted })
+        placeholders.finish()?;
+        Ok(Write { subject, kind, condition, wanted })
     }
 
     /// What a write returns of an item needs the right to read.
     pub fn check_rights(&self, context: &Context<'_>, table: &Table) -> Result<()> {
-        let is_silent = self.wanted.values == ReturnValues::None && !self.wanted.item_on_failure;
-        if is_silent { Ok(()) } else { context.check(Access::Read, &table.name) }
+        if self.wanted.values == ReturnValues::None && !self.wanted.item_on_failure {
+            return Ok(());
+        }
+        context.check_access(Access::Read, &table.name)
     }
 
     /// Refuses a deletion that would free nothing on full disks. They refuse all other writes by themselves.
@@ -160,23 +180,27 @@ impl<'a> Write<'a> {
         Ok(())
     }
 
+    /// Makes the write as a request of its own.
     pub async fn run(self, context: &Context<'_>, table: &Table) -> Result<Written> {
         self.check_rights(context, table)?;
         self.check_room(context, table)?;
         let size = self.subject.size();
         let (key, program) = self.into_program(&table.schema)?;
         let mutation = program.to_charged_mutation(&table.schema.globals)?;
+        // The mutation has a copy of the item, and the request may take long.
         drop(program);
-        context.take(&[Need::to_write(table, size)])?;
-        let attempt = context.call.setting.attempt;
-        let invocation = attempt.map(|attempt| attempt.write_to(table.id, &key));
+        context.reserve_units(&[Need::to_write(table, size)])?;
+
+        let invocation = context.call.setting.attempt.map(|attempt| attempt.write_to(table.id, &key));
         let mut request = write_request(context.backend, table.id, key, mutation);
         if let Some(invocation) = invocation {
             request = request.once(invocation);
         }
         let partition = request.partition;
         let result = Written::from_response(request_past_locks(context.backend, request).await);
-        if let Some(error) = result.as_ref().err().filter(|error| error.has_used_units()) {
+        if let Err(error) = &result
+            && error.has_used_units()
+        {
             context.charge_failed(table, size, Some(error));
         }
         let (written, touches) = result?;
@@ -184,11 +208,13 @@ impl<'a> Write<'a> {
         Ok(written)
     }
 
+    /// The key and the mutation for a batch, whose writes have no condition.
     pub fn compile(self, schema: &Schema) -> Result<(Key, Mutation)> {
         let (key, program) = self.into_program(schema)?;
         Ok((key, program.to_mutation(&schema.globals)?))
     }
 
+    /// Checks the write against its table's keys and indexes.
     pub fn into_program(self, schema: &Schema) -> Result<(Key, Program)> {
         let Write { subject, kind, condition, wanted } = self;
         let key = if matches!(kind, WriteKind::Put | WriteKind::Copy) {
@@ -196,6 +222,7 @@ impl<'a> Write<'a> {
         } else {
             schema.key(subject)?
         };
+
         let needs_indexes = wanted.units || matches!(kind, WriteKind::Update(_));
         let change = match kind {
             WriteKind::Put | WriteKind::Copy => {
@@ -204,7 +231,9 @@ impl<'a> Write<'a> {
                 }
                 let index_keys = index_keys(&schema.indexes, subject, &key.sort_key, ItemSource::Put)?;
                 if matches!(kind, WriteKind::Put) {
-                    schema.globals.iter().try_for_each(|index| index.check(subject, ItemSource::Put, |_| true))?;
+                    for index in &schema.globals {
+                        index.check(subject, ItemSource::Put, |_| true)?;
+                    }
                 }
                 Change::Put { value: subject.bytes().clone(), index_keys }
             }
@@ -218,11 +247,13 @@ impl<'a> Write<'a> {
                 Change::Update { key: subject.bytes().clone(), sort_key: key.sort_key.clone(), update }
             }
         };
+
         let indexes = if needs_indexes { schema.indexes.clone() } else { Vec::new() };
         Ok((key, Program { condition, wanted, indexes, change }))
     }
 }
 
+/// The input has passed [`check_members`], or is an item of a transaction.
 fn wanted(operation: Operation, input: &Input) -> Result<Wanted> {
     let values = match input.return_values.as_deref() {
         None | Some("NONE") => ReturnValues::None,

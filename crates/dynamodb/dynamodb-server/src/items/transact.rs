@@ -21,7 +21,7 @@ use serde::Deserialize;
 use super::{
     capacity::{Collection, Consumed, ConsumedByTable, Detail},
     input::Input,
-    single::{Write, WriteKind},
+    single::{Write, WriteKind, project},
 };
 use crate::{
     Operation,
@@ -30,7 +30,7 @@ use crate::{
     error::{ApiError, ErrorKind, Extra, Result, ensure, refuse},
     limits::Need,
     parameters::{Clipped, check_bounds, check_list, check_text, one_of, required},
-    program::Written,
+    program::{ReturnValues, Written},
     value::{Document, JsonWriter},
 };
 
@@ -61,41 +61,46 @@ struct TransactItem {
 impl TransactInput {
     fn items(&self) -> Result<&[TransactItem]> {
         let Clipped(items) = required(self.transact_items.as_ref(), "transactItems")?;
+        // DynamoDB words the error for an empty list in another way.
         if items.is_empty() {
             check_list(&[], "transactItems", 1..=ITEMS_MAX as i64)?;
         }
-        check_bounds(Some(items.len() as i64), "transactItems", "length", 1..=ITEMS_MAX as i64).map(|()| &items[..])
+        check_bounds(Some(items.len() as i64), "transactItems", "length", 1..=ITEMS_MAX as i64)?;
+        Ok(&items[..])
     }
 }
 
 impl TransactItem {
     /// Its parameters, and the write that they describe. `number` counts from 1.
     fn write(&self, number: usize) -> Result<(&Input, Write<'_>)> {
-        let all = [
+        // A check has the parameters of a deletion.
+        let members = [
             (&self.condition_check, "conditionCheck", Operation::DeleteItem),
             (&self.put, "put", Operation::PutItem),
             (&self.delete, "delete", Operation::DeleteItem),
             (&self.update, "update", Operation::UpdateItem),
         ];
         let mut given =
-            all.into_iter().filter_map(|(input, name, operation)| Some((input.as_deref()?, name, operation)));
+            members.into_iter().filter_map(|(input, name, operation)| Some((input.as_deref()?, name, operation)));
         let Some((input, name, operation)) = given.next() else {
             refuse!("Invalid Request: TransactWriteRequest should contain Delete or Put or Update request");
         };
         ensure!(given.next().is_none(), "TransactItems can only contain one of Check, Put, Update or Delete");
-        let at = |member: &str| format!("transactItems.{number}.member.{name}.{member}");
+
+        let path = |member: &str| format!("transactItems.{number}.member.{name}.{member}");
         let on_failure = input.return_values_on_condition_check_failure.as_deref();
         if on_failure.is_some() {
-            one_of(on_failure, &at("returnValuesOnConditionCheckFailure"), &["ALL_OLD", "NONE"])?;
+            one_of(on_failure, &path("returnValuesOnConditionCheckFailure"), &["ALL_OLD", "NONE"])?;
         }
         if self.update.is_some() && input.update_expression.is_none() {
-            return required(None, &at("updateExpression"));
+            return required(None, &path("updateExpression"));
         }
         if self.condition_check.is_some() && input.condition_expression.is_none() {
-            return required(None, &at("conditionExpression"));
+            return required(None, &path("conditionExpression"));
         }
+
         let mut write = Write::parse(operation, input)?;
-        write.wanted.values = Default::default();
+        write.wanted.values = ReturnValues::None;
         if self.condition_check.is_some() {
             write.kind = WriteKind::Check;
         }
@@ -103,7 +108,7 @@ impl TransactItem {
     }
 }
 
-fn failure(error: DatabaseError) -> ApiError {
+fn to_api_error(error: DatabaseError) -> ApiError {
     if error == Error::Invalid.into() { ApiError::validation(TOO_LARGE) } else { error.into() }
 }
 
@@ -146,8 +151,8 @@ pub(crate) async fn transact_get(context: &mut Context<'_>) -> Result<Bytes> {
         let table = context.table(get.table_name.as_deref(), Access::Read).await?;
         transaction.add_read(table, required(get.key.as_ref(), "key")?)?;
     }
-    let show = |at: usize, item: Document| {
-        let shown = projections[at].as_ref().map(|projection| projection.apply(&item)).unwrap_or(item);
+    let show = |position: usize, item: Document| {
+        let shown = project(projections[position].as_ref(), item);
         Ok((shown.size() > 0).then_some(shown))
     };
     transaction.read(context, detail, &show).await
@@ -159,31 +164,37 @@ pub(super) fn check_size<'a>(subjects: impl Iterator<Item = &'a Document>) -> Re
 }
 
 pub(super) fn checked_token(token: Option<&str>) -> Result<Option<&str>> {
-    token.iter().try_for_each(|token| check_text(token, "clientRequestToken", 1..=36)).map(|()| token)
+    if let Some(token) = token {
+        check_text(token, "clientRequestToken", 1..=36)?;
+    }
+    Ok(token)
 }
 
 /// The items of a transaction that only reads, or of one that writes.
 #[derive(Default)]
 pub(super) struct Transaction {
+    /// The table and the key of each item.
     subjects: Vec<(Arc<Table>, Key)>,
     intents: Vec<Intent>,
     /// The size of what each write brings.
     sizes: Vec<usize>,
-    /// What a repeated call must agree in.
-    meaning: Vec<u8>,
+    /// The encoding of what the call asks for. A repeated call with the same token must agree in its hash.
+    request_bytes: Vec<u8>,
     /// For each item, why it can't take part. Any reason cancels the transaction before it asks a partition.
     unfit: Vec<Option<ApiError>>,
 }
 
 impl Transaction {
     fn add(&mut self, table: Arc<Table>, key: Key) -> Result<()> {
-        let is_new = self.subjects.iter().all(|(other, its)| other.id != table.id || *its != key);
+        let is_new =
+            self.subjects.iter().all(|(other_table, other_key)| other_table.id != table.id || *other_key != key);
         ensure!(is_new, "Transaction request cannot include multiple operations on one item");
         self.subjects.push((table, key));
         self.unfit.push(None);
         Ok(())
     }
 
+    /// Adds an item that can't take part.
     pub fn add_unfit(&mut self, error: ApiError) {
         self.unfit.push(Some(error));
     }
@@ -208,11 +219,13 @@ impl Transaction {
                 return Ok(());
             }
         };
-        // A repeated call may order its JSON differently, and may meet other indexes.
-        (Bytes::copy_from_slice(table.name.as_bytes()), program.wanted.item_on_failure).put(&mut self.meaning);
-        key.put(&mut self.meaning);
-        program.condition.put(&mut self.meaning);
-        program.change.put(&mut self.meaning);
+
+        // The hash is of the parsed call, because a repeated one may order its JSON differently, and may meet other
+        // indexes.
+        (Bytes::copy_from_slice(table.name.as_bytes()), program.wanted.item_on_failure).put(&mut self.request_bytes);
+        key.put(&mut self.request_bytes);
+        program.condition.put(&mut self.request_bytes);
+        program.change.put(&mut self.request_bytes);
         let mutation = Some(program.to_charged_mutation(&table.schema.globals)?);
         self.intents.push(Intent { table: table.id, key: key.clone(), mutation });
         self.add(table, key)
@@ -228,19 +241,19 @@ impl Transaction {
     /// Returns the units that it has used, and their kind.
     pub async fn commit(self, context: &Context<'_>, token: Option<&str>) -> Result<(ConsumedByTable, &'static str)> {
         self.check_fits()?;
-        let Transaction { subjects, intents, sizes, meaning, .. } = self;
-        context.take(&Vec::from_iter(
-            subjects.iter().zip(&sizes).map(|((table, _), size)| Need::to_write(table, *size)),
-        ))?;
-        let request_hash = hash_of(&meaning);
-        drop(meaning);
+        let Transaction { subjects, intents, sizes, request_bytes, .. } = self;
+        let needs = Vec::from_iter(subjects.iter().zip(&sizes).map(|((table, _), size)| Need::to_write(table, *size)));
+        context.reserve_units(&needs)?;
+
+        let request_hash = hash_of(&request_bytes);
+        drop(request_bytes);
         let identity = Identity { token: token.map(str::as_bytes), request_hash, arrived_ms: context.arrived_ms };
-        let responses = match transactions::write(context.backend, identity, intents).await.map_err(failure)? {
-            Ending::Committed(answers) => answers,
+        let responses = match transactions::write(context.backend, identity, intents).await.map_err(to_api_error)? {
+            Ending::Committed(responses) => responses,
             Ending::Cancelled(reasons) => {
                 let errors = errors_of(reasons);
-                for (at, ((table, _), size)) in subjects.iter().zip(sizes).enumerate() {
-                    context.charge_failed(table, size, errors.get(at).and_then(Option::as_ref));
+                for (position, ((table, _), size)) in subjects.iter().zip(sizes).enumerate() {
+                    context.charge_failed(table, size, errors.get(position).and_then(Option::as_ref));
                 }
                 return Err(ApiError::cancelled(errors));
             }
@@ -250,14 +263,17 @@ impl Transaction {
                 return Err(ApiError::new(ErrorKind::OtherRequest, message));
             }
         };
+
         let mut sums = ConsumedByTable::default();
-        for (at, (table, key)) in subjects.iter().enumerate() {
-            let response = responses.as_ref().and_then(|responses| Written::from_answer(responses[at].clone()).ok());
+        for (position, (table, key)) in subjects.iter().enumerate() {
+            // The transaction has happened, so an unreadable response must not fail the call.
+            let response =
+                responses.as_ref().and_then(|responses| Written::decode_response(responses[position].clone()).ok());
             let (written, touches) = response.unwrap_or_default();
-            let mut plain = Consumed::default();
             if !touches.is_empty() {
                 context.note_touches(table, partition_of(context.backend.partitions(), &key.partition_key), touches);
             }
+            let mut plain = Consumed::default();
             // A repeated call only reads.
             plain.add_write(if responses.is_some() { &written.units } else { &[1] });
             sums.of(table).add_transacted(&plain);
@@ -273,26 +289,31 @@ impl Transaction {
         show: &(dyn Fn(usize, Document) -> Result<Option<Document>> + Sync),
     ) -> Result<Bytes> {
         self.check_fits()?;
-        context.take(&Vec::from_iter(self.subjects.iter().map(|(table, _)| Need::to_read(table, true))))?;
+        context.reserve_units(&Vec::from_iter(self.subjects.iter().map(|(table, _)| Need::to_read(table, true))))?;
         let keys: Vec<(TableId, Key)> = self.subjects.iter().map(|(table, key)| (table.id, key.clone())).collect();
-        let items = match transactions::read(context.backend, keys).await.map_err(failure)? {
+        let items = match transactions::read(context.backend, keys).await.map_err(to_api_error)? {
             Snapshot::Taken(items) => items,
             Snapshot::Cancelled(reasons) => return Err(ApiError::cancelled(errors_of(reasons))),
         };
+
         let mut json = JsonWriter::object();
         let mut sums = ConsumedByTable::default();
         let mut size = 0;
         json.key("Responses").open(b'[');
-        for (at, item) in items.into_iter().enumerate() {
+        for (position, item) in items.into_iter().enumerate() {
             let item = item.map(|item| Document::open(item.value)).transpose()?;
             let read_size = item.as_ref().map_or(0, Document::size);
             let mut plain = Consumed::default();
             plain.add_read(None, read_size, true);
-            sums.of(&self.subjects[at].0).add_transacted(&plain);
-            let shown = item.map(|item| show(at, item)).transpose()?.flatten();
+            sums.of(&self.subjects[position].0).add_transacted(&plain);
+            let shown = item.map(|item| show(position, item)).transpose()?.flatten();
             size += read_size.max(shown.as_ref().map_or(0, Document::size));
             ensure!(size <= SIZE_MAX, "{TOO_LARGE}");
-            shown.iter().fold(json.open(b'{'), |json, shown| json.key("Item").document_or_later(shown)).close(b'}');
+            json.open(b'{');
+            if let Some(shown) = &shown {
+                json.key("Item").document_or_later(shown);
+            }
+            json.close(b'}');
         }
         json.close(b']');
         Ok(sums.finish(context, detail, Some("ReadCapacityUnits"), json))
@@ -303,13 +324,14 @@ pub(super) fn hash_of(bytes: &[u8]) -> u128 {
     u128::from_be_bytes(*digest(&SHA256, bytes).as_ref().first_chunk().expect("it has 32 bytes"))
 }
 
+/// The error that a plain write of each item would have got.
 fn errors_of(reasons: Vec<Reason>) -> Vec<Option<ApiError>> {
     let explain = |reason| match reason {
         Reason::None => None,
         Reason::Conflict => Some(ApiError::new(ErrorKind::Cancelled, "Transaction is ongoing for the item")),
-        // A decision keeps no long answer, and only an item makes one long.
+        // A decision keeps no long response, and only the item of a failed condition makes one long.
         Reason::Refused(response) => {
-            Some(Written::from_answer(response).err().unwrap_or(ApiError::condition_failed(None)))
+            Some(Written::decode_response(response).err().unwrap_or(ApiError::condition_failed(None)))
         }
     };
     reasons.into_iter().map(explain).collect()

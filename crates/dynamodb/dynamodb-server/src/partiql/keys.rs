@@ -9,7 +9,7 @@ use crate::{
     value::{Document, Literal, Type, sort_map, text, write_bytes},
 };
 
-/// The ranges of one `SELECT`.
+/// The most ranges of one `SELECT`.
 const BRANCHES_MAX: usize = 1024;
 /// Further tests of the sort key in one branch only filter.
 const SORT_TESTS_MAX: usize = 8;
@@ -35,17 +35,23 @@ pub(crate) fn wrong_type(attribute: &KeyAttribute) -> String {
 
 /// The equalities that hold wherever the condition does.
 fn equalities(condition: &Condition) -> Vec<KeyTest<'_>> {
+    // The steps are in postfix order. For each subexpression, the stack has the equalities that it implies.
     let mut stack: Vec<Vec<KeyTest<'_>>> = Vec::new();
     for step in &condition.0 {
-        let mut take = || stack.pop().unwrap_or_default();
+        let mut pop = || stack.pop().unwrap_or_default();
         let holding = match step {
             Step::Test { operator: Operator::Equal, operands } => {
                 Vec::from_iter(KeyTest::new(Operator::Equal, operands))
             }
             Step::Test { .. } => Vec::new(),
-            Step::And => [take(), take()].concat(),
-            Step::Or | Step::Not => {
-                stack.truncate(stack.len().saturating_sub(if matches!(step, Step::Or) { 2 } else { 1 }));
+            Step::And => [pop(), pop()].concat(),
+            Step::Or => {
+                pop();
+                pop();
+                Vec::new()
+            }
+            Step::Not => {
+                pop();
                 Vec::new()
             }
         };
@@ -74,7 +80,9 @@ pub(crate) fn key_values<'a>(condition: &'a Condition, schema: &Schema) -> Resul
 /// Whether the condition has nothing but equalities of key attributes.
 pub(crate) fn is_only_about_key(condition: &Condition, schema: &Schema) -> bool {
     let is_key = |test: &KeyTest<'_>| schema.key_attributes().any(|attribute| attribute.name == test.attribute);
-    2 * equalities(condition).into_iter().filter(is_key).count() == condition.0.len() + 1
+    let key_equalities = equalities(condition).into_iter().filter(is_key).count();
+    // Such a condition has one step for each test, and an `AND` between each two.
+    2 * key_equalities == condition.0.len() + 1
 }
 
 /// The key with these [values](key_values).
@@ -100,10 +108,12 @@ pub(crate) struct Branch<'a> {
 }
 
 impl<'a> Branch<'a> {
+    /// Whether it says nothing about the key.
     fn is_open(&self) -> bool {
         self.partition.is_none() && self.sort.is_empty()
     }
 
+    /// The branch of the items that match both.
     fn and(&self, other: &Branch<'a>) -> Branch<'a> {
         let mut sort = self.sort.clone();
         sort.extend(other.sort.iter().filter(|test| !self.sort.contains(test)));
@@ -114,61 +124,64 @@ impl<'a> Branch<'a> {
     }
 }
 
-/// The branches of a condition. Each item that matches it passes the tests of at least one of them.
+/// The branches of a condition: its disjunctive normal form, with only the tests of keys. Each item that matches the
+/// condition passes the tests of at least one branch.
 pub(crate) fn branches<'a>(
     condition: &'a Condition,
     partition: &KeyAttribute,
     sort: Option<&KeyAttribute>,
 ) -> Result<Vec<Branch<'a>>> {
-    let open = |all: &[Branch<'_>]| {
-        vec![Branch {
-            may_overlap: all.iter().any(|branch| branch.may_overlap || !branch.sort.is_empty()),
-            ..Branch::default()
-        }]
-    };
     let mut stack: Vec<Vec<Branch<'a>>> = Vec::new();
     for step in &condition.0 {
-        let mut take = || stack.pop().unwrap_or_default();
+        let mut pop = || stack.pop().unwrap_or_default();
         let branches = match step {
-            Step::Test { operator, operands } => of_test(*operator, operands, partition, sort),
-            Step::Not => open(&take()),
+            Step::Test { operator, operands } => branches_of_test(*operator, operands, partition, sort),
+            Step::Not => open_branch(&pop()),
             Step::And => {
-                let right = take();
-                let left = take();
+                let right = pop();
+                let left = pop();
                 ensure!(left.len() * right.len() <= BRANCHES_MAX, "{TOO_MANY}");
                 left.iter().flat_map(|one| right.iter().map(|other| one.and(other))).collect()
             }
             Step::Or => {
-                let right = take();
-                let left = take();
+                let right = pop();
+                let left = pop();
                 let both = [left, right].concat();
-                if both.iter().all(Branch::is_open) { open(&both) } else { both }
+                if both.iter().all(Branch::is_open) { open_branch(&both) } else { both }
             }
         };
         stack.push(branches);
         ensure!(stack.iter().map(Vec::len).sum::<usize>() <= BRANCHES_MAX, "{TOO_MANY}");
     }
-    Ok(stack.pop().unwrap_or_else(|| open(&[])))
+    Ok(stack.pop().unwrap_or_else(|| open_branch(&[])))
 }
 
-fn of_test<'a>(
+/// One branch without tests, in place of branches whose tests say nothing any more.
+fn open_branch<'a>(replaced: &[Branch<'_>]) -> Vec<Branch<'a>> {
+    let may_overlap = replaced.iter().any(|branch| branch.may_overlap || !branch.sort.is_empty());
+    vec![Branch { may_overlap, ..Branch::default() }]
+}
+
+/// The branches of one test. `IN` has one for each of its values.
+fn branches_of_test<'a>(
     operator: Operator,
     operands: &'a [Operand],
     partition: &KeyAttribute,
     sort: Option<&KeyAttribute>,
 ) -> Vec<Branch<'a>> {
     let is_sort = |name: &[u8]| sort.is_some_and(|sort| sort.name == name);
-    let of_one = |test: Option<KeyTest<'a>>| match test? {
+    let branch_of = |test: Option<KeyTest<'a>>| match test? {
         test if test.attribute == partition.name && test.operator == Operator::Equal => {
             Some(Branch { partition: Some(test), ..Branch::default() })
         }
         test => is_sort(test.attribute).then(|| Branch { sort: vec![test], ..Branch::default() }),
     };
     let branches: Option<Vec<_>> = match (operator, operands) {
-        (Operator::In, [subject, choices @ ..]) => {
-            choices.iter().map(|choice| of_one(KeyTest::comparing(subject, Operator::Equal, choice, choice))).collect()
-        }
-        _ => of_one(KeyTest::new(operator, operands)).map(|branch| vec![branch]),
+        (Operator::In, [subject, choices @ ..]) => choices
+            .iter()
+            .map(|choice| branch_of(KeyTest::comparing(subject, Operator::Equal, choice, choice)))
+            .collect(),
+        _ => branch_of(KeyTest::new(operator, operands)).map(|branch| vec![branch]),
     };
     let may_overlap = || operands.iter().filter_map(Operand::path).any(|path| is_sort(path.attribute()));
     branches.unwrap_or_else(|| vec![Branch { may_overlap: may_overlap(), ..Branch::default() }])

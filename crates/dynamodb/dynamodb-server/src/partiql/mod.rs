@@ -24,7 +24,7 @@ use crate::{
     value::{Document, ITEM_SIZE_MAX, Literal, STORED_BYTES_MAX, TOO_LARGE, write_bytes},
 };
 
-/// The characters of a statement.
+/// The most characters of a statement.
 pub(crate) const STATEMENT_MAX: usize = 8192;
 
 /// A statement with its parameters filled in. It has not been checked against its table yet.
@@ -55,8 +55,14 @@ pub(crate) struct OrderTerm {
     pub is_descending: bool,
 }
 
-/// The paths behind `SELECT`, sorted by the names that their values get. Unlike a projection, the result is flat.
-pub(crate) struct Columns(Vec<(Vec<u8>, Path)>);
+/// The paths after `SELECT`, sorted by name. Unlike a projection, the result is flat.
+pub(crate) struct Columns(Vec<Column>);
+
+struct Column {
+    /// The name that the path's value gets.
+    name: Vec<u8>,
+    path: Path,
+}
 
 impl Statement {
     /// The caller has checked the text against [`STATEMENT_MAX`].
@@ -95,21 +101,21 @@ pub fn is_select(text: &str) -> bool {
 impl Columns {
     /// Of two paths with one name, the later one counts.
     fn new(paths: Vec<Path>) -> Columns {
-        let mut columns = Vec::from_iter(paths.into_iter().rev().map(|path| (path.last_name(), path)));
-        columns.sort_by(|one, other| one.0.cmp(&other.0));
+        let mut columns = Vec::from_iter(paths.into_iter().rev().map(|path| Column { name: path.last_name(), path }));
+        columns.sort_by(|one, other| one.name.cmp(&other.name));
         Columns(columns)
     }
 
     /// The attribute in which each path begins.
     pub fn attributes(&self) -> impl Iterator<Item = &[u8]> {
-        self.0.iter().map(|(_, path)| path.attribute())
+        self.0.iter().map(|column| column.path.attribute())
     }
 
     pub fn apply(&self, item: &Document) -> Result<Document> {
         let mut out = Document::begin(128);
-        for same in self.0.chunk_by(|one, next| one.0 == next.0) {
-            if let Some(value) = same.iter().find_map(|(_, path)| path.find(item)) {
-                write_bytes(&same[0].0, &mut out);
+        for same_name in self.0.chunk_by(|one, next| one.name == next.name) {
+            if let Some(value) = same_name.iter().find_map(|column| column.path.find(item)) {
+                write_bytes(&same_name[0].name, &mut out);
                 value.write(&mut out);
                 // Paths may lie inside each other, and so repeat a large value.
                 ensure!(out.len() <= STORED_BYTES_MAX, "{TOO_LARGE}");

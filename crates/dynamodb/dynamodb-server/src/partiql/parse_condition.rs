@@ -67,6 +67,7 @@ impl Parser<'_> {
         Ok(())
     }
 
+    /// Counts an infix operator, and refuses a statement that ends after it.
     fn begin_right_side(&mut self) -> Result<()> {
         if self.token().kind == TokenKind::End {
             return Err(self.malformed("Missing right-hand side expression of infix operator"));
@@ -87,19 +88,22 @@ impl Parser<'_> {
             steps.push(test);
             is_negated ^= is_opposite;
         }
-        steps.extend(is_negated.then_some(Step::Not));
+        if is_negated {
+            steps.push(Step::Not);
+        }
         Ok(())
     }
 
     /// Also returns whether the text asks for the opposite of the test.
     fn test(&mut self) -> Result<(Step, bool)> {
-        if let Some((name, (operator, count))) =
-            self.function_name().and_then(|its| Some((its.clone(), predicate(&its)?)))
+        if let Some(name) = self.function_name()
+            && let Some((operator, count)) = predicate(&name)
         {
             let operands = self.arguments()?;
             check_operand_count(&name, operands.len(), count)?;
             return Ok((checked_test(&name, operator, operands)?, self.is_compared_with_false()?));
         }
+
         let mut operands = vec![self.operand()?];
         if self.accept("IS") {
             return self.type_test(operands);
@@ -132,35 +136,40 @@ impl Parser<'_> {
         Ok((checked_test(name, operator, operands)?, is_opposite))
     }
 
-    /// Takes `= FALSE` or the like behind a predicate.
+    /// Takes `= FALSE` or the like after a predicate.
     fn is_compared_with_false(&mut self) -> Result<bool> {
-        let Some((_, operator)) = COMPARATORS[..3].iter().find(|(sign, _)| self.accept(sign)) else { return Ok(false) };
+        let mut equalities =
+            COMPARATORS.iter().filter(|(_, operator)| matches!(operator, Operator::Equal | Operator::NotEqual));
+        let Some((_, operator)) = equalities.find(|(sign, _)| self.accept(sign)) else { return Ok(false) };
         let truth = self.literal(1)?;
         ensure!(truth.kind == Type::Bool, "A function that is true or false can only be compared with TRUE or FALSE");
-        Ok((truth.payload[..] == [1]) != (*operator == Operator::Equal))
+        let is_true = truth.payload[..] == [1];
+        Ok(is_true != (*operator == Operator::Equal))
     }
 
+    /// Reads what follows `IS`. Returns the same as [`Parser::test`].
     fn type_test(&mut self, mut operands: Vec<Operand>) -> Result<(Step, bool)> {
         self.budget.count_operator()?;
         let is_opposite = self.accept("NOT");
         if self.accept("MISSING") {
             return Ok((checked_test("IS", Operator::NotExists, operands)?, is_opposite));
         }
-        let (_, kind) = TYPES
-            .into_iter()
-            .find(|(name, _)| self.accept(name))
-            .ok_or_else(|| self.malformed("Expected type name"))?;
+        let Some((_, kind)) = TYPES.into_iter().find(|(name, _)| self.accept(name)) else {
+            return Err(self.malformed("Expected type name"));
+        };
         operands.push(Operand::Literal(Literal { kind: Type::String, payload: kind.name().into() }));
         Ok((checked_test("IS", Operator::HasType, operands)?, is_opposite))
     }
 
+    /// Reads the list after `IN`.
     fn choices(&mut self) -> Result<Vec<Operand>> {
         if self.token().is("(") {
             return self.enclosed(|parser| parser.list(Self::operand));
         }
         self.expect("[")?;
         let choices = self.list(Self::operand)?;
-        self.expect("]").map(|()| choices)
+        self.expect("]")?;
+        Ok(choices)
     }
 
     /// Takes the name of a function, and its operands.

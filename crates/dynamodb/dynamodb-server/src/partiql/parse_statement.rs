@@ -80,7 +80,6 @@ impl Parser<'_> {
         self.expect("FROM")?;
         let (table, index) = self.source()?;
         let mut condition = self.where_clause()?;
-        let mut order = Vec::new();
         // In a read, `IN` with one value names a key as `=` does.
         for step in &mut condition.0 {
             if let Step::Test { operator: operator @ Operator::In, operands } = step
@@ -89,6 +88,8 @@ impl Parser<'_> {
                 *operator = Operator::Equal;
             }
         }
+
+        let mut order = Vec::new();
         if self.accept("ORDER") {
             self.expect("BY")?;
             order = self.list(Self::order_term)?;
@@ -98,14 +99,15 @@ impl Parser<'_> {
     }
 
     fn column(&mut self) -> Result<Path> {
-        ensure!(self.function_name().is_none(), "Unexpected path component {}", self.place_of(self.token()));
+        ensure!(self.function_name().is_none(), "Unexpected path component {}", self.location_of(self.token()));
         if self.token().is("FROM") {
             return Err(self.malformed(
                 "Expected identifier or an expression but found unexpected keyword 'from' in a select list.",
             ));
         }
         let path = self.path()?;
-        self.check_no_alias().map(|()| path)
+        self.check_no_alias()?;
+        Ok(path)
     }
 
     fn check_no_alias(&self) -> Result<()> {
@@ -115,8 +117,9 @@ impl Parser<'_> {
     /// A table, and one of its indexes.
     fn source(&mut self) -> Result<(String, Option<String>)> {
         let table = self.name()?;
-        let index = self.accept(".").then(|| self.component()).transpose()?;
+        let index = if self.accept(".") { Some(self.component()?) } else { None };
         ensure!(!self.token().is("."), "A path may contain at most 2 components in the FROM clause");
+
         let is_clause = ["LIMIT", "VALUE", "VALUES"].iter().any(|word| self.token().is(word));
         // Any other name is more likely a misspelt keyword, for which the caller has the better message.
         let next = self.token_ahead(1);
@@ -124,9 +127,11 @@ impl Parser<'_> {
         if !is_clause && self.is_at_name() && may_follow_alias {
             return Err(self.fault_at(self.token(), NO_ALIASES));
         }
-        self.check_no_alias().map(|()| (table, index))
+        self.check_no_alias()?;
+        Ok((table, index))
     }
 
+    /// The table of a write, which can't be an index.
     fn written_table(&mut self) -> Result<String> {
         self.check_at_name()?;
         let (table, index) = self.source()?;
@@ -139,9 +144,9 @@ impl Parser<'_> {
     }
 
     fn order_term(&mut self) -> Result<OrderTerm> {
-        let place = self.place_of(self.token());
+        let location = self.location_of(self.token());
         let path = self.path()?;
-        ensure!(path.0.len() == 1, "Argument to ORDER BY must be of type VariableReference. Type: PATH {place}");
+        ensure!(path.0.len() == 1, "Argument to ORDER BY must be of type VariableReference. Type: PATH {location}");
         let is_descending = !self.accept("ASC") && self.accept("DESC");
         // No key is null.
         if self.accept("NULLS") && !self.accept("FIRST") {
@@ -158,6 +163,7 @@ impl Parser<'_> {
         self.expect("VALUE")?;
         let item = self.literal(0)?;
         ensure!(item.kind == Type::Map, "Unsupported operation: the VALUE of an INSERT must be a map of attributes");
+        // A map's payload is a document without its first byte.
         let verb = Verb::Insert(Document::finish([&Document::begin(1), &item.payload[..]].concat())?);
         Ok(Statement { table, index: None, condition: Condition::default(), verb, returning: ReturnValues::None })
     }
@@ -230,14 +236,14 @@ impl Parser<'_> {
         let function = self.token();
         let first = self.token_ahead(2);
         let name = function.text.to_ascii_uppercase();
-        let place = self.place_of(function);
+        let location = self.location_of(function);
         let operands = self.arguments()?;
-        let [set, members] = &operands[..] else { refuse!("{name} must have exactly two arguments {place}") };
+        let [set, members] = &operands[..] else { refuse!("{name} must have exactly two arguments {location}") };
         let is_same = matches!(set, Operand::Path(other) if other == path);
-        ensure!(is_same, "The first argument to {name} must equal the assignment value {place}");
+        ensure!(is_same, "The first argument to {name} must equal the assignment value {location}");
         match members {
             Operand::Literal(members) if members.kind.is_set() => Ok(members.clone()),
-            _ => refuse!("The second argument to {name} must be a value with type SET {}", self.place_of(first)),
+            _ => refuse!("The second argument to {name} must be a value with type SET {}", self.location_of(first)),
         }
     }
 

@@ -21,6 +21,7 @@ impl Parser<'_> {
         Literal::from_written(out, level)
     }
 
+    /// Appends one value to `out`, and returns its type.
     fn value(&mut self, level: usize, out: &mut Vec<u8>) -> Result<Type> {
         ensure!(level <= LEVEL_MAX + 1, "{TOO_DEEP}");
         let start = out.len();
@@ -30,14 +31,16 @@ impl Parser<'_> {
             out.extend_from_slice(&parameter.payload);
             parameter.kind
         } else if self.accept("[") {
-            self.elements("]", |parser| parser.value(level + 1, out)).map(|_| Type::List)?
+            self.elements("]", |parser| parser.value(level + 1, out))?;
+            Type::List
         } else if self.accept("{") {
             self.elements("}", |parser| parser.member(level + 1, out))?;
             sort_map(start, out);
             Type::Map
         } else if self.accept("<<") {
             let kind = set_type(&self.elements(">>", |parser| parser.value(level + 1, out))?)?;
-            sort_set(kind, start, out).map(|()| kind)?
+            sort_set(kind, start, out)?;
+            kind
         } else if self.accept("TRUE") || self.accept("FALSE") {
             out.push(token.is("TRUE").into());
             Type::Bool
@@ -55,11 +58,13 @@ impl Parser<'_> {
     }
 
     /// None or more of something, and the sign that closes them.
-    fn elements<T>(&mut self, end: &str, one: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
-        let all = if self.token().is(end) { Vec::new() } else { self.list(one)? };
-        self.expect(end).map(|()| all)
+    fn elements<T>(&mut self, end: &str, element: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        let elements = if self.token().is(end) { Vec::new() } else { self.list(element)? };
+        self.expect(end)?;
+        Ok(elements)
     }
 
+    /// Appends one name and value of a map.
     fn member(&mut self, level: usize, out: &mut Vec<u8>) -> Result<Type> {
         let name = match self.advance() {
             token if token.kind == TokenKind::String => token.unquoted(),
@@ -84,12 +89,14 @@ impl Parser<'_> {
     }
 }
 
+/// The type of a set whose members have these types.
 fn set_type(members: &[Type]) -> Result<Type> {
     let Some(first) = members.first() else { refuse!("Empty bags are not supported") };
-    Ok(match members.iter().all(|member| member == first).then_some(first) {
-        Some(Type::String) => Type::StringSet,
-        Some(Type::Number) => Type::NumberSet,
-        Some(Type::Binary) => Type::BinarySet,
+    let is_uniform = members.iter().all(|member| member == first);
+    Ok(match first {
+        Type::String if is_uniform => Type::StringSet,
+        Type::Number if is_uniform => Type::NumberSet,
+        Type::Binary if is_uniform => Type::BinarySet,
         _ => refuse!("Unsupported data type in Bag. DynamoDB only supports either numbers or strings in bags"),
     })
 }

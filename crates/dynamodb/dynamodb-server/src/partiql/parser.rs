@@ -7,7 +7,7 @@ use crate::{
     value::Literal,
 };
 
-/// Words that are names only in quotes, or behind a dot.
+/// Words that are names only in quotes, or after a dot.
 const KEYWORDS: [&str; 20] = [
     "AS",
     "ASC",
@@ -33,6 +33,7 @@ const KEYWORDS: [&str; 20] = [
 const OPERATORS: [&str; 7] = ["AND", "BETWEEN", "IN", "IS", "LIKE", "NOT", "OR"];
 const PARAMETER_COUNT: &str = "Number of parameters in request and statement don't match.";
 
+/// A recursive descent parser. The `parse_` modules add the rules of their grammars.
 pub(super) struct Parser<'a> {
     text: &'a str,
     tokens: Vec<Token<'a>>,
@@ -58,17 +59,22 @@ impl<'a> Parser<'a> {
     /// Takes the next token. The last one stays.
     pub fn advance(&mut self) -> Token<'a> {
         let taken = self.token();
-        self.next += usize::from(taken.kind != TokenKind::End);
+        if taken.kind != TokenKind::End {
+            self.next += 1;
+        }
         taken
     }
 
     /// Takes the next token if it is this sign or keyword.
     pub fn accept(&mut self, text: &str) -> bool {
         let found = self.token().is(text);
-        self.next += usize::from(found);
+        if found {
+            self.next += 1;
+        }
         found
     }
 
+    /// Takes the next token, which must be this sign or keyword.
     pub fn expect(&mut self, text: &str) -> Result<()> {
         let name = match text {
             ")" => "RIGHT_PAREN",
@@ -93,41 +99,49 @@ impl<'a> Parser<'a> {
 
     /// As [`Parser::malformed`], for a `detail` of DynamoDB's that does not name the words that may come next.
     pub fn expected(&self, detail: &str, words: &str) -> ApiError {
-        self.advised(self.token(), &format!("{MALFORMED} {detail}"), Some(&format!("expected {words}")))
+        self.fault_with_advice(self.token(), &format!("{MALFORMED} {detail}"), Some(&format!("expected {words}")))
     }
 
     pub fn fault_at(&self, token: Token<'_>, message: &str) -> ApiError {
-        self.advised(token, message, None)
+        self.fault_with_advice(token, message, None)
     }
 
     /// Names the token, with advice for what people bring from other dialects of SQL, or else with `usual_advice`.
-    fn advised(&self, token: Token<'_>, message: &str, usual_advice: Option<&str>) -> ApiError {
+    fn fault_with_advice(&self, token: Token<'_>, message: &str, usual_advice: Option<&str>) -> ApiError {
         let follows_word = self.text[..token.offset].ends_with(|last: char| last.is_ascii_alphanumeric());
-        let advice = match token {
-            _ if token.is("LIMIT") => Some("use the call's parameter Limit"),
-            _ if token.is("LIKE") => Some("use begins_with or contains"),
-            _ if token.is("-") && follows_word => Some("put a name with a hyphen in double quotes"),
-            _ => usual_advice,
+        let advice = if token.is("LIMIT") {
+            Some("use the call's parameter Limit")
+        } else if token.is("LIKE") {
+            Some("use begins_with or contains")
+        } else if token.is("-") && follows_word {
+            Some("put a name with a hyphen in double quotes")
+        } else {
+            usual_advice
         };
         let found = if token.kind == TokenKind::End { "the end" } else { token.text };
-        fault(message, self.text, (token.offset, found), advice)
+        fault(message, self.text, token.offset, found, advice)
     }
 
     /// The next token does not begin a name or a value.
     pub fn unexpected(&self) -> ApiError {
-        self.malformed(match self.token() {
-            token if OPERATORS.iter().any(|word| token.is(word)) => "Unexpected operator",
-            token if token.kind == TokenKind::Word => "Unexpected keyword",
-            _ => "Unexpected term",
-        })
+        let token = self.token();
+        let detail = if OPERATORS.iter().any(|word| token.is(word)) {
+            "Unexpected operator"
+        } else if token.kind == TokenKind::Word {
+            "Unexpected keyword"
+        } else {
+            "Unexpected term"
+        };
+        self.malformed(detail)
     }
 
     /// Line, column and length, for a message.
-    pub fn place_of(&self, token: Token<'_>) -> String {
+    pub fn location_of(&self, token: Token<'_>) -> String {
         let (line, column) = line_and_column(self.text, token.offset);
         format!("at {line}:{column}:{}", token.text.chars().count())
     }
 
+    /// The value for the next `?`.
     pub fn parameter(&mut self) -> Result<&'a Literal> {
         let Some(parameter) = self.parameters.next() else {
             refuse!("{PARAMETER_COUNT}");
@@ -135,19 +149,19 @@ impl<'a> Parser<'a> {
         Ok(parameter)
     }
 
-    /// Refuses a parameter that has no place. Its `?` may stand in quotes, where it is only a text.
+    /// Refuses a parameter without a `?`. That may stand in quotes, where it is only a text.
     pub fn check_parameters_are_used(&self) -> Result<()> {
         ensure!(self.parameters.len() == 0, "{PARAMETER_COUNT}");
         Ok(())
     }
 
     /// One or more of something, with commas between them.
-    pub fn list<T>(&mut self, mut one: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
-        let mut all = vec![one(self)?];
+    pub fn list<T>(&mut self, mut element: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+        let mut elements = vec![element(self)?];
         while self.accept(",") {
-            all.push(one(self)?);
+            elements.push(element(self)?);
         }
-        Ok(all)
+        Ok(elements)
     }
 
     /// Something in parentheses. Every recursion of the grammars passes through here, except that of values.
@@ -156,13 +170,14 @@ impl<'a> Parser<'a> {
         self.expect("(")?;
         let inner = inner(self)?;
         self.budget.close();
-        self.expect(")").map(|()| inner)
+        self.expect(")")?;
+        Ok(inner)
     }
 
     pub fn is_at_name(&self) -> bool {
         let token = self.token();
-        let is_free = || !KEYWORDS.iter().chain(&OPERATORS).any(|word| token.is(word));
-        token.kind == TokenKind::Quoted || token.kind == TokenKind::Word && is_free()
+        let is_reserved = || KEYWORDS.iter().chain(&OPERATORS).any(|word| token.is(word));
+        token.kind == TokenKind::Quoted || (token.kind == TokenKind::Word && !is_reserved())
     }
 
     /// The name of the function that begins here, in lower case.
@@ -174,14 +189,14 @@ impl<'a> Parser<'a> {
     }
 
     pub fn unknown_function(&self, name: &str) -> ApiError {
-        ApiError::validation(format!("Unrecognized function: {name} {}", self.place_of(self.token())))
+        ApiError::validation(format!("Unrecognized function: {name} {}", self.location_of(self.token())))
     }
 
     pub fn name(&mut self) -> Result<String> {
         if self.is_at_name() { self.component() } else { Err(self.unexpected()) }
     }
 
-    /// A name behind a dot.
+    /// A name after a dot.
     pub fn component(&mut self) -> Result<String> {
         if !matches!(self.token().kind, TokenKind::Word | TokenKind::Quoted) {
             return Err(self.malformed("Invalid path dot component"));
@@ -195,17 +210,22 @@ impl<'a> Parser<'a> {
             if self.accept(".") {
                 segments.push(Segment::Name(self.component()?.into()));
             } else if self.accept("[") {
-                segments.push(match self.advance() {
-                    token if token.kind == TokenKind::String => Segment::Name(not_empty(token.unquoted())?.into()),
-                    token => {
-                        Segment::Index(token.text.parse().map_err(|_| self.malformed_at(token, "Invalid list index"))?)
-                    }
-                });
+                segments.push(self.subscript()?);
                 self.expect("]")?;
             } else {
                 return Path::new(segments);
             }
         }
+    }
+
+    /// What stands in the brackets of a path: a name in single quotes, or an index.
+    fn subscript(&mut self) -> Result<Segment> {
+        let token = self.advance();
+        if token.kind == TokenKind::String {
+            return Ok(Segment::Name(not_empty(token.unquoted())?.into()));
+        }
+        let index = token.text.parse().map_err(|_| self.malformed_at(token, "Invalid list index"))?;
+        Ok(Segment::Index(index))
     }
 }
 

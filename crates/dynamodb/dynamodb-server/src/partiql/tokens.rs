@@ -28,11 +28,13 @@ pub(super) const MALFORMED: &str = "Statement wasn't well formed, can't be proce
 /// The line and the column of a byte of the statement, from 1.
 pub(super) fn line_and_column(statement: &str, offset: usize) -> (usize, usize) {
     let before = &statement[..offset];
-    (before.split('\n').count(), before.chars().rev().take_while(|its| *its != '\n').count() + 1)
+    let line = before.split('\n').count();
+    let column = before.chars().rev().take_while(|character| *character != '\n').count() + 1;
+    (line, column)
 }
 
 /// Adds what DynamoDB's `message` leaves out: what stands at this byte of the statement, and where that is.
-pub(super) fn fault(message: &str, statement: &str, (offset, found): (usize, &str), advice: Option<&str>) -> ApiError {
+pub(super) fn fault(message: &str, statement: &str, offset: usize, found: &str, advice: Option<&str>) -> ApiError {
     let (line, column) = line_and_column(statement, offset);
     let advice = advice.map(|advice| format!(": {advice}")).unwrap_or_default();
     ApiError::validation(format!("{message} (found {found:.40} at line {line}, column {column}){advice}"))
@@ -63,7 +65,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Token<'_>>> {
         let Some((kind, length)) = measure(rest.as_bytes()) else {
             let found = rest.split_ascii_whitespace().next().unwrap_or_default();
             let is_open = rest.starts_with(['"', '\'']) || rest.starts_with("/*");
-            return Err(fault(MALFORMED, text, (offset, found), is_open.then_some("it is not closed")));
+            return Err(fault(MALFORMED, text, offset, found, is_open.then_some("it is not closed")));
         };
         tokens.push(Token { kind, text: &rest[..length], offset });
         if kind == TokenKind::End {
@@ -73,14 +75,14 @@ pub(super) fn split(text: &str) -> Result<Vec<Token<'_>>> {
     }
 }
 
-/// It stops at a comment that does not end.
+/// Skips white space and comments. It stops at a comment that does not end.
 fn skip_blanks(mut rest: &str) -> &str {
     loop {
         rest = rest.trim_ascii_start();
         rest = match rest.split_at_checked(2) {
-            Some(("--", comment)) => comment.split_once(['\n', '\r']).map_or("", |(_, behind)| behind),
+            Some(("--", comment)) => comment.split_once(['\n', '\r']).map_or("", |(_, after)| after),
             Some(("/*", comment)) => match comment.split_once("*/") {
-                Some((_, behind)) => behind,
+                Some((_, after)) => after,
                 None => return rest,
             },
             _ => return rest,
@@ -88,7 +90,7 @@ fn skip_blanks(mut rest: &str) -> &str {
     }
 }
 
-/// The kind and the length of the first token.
+/// The kind and the length of the first token. `None` if no token begins like this, or it does not end.
 fn measure(rest: &[u8]) -> Option<(TokenKind, usize)> {
     Some(match rest {
         [] => (TokenKind::End, 0),
@@ -99,27 +101,30 @@ fn measure(rest: &[u8]) -> Option<(TokenKind, usize)> {
             (TokenKind::Word, rest.iter().take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_').count())
         }
         [b'<', b'<' | b'=' | b'>', ..] | [b'>', b'>' | b'=', ..] | [b'!', b'=', ..] => (TokenKind::Sign, 2),
-        [sign, ..] => (TokenKind::Sign, b"{}[](),:*?+-.;=<>".contains(sign).then_some(1)?),
+        [sign, ..] if b"{}[](),:*?+-.;=<>".contains(sign) => (TokenKind::Sign, 1),
+        _ => return None,
     })
 }
 
-/// Inside, the quote is written twice.
+/// The length of a text in quotes. Inside, the quote is written twice, so it reads like several texts in a row.
 fn quoted_length(rest: &[u8]) -> Option<usize> {
+    let quote = rest[0];
     let mut length = 0;
-    while rest.get(length) == Some(&rest[0]) {
-        length += memchr::memchr(rest[0], &rest[length + 1..])? + 2;
+    while rest.get(length) == Some(&quote) {
+        length += memchr::memchr(quote, &rest[length + 1..])? + 2;
     }
     Some(length)
 }
 
+/// `None` if its exponent has no digits.
 fn number_length(rest: &[u8]) -> Option<usize> {
-    let behind_digits = |from: usize| from + rest[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let whole = behind_digits(0);
-    let mantissa = if rest.get(whole) == Some(&b'.') { behind_digits(whole + 1) } else { whole };
+    let end_of_digits = |from: usize| from + rest[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let whole = end_of_digits(0);
+    let mantissa = if rest.get(whole) == Some(&b'.') { end_of_digits(whole + 1) } else { whole };
     let exponent = match rest[mantissa..] {
         [b'e' | b'E', b'+' | b'-', ..] => mantissa + 2,
         [b'e' | b'E', ..] => mantissa + 1,
         _ => return Some(mantissa),
     };
-    Some(behind_digits(exponent)).filter(|end| *end > exponent)
+    Some(end_of_digits(exponent)).filter(|end| *end > exponent)
 }

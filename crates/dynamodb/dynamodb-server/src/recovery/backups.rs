@@ -9,7 +9,8 @@ use dynamo_table_layer::{
 use serde_json::{Value as Json, json};
 
 use super::{
-    Input, check_restored, continuous::ranges, error, find_table, is_archiver_alive, require_archiver, seconds,
+    Input, check_restored, continuous::restorable_ranges, error, find_table, is_archiver_alive, require_archiver,
+    seconds,
 };
 use crate::{
     Backend,
@@ -21,7 +22,7 @@ use crate::{
     tables::{describe::uuid, encryption, template},
 };
 
-/// The archiver hears of all of them in each report.
+/// The archiver gets all of them in the response to each report.
 const BACKUPS_MAX: usize = 10_000;
 /// The nodes' readings of the cluster's time differ by less than this. A backup's time is so much after the call's
 /// arrival, and its response as much again, so the backup has each write before the call and none after it.
@@ -41,12 +42,13 @@ fn parse_arn(arn: &str) -> Result<(&str, &str)> {
     Ok(parts)
 }
 
-async fn all(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
+/// All backups that are not deleted, the oldest first.
+async fn list_backups(backend: &dyn Backend) -> Result<Vec<OrderedBackup>> {
     if !backend.are_tables_active().await? {
         return Ok(Vec::new());
     }
-    let all = mailbox::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
-    Ok(all.filter(|backup| backup.stage != BackupStage::Deleted).collect())
+    let backups = mailbox::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
+    Ok(backups.filter(|backup| backup.stage != BackupStage::Deleted).collect())
 }
 
 /// The backup in `BackupArn`, and the version of its record.
@@ -54,14 +56,15 @@ pub(super) async fn find(context: &Context<'_>, input: &Input, access: Access) -
     let arn = required(input.backup_arn.as_deref(), "backupArn")?;
     let (table, id) = parse_arn(arn)?;
     let backend = context.backend;
-    context.check(access, table)?;
+    context.check_access(access, table)?;
     let found =
         if backend.are_tables_active().await? { mailbox::get::<OrderedBackup>(backend, id).await? } else { None };
     match found.filter(|(backup, _)| backup.table == table) {
-        Some(found) if found.0.stage != BackupStage::Deleted => Ok(found),
-        gone => {
-            let why = gone.and_then(|(backup, _)| backup.failure).map(|why| format!(". It has failed: {why}"));
-            Err(error("BackupNotFoundException", format!("Backup not found: {arn}{}", why.unwrap_or_default())))
+        Some((backup, version)) if backup.stage != BackupStage::Deleted => Ok((backup, version)),
+        deleted => {
+            let failure = deleted.and_then(|(backup, _)| backup.failure);
+            let why = failure.map(|why| format!(". It has failed: {why}")).unwrap_or_default();
+            Err(error("BackupNotFoundException", format!("Backup not found: {arn}{why}")))
         }
     }
 }
@@ -76,7 +79,7 @@ pub(crate) async fn check_no_backup_runs(backend: &dyn Backend, table: &str) -> 
     let is_running = |backup: &OrderedBackup| backup.table == table && backup.stage == BackupStage::Creating;
     if backend.are_tables_active().await?
         && is_archiver_alive(backend).await?
-        && all(backend).await?.iter().any(is_running)
+        && list_backups(backend).await?.iter().any(is_running)
     {
         let message = format!("Attempt to change a resource which is still in use: Table is being backed up: {table}");
         return Err(ApiError::new(ErrorKind::InUse, message));
@@ -93,14 +96,13 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
         return Err(error("TableInUseException", format!("Table is being created or deleted: {}", table.name)));
     }
     require_archiver(backend).await?;
-    if all(backend).await?.len() >= BACKUPS_MAX {
+    if list_backups(backend).await?.len() >= BACKUPS_MAX {
         let message = format!("a cluster has at most {BACKUPS_MAX} backups: nothing was created; delete one first");
         return Err(ApiError::new(ErrorKind::LimitExceeded, message));
     }
-    let is_archived = ranges(backend, &table.name)
-        .await?
-        .iter()
-        .any(|(window, _)| window.table_id == table.id.0 && window.until_us.is_none());
+
+    let ranges = restorable_ranges(backend, &table.name).await?;
+    let is_archived = ranges.iter().any(|known| known.range.table_id == table.id.0 && known.is_growing());
     let created_ms = about_now_ms(backend) + SPREAD_MS;
     let mut backup = OrderedBackup {
         id: format!("{created_ms:014}-{:08x}", backend.random() as u32),
@@ -116,10 +118,12 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
         stream: table.definition.stream().map(|stream| stream.view),
     };
     mailbox::put(backend, &backup, Condition::Absent).await?;
+
+    // The response waits until the backup's time has passed on all nodes.
     let until_ms = backend.now_ms() + if is_archived { 0 } else { WAIT_MS };
     loop {
         backend.sleep(2 * SPREAD_MS).await;
-        // The order is stored, so a failure to look is none of the call.
+        // The order is stored, so a failure to read it does not fail the call.
         let Ok(Some((newest, _))) = mailbox::get::<OrderedBackup>(backend, &backup.id).await else { break };
         backup.created_ms = newest.created_ms;
         if newest.stage != BackupStage::Creating || backend.now_ms() >= until_ms {
@@ -130,7 +134,8 @@ pub(super) async fn create(context: &mut Context<'_>, input: &Input) -> Result<J
 }
 
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Json> {
-    Ok(description(&find(context, input, Access::Describe).await?.0, context))
+    let (backup, _) = find(context, input, Access::Describe).await?;
+    Ok(description(&backup, context))
 }
 
 pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
@@ -152,18 +157,23 @@ pub(super) async fn delete(context: &mut Context<'_>, input: &Input) -> Result<J
 pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
     let kind = one_of(input.backup_type.as_deref(), "backupType", &["USER", "SYSTEM", "AWS_BACKUP", "ALL"])?;
-    let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
+    // All our backups have the type `USER`.
+    let lists_ours = matches!(kind, None | Some("USER" | "ALL"));
+    let only_table = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
     let after = input.exclusive_start_backup_arn.as_deref().map(parse_arn).transpose()?.map(|(_, id)| id);
     let times = input.time_range_lower_bound.unwrap_or(0.0)..input.time_range_upper_bound.unwrap_or(f64::MAX);
-    let backups = all(context.backend).await?;
+
+    let backups = list_backups(context.backend).await?;
     let scope = context.arn_scope();
     let mut shown = backups.iter().filter(|backup| {
-        let is_meant = only.is_none_or(|name| name == backup.table) && times.contains(&seconds(backup.created_ms));
-        let is_behind = matches!(kind, None | Some("USER" | "ALL")) && after < Some(&backup.id);
-        is_meant && is_behind && context.call.rights.allow(Access::Describe, &backup.table)
+        lists_ours
+            && only_table.is_none_or(|name| name == backup.table)
+            && times.contains(&seconds(backup.created_ms))
+            && after < Some(&backup.id)
+            && context.call.rights.allow(Access::Describe, &backup.table)
     });
-    let summaries =
-        Vec::from_iter(shown.by_ref().take(limit).map(|backup| with_table(details(backup, scope), backup, scope)));
+    let summary = |backup| with_table(details(backup, scope), backup, scope);
+    let summaries = Vec::from_iter(shown.by_ref().take(limit).map(summary));
     let mut response = json!({ "BackupSummaries": summaries });
     if shown.next().is_some() {
         response["LastEvaluatedBackupArn"] = summaries[limit - 1]["BackupArn"].clone();
@@ -171,6 +181,7 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Jso
     Ok(response)
 }
 
+/// Adds the members that name the backup's table.
 fn with_table(mut object: Json, backup: &OrderedBackup, scope: ArnScope<'_>) -> Json {
     object["TableName"] = backup.table.as_str().into();
     object["TableId"] = uuid(backup.table_id).into();
@@ -197,17 +208,20 @@ fn details(backup: &OrderedBackup, scope: ArnScope<'_>) -> Json {
 fn description(backup: &OrderedBackup, context: &Context<'_>) -> Json {
     let scope = context.arn_scope();
     let settings: Json = serde_json::from_str(&backup.template).unwrap_or_default();
-    let (items, bytes) =
-        if let BackupStage::Available { items, bytes } = backup.stage { (items, bytes) } else { (0, 0) };
-    let none = json!({ "ReadCapacityUnits": 0, "WriteCapacityUnits": 0 });
+    let (items, bytes) = match backup.stage {
+        BackupStage::Available { items, bytes } => (items, bytes),
+        BackupStage::Creating | BackupStage::Deleted => (0, 0),
+    };
+    let no_throughput = json!({ "ReadCapacityUnits": 0, "WriteCapacityUnits": 0 });
     let source = json!({
         "KeySchema": settings["KeySchema"],
         "BillingMode": settings["BillingMode"],
-        "ProvisionedThroughput": settings.get("ProvisionedThroughput").unwrap_or(&none),
+        "ProvisionedThroughput": settings.get("ProvisionedThroughput").unwrap_or(&no_throughput),
         "TableCreationDateTime": seconds(backup.table_created_ms),
         "ItemCount": items,
         "TableSizeBytes": bytes,
     });
+
     let indexes = ["LocalSecondaryIndexes", "GlobalSecondaryIndexes"].into_iter();
     let mut features = Json::from_iter(indexes.filter_map(|name| Some((name, settings.get(name)?.clone()))));
     if let Some(name) = settings["TimeToLiveSpecification"].get("AttributeName") {

@@ -1,4 +1,4 @@
-//! `DescribeContinuousBackups` and `UpdateContinuousBackups`.
+//! `DescribeContinuousBackups` and `UpdateContinuousBackups`, and the times to which a table can be restored.
 
 use dynamo_admission::Access;
 use dynamo_table_layer::{
@@ -18,23 +18,39 @@ use crate::{
     parameters::{required, within},
 };
 
+/// The longest recovery period, and the default.
 pub(crate) const DAYS_MAX: i64 = 35;
 /// How long a call waits for the archiver's next round: for two of them, and less than SDKs wait for a response.
 const ROUND_WAIT_MS: u64 = 20_000;
 const ROUND_PAUSE_MS: u64 = 500;
 
-/// The restorable ranges of all tables that have had this name, the oldest first. Each has its end, and both ends are
-/// whole milliseconds, so that a client can pass them back.
-pub(super) async fn ranges(backend: &dyn Backend, name: &str) -> Result<Vec<(RestorableRange, u64)>> {
-    let until_us = archiver(backend).await?.and_then(|state| state.until_us);
-    let with_end = |(range, _): (RestorableRange, _)| {
+/// A restorable range, with its end at present. Both its ends are whole milliseconds, so that a client can pass them
+/// back.
+pub(super) struct KnownRange {
+    pub range: RestorableRange,
+    pub until_us: u64,
+}
+
+impl KnownRange {
+    /// Whether the archiver still adds to it.
+    pub fn is_growing(&self) -> bool {
+        self.range.until_us.is_none()
+    }
+}
+
+/// The restorable ranges of all tables that have had this name, the oldest first.
+pub(super) async fn restorable_ranges(backend: &dyn Backend, name: &str) -> Result<Vec<KnownRange>> {
+    let archived_us = archiver(backend).await?.and_then(|state| state.until_us);
+    let mut ranges = Vec::new();
+    for (range, _) in mailbox::list::<RestorableRange>(backend, &format!("{name}/")).await? {
+        let Some(until_us) = range.until_us.or(archived_us) else { continue };
         let from_us = range.from_us.next_multiple_of(1000);
-        let until_us = range.until_us.or(until_us)? / 1000 * 1000;
-        (from_us <= until_us).then_some((RestorableRange { from_us, ..range }, until_us))
-    };
-    let mut ranges =
-        Vec::from_iter(mailbox::list(backend, &format!("{name}/")).await?.into_iter().filter_map(with_end));
-    ranges.sort_by_key(|(range, _)| range.history);
+        let until_us = until_us / 1000 * 1000;
+        if from_us <= until_us {
+            ranges.push(KnownRange { range: RestorableRange { from_us, ..range }, until_us });
+        }
+    }
+    ranges.sort_by_key(|known| known.range.history);
     Ok(ranges)
 }
 
@@ -43,15 +59,14 @@ pub(super) async fn ranges_reaching(
     backend: &dyn Backend,
     name: &str,
     time_us: Option<u64>,
-) -> Result<Vec<(RestorableRange, u64)>> {
+) -> Result<Vec<KnownRange>> {
     let past_us = time_us.filter(|us| us / 1000 <= about_now_ms(backend) + SPREAD_MS);
-    let is_behind = |(range, until_us): &(RestorableRange, u64)| range.until_us.is_none() && past_us > Some(*until_us);
+    let is_behind = |known: &KnownRange| known.is_growing() && past_us > Some(known.until_us);
     let mut waited_ms = 0;
     loop {
-        let restorable_ranges = ranges(backend, name).await?;
-        if waited_ms >= ROUND_WAIT_MS || !restorable_ranges.iter().any(is_behind) || !is_archiver_alive(backend).await?
-        {
-            return Ok(restorable_ranges);
+        let ranges = restorable_ranges(backend, name).await?;
+        if waited_ms >= ROUND_WAIT_MS || !ranges.iter().any(is_behind) || !is_archiver_alive(backend).await? {
+            return Ok(ranges);
         }
         backend.sleep(ROUND_PAUSE_MS).await;
         waited_ms += ROUND_PAUSE_MS;
@@ -66,14 +81,15 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
 pub(super) async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let backend = context.backend;
     let table = find_table(context, input, Access::Manage).await?;
-    let at = "pointInTimeRecoverySpecification";
-    let wanted = required(input.point_in_time_recovery_specification.as_ref(), at)?;
-    let is_on = required(wanted.point_in_time_recovery_enabled, &format!("{at}.pointInTimeRecoveryEnabled"))?;
-    let days = within(wanted.recovery_period_in_days, &format!("{at}.recoveryPeriodInDays"), 1..=DAYS_MAX)?;
+    let path = "pointInTimeRecoverySpecification";
+    let wanted = required(input.point_in_time_recovery_specification.as_ref(), path)?;
+    let is_on = required(wanted.point_in_time_recovery_enabled, &format!("{path}.pointInTimeRecoveryEnabled"))?;
+    let days = within(wanted.recovery_period_in_days, &format!("{path}.recoveryPeriodInDays"), 1..=DAYS_MAX)?;
     let days = is_on.then_some(days.unwrap_or(DAYS_MAX) as u8);
     if days == table.definition.recovery_days {
         return description(backend, &table).await;
     }
+
     if is_on {
         require_archiver(backend).await?;
         backend.activate(Feature::Logs).await?;
@@ -92,8 +108,11 @@ async fn description(backend: &dyn Backend, table: &Table) -> Result<Json> {
     let mut recovery = json!({ "PointInTimeRecoveryStatus": status(days.is_some()) });
     if let Some(days) = days {
         recovery["RecoveryPeriodInDays"] = days.into();
-        let own = ranges(backend, &table.name).await?.into_iter().rfind(|(window, _)| window.table_id == table.id.0);
-        if let Some((range, until_us)) = own.filter(|(window, _)| !window.is_abandoned) {
+        let ranges = restorable_ranges(backend, &table.name).await?;
+        let newest = ranges.iter().rfind(|known| known.range.table_id == table.id.0);
+        if let Some(KnownRange { range, until_us }) = newest
+            && !range.is_abandoned
+        {
             recovery["EarliestRestorableDateTime"] = seconds(range.from_us / 1000).into();
             recovery["LatestRestorableDateTime"] = seconds(until_us / 1000).into();
         }

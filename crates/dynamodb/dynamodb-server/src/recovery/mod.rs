@@ -91,6 +91,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     Ok(response.to_string().into())
 }
 
+/// An error whose type only these calls have.
 fn error(name: &'static str, message: String) -> ApiError {
     ApiError::new(ErrorKind::Recovery(name), message)
 }
@@ -102,9 +103,9 @@ fn no_table(name: &str) -> ApiError {
 /// The newest definition of the table in `TableName`.
 async fn find_table(context: &mut Context<'_>, input: &Input, access: Access) -> Result<Arc<Table>> {
     let name = table_name(input.table_name.as_deref())?;
-    context.check(access, name)?;
+    context.check_access(access, name)?;
     let table = context.catalog.read(context.backend, name).await?.ok_or_else(|| no_table(name))?;
-    context.used = vec![table.name.clone()];
+    context.used_tables = vec![table.name.clone()];
     Ok(table)
 }
 
@@ -123,6 +124,7 @@ async fn require_archiver(backend: &dyn Backend) -> Result<()> {
         if is_archiver_alive(backend).await? {
             return Ok(());
         }
+        // An archiver without work does not report until a call knocks.
         if waited_ms == 0 {
             mailbox::put(backend, &Knock {}, Condition::Always).await?;
         }
@@ -136,6 +138,7 @@ async fn require_archiver(backend: &dyn Backend) -> Result<()> {
     )
 }
 
+/// A time as the API shows it.
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
 }

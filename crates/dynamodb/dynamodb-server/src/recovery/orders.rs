@@ -1,4 +1,7 @@
 //! The archiver's report, and the orders with which a node answers it. Both travel as JSON.
+//!
+//! Nodes can't call the archiver, so it reports about once a second. The node decides whether it is the cluster's one
+//! archiver, stores what it has finished, and returns all that is left to do.
 
 use dynamo_item::{Condition, LogPosition};
 use dynamo_table_layer::{
@@ -14,7 +17,7 @@ use dynamo_table_layer::{
 use serde::{Deserialize, Serialize};
 
 use super::transfers::settle;
-use crate::{Backend, Database, error::Result, tables::template};
+use crate::{Backend, Database, definition::Table, error::Result, tables::template};
 
 /// An archiver's record is written again after this time, even if nothing has changed.
 const HEARTBEAT_MS: u64 = 10_000;
@@ -122,37 +125,31 @@ pub struct OrderedTable {
     pub encryption: Option<Encryption>,
 }
 
+impl OrderedTable {
+    fn of(table: &Table) -> Self {
+        let definition = &table.definition;
+        OrderedTable {
+            name: table.name.to_string(),
+            id: table.id.0,
+            created_ms: definition.created_ms,
+            template: template::write(definition),
+            recovery_days: definition.recovery_days,
+            restore: definition.restore.clone().filter(|restore| !restore.is_done),
+            encryption: definition.billing.encryption.clone(),
+        }
+    }
+}
+
 /// Takes an archiver's report. It may be repeated.
 pub async fn report(database: &Database, backend: &dyn Backend, report: Report) -> Result<Orders> {
     if !backend.are_tables_active().await? {
         return Ok(Orders::default());
     }
-    let known = mailbox::get::<ArchiverState>(backend, "").await?;
-    let standing = |standing| Ok(Orders { standing, ..Orders::default() });
-    let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
-    match &known {
-        Some((own, _)) if own.id == state.id && !report.is_loaded => {}
-        Some((own, version)) if own.id == state.id => {
-            // The restorable ranges first. Otherwise one that has ended would seem to go on.
-            if let Some(ranges) = &report.windows {
-                replace_ranges(backend, ranges).await?;
-            }
-            if own.until_us != state.until_us || state.seen_ms.abs_diff(own.seen_ms) >= HEARTBEAT_MS {
-                store(backend, &state, Some(*version)).await?;
-            }
-        }
-        other if report.has_claim || other.as_ref().is_some_and(|(other, _)| !may_replace(&state, other)) => {
-            return standing(Standing::Other(
-                other.as_ref().map(|(state, _)| state.location.clone()).unwrap_or_default(),
-            ));
-        }
-        None if !is_needed(database, backend, report.wants_all).await? => return standing(Standing::Idle),
-        other => {
-            let until_us = other.as_ref().and_then(|(state, _)| state.until_us);
-            store(backend, &ArchiverState { until_us, ..state }, other.as_ref().map(|(_, version)| *version)).await?;
-            mailbox::delete(backend, &Knock {}).await?;
-        }
+    let standing = claim(database, backend, &report).await?;
+    if standing != Standing::Holder {
+        return Ok(Orders { standing, ..Orders::default() });
     }
+
     for done in report.done {
         finish(database, backend, done).await?;
     }
@@ -166,9 +163,42 @@ pub async fn report(database: &Database, backend: &dyn Backend, report: Report) 
     orders(database, backend).await
 }
 
-/// A new process for the same location takes over at once, because that is a restart.
+/// Decides whether the reporting archiver is the cluster's, and stores its record if so.
+async fn claim(database: &Database, backend: &dyn Backend, report: &Report) -> Result<Standing> {
+    let (holder, version) = mailbox::get::<ArchiverState>(backend, "").await?.unzip();
+    let state = ArchiverState { seen_ms: about_now_ms(backend), ..report.state.clone() };
+    match &holder {
+        Some(holder) if holder.id == state.id => {
+            if report.is_loaded {
+                // The restorable ranges first. Otherwise one that has ended would seem to go on.
+                if let Some(ranges) = &report.windows {
+                    replace_ranges(backend, ranges).await?;
+                }
+                if holder.until_us != state.until_us || state.seen_ms.abs_diff(holder.seen_ms) >= HEARTBEAT_MS {
+                    store(backend, &state, version).await?;
+                }
+            }
+            return Ok(Standing::Holder);
+        }
+        Some(holder) if report.has_claim || !may_replace(&state, holder) => {
+            return Ok(Standing::Other(holder.location.clone()));
+        }
+        // Its record is gone, so the archive was ended.
+        None if report.has_claim => return Ok(Standing::Other(String::new())),
+        None if !is_needed(database, backend, report.wants_all).await? => return Ok(Standing::Idle),
+        Some(_) | None => {}
+    }
+
+    // The new archiver has not read the archive yet, so the stored time stays.
+    let until_us = holder.and_then(|holder| holder.until_us);
+    store(backend, &ArchiverState { until_us, ..state }, version).await?;
+    mailbox::delete(backend, &Knock {}).await?;
+    Ok(Standing::Holder)
+}
+
+/// Whether an archiver may take over. A new process for the same location does so at once, because that is a restart.
 fn may_replace(new: &ArchiverState, old: &ArchiverState) -> bool {
-    old.is_fallback || !new.is_fallback && (old.location == new.location || !old.is_alive(new.seen_ms))
+    old.is_fallback || (!new.is_fallback && (old.location == new.location || !old.is_alive(new.seen_ms)))
 }
 
 /// Whether an archiver has work, and reports no progress. One that can't use its location does not report.
@@ -184,10 +214,11 @@ pub async fn is_archiver_silent(database: &Database, backend: &dyn Backend, want
 
 async fn is_needed(database: &Database, backend: &dyn Backend, wants_all: bool) -> Result<bool> {
     let tables = database.catalog.read_all(backend).await?;
-    let is_asked_for = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
-    Ok(is_asked_for || mailbox::get::<Knock>(backend, "").await?.is_some())
+    let has_table_to_archive = tables.iter().any(|table| wants_all || table.definition.recovery_days.is_some());
+    Ok(has_table_to_archive || mailbox::get::<Knock>(backend, "").await?.is_some())
 }
 
+/// Stores a record, unless it has changed since it had this version.
 pub(super) async fn store(
     backend: &dyn Backend,
     record: &impl MailboxRecord,
@@ -198,23 +229,28 @@ pub(super) async fn store(
 }
 
 async fn replace_ranges(backend: &dyn Backend, ranges: &[RestorableRange]) -> Result<()> {
-    let known =
-        Vec::from_iter(mailbox::list::<RestorableRange>(backend, "").await?.into_iter().map(|(range, _)| range));
-    for range in ranges.iter().filter(|range| !known.contains(range)).collect::<Vec<_>>() {
-        mailbox::put(backend, range, Condition::Always).await?;
+    let stored = mailbox::list::<RestorableRange>(backend, "").await?;
+    for range in ranges {
+        if stored.iter().all(|(known, _)| known != range) {
+            mailbox::put(backend, range, Condition::Always).await?;
+        }
     }
     let names = Vec::from_iter(ranges.iter().map(RestorableRange::name));
-    for range in known.iter().filter(|range| !names.contains(&range.name())).collect::<Vec<_>>() {
-        mailbox::delete(backend, range).await?;
+    for (range, _) in &stored {
+        if !names.contains(&range.name()) {
+            mailbox::delete(backend, range).await?;
+        }
     }
     Ok(())
 }
 
+/// Stores the result of a backup that is still being created. A repeated report changes nothing.
 async fn end_backup(backend: &dyn Backend, id: &str, end: impl FnOnce(OrderedBackup) -> OrderedBackup) -> Result<()> {
-    match mailbox::get::<OrderedBackup>(backend, id).await?.filter(|(backup, _)| backup.stage == BackupStage::Creating)
-    {
-        Some((backup, version)) => store(backend, &end(backup), Some(version)).await,
-        None => Ok(()),
+    match mailbox::get::<OrderedBackup>(backend, id).await? {
+        Some((backup, version)) if backup.stage == BackupStage::Creating => {
+            store(backend, &end(backup), Some(version)).await
+        }
+        _ => Ok(()),
     }
 }
 
@@ -236,8 +272,9 @@ async fn finish(database: &Database, backend: &dyn Backend, done: Done) -> Resul
         }
         Done::Restore { table, id, failure } => {
             let end = |definition: &mut Definition| {
-                if let Some(restore) =
-                    definition.restore.as_mut().filter(|restore| definition.id == id && !restore.is_done)
+                if definition.id == id
+                    && let Some(restore) = &mut definition.restore
+                    && !restore.is_done
                 {
                     restore.is_done = failure.is_none();
                     restore.failure = failure.clone();
@@ -258,29 +295,30 @@ async fn orders(database: &Database, backend: &dyn Backend) -> Result<Orders> {
     let backups = mailbox::list::<OrderedBackup>(backend, "").await?.into_iter().map(|(backup, _)| backup);
     let transfers = mailbox::list::<Transfer>(backend, "").await?;
     let tables = database.catalog.read_all(backend).await?;
-    let transfers = Some(settle::all(database, backend, transfers, &tables).await?);
+    let transfers = settle::settle_ended(database, backend, transfers, &tables).await?;
+
     // A table that this region has closed can't be backed up, and must not hold up the backups of the others.
-    let tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open()).map(|table| {
-        OrderedTable {
-            name: table.name.to_string(),
-            id: table.id.0,
-            created_ms: table.definition.created_ms,
-            template: template::write(&table.definition),
-            recovery_days: table.definition.recovery_days,
-            restore: table.definition.restore.clone().filter(|restore| !restore.is_done),
-            encryption: table.definition.billing.encryption.clone(),
-        }
-    });
-    let tables = tables.collect();
-    let partitions = backend.partitions().get();
-    let losses = backend.losses();
+    let open_tables = tables.iter().filter(|table| !table.definition.deleting && table.definition.is_open());
     let now_ms = about_now_ms(backend);
-    let is_at_rest = |backup: &OrderedBackup| match backup.stage {
-        BackupStage::Deleted => backup.failure.is_some() && now_ms.abs_diff(backup.created_ms) < FAILURE_MS,
-        _ => backup.stage != BackupStage::Creating,
-    };
-    let backups = backups.filter(|backup| !is_at_rest(backup)).collect();
-    Ok(Orders { standing: Standing::Holder, partitions, losses, now_ms, tables, backups, transfers })
+    Ok(Orders {
+        standing: Standing::Holder,
+        partitions: backend.partitions().get(),
+        losses: backend.losses(),
+        now_ms,
+        tables: open_tables.map(|table| OrderedTable::of(table)).collect(),
+        backups: backups.filter(|backup| needs_archiver(backup, now_ms)).collect(),
+        transfers: Some(transfers),
+    })
+}
+
+/// Whether the archiver has to make or to remove a backup.
+fn needs_archiver(backup: &OrderedBackup, now_ms: u64) -> bool {
+    match backup.stage {
+        BackupStage::Creating => true,
+        BackupStage::Available { .. } => false,
+        // The record of a failed backup stays for a while, so that clients can read why.
+        BackupStage::Deleted => backup.failure.is_none() || now_ms.abs_diff(backup.created_ms) >= FAILURE_MS,
+    }
 }
 
 /// Ends the archive: the cluster keeps no more changes for it, and forgets the archiver and its restorable ranges.
@@ -293,6 +331,7 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
     if holder.is_some_and(|(holder, _)| !location.is_empty() && holder.location != location) {
         return Ok(());
     }
+
     mailbox::delete(backend, &ArchiverState::default()).await?;
     replace_ranges(backend, &[]).await?;
     settle::abandon(database, backend).await?;
@@ -300,14 +339,10 @@ pub async fn release(database: &Database, backend: &dyn Backend, location: &str)
         definition.recovery_days = None;
         Ok::<_, DatabaseError>(())
     };
-    for table in database
-        .catalog
-        .read_all(backend)
-        .await?
-        .into_iter()
-        .filter(|table| !table.definition.deleting)
-        .collect::<Vec<_>>()
-    {
+    for table in database.catalog.read_all(backend).await? {
+        if table.definition.deleting {
+            continue;
+        }
         if table.definition.recovery_days.is_some() {
             database.catalog.change(backend, &table.name, &switch_off).await?;
         }

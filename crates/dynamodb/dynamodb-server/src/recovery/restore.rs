@@ -1,17 +1,26 @@
 //! `RestoreTableToPointInTime` and `RestoreTableFromBackup`. Both create a table that waits for the archiver.
+//!
+//! The call finds the source, applies the client's overrides to its template, and creates the new table with a
+//! [`Restore`] in its definition. Clients can't use the table until the archiver has filled it.
+
+use std::collections::BTreeMap;
 
 use dynamo_admission::Access;
 use dynamo_table_layer::{
     archive::{
         self,
-        mailbox::{BackupStage, RestorableRange, Restore, RestoreSource},
+        mailbox::{BackupStage, Restore, RestoreSource},
     },
     backend::Feature,
     definition::{Definition, Encryption},
 };
 use serde_json::{Map, Value as Json, json};
 
-use super::{Input, backups, continuous::ranges_reaching, error, no_table, require_archiver, seconds};
+use super::{
+    Input, backups,
+    continuous::{KnownRange, ranges_reaching},
+    error, no_table, require_archiver, seconds,
+};
 use crate::{
     Backend, Declarations,
     api::Context,
@@ -29,8 +38,11 @@ const OVERRIDE_BYTES_MAX: usize = 256 << 10;
 /// Refuses a call about the items of a table that is not restored yet.
 pub(crate) fn check_restored(table: &Table) -> Result<()> {
     let Some(restore) = table.definition.restore.as_ref().filter(|restore| !restore.is_done) else { return Ok(()) };
-    let doing = if restore.import().is_some() { "is being imported" } else { "is being restored" };
-    let state = restore.failure.as_ref().map_or(doing.to_owned(), |why| format!("was not restored: {why}"));
+    let state = match &restore.failure {
+        Some(why) => format!("was not restored: {why}"),
+        None if restore.import().is_some() => "is being imported".to_owned(),
+        None => "is being restored".to_owned(),
+    };
     Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {} {state}", table.name)))
 }
 
@@ -79,72 +91,78 @@ pub(super) async fn to_time(context: &mut Context<'_>, input: &Input) -> Result<
         let is_same = table_name(Some(arn))? == name;
         ensure!(is_same, "Invalid Request: SourceTableName and SourceTableArn name different tables; give only one");
     }
-    context.check(Access::Read, name)?;
+    context.check_access(Access::Read, name)?;
     let wanted_us = input.restore_date_time.map(|seconds| (seconds * 1e6).round() as u64);
     let has_one = wanted_us.is_some() != (input.use_latest_restorable_time == Some(true));
     ensure!(has_one, "Invalid Request: give either a RestoreDateTime, or UseLatestRestorableTime");
+
     let table = context.catalog.read(backend, name).await?;
-    let mut restorable_ranges =
+    let mut ranges =
         if backend.are_tables_active().await? { ranges_reaching(backend, name, wanted_us).await? } else { Vec::new() };
-    if let Some(table) = table.as_ref().filter(|_| wanted_us.is_none()) {
-        check_is_no_replacement(backend, table, &restorable_ranges).await?;
-        // The latest state of a table is never that of an earlier one with its name.
-        restorable_ranges.retain(|(window, _)| table.id.0 == window.table_id);
-    }
-    let has_time = |(window, until_us): &&(RestorableRange, u64)| {
-        wanted_us.map_or(!window.is_abandoned, |us| (window.from_us..=*until_us).contains(&us))
+    let found = match wanted_us {
+        Some(time_us) => range_with(&ranges, time_us)?,
+        None => {
+            if let Some(table) = &table {
+                check_is_no_replacement(backend, table, &ranges).await?;
+                // The latest state of a table is never that of an earlier one with its name.
+                ranges.retain(|known| known.range.table_id == table.id.0);
+            }
+            ranges.iter().rfind(|known| !known.range.is_abandoned)
+        }
     };
-    let uncertainty = |window: &RestorableRange| {
-        window
-            .uncertainties
-            .iter()
-            .find(|(from_us, until_us)| wanted_us.is_some_and(|us| (*from_us..=*until_us).contains(&us)))
-            .copied()
+    let Some(KnownRange { range, until_us }) = found else {
+        return Err(not_restorable(name, table.is_some(), &ranges));
     };
-    let found = restorable_ranges.iter().rfind(|its| has_time(its) && uncertainty(&its.0).is_none());
-    if let Some((from_us, _)) =
-        restorable_ranges.iter().rfind(has_time).and_then(|its| uncertainty(&its.0)).filter(|_| found.is_none())
-    {
-        let message = format!(
-            "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \
-             another time, or see docs/operating/FAILURES.md#wrong-clocks",
-            label(from_us / 1000)
-        );
-        return Err(error("InvalidRestoreTimeException", message));
-    }
-    let Some((range, until_us)) = found else {
-        let ranges = restorable_ranges
-            .iter()
-            .map(|(window, until_us)| format!("{}Z to {}Z", label(window.from_us / 1000), label(until_us / 1000)));
-        return Err(match (Vec::from_iter(ranges).join(", "), table) {
-            (none, None) if none.is_empty() => no_table(name),
-            (none, Some(_)) if none.is_empty() => error(
-                "PointInTimeRecoveryUnavailableException",
-                format!(
-                    "the archive has nothing of the table {name}: nothing was created; switch its recovery on with \
-                     UpdateContinuousBackups, and wait until DescribeContinuousBackups shows its times"
-                ),
-            ),
-            (ranges, _) => error(
-                "InvalidRestoreTimeException",
-                format!("the archive lacks this time: nothing was created; {name} can be restored from {ranges}"),
-            ),
-        });
-    };
+
     let source = RestoreSource::RecoveryWindow(range.window);
     let time_us = wanted_us.unwrap_or(*until_us);
     let restore = Restore { table: name.to_owned(), source, time_us, is_done: false, failure: None };
     create(context, target, define(&range.template, range.encryption.clone(), overrides, restore)?).await
 }
 
-/// The operator creates a declared table again as soon as it is deleted. Its user wants the one before it.
-async fn check_is_no_replacement(
-    backend: &dyn Backend,
-    table: &Table,
-    ranges: &[(RestorableRange, u64)],
-) -> Result<()> {
-    let earlier = ranges.iter().rfind(|(window, _)| window.table_id != table.id.0 && !window.is_abandoned);
-    let Some((_, until_us)) = earlier else { return Ok(()) };
+/// The newest range that has this time without a clock uncertainty. It fails if only ranges with one have the time.
+fn range_with(ranges: &[KnownRange], time_us: u64) -> Result<Option<&KnownRange>> {
+    let mut uncertain_from_us = None;
+    for known in ranges.iter().rev().filter(|known| (known.range.from_us..=known.until_us).contains(&time_us)) {
+        let mut uncertainties = known.range.uncertainties.iter();
+        match uncertainties.find(|(from_us, until_us)| (*from_us..=*until_us).contains(&time_us)) {
+            Some((from_us, _)) => uncertain_from_us = uncertain_from_us.or(Some(*from_us)),
+            None => return Ok(Some(known)),
+        }
+    }
+    let Some(from_us) = uncertain_from_us else { return Ok(None) };
+    let message = format!(
+        "the cluster's clocks were wrong or did not agree at this time, from {}Z on: nothing was created; choose \
+         another time, or see docs/operating/FAILURES.md#wrong-clocks",
+        label(from_us / 1000)
+    );
+    Err(error("InvalidRestoreTimeException", message))
+}
+
+/// The error for a time that none of a table's ranges has.
+fn not_restorable(name: &str, table_exists: bool, ranges: &[KnownRange]) -> ApiError {
+    if !ranges.is_empty() {
+        let show =
+            |known: &KnownRange| format!("{}Z to {}Z", label(known.range.from_us / 1000), label(known.until_us / 1000));
+        let ranges = Vec::from_iter(ranges.iter().map(show)).join(", ");
+        let message = format!("the archive lacks this time: nothing was created; {name} can be restored from {ranges}");
+        return error("InvalidRestoreTimeException", message);
+    }
+    if !table_exists {
+        return no_table(name);
+    }
+    let message = format!(
+        "the archive has nothing of the table {name}: nothing was created; switch its recovery on with \
+         UpdateContinuousBackups, and wait until DescribeContinuousBackups shows its times"
+    );
+    error("PointInTimeRecoveryUnavailableException", message)
+}
+
+/// Refuses to restore the latest state of an empty table that has replaced a deleted one. The operator creates a
+/// declared table again as soon as it is deleted, and its user wants the one before it.
+async fn check_is_no_replacement(backend: &dyn Backend, table: &Table, ranges: &[KnownRange]) -> Result<()> {
+    let earlier = ranges.iter().rfind(|known| known.range.table_id != table.id.0 && !known.range.is_abandoned);
+    let Some(KnownRange { until_us, .. }) = earlier else { return Ok(()) };
     if archive::count(backend, table.id).await?.items > 0 {
         return Ok(());
     }
@@ -157,10 +175,12 @@ async fn check_is_no_replacement(
     Err(error("InvalidRestoreTimeException", message))
 }
 
+/// The new table's name. The caller needs the rights to create and to write it.
 fn target<'a>(context: &Context<'_>, input: &'a Input) -> Result<&'a str> {
     let name = required(input.target_table_name.as_deref(), "targetTableName")?;
     check_name(name, "targetTableName")?;
-    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.check(access, name))?;
+    context.check_access(Access::Manage, name)?;
+    context.check_access(Access::Write, name)?;
     Ok(name)
 }
 
@@ -182,17 +202,19 @@ impl Overrides {
             ("SSESpecification", &input.sse_specification_override),
         ] {
             let Some(text) = given.as_ref().map(|raw| raw.get()) else { continue };
-            let value = (text.len() <= OVERRIDE_BYTES_MAX).then(|| serde_json::from_str::<Json>(text).ok()).flatten();
+            let value = if text.len() <= OVERRIDE_BYTES_MAX { serde_json::from_str::<Json>(text).ok() } else { None };
             let Some(value) = value else { refuse!("the override of {name} is too large") };
             members.insert(name.to_owned(), value);
         }
         let checked = GivenSettings::read(json!(members).to_string().as_bytes(), declared)?;
+        // A template has no encryption, so only `checked` applies it.
         members.remove("SSESpecification");
         Ok(Self { members, checked })
     }
 }
 
-/// As on AWS, the new table has no TTL, no tags and no protection.
+/// The new table's definition: the source's template with the overrides. As on AWS, it has no TTL, no tags and no
+/// protection.
 fn define(
     template: &str,
     inherited: Option<Encryption>,
@@ -203,6 +225,7 @@ fn define(
         return Err(ApiError::strange_response());
     };
     for (name, value) in &overrides.members {
+        // An empty list of indexes asks for none, but `CreateTable` would refuse it.
         if *value == json!([]) {
             settings.remove(name);
         } else {
@@ -214,25 +237,39 @@ fn define(
         drop_throughput(&mut settings, overrides);
     }
     drop_unused_attributes(&mut settings);
+
     let mut definition = template::read(&settings.to_string())?;
     definition.billing.encryption = inherited;
     overrides.checked.complete(&mut definition)?;
-    let (ttl_attribute, tags, deletion_protection) = Default::default();
-    Ok(Definition { ttl_attribute, tags, deletion_protection, restore: Some(restore), ..definition })
+    Ok(Definition {
+        ttl_attribute: None,
+        tags: BTreeMap::new(),
+        deletion_protection: false,
+        restore: Some(restore),
+        ..definition
+    })
 }
 
 /// Removes the source's own provisioned throughput.
 fn drop_throughput(settings: &mut Json, overrides: &Overrides) {
-    let remove = |object: &mut Json| drop(object.as_object_mut().map(|its| its.remove("ProvisionedThroughput")));
+    let remove = |owner: &mut Json| {
+        if let Some(members) = owner.as_object_mut() {
+            members.remove("ProvisionedThroughput");
+        }
+    };
     if !overrides.members.contains_key("ProvisionedThroughput") {
         remove(settings);
     }
-    let indexes = settings
-        .get_mut("GlobalSecondaryIndexes")
-        .filter(|_| !overrides.members.contains_key("GlobalSecondaryIndexes"));
-    indexes.and_then(Json::as_array_mut).into_iter().flatten().for_each(remove);
+    if !overrides.members.contains_key("GlobalSecondaryIndexes")
+        && let Some(Json::Array(indexes)) = settings.get_mut("GlobalSecondaryIndexes")
+    {
+        for index in indexes {
+            remove(index);
+        }
+    }
 }
 
+/// Removes the definitions of attributes that were keys only of indexes which the overrides have dropped.
 fn drop_unused_attributes(settings: &mut Json) {
     let list = |list: &Json| list.as_array().cloned().unwrap_or_default();
     let owners =
@@ -252,7 +289,7 @@ async fn create(context: &mut Context<'_>, name: &str, definition: Definition) -
     if !is_new && !is_same_restore(&table.definition, &wanted) {
         return Err(error("TableAlreadyExistsException", format!("Table already exists: {name}")));
     }
-    context.used = vec![table.name.clone()];
+    context.used_tables = vec![table.name.clone()];
     Ok(json!({ "TableDescription": describe::table(&table, &describe::Counts::default(), context) }))
 }
 

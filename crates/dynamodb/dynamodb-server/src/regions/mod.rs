@@ -1,4 +1,4 @@
-//! Global tables: the API's calls about replicas, and a node's answers to the replicators. The rules are in
+//! Global tables: the API's calls about replicas, and a node's responses to the replicators. The rules are in
 //! [`dynamo_table_layer::regions`]. This module adds what needs a table's schema or its template.
 //!
 //! | module | subject |
@@ -6,11 +6,12 @@
 //! | `replicas` | `ReplicaUpdates`, and the replicas in a table's description |
 //! | `relay` | calls that are meant for another region |
 //! | `local` | answers this region's replicator, and administrators |
-//! | `link` | answers the replicators of other regions |
+//! | `link`, `heartbeat` | answers the replicators of other regions |
 //! | `rejoin`, `offer` | the ways out of a split |
 //! | `status`, `problems` | what a cluster reports about its regions |
 //! | `settings` | the part of a definition that all regions share |
 
+mod heartbeat;
 mod link;
 mod local;
 mod offer;
@@ -51,10 +52,13 @@ pub const NO_RELAY_HEADER: &str = "x-dynamo-no-relay";
 
 /// The last report of the cluster's replicator. `None` if it has never had one.
 pub async fn site(backend: &dyn Backend) -> Result<Option<Site>> {
-    let record = if backend.are_tables_active().await? { mailbox::get::<Site>(backend, "").await? } else { None };
-    Ok(record.map(|(site, _)| site))
+    if !backend.are_tables_active().await? {
+        return Ok(None);
+    }
+    Ok(mailbox::get::<Site>(backend, "").await?.map(|(site, _)| site))
 }
 
+/// What the other regions have reported.
 async fn peers(backend: &dyn Backend) -> Result<Vec<Peer>> {
     Ok(mailbox::list::<Peer>(backend, "").await?.into_iter().map(|(peer, _)| peer).collect())
 }
@@ -70,15 +74,16 @@ pub(crate) fn check_open(table: &Table) -> Result<()> {
     Err(ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: the table {state}")))
 }
 
+/// The regions of a living table, if its membership has this id.
 fn global_of(table: &Table, id: u64) -> Option<&Global> {
     table.definition.global.as_ref().filter(|global| global.membership.id == id && !table.definition.deleting)
 }
 
 /// A table that has other regions. So a link reaches no other table.
 async fn find(catalog: &Catalog, backend: &dyn Backend, (name, id): &GlobalName) -> Result<Arc<Table>> {
-    let is_meant = |table: &Arc<Table>| global_of(table, *id).is_some_and(|global| !global.is_alone());
-    let table = match catalog.cached(name, backend.now_ms()).filter(is_meant) {
-        None => catalog.read(backend, name).await?.filter(is_meant),
+    let is_shared = |table: &Arc<Table>| global_of(table, *id).is_some_and(|global| !global.is_alone());
+    let table = match catalog.cached(name, backend.now_ms()).filter(is_shared) {
+        None => catalog.read(backend, name).await?.filter(is_shared),
         cached => cached,
     };
     let message =
@@ -86,11 +91,12 @@ async fn find(catalog: &Catalog, backend: &dyn Backend, (name, id): &GlobalName)
     table.ok_or_else(|| ApiError::new(ErrorKind::NotFound, message()))
 }
 
-/// Edits the newest definition, if it has these regions, and then ends what the edit has made due.
+/// Edits the newest definition, if its membership has this id, and then settles what the edit has made due.
 async fn change(
     catalog: &Catalog,
     backend: &dyn Backend,
-    (name, id): (&str, u64),
+    name: &str,
+    id: u64,
     edit: &(dyn Fn(&mut Definition) -> Result<()> + Sync),
 ) -> Result<Option<Arc<Table>>> {
     let settled = |definition: &mut Definition| {

@@ -2,6 +2,7 @@
 //! that name. The request travels as a [relayed call](super::relay).
 
 use dynamo_table_layer::{
+    definition::Definition,
     regions::{Global, Member, Membership, REGIONS_MAX, Stage},
     streams::about_now_ms,
 };
@@ -29,18 +30,17 @@ pub(super) struct Offer {
     pub settings: SharedSettings,
 }
 
-/// Answers another region. It learns only of a table that it has belonged to.
+/// Makes an offer to the region `to`. That region learns only of a table that it has belonged to.
 pub(super) async fn make(catalog: &Catalog, backend: &dyn Backend, name: &str, to: &str) -> Result<String> {
     check_name(name, "tableName")?;
     let is_linked = super::site(backend).await?.is_some_and(|site| site.link(to).is_some());
     let table = catalog.read(backend, name).await?.filter(|table| is_linked && !table.definition.deleting);
-    let definition = table.as_ref().map(|table| &table.definition);
-    let global = definition
-        .and_then(|definition| definition.global.as_ref())
-        .filter(|global| global.membership.members.contains_key(to));
-    let Some((definition, global)) = definition.zip(global) else {
-        refuse!("it has no such table that {to:.32} has belonged to");
+    let has_belonged = |global: &Global| global.membership.members.contains_key(to);
+    let (definition, global) = match table.as_ref().map(|table| &table.definition) {
+        Some(definition @ Definition { global: Some(global), .. }) if has_belonged(global) => (definition, global),
+        _ => refuse!("it has no such table that {to:.32} has belonged to"),
     };
+
     ensure!(definition.split().is_none(), "its table is split too");
     ensure!(global.is_filled, "its table is not filled");
     ensure!(global.stage() == Stage::Open, "it is leaving the table");
@@ -51,7 +51,8 @@ pub(super) async fn make(catalog: &Catalog, backend: &dyn Backend, name: &str, t
     Ok(serde_json::to_string(&offer).expect("its keys are strings"))
 }
 
-/// This region's name, and the one table that it can join. `None` if it is a member of that table.
+/// Asks all linked regions, or only `from`. Returns this region's name, and the one table that it can join. `None` if
+/// it is a member of that table already.
 pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str>) -> Result<Option<(String, Offer)>> {
     let name = &table.name;
     let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
@@ -59,7 +60,7 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     };
     let links = Vec::from_iter(site.links.iter().filter(|link| from.is_none_or(|from| from == link.region)));
     ensure!(!links.is_empty(), "this region has no link to {:.32}: nothing was changed", from.unwrap_or("another one"));
-    let requests = links.iter().map(|link| ask(backend, table, &site.region, &link.region).boxed());
+    let requests = links.iter().map(|link| request_offer(backend, table, &site.region, &link.region).boxed());
     let responses = join_all(Vec::from_iter(requests)).await;
 
     let mut offers = Vec::new();
@@ -72,6 +73,8 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
             }
         }
     }
+
+    // The newest membership counts, if all offers are of that table.
     offers.sort_by_key(|(_, offer)| offer.membership.generation());
     let Some((source, offer)) = offers.pop() else {
         refuse!(
@@ -86,7 +89,8 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     if let Some((other, _)) = offers.iter().find(|(region, offer)| is_separate(region, &offer.membership)) {
         refuse!("{source} and {other} have separate tables {name}: nothing was changed; choose one with --from");
     }
-    // The source may not have heard of this region's last rejoin yet.
+
+    // The source may not know of this region's last rejoin yet.
     let is_member = |own: &Global| {
         let known = offer.membership.members.get(&site.region);
         own.listens_to(source, &offer.membership) && known < Some(&Member { stage: Stage::Left, ..own.own() })
@@ -101,9 +105,9 @@ pub(super) async fn find(backend: &dyn Backend, table: &Table, from: Option<&str
     Ok(Some((site.region.clone(), offer)))
 }
 
-async fn ask(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
+async fn request_offer(backend: &dyn Backend, table: &Table, own: &str, region: &str) -> Result<Offer> {
     let request = RelayRequest { table, region, operation: OPERATION, body: own.as_bytes() };
-    let offer: Offer = match relay::send(backend, request, RelayTimeout::WhileHeard).await? {
+    let offer: Offer = match relay::send(backend, request, RelayTimeout::WhileReachable).await? {
         RelayResponse::Response(response) => parse(response.as_bytes())?,
         RelayResponse::Silence => refuse!("it does not answer"),
         RelayResponse::Refusal(error) => return Err(error),

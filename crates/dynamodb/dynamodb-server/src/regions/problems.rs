@@ -68,9 +68,10 @@ impl SplitStatus {
             SplitCause::Partial => "they were lost before its copy was complete, so it may lack any item",
         };
         let state = if self.is_open { "It serves, but neither sends nor receives" } else { "It is closed" };
-        let former = match self.has_former_copy {
-            true => " Its copy from before the last rejoin is intact. After either command, `rejoin` saves its items.",
-            false => "",
+        let former = if self.has_former_copy {
+            " Its copy from before the last rejoin is intact. After either command, `rejoin` saves its items."
+        } else {
+            ""
         };
         format!(
             "{table} is split from its other regions, because {cause}. {state}. Run `dynamo region rejoin --table \
@@ -83,75 +84,63 @@ impl RegionStatus {
     /// All problems, the most basic one first.
     pub fn problems(&self) -> Vec<RegionProblem> {
         let Some(site) = &self.site else { return Vec::new() };
-        let is_alive = site.is_alive(self.now_ms);
-        let mut all = Vec::new();
-        if !is_alive {
+        let mut problems = Vec::new();
+        if !site.is_alive(self.now_ms) {
             let message = "This region's replicator does not report: start it. The cluster keeps the writes for it.";
-            let reason = ProblemKind::ReplicatorDown;
-            all.push(RegionProblem { reason, table: None, region: None, message: message.to_owned() });
+            problems.push(RegionProblem {
+                reason: ProblemKind::ReplicatorDown,
+                table: None,
+                region: None,
+                message: message.to_owned(),
+            });
         }
         for link in &site.links {
             let region = &link.region;
             let (reason, message) = match &link.problem {
                 Some(why) => (ProblemKind::LinkDown, format!("The link to {region} is down: {why}.")),
+                // The measured skew is uncertain by the round trip.
                 None if link.skew_ms.unsigned_abs() > SKEW_MAX_MS + link.round_trip_ms => {
                     (ProblemKind::ClockSkew, format!("The time in {region} differs from this one: correct the clocks."))
                 }
                 None => continue,
             };
-            all.push(RegionProblem { reason, table: None, region: Some(region.clone()), message });
+            problems.push(RegionProblem { reason, table: None, region: Some(region.clone()), message });
         }
-        all.extend(self.tables.iter().flat_map(|table| of_table(site, table)));
-        all.sort();
-        all
+        problems.extend(self.tables.iter().flat_map(|table| table_problems(site, table)));
+        problems.sort();
+        problems
     }
 
     /// Those that concern one table.
     pub fn problems_of(&self, table: &TableRegions) -> Vec<RegionProblem> {
-        let mut all = self.problems();
-        all.retain(|problem| match &problem.table {
+        let mut problems = self.problems();
+        problems.retain(|problem| match &problem.table {
             Some(name) => *name == table.name,
             None => problem.region.as_ref().is_none_or(|region| table.regions.contains_key(region)),
         });
-        all
+        problems
     }
 }
 
-fn of_table(site: &Site, table: &TableRegions) -> Vec<RegionProblem> {
+fn table_problems(site: &Site, table: &TableRegions) -> Vec<RegionProblem> {
     let name = &table.name;
-    let own = table.regions.get(&site.region).map_or("", String::as_str);
-    let mut all = Vec::new();
+    let mut problems = Vec::new();
     let mut add = |reason, region: Option<&String>, message| {
-        all.push(RegionProblem { reason, table: Some(name.clone()), region: region.cloned(), message });
+        problems.push(RegionProblem { reason, table: Some(name.clone()), region: region.cloned(), message });
     };
-    if let Some(split) = &table.split {
-        add(ProblemKind::Split, None, split.explain(name));
-    } else if own == "CREATING" {
-        let message = format!("{name} is closed here until the copies of all other regions have arrived.");
-        add(ProblemKind::Replicating, None, message);
-    } else if own == "DELETING" {
-        let message = format!(
-            "{name} is closed here, and is deleted when the other regions have its writes. If they are gone, `dynamo \
-             region remove --force` keeps this copy."
-        );
-        add(ProblemKind::Replicating, None, message);
-    } else if !table.former.is_empty() {
-        let message = format!(
-            "{name} still has its copy from before a rejoin. `dynamo region rejoin --table {name}` saves what only \
-             that copy has, and deletes it."
-        );
-        add(ProblemKind::RejoinUnfinished, None, message);
+    if let Some((reason, message)) = replica_problem(&site.region, table) {
+        add(reason, None, message);
     }
     for (region, why) in &table.failures {
         add(ProblemKind::ReplicaFailed, Some(region), format!("{name} could not be added to {region}: {why}."));
     }
-    for link in site
-        .links
-        .iter()
-        .filter(|link| link.problem.is_none() && table.others(&site.region).any(|its| *its == link.region))
-    {
+    for link in &site.links {
+        // A link that is down has a problem of its own, which explains those of its tables.
+        if link.problem.is_some() || !table.others(&site.region).any(|other| *other == link.region) {
+            continue;
+        }
         let flow = link.flow(name);
-        if let Some((reason, message)) = flow.and_then(|flow| of_flow(flow, &link.region)) {
+        if let Some((reason, message)) = flow.and_then(|flow| flow_problem(flow, &link.region)) {
             add(reason, Some(&link.region), message);
         }
     }
@@ -163,10 +152,37 @@ fn of_table(site: &Site, table: &TableRegions) -> Vec<RegionProblem> {
         };
         add(reason, Some(region), format!("{name} {lacks} {region}. If that lasts, see `dynamo region status` there."));
     }
-    all
+    problems
 }
 
-fn of_flow(flow: &FlowReport, region: &str) -> Option<(ProblemKind, String)> {
+/// The problem of a table's replica in this region.
+fn replica_problem(own_region: &str, table: &TableRegions) -> Option<(ProblemKind, String)> {
+    let name = &table.name;
+    let status = table.regions.get(own_region).map_or("", String::as_str);
+    if let Some(split) = &table.split {
+        Some((ProblemKind::Split, split.explain(name)))
+    } else if status == "CREATING" {
+        let message = format!("{name} is closed here until the copies of all other regions have arrived.");
+        Some((ProblemKind::Replicating, message))
+    } else if status == "DELETING" {
+        let message = format!(
+            "{name} is closed here, and is deleted when the other regions have its writes. If they are gone, `dynamo \
+             region remove --force` keeps this copy."
+        );
+        Some((ProblemKind::Replicating, message))
+    } else if !table.former.is_empty() {
+        let message = format!(
+            "{name} still has its copy from before a rejoin. `dynamo region rejoin --table {name}` saves what only \
+             that copy has, and deletes it."
+        );
+        Some((ProblemKind::RejoinUnfinished, message))
+    } else {
+        None
+    }
+}
+
+/// The problem of sending a table to another region.
+fn flow_problem(flow: &FlowReport, region: &str) -> Option<(ProblemKind, String)> {
     let name = &flow.table;
     Some(match (flow.state, &flow.problem) {
         _ if flow.is_split => (

@@ -14,7 +14,7 @@ use dynamo_table_layer::{
         FormerCopy, Global, Split, SplitCause, Stage,
         former::{self, FormerCursor},
     },
-    streams::{self, Stream, about_now_ms},
+    streams::{self, about_now_ms},
 };
 use futures_util::{FutureExt, future::BoxFuture};
 
@@ -103,6 +103,7 @@ fn generation_of(table: &Table) -> Generation {
     table.definition.global.as_ref().map(|global| global.membership.generation()).unwrap_or_default()
 }
 
+/// Closes the table's partitions and its stream, and gives its name to an empty replica.
 async fn begin(catalog: &Catalog, backend: &dyn Backend, table: Arc<Table>, from: Option<String>) -> Result<()> {
     let is_under_way =
         SplitStatus::of(&table.definition).is_none() && !table.definition.billing.replica.former.is_empty();
@@ -120,19 +121,27 @@ async fn begin(catalog: &Catalog, backend: &dyn Backend, table: Arc<Table>, from
         let closed = edit(catalog, backend, &table, &|definition| close(definition, &region, highest, backend)).await?;
         let generation = generation_of(&closed);
         highest = former::close(backend, table.id, generation).await?;
+        // A partition knows a later generation than the catalog, and so is still open.
         if highest > generation {
             continue;
         }
+
         // The stream ends only after the last write.
         let end_streams = |definition: &mut Definition| {
             if !definition.is_open() {
-                definition.streams.iter_mut().for_each(Stream::disable);
+                for stream in &mut definition.streams {
+                    stream.disable();
+                }
             }
         };
         let ending = edit(catalog, backend, &table, &end_streams).await?;
         let ended = streams::settle(catalog, backend, ending).await?.ok_or(DatabaseError::Contended)?;
+
         let is_ready = generation_of(&ended) == generation && ended.definition.streams.is_empty();
-        if let Some(split) = ended.definition.split().filter(|_| is_ready && !ended.definition.deleting) {
+        if let Some(split) = ended.definition.split()
+            && is_ready
+            && !ended.definition.deleting
+        {
             let replica = empty_replica(&ended.definition, split, &region, &offer, backend)?;
             return Ok(catalog.replace(backend, &ended, replica, split.view).await?);
         }
@@ -148,7 +157,9 @@ fn close(definition: &mut Definition, region: &str, highest: Generation, backend
     } else if definition.split().is_none() {
         definition.split_off(SplitCause::Removed, backend);
     }
+
     let view = definition.stream().map(|stream| stream.view);
+    // The rejoin ends the stream, so the split remembers its view for the next one.
     let split = definition.billing.replica.split.as_mut().expect("it is split now");
     split.view = view.or(split.view);
     let global = definition.global.as_mut().expect("a split table has regions");
@@ -158,7 +169,8 @@ fn close(definition: &mut Definition, region: &str, highest: Generation, backend
     }
 }
 
-/// It has the shared settings of the other regions, and this region's own ones.
+/// The definition that replaces a closed table. It has the shared settings of the other regions, and this region's own
+/// ones.
 fn empty_replica(
     old: &Definition,
     split: &Split,
@@ -181,7 +193,7 @@ fn empty_replica(
         retired: old.index_tables().map(|index| index.id.0).chain(old.retired.iter().copied()).collect(),
         ..template::read(&offer.settings.template)?
     };
-    offer.settings.date(&mut new);
+    offer.settings.store_times(&mut new);
     new.billing.encryption.clone_from(&old.billing.encryption);
     new.billing.replica.former.clone_from(&old.billing.replica.former);
     new.billing.replica.former.push(FormerCopy { id: old.id, cause: split.cause, since_ms: split.since_ms });
@@ -208,6 +220,7 @@ async fn release(catalog: &Catalog, backend: &dyn Backend, table: &Table, id: u6
     Ok(())
 }
 
+/// Opens a split table, with a new stream if a rejoin has ended its old one.
 async fn keep(catalog: &Catalog, backend: &dyn Backend, table: &Table) -> Result<()> {
     let stream = match table.definition.split().and_then(|split| split.view) {
         Some(view) if table.definition.stream().is_none() => Some(streams::prepare(backend, view).await?),
@@ -215,13 +228,17 @@ async fn keep(catalog: &Catalog, backend: &dyn Backend, table: &Table) -> Result
     };
     let open = |definition: &mut Definition| {
         let is_due = definition.split().is_some() || !definition.is_open();
+
         let Some(global) = definition.global.as_mut().filter(|global| is_due && global.is_alone()) else { return };
         global.separate(backend.random());
         global.is_filled = true;
         definition.billing.replica.split = None;
-        if let Some(stream) = stream.as_ref().filter(|_| definition.stream().is_none()) {
+        if let Some(stream) = &stream
+            && definition.stream().is_none()
+        {
             add_stream(stream, definition);
         }
     };
-    edit(catalog, backend, table, &open).await.map(drop)
+    edit(catalog, backend, table, &open).await?;
+    Ok(())
 }

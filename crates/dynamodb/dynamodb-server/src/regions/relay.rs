@@ -6,7 +6,7 @@
 //!
 //! Nodes can't reach other regions. So a call waits at the mailbox until the replicator has brought its response.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_admission::{Access, Kind, Rights};
@@ -26,11 +26,12 @@ use crate::{
     arn::region_in_arn,
     definition::Table,
     error::{ApiError, ErrorKind, Result, refuse},
-    parameters::parse,
+    parameters::{check_name, parse},
     tables,
     value::text,
 };
 
+/// How long a call waits for the other region.
 const WAIT_MS: u64 = 8000;
 /// A request does not wait for a region that has answered no heartbeat for this long.
 const SILENCE_MS: u64 = 5000;
@@ -85,32 +86,31 @@ async fn check_arn(backend: &dyn Backend, call: &Call<'_>) -> Result<()> {
 
 /// The response to a call whose signature names another region of its table. `None` leaves the call to this cluster.
 pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
-    let Call { operation, body, setting, .. } = &context.call;
+    let Call { operation, body, setting, rights, .. } = &context.call;
     let backend = context.backend;
     let (kind, name) = operation.preview(body);
-    if kind == Kind::Change && context.call.rights.allow(Access::Describe, name) {
+    let is_change = kind == Kind::Change;
+    // The operation itself refuses such a caller.
+    if !rights.allow(Access::Describe, name) {
+        return Ok(None);
+    }
+    if is_change {
         check_arn(backend, &context.call).await?;
     }
-    if !setting.may_relay || !is_relayed(*operation, body) || !context.call.rights.allow(Access::Describe, name) {
+    if !setting.may_relay || !is_relayed(*operation, body) {
         return Ok(None);
     }
-    let table = match context.catalog.cached(name, backend.now_ms()) {
-        None if crate::parameters::check_name(name, "").is_ok() => context.catalog.read(backend, name).await?,
-        cached => cached,
-    };
-    let is_for_other = |global: &Global| global.others().any(|(region, _)| region == setting.region);
-    let Some(table) = table.filter(|table| table.definition.global.as_ref().is_some_and(is_for_other)) else {
-        return Ok(None);
-    };
-    context.check(if kind == Kind::Change { Access::Manage } else { Access::Describe }, name)?;
     let region = setting.region;
-    let timeout = if kind == Kind::Change { RelayTimeout::Full } else { RelayTimeout::WhileHeard };
-    let reply =
-        send(backend, RelayRequest { table: &table, region, operation: operation.name(), body }, timeout).await?;
-    context.used = vec![table.name.clone()];
+    let Some(table) = table_with_region(context, name, region).await? else { return Ok(None) };
+    context.check_access(if is_change { Access::Manage } else { Access::Describe }, name)?;
+
+    let request = RelayRequest { table: &table, region, operation: operation.name(), body };
+    let timeout = if is_change { RelayTimeout::Full } else { RelayTimeout::WhileReachable };
+    let reply = send(backend, request, timeout).await?;
+    context.used_tables = vec![table.name.clone()];
     let theirs = match reply {
         RelayResponse::Response(json) => Some(json),
-        RelayResponse::Silence if kind == Kind::Change => {
+        RelayResponse::Silence if is_change => {
             return Err(ApiError::unavailable(format!(
                 "the call is meant for the region {region}, which does not answer: a change may or may not have \
                  happened there; see `dynamo region status`, or sign the call for this region"
@@ -118,9 +118,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
         }
         RelayResponse::Silence => None,
         // That region is away, or has lost the table. Any other refusal is its response.
-        RelayResponse::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. })
-            if kind != Kind::Change =>
-        {
+        RelayResponse::Refusal(ApiError { kind: ErrorKind::Unavailable | ErrorKind::NotFound, .. }) if !is_change => {
             None
         }
         RelayResponse::Refusal(error) => return Err(error),
@@ -129,6 +127,16 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Option<Bytes>> {
         return describe(context, theirs).await.map(Some);
     }
     Ok(theirs.map(Bytes::from))
+}
+
+/// The table with this name, if `region` is one of its other regions.
+async fn table_with_region(context: &Context<'_>, name: &str, region: &str) -> Result<Option<Arc<Table>>> {
+    let table = match context.catalog.cached(name, context.backend.now_ms()) {
+        None if check_name(name, "").is_ok() => context.catalog.read(context.backend, name).await?,
+        cached => cached,
+    };
+    let has_region = |global: &Global| global.others().any(|(other, _)| other == region);
+    Ok(table.filter(|table| table.definition.global.as_ref().is_some_and(has_region)))
 }
 
 /// This cluster's description, with the one setting in it that a relayed call can change.
@@ -144,13 +152,14 @@ async fn describe(context: &mut Context<'_>, theirs: Option<String>) -> Result<B
 /// How long a call waits for another region.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RelayTimeout {
+    /// For [`WAIT_MS`].
     Full,
     /// Only while that region answers the replicator's heartbeats.
-    WhileHeard,
+    WhileReachable,
 }
 
 impl RelayTimeout {
-    async fn lasts(self, backend: &dyn Backend, region: &str) -> Result<bool> {
+    async fn may_wait(self, backend: &dyn Backend, region: &str) -> Result<bool> {
         if self == Self::Full {
             return Ok(true);
         }
@@ -185,7 +194,7 @@ pub(super) async fn send(
     if body.len() > BODY_BYTES_MAX {
         return Err(ApiError::too_large());
     }
-    if !timeout.lasts(backend, region).await? {
+    if !timeout.may_wait(backend, region).await? {
         return Ok(RelayResponse::Silence);
     }
     let relay = Relay {
@@ -199,20 +208,20 @@ pub(super) async fn send(
     };
     mailbox::put(backend, &relay, Condition::Always).await?;
     let reply = wait_for_reply(backend, &relay, timeout).await;
-    // Otherwise the next survey removes it.
+    // If this fails, the next survey removes the record.
     mailbox::delete(backend, &relay).await.ok();
     reply
 }
 
 async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTimeout) -> Result<RelayResponse> {
     let until_ms = backend.now_ms() + WAIT_MS;
-    let mut last_look = Ok(RelayResponse::Silence);
-    while backend.now_ms() < until_ms && timeout.lasts(backend, &relay.region).await? {
+    let mut last_poll = Ok(RelayResponse::Silence);
+    while backend.now_ms() < until_ms && timeout.may_wait(backend, &relay.region).await? {
         backend.sleep(PAUSE_MS).await;
-        last_look = match mailbox::get::<Relay>(backend, &relay.name()).await {
+        last_poll = match mailbox::get::<Relay>(backend, &relay.name()).await {
             Ok(found) => match found.and_then(|(relay, _)| relay.response) {
                 Some(Ok(json)) => return Ok(RelayResponse::Response(json)),
-                Some(Err((name, message))) => return Ok(RelayResponse::Refusal(carried_error(&name, message))),
+                Some(Err((name, message))) => return Ok(RelayResponse::Refusal(from_relayed_error(&name, message))),
                 None => Ok(RelayResponse::Silence),
             },
             // A change is on its way by now, so this error must not say that nothing was changed.
@@ -223,10 +232,11 @@ async fn wait_for_reply(backend: &dyn Backend, relay: &Relay, timeout: RelayTime
             ))),
         };
     }
-    last_look
+    last_poll
 }
 
-fn carried_error(name: &str, message: String) -> ApiError {
+/// The error that another region has returned. One of an unknown type counts as unavailability.
+fn from_relayed_error(name: &str, message: String) -> ApiError {
     use ErrorKind::*;
     let kinds = [Validation, NotFound, TableNotFound, InUse, LimitExceeded, Throttling, AccessDenied];
     let error = kinds.into_iter().map(|kind| ApiError::new(kind, message.clone())).find(|error| error.name() == name);
@@ -246,34 +256,34 @@ pub(super) async fn waiting(backend: &dyn Backend) -> Result<Vec<Relay>> {
     Ok(waiting)
 }
 
-/// Returns whether the caller still waits.
-pub(super) async fn answer(backend: &dyn Backend, relay: Relay) -> Result<bool> {
+/// Stores the response that the replicator has brought. Returns whether the caller still waits.
+pub(super) async fn store_response(backend: &dyn Backend, relay: Relay) -> Result<bool> {
     let Some((_, version)) = mailbox::get::<Relay>(backend, &relay.name()).await? else { return Ok(false) };
     Ok(mailbox::put(backend, &relay, Condition::Version(version)).await?)
 }
 
-/// Makes another region's call here, with rights to its table alone.
+/// Makes another region's call here, with rights to its table alone. The inner error is the call's type and message.
 pub(super) async fn serve(
     api: &Api,
     backend: &dyn Backend,
     Relay { table, operation, body, .. }: Relay,
-    note: &(dyn Fn(String) + Sync),
+    audit: &(dyn Fn(String) + Sync),
 ) -> Result<Result<String, (String, String)>> {
-    let carried = |error: ApiError| (error.name().to_owned(), error.message);
+    let to_relayed_error = |error: ApiError| (error.name().to_owned(), error.message);
     if operation == offer::OPERATION {
-        return Ok(offer::make(&api.database.catalog, backend, &table.0, &body).await.map_err(carried));
+        return Ok(offer::make(&api.database.catalog, backend, &table.0, &body).await.map_err(to_relayed_error));
     }
-    let is_meant = |other: &&Operation| other.name() == operation && is_relayed(**other, body.as_bytes());
-    let Some(&operation) = Operation::ALL.iter().find(is_meant) else { refuse!("a link can't make this call") };
+    let is_requested = |other: &&Operation| other.name() == operation && is_relayed(**other, body.as_bytes());
+    let Some(&operation) = Operation::ALL.iter().find(is_requested) else { refuse!("a link can't make this call") };
     let run = async {
         let found = find(&api.database.catalog, backend, &table).await?;
         let region = super::site(backend).await?.map(|site| site.region).unwrap_or_default();
         if operation.preview(&[]).0 == Kind::Change {
-            note(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
+            audit(format!("{} {} {}", operation.name(), found.name, Operation::summary(body.as_bytes())));
         }
         let rights = &Rights { manage: vec![table.0.clone()], ..Rights::default() };
         let setting = &Setting::of_region(&region);
         api.call(backend, Call { operation, body: body.into(), rights, meter: None, setting }).await.result
     };
-    Ok(run.await.map(|json| text(&json).into_owned()).map_err(carried))
+    Ok(run.await.map(|json| text(&json).into_owned()).map_err(to_relayed_error))
 }

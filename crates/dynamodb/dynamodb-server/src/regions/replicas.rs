@@ -5,8 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dynamo_table_layer::{
     definition::Definition,
-    mailbox,
-    regions::{Global, REGIONS_MAX, Stage, check_region_name, records::Peer},
+    regions::{
+        Global, REGIONS_MAX, Stage, check_region_name,
+        records::{Peer, Site},
+    },
     streams::about_now_ms,
 };
 use serde::{Deserialize, de::IgnoredAny};
@@ -68,12 +70,37 @@ enum Verb {
     Disassociate,
 }
 
+/// One action of `ReplicaUpdates`.
+struct ReplicaRequest {
+    verb: Verb,
+    region: String,
+    /// See [`Global::overrides`].
+    overrides: Map<String, Json>,
+}
+
 /// What an `UpdateTable` wants of a table's regions.
 pub(crate) struct ReplicaRequests {
-    updates: Vec<(Verb, String, Map<String, Json>)>,
+    updates: Vec<ReplicaRequest>,
     is_protected: Option<bool>,
     /// This region's name, once a `Create` is checked.
-    region: String,
+    own_region: Option<String>,
+}
+
+/// Why the links do not allow a new region.
+struct LinkProblem {
+    message: String,
+    /// Whether waiting will not help.
+    is_final: bool,
+}
+
+impl LinkProblem {
+    fn temporary(why: &str, advice: &str) -> Self {
+        Self { message: format!("{why}: nothing was changed; {advice}"), is_final: false }
+    }
+
+    fn permanent(why: &str, advice: &str) -> Self {
+        Self { is_final: true, ..Self::temporary(why, advice) }
+    }
 }
 
 impl ReplicaRequests {
@@ -87,43 +114,34 @@ impl ReplicaRequests {
             "strong consistency across regions is not supported: nothing was changed; leave it out, see \
              docs/operating/REGIONS.md"
         );
+
         let mut updates = Vec::new();
-        for ReplicaUpdate { create, update, delete, disassociate } in
-            input.replica_updates.as_deref().unwrap_or_default()
-        {
-            for (verb, action) in [
-                (Verb::Create, create),
-                (Verb::Update, update),
-                (Verb::Delete, delete),
-                (Verb::Disassociate, disassociate),
-            ] {
-                let Some(action) = action else { continue };
-                let region = required(action.region_name.as_deref(), "replicaUpdates.member.regionName")?;
-                check_region_name(region)
-                    .map_err(|why| ApiError::validation(format!("{INVALID} RegionName: {why}")))?;
-                let mode = action.disassociation_mode.as_deref();
-                one_of(mode, "replicaUpdates.member.disassociationMode", &["WAIT_FOR_REPLICATION"])?;
-                updates.push((verb, region.to_owned(), overrides(action, declared)?));
+        for update in input.replica_updates.as_deref().unwrap_or_default() {
+            let actions = [
+                (Verb::Create, &update.create),
+                (Verb::Update, &update.update),
+                (Verb::Delete, &update.delete),
+                (Verb::Disassociate, &update.disassociate),
+            ];
+            for (verb, action) in actions {
+                if let Some(action) = action {
+                    updates.push(ReplicaRequest::read(verb, action, declared)?);
+                }
             }
         }
         let is_protected = input.disassociation_protection_enabled;
-        let region = String::new();
         if updates.is_empty() && is_protected.is_none() {
             return Ok(None);
         }
-        let members: BTreeMap<String, Option<IgnoredAny>> = parse(body)?;
-        let own = if updates.is_empty() { "DisassociationProtectionEnabled" } else { "ReplicaUpdates" };
-        let harmless =
-            [own, "TableName", "AttributeDefinitions", "MultiRegionConsistency", "GlobalTableWitnessUpdates"];
-        if let Some((other, _)) =
-            members.iter().find(|(name, value)| value.is_some() && !harmless.contains(&name.as_str()))
-        {
-            refuse!("{INVALID} {own} can't be combined with {other:.64}: nothing was changed; make two calls");
-        }
-        if let Some(region) = duplicate(&Vec::from_iter(updates.iter().map(|(_, region, _)| region.as_str()))) {
+
+        check_stands_alone(
+            body,
+            if updates.is_empty() { "DisassociationProtectionEnabled" } else { "ReplicaUpdates" },
+        )?;
+        if let Some(region) = duplicate(&Vec::from_iter(updates.iter().map(|update| update.region.as_str()))) {
             refuse!("{INVALID} Only one replica update per region is allowed: {region}");
         }
-        Ok(Some(ReplicaRequests { updates, is_protected, region }))
+        Ok(Some(ReplicaRequests { updates, is_protected, own_region: None }))
     }
 
     /// Refuses what the links or the other regions would not carry out.
@@ -132,43 +150,29 @@ impl ReplicaRequests {
         if let Some(split) = SplitStatus::of(&table.definition).filter(|split| !split.is_open) {
             refuse!("nothing was changed: {}", split.explain(&table.name));
         }
-        let others = Vec::from_iter(table.definition.global.iter().flat_map(Global::others));
-        let named = |wanted| {
-            self.updates.iter().filter(move |(verb, ..)| *verb == wanted).map(|(_, region, _)| region.as_str())
-        };
-        for region in
-            named(Verb::Delete).filter(|region| others.iter().any(|its| its.0 == *region && its.1.stage == Stage::Open))
-        {
-            check_unprotected(backend, table, region).await?;
-        }
-        let new = Vec::from_iter(named(Verb::Create).filter(|region| others.iter().all(|its| its.0 != *region)));
-        let all = Vec::from_iter(new.iter().copied().chain(others.iter().map(|(region, _)| *region)));
-        for waited_ms in (0..=LINK_MS).step_by(PAUSE_MS as usize).filter(|_| !new.is_empty()) {
-            match check_links(backend, &new, &all).await? {
-                Ok(region) => {
-                    self.region = region;
-                    break;
+
+        let others = BTreeMap::from_iter(table.definition.global.iter().flat_map(Global::others));
+        let mut new = Vec::new();
+        for ReplicaRequest { verb, region, .. } in &self.updates {
+            match (verb, others.get(region.as_str())) {
+                (Verb::Delete, Some(member)) if member.stage == Stage::Open => {
+                    check_unprotected(backend, table, region).await?
                 }
-                Err((why, is_final)) if is_final || waited_ms == LINK_MS => refuse!("{why}"),
-                Err(_) => backend.sleep(PAUSE_MS).await,
+                (Verb::Create, None) => new.push(region.as_str()),
+                _ => {}
             }
+        }
+        if !new.is_empty() {
+            let regions = Vec::from_iter(new.iter().chain(others.keys()).copied());
+            self.own_region = Some(wait_for_links(backend, &new, &regions).await?);
         }
         Ok(())
     }
 
+    /// Edits the definition. The requests have passed their [check](Self::check).
     pub fn apply(&self, definition: &mut Definition, backend: &dyn Backend) -> Result<()> {
-        let is_new = |global: &Global| global.is_alone() && global.region != self.region;
-        if !self.region.is_empty() && definition.global.as_ref().is_none_or(is_new) {
-            let mut first = Global::first(&self.region, backend.random(), backend.losses());
-            // Under a new name, the generations of the partitions still have to rise.
-            if let Some(Global { membership: mut old, .. }) = definition.global.take() {
-                old.members.values_mut().for_each(|member| member.stage = Stage::Left);
-                old.join(&self.region, Stage::Open);
-                first.membership.members = old.members;
-                first.membership.restarts = old.restarts;
-            }
-            definition.global = Some(first);
-            definition.billing.setting_times = None;
+        if let Some(own_region) = &self.own_region {
+            make_global(definition, own_region, backend);
         }
         let Some(global) = &mut definition.global else { return Err(not_found()) };
         if !global.is_filled || global.stage() != Stage::Open {
@@ -176,54 +180,22 @@ impl ReplicaRequests {
                 "the table's replica in this region is being created or removed: nothing was changed; try again later";
             return Err(ApiError::new(ErrorKind::InUse, message));
         }
-        global.is_protected = self.is_protected.unwrap_or(global.is_protected);
-        for (verb, region, overrides) in &self.updates {
-            let stage = global.membership.stage_of(region);
-            let is_own = *region == global.region;
+
+        if let Some(is_protected) = self.is_protected {
+            global.is_protected = is_protected;
+        }
+        for ReplicaRequest { verb, region, overrides } in &self.updates {
             match verb {
-                Verb::Create if stage == Stage::Left => {
-                    ensure!(
-                        global.membership.present().count() < REGIONS_MAX,
-                        "a table has at most {REGIONS_MAX} regions: nothing was changed"
-                    );
-                    ensure!(!self.region.is_empty(), "the regions have just changed: nothing was changed; try again");
-                    global.membership.join(region, Stage::Joining);
-                }
-                Verb::Create if stage > Stage::Open => {
-                    return Err(ApiError::new(
-                        ErrorKind::InUse,
-                        format!("the replica in {region} is being removed: try again later"),
-                    ));
-                }
-                Verb::Create => {
-                    refuse!("Failed to create a replica of the table, because one already exists in {region}")
-                }
-                Verb::Delete if global.failures.remove(region).is_some() => {}
-                _ if stage == Stage::Left => return Err(not_found()),
-                Verb::Update => {}
-                Verb::Delete if is_own => {
-                    refuse!("{region} is this region: nothing was changed; remove its replica with DeleteTable")
-                }
-                // Should it have opened meanwhile, it keeps a separate table.
-                Verb::Delete if stage == Stage::Joining => global.membership.advance(region, Stage::Left),
-                Verb::Delete => global.membership.advance(region, Stage::Deleting),
-                Verb::Disassociate => {
-                    ensure!(
-                        is_own,
-                        "only {region} can disassociate its replica: nothing was changed; send the call there"
-                    );
-                    ensure!(
-                        !global.is_protected,
-                        "the replica is protected against disassociation: nothing was changed; set \
-                         DisassociationProtectionEnabled to false first"
-                    );
-                    global.membership.advance(region, Stage::Detaching);
-                }
+                Verb::Create => self.create(global, region)?,
+                Verb::Update => check_is_member(global, region)?,
+                Verb::Delete => delete(global, region)?,
+                Verb::Disassociate => disassociate(global, region)?,
             }
             if !overrides.is_empty() {
                 global.overrides.entry(region.clone()).or_default().extend(overrides.clone());
             }
         }
+
         // A client that gives a split table another region has decided to keep it.
         if !global.is_alone() {
             definition.billing.replica.split = None;
@@ -231,6 +203,102 @@ impl ReplicaRequests {
         definition.settle_regions(backend);
         Ok(())
     }
+
+    fn create(&self, global: &mut Global, region: &str) -> Result<()> {
+        match global.membership.stage_of(region) {
+            Stage::Left => {}
+            Stage::Deleting | Stage::Detaching => {
+                let message = format!("the replica in {region} is being removed: try again later");
+                return Err(ApiError::new(ErrorKind::InUse, message));
+            }
+            Stage::Joining | Stage::Open => {
+                refuse!("Failed to create a replica of the table, because one already exists in {region}")
+            }
+        }
+        let has_room = global.membership.present().count() < REGIONS_MAX;
+        ensure!(has_room, "a table has at most {REGIONS_MAX} regions: nothing was changed");
+        // The check has found no new region, so it has not looked at the links.
+        ensure!(self.own_region.is_some(), "the regions have just changed: nothing was changed; try again");
+        global.membership.join(region, Stage::Joining);
+        Ok(())
+    }
+}
+
+impl ReplicaRequest {
+    fn read(verb: Verb, action: &ReplicaAction, declared: &Declarations) -> Result<Self> {
+        let region = required(action.region_name.as_deref(), "replicaUpdates.member.regionName")?;
+        check_region_name(region).map_err(|why| ApiError::validation(format!("{INVALID} RegionName: {why}")))?;
+        let mode = action.disassociation_mode.as_deref();
+        one_of(mode, "replicaUpdates.member.disassociationMode", &["WAIT_FOR_REPLICATION"])?;
+        Ok(Self { verb, region: region.to_owned(), overrides: overrides(action, declared)? })
+    }
+}
+
+/// Refuses a call that has other changes besides `parameter`.
+fn check_stands_alone(body: &[u8], parameter: &str) -> Result<()> {
+    let members: BTreeMap<String, Option<IgnoredAny>> = parse(body)?;
+    let harmless =
+        [parameter, "TableName", "AttributeDefinitions", "MultiRegionConsistency", "GlobalTableWitnessUpdates"];
+    for (name, value) in &members {
+        if value.is_some() && !harmless.contains(&name.as_str()) {
+            refuse!("{INVALID} {parameter} can't be combined with {name:.64}: nothing was changed; make two calls");
+        }
+    }
+    Ok(())
+}
+
+/// Gives a table its first membership, or a new one if it is alone and knows this region under another name.
+fn make_global(definition: &mut Definition, own_region: &str, backend: &dyn Backend) {
+    if definition.global.as_ref().is_some_and(|global| !global.is_alone() || global.region == own_region) {
+        return;
+    }
+    let mut first = Global::first(own_region, backend.random(), backend.losses());
+    // Under a new name, the generations of the partitions still have to rise.
+    if let Some(Global { membership: mut old, .. }) = definition.global.take() {
+        for member in old.members.values_mut() {
+            member.stage = Stage::Left;
+        }
+        old.join(own_region, Stage::Open);
+        first.membership.members = old.members;
+        first.membership.restarts = old.restarts;
+    }
+    definition.global = Some(first);
+    definition.billing.setting_times = None;
+}
+
+fn check_is_member(global: &Global, region: &str) -> Result<()> {
+    if global.membership.stage_of(region) == Stage::Left { Err(not_found()) } else { Ok(()) }
+}
+
+fn delete(global: &mut Global, region: &str) -> Result<()> {
+    // Of a region that could not be added, only the note of its failure is left.
+    if global.failures.remove(region).is_some() {
+        return Ok(());
+    }
+    check_is_member(global, region)?;
+    ensure!(
+        region != global.region,
+        "{region} is this region: nothing was changed; remove its replica with DeleteTable"
+    );
+    // A joining region has no writes to send. Should it have opened meanwhile, it keeps a separate table.
+    let is_joining = global.membership.stage_of(region) == Stage::Joining;
+    global.membership.advance(region, if is_joining { Stage::Left } else { Stage::Deleting });
+    Ok(())
+}
+
+fn disassociate(global: &mut Global, region: &str) -> Result<()> {
+    check_is_member(global, region)?;
+    ensure!(
+        region == global.region,
+        "only {region} can disassociate its replica: nothing was changed; send the call there"
+    );
+    ensure!(
+        !global.is_protected,
+        "the replica is protected against disassociation: nothing was changed; set DisassociationProtectionEnabled to \
+         false first"
+    );
+    global.membership.advance(region, Stage::Detaching);
+    Ok(())
 }
 
 fn not_found() -> ApiError {
@@ -241,61 +309,75 @@ fn not_found() -> ApiError {
 
 /// The settings of an action, as a description shows them.
 fn overrides(action: &ReplicaAction, declared: &Declarations) -> Result<Map<String, Json>> {
-    let mut all = Map::new();
+    let mut settings = Map::new();
     check_kms_key(action.kms_key.as_deref(), declared)?;
     if let Some(key) = &action.kms_key {
         check_text(key, "replicaUpdates.member.kMSMasterKeyId", 0..=2048)?;
-        all.insert(KMS_KEY.to_owned(), json!(key));
+        settings.insert(KMS_KEY.to_owned(), json!(key));
     }
     let class = action.table_class_override.as_deref();
     if let Some(class) = one_of(class, "replicaUpdates.member.tableClassOverride", &TABLE_CLASSES)? {
-        all.insert(CLASS.to_owned(), json!({ "TableClass": class }));
+        settings.insert(CLASS.to_owned(), json!({ "TableClass": class }));
     }
-    Ok(all)
+    Ok(settings)
 }
 
-/// This region's name if all links work that the new regions need. Otherwise the reason, and whether it will stay.
-async fn check_links(backend: &dyn Backend, new: &[&str], all: &[&str]) -> Result<Result<String, (String, bool)>> {
-    let refusal =
-        |why: String, advice: &str, is_final| Ok(Err((format!("{why}: nothing was changed; {advice}"), is_final)));
+/// Waits until all links work that the `new` regions need, and returns this region's name. `regions` are all other
+/// regions that the table will have.
+async fn wait_for_links(backend: &dyn Backend, new: &[&str], regions: &[&str]) -> Result<String> {
+    let mut waited_ms = 0;
+    loop {
+        match check_links(backend, new, regions).await? {
+            Ok(own_region) => return Ok(own_region),
+            Err(problem) if problem.is_final || waited_ms >= LINK_MS => refuse!("{}", problem.message),
+            Err(_) => backend.sleep(PAUSE_MS).await,
+        }
+        waited_ms += PAUSE_MS;
+    }
+}
+
+/// One try of [`wait_for_links`].
+async fn check_links(backend: &dyn Backend, new: &[&str], regions: &[&str]) -> Result<Result<String, LinkProblem>> {
     let Some(site) = super::site(backend).await?.filter(|site| site.is_alive(about_now_ms(backend))) else {
+        let why = "a table's replicas need a replicator, and the cluster has none";
         let advice = "set spec.region in its DynamoCluster, or run `dynamo replicate`, see docs/operating/REGIONS.md";
-        return refusal("a table's replicas need a replicator, and the cluster has none".to_owned(), advice, false);
+        return Ok(Err(LinkProblem::temporary(why, advice)));
     };
-    let peers = mailbox::list::<Peer>(backend, "").await?;
-    for region in new {
-        let linked = || Vec::from_iter(site.links.iter().map(|link| link.region.as_str())).join(", ");
-        match site.link(region).map(|link| &link.problem) {
-            None if *region == site.region => {
-                return refusal(format!("{region} is this region"), "name another one", true);
-            }
-            None => {
-                return refusal(
-                    format!("this cluster has no link to {region}"),
-                    &format!("add one, or choose among: {}", linked()),
-                    true,
-                );
-            }
-            Some(Some(why)) => {
-                return refusal(format!("the link to {region} fails ({why})"), "see `dynamo region status`", false);
-            }
-            Some(None) => {}
-        }
-        for (from, to) in
-            all.iter().filter(|other| *other != region).flat_map(|other| [(region, other), (other, region)])
-        {
-            if !peers.iter().any(|(peer, _)| peer.region == *from && peer.links.iter().any(|link| link == to)) {
-                return refusal(
-                    format!("{from} has no link to {to}"),
-                    "link each region of the table with each other one",
-                    false,
-                );
-            }
-        }
-    }
-    Ok(Ok(site.region))
+    let peers = super::peers(backend).await?;
+    let problem =
+        new.iter().find_map(|region| own_link_problem(&site, region).or_else(|| missing_link(&peers, region, regions)));
+    Ok(problem.map_or(Ok(site.region), Err))
 }
 
+/// What is wrong with this region's link to a new one.
+fn own_link_problem(site: &Site, region: &str) -> Option<LinkProblem> {
+    if let Some(link) = site.link(region) {
+        let why = link.problem.as_ref()?;
+        return Some(LinkProblem::temporary(
+            &format!("the link to {region} fails ({why})"),
+            "see `dynamo region status`",
+        ));
+    }
+    if region == site.region {
+        return Some(LinkProblem::permanent(&format!("{region} is this region"), "name another one"));
+    }
+    let linked = Vec::from_iter(site.links.iter().map(|link| link.region.as_str())).join(", ");
+    let advice = format!("add one, or choose among: {linked}");
+    Some(LinkProblem::permanent(&format!("this cluster has no link to {region}"), &advice))
+}
+
+/// The first link that is missing between a new region and the others, in either direction.
+fn missing_link(peers: &[Peer], region: &str, regions: &[&str]) -> Option<LinkProblem> {
+    let has_link =
+        |from: &str, to: &str| peers.iter().any(|peer| peer.region == from && peer.links.iter().any(|link| link == to));
+    let others = regions.iter().copied().filter(|other| *other != region);
+    let (from, to) =
+        others.flat_map(|other| [(region, other), (other, region)]).find(|(from, to)| !has_link(from, to))?;
+    let advice = "link each region of the table with each other one";
+    Some(LinkProblem::temporary(&format!("{from} has no link to {to}"), advice))
+}
+
+/// Refuses the deletion of a replica that is protected in its own region, or that does not answer.
 async fn check_unprotected(backend: &dyn Backend, table: &Arc<Table>, region: &str) -> Result<()> {
     let body = json!({ "TableName": *table.name }).to_string();
     let request = RelayRequest { table, region, operation: Operation::DescribeTable.name(), body: body.as_bytes() };
@@ -323,18 +405,21 @@ pub(crate) fn leave(definition: &mut Definition) -> bool {
     true
 }
 
-/// The status of each region, and of those that could not be added.
+/// The status of each region, and of those that could not be added. This region comes first.
 pub(super) fn statuses(global: &Global) -> impl Iterator<Item = (&str, &'static str)> {
     let others = global.others().map(|(region, member)| match member.stage {
         Stage::Joining => (region, "CREATING"),
         Stage::Open => (region, "ACTIVE"),
         _ => (region, "DELETING"),
     });
-    let own = match global.stage() {
-        _ if global.is_deleting() => "DELETING",
-        _ if !global.is_filled => "CREATING",
-        Stage::Joining | Stage::Open => "ACTIVE",
-        _ => "UPDATING",
+    let own = if global.is_deleting() {
+        "DELETING"
+    } else if !global.is_filled {
+        "CREATING"
+    } else if global.stage() <= Stage::Open {
+        "ACTIVE"
+    } else {
+        "UPDATING"
     };
     let failed = global.failures.keys().map(|region| (region.as_str(), "CREATION_FAILED"));
     [(global.region.as_str(), own)].into_iter().chain(others).chain(failed)
@@ -343,16 +428,23 @@ pub(super) fn statuses(global: &Global) -> impl Iterator<Item = (&str, &'static 
 /// Adds to the description of a table with other regions. `Replicas` leaves out the region that the call is meant for.
 pub(crate) fn describe(table: &Table, context: &Context<'_>, description: &mut Json) {
     let call = &context.call;
-    let Some(global) = table.definition.global.as_ref().filter(|_| !table.definition.deleting) else { return };
+    let Some(global) = &table.definition.global else { return };
+    if table.definition.deleting {
+        return;
+    }
     let may_mean_other = call.setting.may_relay && call.operation == Operation::DescribeTable;
-    let other = global.others().map(|(region, _)| region).find(|its| may_mean_other && *its == call.setting.region);
-    let meant = other.unwrap_or(&global.region);
-    if let Some((_, status)) = statuses(global).next().filter(|(_, status)| *status != "ACTIVE") {
+    let means_other = may_mean_other && global.others().any(|(region, _)| region == call.setting.region);
+    let addressed = if means_other { call.setting.region } else { &global.region };
+
+    if let Some((_, status)) = statuses(global).next()
+        && status != "ACTIVE"
+    {
         description["TableStatus"] = status.into();
     }
     if let Some(split) = SplitStatus::of(&table.definition) {
         description["SplitDescription"] = split.explain(&table.name).into();
     }
+
     let replica = |(region, status): (&str, &str)| {
         let mut settings = global.overrides.get(region).cloned().unwrap_or_default();
         // An earlier release has also stored throughputs and keys, which have no effect.
@@ -366,7 +458,7 @@ pub(crate) fn describe(table: &Table, context: &Context<'_>, description: &mut J
         }
         replica
     };
-    let replicas = Vec::from_iter(statuses(global).filter(|(region, _)| *region != meant).map(replica));
+    let replicas = Vec::from_iter(statuses(global).filter(|(region, _)| *region != addressed).map(replica));
     if !replicas.is_empty() {
         description["GlobalTableVersion"] = "2019.11.21".into();
         description["DisassociationProtectionEnabled"] = global.is_protected.into();

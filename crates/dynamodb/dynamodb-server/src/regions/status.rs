@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Backend, Database, definition::Table, error::Result};
 
-/// For so long the status names the settings that a rebuilt table lacks.
+/// For so long after a table was rebuilt, the status names the safeguards that it lacks.
 const REBUILT_MS: u64 = 7 * 24 * 3600 * 1000;
 
 /// What a cluster knows about its regions.
@@ -107,25 +107,26 @@ impl TableRegions {
 
     fn of(table: &Table, peers: &[Peer], losses: u64, now_ms: u64) -> Option<Self> {
         let definition = &table.definition;
-        let global = definition.global.as_ref().filter(|_| !definition.deleting)?;
+        if definition.deleting {
+            return None;
+        }
+        let global = definition.global.as_ref()?;
         let split = SplitStatus::of(definition);
         let former = Vec::from_iter(definition.billing.replica.former.iter().map(|former| former.id));
         if global.is_alone() && global.failures.is_empty() && split.is_none() && former.is_empty() {
             return None;
         }
-        let under = (global.membership.id, global.membership.generation().hash);
+
+        let report_key = (global.membership.id, global.membership.generation().hash);
         let mut received = BTreeMap::new();
         let mut received_percent = BTreeMap::new();
         for (region, _) in global.others() {
             let peer = peers.iter().find(|peer| peer.region == region);
             received.insert(region.to_owned(), Completeness::of(global, peer, losses, now_ms));
-            let percent = peer.and_then(|peer| peer.progress(under)?.copied_percent);
-            received_percent.extend(percent.map(|percent| (region.to_owned(), percent)));
+            if let Some(percent) = peer.and_then(|peer| peer.progress(report_key)?.copied_percent) {
+                received_percent.insert(region.to_owned(), percent);
+            }
         }
-        let is_rebuilt = definition.billing.replica.is_rebuilt && now_ms < definition.created_ms + REBUILT_MS;
-        let safeguards =
-            [("recovery", definition.recovery_days.is_some()), ("deletion protection", definition.deletion_protection)];
-        let lacks = safeguards.into_iter().filter(|(_, is_on)| is_rebuilt && !is_on).map(|(name, _)| name.to_owned());
         let regions = super::replicas::statuses(global).map(|(region, status)| (region.to_owned(), status.to_owned()));
         Some(Self {
             name: table.name.to_string(),
@@ -136,9 +137,23 @@ impl TableRegions {
             received_percent,
             split,
             former,
-            lacks: lacks.collect(),
+            lacks: missing_safeguards(definition, now_ms),
         })
     }
+}
+
+/// See [`TableRegions::lacks`].
+fn missing_safeguards(definition: &Definition, now_ms: u64) -> Vec<String> {
+    let mut missing = Vec::new();
+    if definition.billing.replica.is_rebuilt && now_ms < definition.created_ms + REBUILT_MS {
+        if definition.recovery_days.is_none() {
+            missing.push("recovery".to_owned());
+        }
+        if !definition.deletion_protection {
+            missing.push("deletion protection".to_owned());
+        }
+    }
+    missing
 }
 
 /// Reads the status.

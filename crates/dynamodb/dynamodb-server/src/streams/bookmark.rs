@@ -92,9 +92,11 @@ impl Bookmark {
         !self.shards.is_empty() && self.shards.values().all(|cursor| *cursor != ShardCursor::At(Start::Now))
     }
 
-    /// Moves the place in a shard, unless the stream no longer lists that shard.
+    /// Moves the cursor of a shard, unless the stream no longer lists that shard.
     pub fn advance(&mut self, shard: &str, cursor: ShardCursor) {
-        self.shards.get_mut(shard).into_iter().for_each(|known| *known = cursor.clone());
+        if let Some(known) = self.shards.get_mut(shard) {
+            *known = cursor;
+        }
     }
 
     /// Whether the reader has read this whole shard.
@@ -102,10 +104,10 @@ impl Bookmark {
         self.shards.get(shard) == Some(&ShardCursor::Done)
     }
 
-    /// Whether it lies at a watermark or behind it, in all shards.
+    /// Whether it lies at a watermark or after it, in all shards.
     pub fn has_reached(&self, watermark: &Watermark) -> bool {
         let is_passed = |(id, cursor): (&String, &ShardCursor)| {
-            shard_number(id).is_some_and(|its| cursor.share() >= watermark.share_of(its))
+            shard_number(id).is_some_and(|number| cursor.share() >= watermark.share_of(number))
         };
         // A listing that has a shard also has all earlier ones, unless they are trimmed.
         let knows_all = self.shards.keys().any(|id| shard_number(id) >= Some(watermark.last_shard()));
@@ -113,7 +115,7 @@ impl Bookmark {
     }
 
     /// Moves it forward to a watermark of its stream. Give the same shards to [`Bookmark::on_shards`] next. Returns
-    /// whether a shard is gone that may have had unread records behind the watermark.
+    /// whether a shard is gone that may have had unread records after the watermark.
     pub fn skip_to(&mut self, watermark: &Watermark, listed: &[Json]) -> bool {
         if !watermark.is_in(&self.stream) || self.has_reached(watermark) {
             return false;
@@ -137,7 +139,8 @@ impl Bookmark {
     /// The unfinished shards whose parents are finished.
     pub fn ready<'a>(&'a self, parents: &'a Parents) -> impl Iterator<Item = (&'a String, &'a ShardCursor)> {
         let is_done = |shard: &String| self.shards.get(shard).is_none_or(|cursor| *cursor == ShardCursor::Done);
-        let may_begin = move |shard: &String| parents.get(shard).is_some_and(|its| its.as_ref().is_none_or(is_done));
+        let may_begin =
+            move |shard: &String| parents.get(shard).is_some_and(|parent| parent.as_ref().is_none_or(is_done));
         self.shards.iter().filter(move |(shard, _)| !is_done(shard) && may_begin(shard))
     }
 
@@ -149,6 +152,7 @@ impl Bookmark {
         let parents = Parents::from_iter(listed.iter().map(|shard| (id(shard), text(&shard["ParentShardId"]))));
         let known = std::mem::take(&mut self.shards);
         let mut has_missed = known.iter().any(|(id, cursor)| cursor.is_begun() && !parents.contains_key(id));
+
         for shard in listed {
             let id = id(shard);
             let is_closed = !shard["SequenceNumberRange"]["EndingSequenceNumber"].is_null();
@@ -157,11 +161,13 @@ impl Bookmark {
             let cursor = match known.get(&id) {
                 // The parent's records are older, and they were not trimmed.
                 Some(ShardCursor::At(Start::Oldest)) if is_parent_begun => ShardCursor::start_of(shard),
-                Some(place) => place.clone(),
+                Some(cursor) => cursor.clone(),
                 None if known.is_empty() && start == Start::Now && is_closed => ShardCursor::Done,
                 None if known.is_empty() => ShardCursor::At(start),
                 None => {
-                    has_missed |= parent.is_some_and(|its| !known.contains_key(its) && !parents.contains_key(its));
+                    // A parent that this reader has never seen was trimmed with all its records.
+                    has_missed |=
+                        parent.is_some_and(|parent| !known.contains_key(parent) && !parents.contains_key(parent));
                     ShardCursor::start_of(shard)
                 }
             };

@@ -1,6 +1,6 @@
 //! `ListStreams` and `DescribeStream`. Both read the newest state.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_admission::Access;
@@ -15,6 +15,7 @@ use super::{
     names::{self, Sequence, shard_id},
 };
 use crate::{
+    Backend,
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Result},
@@ -29,14 +30,18 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
     let limit = limit(input)?;
     let only = input.table_name.as_deref().map(|name| table_name(Some(name))).transpose()?;
     let start = input.exclusive_start_stream_arn.as_deref().map(names::parse_arn).transpose()?;
-    only.iter().try_for_each(|name| context.check(Access::Describe, name))?;
-    let (all, has_table) = all_streams(context, only).await?;
-    if let Some(name) = only.filter(|_| !has_table && all.is_empty()) {
-        return Err(ApiError::new(
-            ErrorKind::NotFound,
-            format!("Requested resource not found: Table: {name} not found"),
-        ));
+    if let Some(name) = only {
+        context.check_access(Access::Describe, name)?;
     }
+    let (all, has_table) = all_streams(context, only).await?;
+    if let Some(name) = only
+        && !has_table
+        && all.is_empty()
+    {
+        let message = format!("Requested resource not found: Table: {name} not found");
+        return Err(ApiError::new(ErrorKind::NotFound, message));
+    }
+
     let mut shown = all.iter().filter(|(table, created_ms)| {
         context.call.rights.allow(Access::Describe, table) && start < Some((table.as_str(), Some(*created_ms)))
     });
@@ -57,23 +62,13 @@ pub(super) async fn list(context: &mut Context<'_>, input: &Input) -> Result<Byt
 async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTreeSet<(String, u64)>, bool)> {
     let backend = context.backend;
     let mut all = BTreeSet::new();
-    let mut tables = Vec::new();
     if !backend.are_tables_active().await? {
         return Ok((all, false));
     }
-    if let Some(name) = only {
-        tables.extend(context.catalog.read(backend, name).await?);
-    }
-    let mut after = String::new();
-    let mut has_more = only.is_none();
-    while has_more {
-        let (entries, end) = catalog::entries(backend, &after).await?;
-        for (name, entry) in entries {
-            tables.extend(Table::open(&name, &entry).ok());
-            after = name;
-        }
-        has_more = !end;
-    }
+    let tables = match only {
+        Some(name) => Vec::from_iter(context.catalog.read(backend, name).await?),
+        None => all_tables(backend).await?,
+    };
     for table in &tables {
         all.extend(table.definition.streams.iter().map(|stream| (table.name.to_string(), stream.created_ms)));
     }
@@ -85,20 +80,43 @@ async fn all_streams(context: &Context<'_>, only: Option<&str>) -> Result<(BTree
     Ok((all, !tables.is_empty()))
 }
 
+/// All tables whose definitions this release understands.
+async fn all_tables(backend: &dyn Backend) -> Result<Vec<Arc<Table>>> {
+    let mut tables = Vec::new();
+    let mut after = String::new();
+    loop {
+        let (entries, is_last_page) = catalog::entries(backend, &after).await?;
+        for (name, entry) in entries {
+            if let Ok(table) = Table::open(&name, &entry) {
+                tables.push(table);
+            }
+            after = name;
+        }
+        if is_last_page {
+            return Ok(tables);
+        }
+    }
+}
+
+/// The shard whose children the call asks for.
+fn parent_filter(input: &Input) -> Result<Option<String>> {
+    let Some(filter) = &input.shard_filter else { return Ok(None) };
+    let kind = one_of(filter.r#type.as_deref(), "shardFilter.type", &["CHILD_SHARDS"])?;
+    required(kind, "shardFilter.type")?;
+    required(filter.shard_id.clone(), "shardFilter.shardId").map(Some)
+}
+
 pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
     let arn = required(input.stream_arn.as_deref(), "streamArn")?;
     let limit = limit(input)?;
-    let parent = input.shard_filter.as_ref().map(|filter| {
-        required(one_of(filter.r#type.as_deref(), "shardFilter.type", &["CHILD_SHARDS"])?, "shardFilter.type")?;
-        required(filter.shard_id.clone(), "shardFilter.shardId")
-    });
-    let parent = parent.transpose()?;
+    let parent = parent_filter(input)?;
+
     let ended::Readable { table, keys, stream } = find(context, arn, Access::Describe, true).await?;
     let mut shown = stream.shards.iter().filter(|shard| {
         let is_child = parent.is_none() || shard.parent.map(shard_id) == parent;
         is_child && input.exclusive_start_shard_id < Some(shard_id(shard.name))
     });
-    let shards = Vec::from_iter(shown.by_ref().take(limit).map(shard));
+    let shards = Vec::from_iter(shown.by_ref().take(limit).map(describe_shard));
     let key = |((name, _), role): (&(String, String), &str)| json!({ "AttributeName": name, "KeyType": role });
     let status = match stream.phase {
         Phase::Enabling => "ENABLING",
@@ -119,8 +137,9 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
     if shown.next().is_some() {
         description["LastEvaluatedShardId"] = shards[limit - 1]["ShardId"].clone();
     }
+
     if input.return_watermark == Some(true) {
-        context.check(Access::Read, &table)?;
+        context.check_access(Access::Read, &table)?;
         if let Some(ends) = watermark(context.catalog, context.backend, &table, stream.id).await? {
             let sequence = |(name, position): (ShardName, u64)| Sequence { shard: name.number, position };
             let ends = ends.into_iter().map(sequence).collect();
@@ -130,7 +149,7 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
     Ok(json!({ "StreamDescription": description }).to_string().into())
 }
 
-fn shard(shard: &Shard) -> Json {
+fn describe_shard(shard: &Shard) -> Json {
     let sequence = |position| Sequence { shard: shard.name.number, position }.to_string();
     let range = json!({ "StartingSequenceNumber": sequence(0) });
     let mut description = json!({ "ShardId": shard_id(shard.name), "SequenceNumberRange": range });

@@ -33,17 +33,26 @@ pub struct Follower {
     readers: BTreeMap<String, ShardReader>,
     /// The shards that this round has still to read.
     round: VecDeque<String>,
+    /// Whether the last round has got anything. Otherwise the caller pauses before the next one.
     has_progressed: bool,
 }
 
 impl Follower {
     /// `start` counts only if the bookmark is new.
     pub fn new(bookmark: Bookmark, start: Start) -> Self {
-        let (parents, is_disabled, readers, round) = Default::default();
-        Self { bookmark, start, listing: Some(Vec::new()), parents, is_disabled, readers, round, has_progressed: true }
+        Self {
+            bookmark,
+            start,
+            listing: Some(Vec::new()),
+            parents: Parents::new(),
+            is_disabled: false,
+            readers: BTreeMap::new(),
+            round: VecDeque::new(),
+            has_progressed: true,
+        }
     }
 
-    /// It lies behind all records that [`Follower::on_response`] has returned.
+    /// It lies after all records that [`Follower::on_response`] has returned.
     pub fn bookmark(&self) -> &Bookmark {
         &self.bookmark
     }
@@ -53,22 +62,19 @@ impl Follower {
         let Bookmark { table, stream, .. } = &self.bookmark;
         if let Some(listed) = &self.listing {
             let last = |name: &str| listed.last().map(|value| value[name].clone());
-            return match stream.is_empty() {
-                true => NextStep::Call(
-                    Operation::ListStreams,
-                    json!({ "TableName": table, "ExclusiveStartStreamArn": last("StreamArn") }),
-                ),
-                false => NextStep::Call(
-                    Operation::DescribeStream,
-                    json!({ "StreamArn": stream, "ExclusiveStartShardId": last("ShardId") }),
-                ),
-            };
+            if stream.is_empty() {
+                let call = json!({ "TableName": table, "ExclusiveStartStreamArn": last("StreamArn") });
+                return NextStep::Call(Operation::ListStreams, call);
+            }
+            let call = json!({ "StreamArn": stream, "ExclusiveStartShardId": last("ShardId") });
+            return NextStep::Call(Operation::DescribeStream, call);
         }
         let Some(shard) = self.round.front() else { return self.begin_round() };
         let (operation, call) = self.readers[shard].call(stream, shard);
         NextStep::Call(operation, call)
     }
 
+    /// A round reads one page of each shard that is ready.
     fn begin_round(&mut self) -> NextStep {
         for (shard, cursor) in self.bookmark.ready(&self.parents) {
             self.readers.entry(shard.clone()).or_insert_with(|| ShardReader { cursor: cursor.clone(), iterator: None });
@@ -77,7 +83,10 @@ impl Follower {
         if self.round.is_empty() && self.is_disabled {
             return NextStep::End;
         }
-        self.listing = self.round.is_empty().then(Vec::new);
+        if self.round.is_empty() {
+            // No shard is ready, so the stream must have new ones.
+            self.listing = Some(Vec::new());
+        }
         if std::mem::take(&mut self.has_progressed) { self.next_step() } else { NextStep::Pause }
     }
 
@@ -101,8 +110,12 @@ impl Follower {
         listed.extend(list(&mut description["Shards"]));
         if description["LastEvaluatedShardId"].is_null() {
             let listed = self.listing.take().unwrap_or_default();
+            // The bookmark stays as it is if records were missed.
             let mut bookmark = self.bookmark.clone();
-            let (parents, false) = bookmark.on_shards(&listed, self.start) else { return Err(StreamProblem::Missed) };
+            let (parents, has_missed) = bookmark.on_shards(&listed, self.start);
+            if has_missed {
+                return Err(StreamProblem::Missed);
+            }
             self.readers.retain(|shard, _| parents.contains_key(shard));
             self.bookmark = bookmark;
             self.parents = parents;
@@ -120,6 +133,7 @@ impl Follower {
         self.bookmark.advance(&shard, reader.cursor.clone());
         self.round.pop_front();
         if reader.cursor == ShardCursor::Done {
+            // The next listing has the shard's children.
             self.readers.remove(&shard);
             self.listing = Some(Vec::new());
         }

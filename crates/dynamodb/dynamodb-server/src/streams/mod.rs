@@ -65,12 +65,17 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
 /// The stream with this ARN. See [`ended::find`].
 pub(crate) async fn find(context: &mut Context<'_>, arn: &str, access: Access, is_newest: bool) -> Result<Readable> {
     let (table, created_ms) = names::parse_arn(arn)?;
-    context.check(access, table)?;
+    context.check_access(access, table)?;
     let found = match created_ms {
         Some(created_ms) => ended::find(context.catalog, context.backend, (table, created_ms), is_newest).await?,
         None => None,
     };
-    let missing =
-        || ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Stream: {arn} not found"));
-    found.ok_or_else(missing).inspect(|_| context.used = vec![table.into()])
+    let Some(found) = found else {
+        return Err(ApiError::new(
+            ErrorKind::NotFound,
+            format!("Requested resource not found: Stream: {arn} not found"),
+        ));
+    };
+    context.used_tables = vec![table.into()];
+    Ok(found)
 }

@@ -84,7 +84,7 @@ impl std::fmt::Display for Sequence {
 /// An iterator is `ARN|SEQUENCE|KIND|TIME|CHECKSUM`. It gives no rights, so the checksum needs no secret.
 pub(super) struct ShardIterator<'a> {
     pub arn: &'a str,
-    /// Reading goes on behind this record.
+    /// Reading goes on after this record.
     pub after: Sequence,
     /// Whether it passes over trimmed records.
     pub is_horizon: bool,

@@ -1,4 +1,6 @@
 //! `GetShardIterator` and `GetRecords`.
+//!
+//! An iterator names a position in a shard, and no node stores anything about it. So any node can serve the next call.
 
 use bytes::Bytes;
 use dynamo_admission::Access;
@@ -22,6 +24,7 @@ use crate::{
     value::{Document, JsonWriter, Type, Value, write_bytes},
 };
 
+/// As on AWS, an iterator expires after this time.
 const ITERATOR_MS: u64 = 15 * 60 * 1000;
 /// How long a new iterator waits for the changes that are still in the table's logs. Then it goes on without
 /// them, because a reader that gets too much is better off than one that can't begin.
@@ -29,7 +32,8 @@ const CATCH_UP_MS: u64 = 4000;
 /// How far a client's clock may be ahead, so that its "now" is not refused.
 const CLOCK_AHEAD_MS: u64 = 10_000;
 const PAGE_BYTES: u32 = 1 << 20;
-const KINDS: [&str; 5] = ["AFTER_SEQUENCE_NUMBER", "LATEST", "AT_SEQUENCE_NUMBER", "TRIM_HORIZON", "AT_TIMESTAMP"];
+const ITERATOR_TYPES: [&str; 5] =
+    ["AFTER_SEQUENCE_NUMBER", "LATEST", "AT_SEQUENCE_NUMBER", "TRIM_HORIZON", "AT_TIMESTAMP"];
 
 fn trimmed() -> ApiError {
     let message = "the records at this position were deleted because of their age: nothing was read; go on with an \
@@ -37,19 +41,20 @@ fn trimmed() -> ApiError {
     ApiError::new(ErrorKind::Trimmed, message)
 }
 
-/// A stream, and the shard that `is_meant` picks. The node's cache may not know a new shard yet.
+/// A stream, and the shard that `is_wanted` picks. The node's cache may not know a new shard yet.
 async fn find_shard(
     context: &mut Context<'_>,
     arn: &str,
-    is_meant: &(dyn Fn(&Shard) -> bool + Sync),
+    is_wanted: &(dyn Fn(&Shard) -> bool + Sync),
     mut is_newest: bool,
 ) -> Result<(Readable, Option<Shard>)> {
     loop {
         let found = find(context, arn, Access::Read, is_newest).await?;
-        let shard = found.stream.shards.iter().find(|shard| is_meant(shard)).cloned();
-        if shard.is_some() || std::mem::replace(&mut is_newest, true) {
+        let shard = found.stream.shards.iter().find(|shard| is_wanted(shard)).cloned();
+        if shard.is_some() || is_newest {
             return Ok((found, shard));
         }
+        is_newest = true;
     }
 }
 
@@ -58,12 +63,15 @@ async fn state_of(context: &Context<'_>, found: &Readable, shard: &Shard, catche
     let backend = context.backend;
     let stream = &found.stream;
     let state = shards::state(backend, stream, shard).await?.ok_or_else(trimmed)?;
-    let wait_ms = context.delivery_ms.or(catches_up.then_some(CATCH_UP_MS)).filter(|_| !state.is_closed);
-    let Some((wait_ms, table)) =
-        wait_ms.and_then(|ms| Some((ms, context.catalog.cached(&found.table, backend.now_ms())?)))
-    else {
+    if state.is_closed {
         return Ok(state);
+    }
+    let wait_ms = match context.delivery_ms {
+        Some(wait_ms) => wait_ms,
+        None if catches_up => CATCH_UP_MS,
+        None => return Ok(state),
     };
+    let Some(table) = context.catalog.cached(&found.table, backend.now_ms()) else { return Ok(state) };
     catch_up_shard(backend, &table, (stream, shard, &state), wait_ms).await;
     shards::state(backend, stream, shard).await?.ok_or_else(trimmed)
 }
@@ -83,15 +91,17 @@ fn checked_time_us(seconds: f64, state: &ShardState, now_ms: u64) -> Result<u64>
 pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result<Bytes> {
     let arn = required(input.stream_arn.as_deref(), "streamArn")?;
     let id = required(input.shard_id.as_deref(), "shardId")?;
-    let kind =
-        required(one_of(input.shard_iterator_type.as_deref(), "shardIteratorType", &KINDS)?, "shardIteratorType")?;
+    let kind = one_of(input.shard_iterator_type.as_deref(), "shardIteratorType", &ITERATOR_TYPES)?;
+    let kind = required(kind, "shardIteratorType")?;
     let (found, shard) = find_shard(context, arn, &|shard| shard_id(shard.name) == id, false).await?;
     let Some(shard) = shard else {
         return Err(ApiError::new(ErrorKind::NotFound, "Requested resource not found: Shard does not exist"));
     };
+
     let stream = &found.stream;
     let is_by_time = matches!(kind, "LATEST" | "AT_TIMESTAMP");
     let state = state_of(context, &found, &shard, is_by_time).await?;
+    // The iterator reads on after this position.
     let position = match (kind, input.sequence_number.as_deref(), input.timestamp) {
         ("TRIM_HORIZON", None, None) => state.trimmed,
         ("LATEST", None, None) => state.last,
@@ -105,7 +115,7 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
             let Some(Sequence { position, .. }) = known else {
                 refuse!("Invalid SequenceNumber for the shard {id}: it has no record with the number {text:.64}");
             };
-            position.saturating_sub(u64::from(kind == "AT_SEQUENCE_NUMBER"))
+            if kind == "AT_SEQUENCE_NUMBER" { position.saturating_sub(1) } else { position }
         }
         _ => refuse!(
             "the ShardIteratorType {kind} does not fit the other parameters: AT_SEQUENCE_NUMBER and \
@@ -115,6 +125,7 @@ pub(super) async fn iterator(context: &mut Context<'_>, input: &Input) -> Result
     if position < state.trimmed {
         return Err(trimmed());
     }
+
     let after = Sequence { shard: shard.name.number, position };
     let issued_ms = about_now_ms(context.backend);
     let iterator = ShardIterator { arn, after, is_horizon: kind == "TRIM_HORIZON", issued_ms };
@@ -128,9 +139,10 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
     let items = within(input.limit, "limit", 1..=1000)?.unwrap_or(1000) as u32;
     let text = required(input.shard_iterator.as_deref(), "shardIterator")?;
     let Some(iterator) = ShardIterator::parse(text) else { refuse!("{INVALID}") };
+
     let Sequence { shard: number, mut position } = iterator.after;
-    let is_meant = |shard: &Shard| shard.name.number == number;
-    let (found, shard) = find_shard(context, iterator.arn, &is_meant, false).await?;
+    let is_wanted = |shard: &Shard| shard.name.number == number;
+    let (found, shard) = find_shard(context, iterator.arn, &is_wanted, false).await?;
     ensure!(iterator.seal(found.stream.id) == text, "{INVALID}");
     if let Some(table) = context.catalog.cached(&found.table, context.backend.now_ms()) {
         context.note_access(&table, Access::Read);
@@ -140,6 +152,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
         let message = "the iterator is older than 15 minutes: nothing was read; get a new one with GetShardIterator";
         return Err(ApiError::new(ErrorKind::ExpiredIterator, message));
     }
+
     let mut shard = shard.ok_or_else(trimmed)?;
     let state = state_of(context, &found, &shard, false).await?;
     if iterator.is_horizon {
@@ -157,9 +170,11 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
         write_record(&found, context.call.setting.region, Sequence { shard: number, position }, record, &mut json)?;
     }
     json.close(b']');
-    // A reader hears of the end only when the catalog lists the children.
+
+    // A reader learns of the end only when the catalog lists the children.
     if state.is_closed && position >= state.last && shard.end.is_none() {
-        shard = find_shard(context, iterator.arn, &is_meant, true).await?.1.unwrap_or(shard);
+        let (_, newest) = find_shard(context, iterator.arn, &is_wanted, true).await?;
+        shard = newest.unwrap_or(shard);
     }
     // After a loss of disks a shard may never reach its listed end. Its reader must still come to that of the stream.
     if shard.end.is_none_or(|end| position < end.last.min(state.last)) {
@@ -173,6 +188,7 @@ pub(super) async fn get(context: &mut Context<'_>, input: &Input) -> Result<Byte
 /// The key of a record as an item.
 fn key_of(found: &Readable, record: &Record) -> Result<Document> {
     let mut parts = Vec::from_iter(found.keys.iter().zip([&record.key.partition_key, &record.key.sort_key]));
+    // A document's attributes are sorted by name.
     parts.sort();
     let mut out = Document::begin(64);
     for ((name, kind), payload) in parts {
@@ -182,8 +198,16 @@ fn key_of(found: &Readable, record: &Record) -> Result<Document> {
     Document::finish(out)
 }
 
-fn write_record(found: &Readable, region: &str, at: Sequence, record: Record, json: &mut JsonWriter) -> Result<()> {
-    let id = format!("{:014x}{:06x}{:012x}", found.stream.id << 8 >> 8, at.shard, at.position);
+fn write_record(
+    found: &Readable,
+    region: &str,
+    sequence: Sequence,
+    record: Record,
+    json: &mut JsonWriter,
+) -> Result<()> {
+    // The id has 32 digits, so the stream's number loses its first byte.
+    let stream_number = found.stream.id & (u64::MAX >> 8);
+    let id = format!("{stream_number:014x}{:06x}{:012x}", sequence.shard, sequence.position);
     let name = match record.event {
         Event::Insert => "INSERT",
         Event::Modify => "MODIFY",
@@ -196,6 +220,7 @@ fn write_record(found: &Readable, region: &str, at: Sequence, record: Record, js
         json.key("userIdentity").open(b'{').key("PrincipalId").string(b"dynamodb.amazonaws.com");
         json.key("Type").string(b"Service").close(b'}');
     }
+
     let key = key_of(found, &record)?;
     json.key("dynamodb").open(b'{').key("ApproximateCreationDateTime").plain(&(record.time_us / 1_000_000));
     json.key("Keys").document(&key);
@@ -206,7 +231,7 @@ fn write_record(found: &Readable, region: &str, at: Sequence, record: Record, js
             size += image.size();
         }
     }
-    json.key("SequenceNumber").string(at.to_string().as_bytes()).key("SizeBytes").plain(&size);
+    json.key("SequenceNumber").string(sequence.to_string().as_bytes()).key("SizeBytes").plain(&size);
     json.key("StreamViewType").string(view_name(found.stream.view).as_bytes()).close(b'}').close(b'}');
     Ok(())
 }

@@ -22,9 +22,9 @@ pub enum StreamProblem {
 /// The reader of one shard.
 #[derive(Debug, Clone)]
 pub struct ShardReader {
-    /// It lies behind all records that [`ShardReader::on_response`] has returned.
+    /// It lies after all records that [`ShardReader::on_response`] has returned.
     pub cursor: ShardCursor,
-    /// The iterator for that place, if it has one.
+    /// The iterator for that position, if it has one.
     pub iterator: Option<String>,
 }
 
@@ -41,7 +41,9 @@ impl ShardReader {
             ShardCursor::At(Start::Now) | ShardCursor::Done => ("LATEST", None),
         };
         let mut call = json!({ "StreamArn": stream, "ShardId": shard, "ShardIteratorType": kind });
-        number.into_iter().for_each(|number| call["SequenceNumber"] = number.as_str().into());
+        if let Some(number) = number {
+            call["SequenceNumber"] = number.as_str().into();
+        }
         (Operation::GetShardIterator, call)
     }
 
@@ -64,15 +66,18 @@ impl ShardReader {
         let text = |value: &Json| value.as_str().map(str::to_owned);
         self.iterator = text(&reply["NextShardIterator"]).or_else(|| text(&reply["ShardIterator"]));
         let records = reply["Records"].as_array_mut().map(std::mem::take).unwrap_or_default();
-        // Our iterators name their place, also before the first record.
-        let own = self.iterator.as_deref().and_then(ShardIterator::parse).filter(|iterator| !iterator.is_horizon);
-        let last = own
-            .map(|iterator| iterator.after.to_string())
-            .or_else(|| text(&records.last()?["dynamodb"]["SequenceNumber"]));
-        match last {
-            _ if self.iterator.is_none() => self.cursor = ShardCursor::Done,
-            Some(number) => self.cursor = ShardCursor::After(number),
-            None => {}
+        let Some(iterator) = &self.iterator else {
+            self.cursor = ShardCursor::Done;
+            return Ok(records);
+        };
+
+        // Our iterators name their position, also before the first record.
+        let last_number = match ShardIterator::parse(iterator) {
+            Some(ours) if !ours.is_horizon => Some(ours.after.to_string()),
+            _ => records.last().and_then(|record| text(&record["dynamodb"]["SequenceNumber"])),
+        };
+        if let Some(number) = last_number {
+            self.cursor = ShardCursor::After(number);
         }
         Ok(records)
     }

@@ -1,4 +1,4 @@
-//! A place in all shards of one of our streams. `DescribeStream` gives one for the parameter `ReturnWatermark`.
+//! A position in all shards of one of our streams. `DescribeStream` gives one for the parameter `ReturnWatermark`.
 
 use std::{fmt, str::FromStr};
 
@@ -30,12 +30,12 @@ impl Watermark {
         &self.label
     }
 
-    /// Whether it is a place in the stream with this ARN.
+    /// Whether it belongs to the stream with this ARN.
     pub fn is_in(&self, stream: &str) -> bool {
         stream.rsplit('/').next() == Some(&self.label)
     }
 
-    /// Whether it lies at another watermark, or behind it.
+    /// Whether it lies at another watermark, or after it.
     pub fn covers(&self, other: &Self) -> bool {
         let is_passed = |end: &Sequence| self.share_of(end.shard) >= Share::UpTo(end.position);
         let was_open = |end: &Sequence| other.share_of(end.shard) != Share::All;
@@ -75,6 +75,6 @@ impl FromStr for Watermark {
         let (label, ends) = text.trim().split_once('/').ok_or(EXPECTED)?;
         let ends: Vec<Sequence> = ends.split(',').map(end).collect::<Option<_>>().ok_or(EXPECTED)?;
         let is_valid = parse_label(label).is_some() && ends.is_sorted_by(|one, next| one.shard < next.shard);
-        is_valid.then(|| Self { label: label.to_owned(), ends }).ok_or(EXPECTED)
+        if is_valid { Ok(Self { label: label.to_owned(), ends }) } else { Err(EXPECTED) }
     }
 }

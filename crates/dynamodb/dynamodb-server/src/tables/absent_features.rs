@@ -27,8 +27,11 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
             let table = find(context, input, Access::Describe).await?;
             json!({ "TableName": *table.name, "KinesisDataStreamDestinations": [] })
         }
-        // Those of a stream.
-        Operation::ListTagsOfResource => find_resource(context, input).await.map(|()| json!({ "Tags": [] }))?,
+        // `tables::run` answers for a table, so this is a stream, which has no tags.
+        Operation::ListTagsOfResource => {
+            find_resource(context, input).await?;
+            json!({ "Tags": [] })
+        }
         Operation::GetResourcePolicy => {
             find_resource(context, input).await?;
             let message =
@@ -52,10 +55,12 @@ pub(super) async fn describe(context: &mut Context<'_>, input: &Input) -> Result
 
 /// Fails unless `ResourceArn` names a table or a stream that the caller may describe.
 async fn find_resource(context: &mut Context<'_>, input: &Input) -> Result<()> {
-    match input.stream_arn() {
-        Some(arn) => streams::find(context, arn, Access::Describe, true).await.map(drop),
-        None => find(context, input, Access::Describe).await.map(drop),
+    if let Some(arn) = input.stream_arn() {
+        streams::find(context, arn, Access::Describe, true).await?;
+    } else {
+        find(context, input, Access::Describe).await?;
     }
+    Ok(())
 }
 
 async fn insights(context: &mut Context<'_>, input: &Input) -> Result<Json> {

@@ -15,6 +15,8 @@ use super::{encryption, input::Throughput, settings};
 use crate::{Backend, api::Context, definition::Table, recovery, streams::names};
 
 const LIMIT_NAMES: [&str; 2] = ["MaxReadRequestUnits", "MaxWriteRequestUnits"];
+/// DynamoDB's `WarmThroughput` of a new table that pays per request, for reads and writes.
+const WARM_UNITS: [i64; 2] = [12_000, 4_000];
 
 /// The sizes of a table and of its global indexes.
 #[derive(Default)]
@@ -25,35 +27,39 @@ pub(crate) struct Counts {
 }
 
 /// The table whose size stands for the index's.
-fn counted(index: &GlobalIndexDefinition) -> Option<u64> {
+fn counted_table(index: &GlobalIndexDefinition) -> Option<u64> {
     index.serving.or(index.filling)
 }
 
 /// Sums the partitions' counts. It stops at the first failure, so partitions that are down cost one deadline in all.
 pub(super) async fn count(backend: &dyn Backend, table: &Table) -> Counts {
-    let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted).chain([table.id.0]));
+    let ids = Vec::from_iter(table.definition.global_indexes.iter().filter_map(counted_table).chain([table.id.0]));
     let in_partition = |partition: u16| ids.iter().map(move |id| eventual(partition, TableId(*id), Action::Count));
-    let requests = backend.partitions().iter().flat_map(|each| in_partition(each.0)).collect();
+    let requests = backend.partitions().iter().flat_map(|partition| in_partition(partition.0)).collect();
     let mut responses = send_all(backend, requests, CONCURRENCY);
     let mut counts = Counts::default();
     while let Some((position, response)) = responses.next().await {
         let Ok(count) = response.count() else { return Counts { is_partial: true, ..counts } };
+        // The requests have all ids for one partition after the other.
         let sum = counts.by_id.entry(ids[position % ids.len()]).or_default();
         *sum = Count { items: sum.items + count.items, bytes: sum.bytes + count.bytes };
     }
     counts
 }
 
+/// The `TableDescription`.
 pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Json {
     let definition = &table.definition;
     let id = table.id.0;
     let scope = context.arn_scope();
     let count = counts.by_id.get(&id).copied().unwrap_or_default();
     let arn = scope.table_arn(&table.name);
-    let status = match definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
-        _ if definition.deleting => "DELETING",
-        true => "ACTIVE",
-        false => "UPDATING",
+    let status = if definition.deleting {
+        "DELETING"
+    } else if definition.streams.iter().all(|stream| stream.phase == Phase::Enabled) {
+        "ACTIVE"
+    } else {
+        "UPDATING"
     };
     let mut description = json!({
         "TableName": *table.name,
@@ -74,9 +80,10 @@ pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Js
     if definition.billing.has_ignored_policy {
         description["ResourcePolicyIsIgnored"] = true.into();
     }
+
     if !definition.indexes.is_empty() {
         description["LocalSecondaryIndexes"] =
-            definition.indexes.iter().map(|other| index(table, other, &arn)).collect();
+            definition.indexes.iter().map(|index| local_index(table, index, &arn)).collect();
     }
     if !definition.global_indexes.is_empty() {
         let describe = |index| global_index(index, counts, &arn, definition.deleting);
@@ -93,12 +100,15 @@ pub(crate) fn table(table: &Table, counts: &Counts, context: &Context<'_>) -> Js
         description["LatestStreamArn"] = names::arn(scope, &table.name, created_ms).into();
         description["LatestStreamLabel"] = names::label(created_ms).into();
     }
+
+    // A restore and the regions may replace the status.
     recovery::describe_restore(table, scope, &mut description);
     crate::regions::replicas::describe(table, context, &mut description);
     add_billing(definition, &mut description);
     description
 }
 
+/// A table's id in the form of DynamoDB's `TableId`.
 pub(crate) fn uuid(table_id: u64) -> String {
     format!("{:08x}-0000-4000-8000-{:012x}", table_id >> 32, table_id as u32)
 }
@@ -108,14 +118,14 @@ pub(super) fn attributes(definition: &Definition) -> Json {
 }
 
 pub(crate) fn key_schema(definition: &Definition, sort_key: Option<&str>) -> Json {
-    elements([&definition.partition_key[..]], sort_key)
+    key_elements([&definition.partition_key[..]], sort_key)
 }
 
 pub(super) fn global_key_schema(index: &GlobalIndexDefinition) -> Json {
-    elements(index.partition_key.iter().map(String::as_str), index.sort_key.iter().map(String::as_str))
+    key_elements(index.partition_key.iter().map(String::as_str), index.sort_key.iter().map(String::as_str))
 }
 
-fn elements<'a>(partition: impl IntoIterator<Item = &'a str>, sort: impl IntoIterator<Item = &'a str>) -> Json {
+fn key_elements<'a>(partition: impl IntoIterator<Item = &'a str>, sort: impl IntoIterator<Item = &'a str>) -> Json {
     let all = partition.into_iter().map(|name| (name, "HASH")).chain(sort.into_iter().map(|name| (name, "RANGE")));
     all.map(|(name, kind)| json!({ "AttributeName": name, "KeyType": kind })).collect()
 }
@@ -128,7 +138,7 @@ pub(super) fn projection(projected: Option<&[String]>) -> Json {
     }
 }
 
-fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
+fn local_index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
     json!({
         "IndexName": index.name,
         "IndexArn": format!("{table_arn}/index/{}", index.name),
@@ -141,7 +151,7 @@ fn index(table: &Table, index: &IndexDefinition, table_arn: &str) -> Json {
 }
 
 fn global_index(index: &GlobalIndexDefinition, counts: &Counts, table_arn: &str, is_deleted: bool) -> Json {
-    let count = counted(index).and_then(|id| counts.by_id.get(&id).copied()).unwrap_or_default();
+    let count = counted_table(index).and_then(|id| counts.by_id.get(&id).copied()).unwrap_or_default();
     let status = match (index.serving, index.filling) {
         _ if is_deleted => "DELETING",
         (None, _) => "CREATING",
@@ -187,8 +197,8 @@ fn add_throughput(billing: &Billing, description: &mut Json) {
     let [read, write] = billing.provisioned.unwrap_or_default();
     description["ProvisionedThroughput"] =
         json!({ "NumberOfDecreasesToday": 0, "ReadCapacityUnits": read, "WriteCapacityUnits": write });
-    // Always there, because Terraform waits for this status. The defaults are DynamoDB's.
-    let [read, write] = billing.provisioned.unwrap_or([12_000, 4_000]);
+    // Always there, because Terraform waits for this status.
+    let [read, write] = billing.provisioned.unwrap_or(WARM_UNITS);
     description["WarmThroughput"] = json!({
         "ReadUnitsPerSecond": billing.warm[0].unwrap_or(read),
         "WriteUnitsPerSecond": billing.warm[1].unwrap_or(write),

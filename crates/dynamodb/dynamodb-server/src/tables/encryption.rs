@@ -28,7 +28,9 @@ impl SseSpecification {
     pub fn wanted(&self) -> Result<Option<Encryption>> {
         one_of(self.kind.as_deref(), "sSESpecification.sSEType", &["AES256", "KMS"])?;
         let kms_key = self.kms_key.clone().filter(|key| !key.is_empty());
-        kms_key.iter().try_for_each(|key| check_text(key, "sSESpecification.kMSMasterKeyId", 1..=2048))?;
+        if let Some(key) = &kms_key {
+            check_text(key, "sSESpecification.kMSMasterKeyId", 1..=2048)?;
+        }
         if self.enabled == Some(true) {
             return Ok(Some(Encryption { kms_key }));
         }
@@ -51,7 +53,7 @@ impl SseSpecification {
     }
 }
 
-/// A client could rely on its key, for example to lock the data by disabling it.
+/// Refuses a KMS key. A client could rely on it, for example to lock the data by disabling it.
 pub(crate) fn check_kms_key(key: Option<&str>, declared: &Declarations) -> Result<()> {
     ensure!(
         key.is_none_or(str::is_empty) || declared.accept_kms_keys,
@@ -63,7 +65,10 @@ pub(crate) fn check_kms_key(key: Option<&str>, declared: &Declarations) -> Resul
 
 /// The `SSEDescription`. A stored table may ask for more than the cluster has, and shows only what it gets.
 pub(crate) fn describe(wanted: Option<&Encryption>, context: &Context<'_>) -> Option<Json> {
-    let wanted = wanted.filter(|_| context.declared.volumes_encrypted)?;
+    let wanted = wanted?;
+    if !context.declared.volumes_encrypted {
+        return None;
+    }
     let mut description = json!({ "Status": "ENABLED", "SSEType": "KMS" });
     if let Some(key) = &wanted.kms_key
         && context.declared.accept_kms_keys

@@ -10,20 +10,22 @@ use super::{
 use crate::{
     Backend,
     error::{ApiError, ErrorKind, INVALID, Result, ensure, refuse},
-    parameters::{all, duplicate},
+    parameters::{check_all, duplicate},
 };
 
 /// The most attributes in the partition key of an index, and in its sort key.
 const ATTRIBUTES_MAX: usize = 4;
+/// The most elements in the `KeySchema` of an index.
 pub(super) const KEYS_MAX: i64 = 2 * ATTRIBUTES_MAX as i64;
 /// The most `NonKeyAttributes` of all indexes of a table.
 const PROJECTED_MAX: usize = 100;
 
+/// Whether the table has an index of either kind with this name.
 pub(super) fn is_taken(name: &str, table: &Definition) -> bool {
     table.indexes.iter().any(|index| index.name == name) || table.global_indexes.iter().any(|index| index.name == name)
 }
 
-/// An index that has no table yet. The input has passed [`keys::check_index`].
+/// An index that has no table yet. The input has passed [`keys::check_global_index`].
 pub(super) fn define(index: &IndexInput, input: &Input) -> Result<GlobalIndexDefinition> {
     let elements = index.key_schema.as_deref().unwrap_or_default();
     let is_hash: Vec<bool> = elements.iter().map(|element| element.key_type.as_deref() == Some("HASH")).collect();
@@ -62,17 +64,15 @@ fn set_throughput(index: &IndexInput, billing: &mut Billing) {
     billing.warm = merged(&index.warm_throughput, billing.warm);
 }
 
+/// Refuses a table with too many indexes, or with too many projected attributes in them.
 pub(super) fn check_limits(table: &Definition) -> Result<()> {
     ensure!(
         table.global_indexes.len() <= GLOBAL_INDEXES_MAX,
         "{INVALID} GlobalSecondaryIndex count exceeds the per-table limit of {GLOBAL_INDEXES_MAX}"
     );
-    let lists = table
-        .indexes
-        .iter()
-        .map(|index| &index.projected)
-        .chain(table.global_indexes.iter().map(|index| &index.projected));
-    let projected: usize = lists.flatten().map(Vec::len).sum();
+    let local = table.indexes.iter().map(|index| &index.projected);
+    let global = table.global_indexes.iter().map(|index| &index.projected);
+    let projected: usize = local.chain(global).flatten().map(Vec::len).sum();
     ensure!(
         projected <= PROJECTED_MAX,
         "{INVALID} Number of projected attributes in all indexes exceeds limit of {PROJECTED_MAX}, number of \
@@ -100,14 +100,19 @@ pub(super) fn updates(input: &Input) -> &[IndexUpdate] {
     input.global_secondary_index_updates.as_deref().unwrap_or_default()
 }
 
+/// The checks of `GlobalSecondaryIndexUpdates` that need no definition.
 fn check_updates(input: &Input) -> Result<()> {
     let mut checks = keys::check_definitions(input);
     let mut names = Vec::new();
     for (number, IndexUpdate { create, update, delete }) in (1..).zip(updates(input)) {
-        let at = |kind: &str| format!("globalSecondaryIndexUpdates.{number}.member.{kind}");
-        checks.extend(create.iter().flat_map(|index| keys::check_index(index, &at("create"), KEYS_MAX)));
+        let path = |kind: &str| format!("globalSecondaryIndexUpdates.{number}.member.{kind}");
+        if let Some(index) = create {
+            checks.extend(keys::check_global_index(index, &path("create")));
+        }
         for (kind, index) in [("update", update), ("delete", delete)] {
-            checks.extend(index.iter().flat_map(|index| keys::check_name_and_throughput(index, &at(kind))));
+            if let Some(index) = index {
+                checks.extend(keys::check_name_and_throughput(index, &path(kind)));
+            }
         }
         ensure!(
             create.is_some() || update.is_some() || delete.is_some(),
@@ -116,7 +121,7 @@ fn check_updates(input: &Input) -> Result<()> {
         );
         names.extend([create, update, delete].into_iter().flatten().filter_map(|index| index.index_name.as_deref()));
     }
-    all(checks)?;
+    check_all(checks)?;
     if let Some(name) = duplicate(&names) {
         refuse!("{INVALID} Only one global secondary index update per index is allowed simultaneously. Index: {name}");
     }
@@ -128,6 +133,7 @@ fn check_updates(input: &Input) -> Result<()> {
     Ok(())
 }
 
+/// Applies `GlobalSecondaryIndexUpdates` to a definition.
 pub(super) fn update(input: &Input, table: &mut Definition, backend: &dyn Backend) -> Result<()> {
     check_updates(input)?;
     let find = |index: &IndexInput, table: &Definition| {
@@ -139,11 +145,12 @@ pub(super) fn update(input: &Input, table: &mut Definition, backend: &dyn Backen
     };
     for IndexUpdate { create, update, delete } in updates(input) {
         if let Some(index) = update {
-            let at = find(index, table)?;
-            set_throughput(index, &mut table.global_indexes[at].billing);
+            let position = find(index, table)?;
+            set_throughput(index, &mut table.global_indexes[position].billing);
         }
         if let Some(index) = delete {
             let deleted = table.global_indexes.remove(find(index, table)?);
+            // Its tables still need their drop markers.
             table.retired.extend(deleted.serving.into_iter().chain(deleted.filling));
         }
         if let Some(index) = create {
@@ -155,8 +162,7 @@ pub(super) fn update(input: &Input, table: &mut Definition, backend: &dyn Backen
             check_limits(table)?;
         }
     }
-    let used: Vec<String> = keys::in_use(table).into_iter().map(str::to_owned).collect();
-    table.attributes.retain(|(name, _)| used.contains(name));
+    keys::drop_unused_attributes(table);
     Ok(())
 }
 

@@ -12,8 +12,8 @@ use crate::{
     streams::names::{VIEWS, parse_arn},
 };
 
-/// Longer than any valid list, so that the checks can name the real limit.
-type Few<T> = Option<List<T, 256>>;
+/// Its limit is above that of any valid list, so that the checks can name the real one.
+type ShortList<T> = Option<List<T, 256>>;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -22,11 +22,11 @@ pub(super) struct Input {
     resource_arn: Option<String>,
     pub index_name: Option<String>,
     pub global_table_name: Option<String>,
-    pub attribute_definitions: Few<Attribute>,
-    pub key_schema: Few<Attribute>,
-    pub local_secondary_indexes: Few<IndexInput>,
-    pub global_secondary_indexes: Few<IndexInput>,
-    pub global_secondary_index_updates: Few<IndexUpdate>,
+    pub attribute_definitions: ShortList<Attribute>,
+    pub key_schema: ShortList<Attribute>,
+    pub local_secondary_indexes: ShortList<IndexInput>,
+    pub global_secondary_indexes: ShortList<IndexInput>,
+    pub global_secondary_index_updates: ShortList<IndexUpdate>,
 
     pub billing_mode: Option<String>,
     pub provisioned_throughput: Option<Throughput>,
@@ -38,8 +38,8 @@ pub(super) struct Input {
     pub sse_specification: Option<SseSpecification>,
     pub stream_specification: Option<Switch>,
     pub time_to_live_specification: Option<Switch>,
-    pub tags: Few<Tag>,
-    pub tag_keys: Few<String>,
+    pub tags: ShortList<Tag>,
+    pub tag_keys: ShortList<String>,
 
     pub exclusive_start_table_name: Option<String>,
     pub limit: Option<i64>,
@@ -61,7 +61,7 @@ pub(super) struct Attribute {
 #[serde(rename_all = "PascalCase")]
 pub(super) struct IndexInput {
     pub index_name: Option<String>,
-    pub key_schema: Few<Attribute>,
+    pub key_schema: ShortList<Attribute>,
     pub projection: Option<IndexProjection>,
     pub provisioned_throughput: Option<Throughput>,
     pub on_demand_throughput: Option<Throughput>,
@@ -80,9 +80,10 @@ pub(super) struct IndexUpdate {
 #[serde(rename_all = "PascalCase")]
 pub(super) struct IndexProjection {
     pub projection_type: Option<String>,
-    pub non_key_attributes: Few<String>,
+    pub non_key_attributes: ShortList<String>,
 }
 
+/// A provisioned, on-demand or warm throughput. `fields` has checked that the names fit the parameter.
 #[derive(Deserialize)]
 pub(super) struct Throughput {
     #[serde(rename = "ReadCapacityUnits", alias = "MaxReadRequestUnits", alias = "ReadUnitsPerSecond")]
@@ -91,6 +92,7 @@ pub(super) struct Throughput {
     pub write: Option<i64>,
 }
 
+/// A `StreamSpecification` or a `TimeToLiveSpecification`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Switch {
@@ -136,9 +138,9 @@ impl Input {
     /// Whether to switch expiry on, and its attribute.
     pub fn time_to_live(&self) -> Result<(bool, &str)> {
         let switch = required(self.time_to_live_specification.as_ref(), "timeToLiveSpecification")?;
-        let at = "timeToLiveSpecification.attributeName";
-        let attribute = required(switch.attribute_name.as_deref(), at)?;
-        check_text(attribute, at, 1..=255)?;
+        let path = "timeToLiveSpecification.attributeName";
+        let attribute = required(switch.attribute_name.as_deref(), path)?;
+        check_text(attribute, path, 1..=255)?;
         Ok((required(switch.enabled, "timeToLiveSpecification.enabled")?, attribute))
     }
 
@@ -150,10 +152,10 @@ impl Input {
         if !required(switch.enabled, "streamSpecification.streamEnabled")? {
             return Ok(None);
         }
-        let at = "streamSpecification.streamViewType";
-        let name = one_of(switch.stream_view_type.as_deref(), at, &VIEWS.map(|(_, name)| name))?;
+        let path = "streamSpecification.streamViewType";
+        let name = one_of(switch.stream_view_type.as_deref(), path, &VIEWS.map(|(_, name)| name))?;
         ensure!(name.is_some(), "{INVALID} If Stream is Enabled, StreamViewType must be specified");
-        Ok(VIEWS.into_iter().find_map(|(view, its)| (name == Some(its)).then_some(view)))
+        Ok(VIEWS.into_iter().find_map(|(view, view_name)| (name == Some(view_name)).then_some(view)))
     }
 
     /// Whether the call switches the stream off.
@@ -190,7 +192,7 @@ impl Input {
     /// The same, and the checks that depend on the cluster.
     pub fn check_call_in(&self, declared: &Declarations) -> Result<()> {
         self.check_call()?;
-        self.sse_specification.iter().try_for_each(|wanted| wanted.check(declared))
+        self.sse_specification.as_ref().map_or(Ok(()), |specification| specification.check(declared))
     }
 }
 
@@ -199,7 +201,7 @@ pub(crate) fn is_reserved_tag(key: &str) -> bool {
     key.get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case("aws:"))
 }
 
-/// -1 removes a limit. 0 does too, because some tools send it for a number that they lack.
+/// Refuses negative units. -1 removes a limit. 0 does too, because some tools send it for a number that they lack.
 fn check_limits(on_demand: Option<&Throughput>, warm: Option<&Throughput>) -> Result<()> {
     for (name, throughput, least) in [("OnDemandThroughput", on_demand, -1), ("WarmThroughput", warm, 0)] {
         for units in throughput.iter().flat_map(|throughput| [throughput.read, throughput.write]).flatten() {

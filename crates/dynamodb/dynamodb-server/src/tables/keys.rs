@@ -1,4 +1,7 @@
 //! Checks the keys and indexes of a new table.
+//!
+//! As in DynamoDB, that has two stages. The `check_` functions look at each member by itself, and return all results,
+//! so that one error can list several faults. [`define`] then stops at the first fault in how the members fit together.
 
 use dynamo_table_layer::definition::{Definition, INDEXES_MAX, IndexDefinition};
 
@@ -12,75 +15,101 @@ use crate::{
     parameters::{check_list, check_name, check_text, duplicate, one_of, required},
 };
 
+/// The most elements in the `KeySchema` of a table or a local index.
+const KEYS_MAX: i64 = 2;
+/// The most `NonKeyAttributes` of one index.
+const NON_KEY_ATTRIBUTES_MAX: i64 = 20;
+
 /// Checks each member of the table's keys, attributes and indexes by itself.
 pub(super) fn check_members(input: &Input) -> Vec<Result<()>> {
-    let mut checks = check_key_schema(input.key_schema.as_deref(), "keySchema", 2);
+    let mut checks = check_key_schema(input.key_schema.as_deref(), "keySchema", KEYS_MAX);
     checks.push(required(input.attribute_definitions.as_deref(), "attributeDefinitions").map(drop));
     checks.extend(check_definitions(input));
-    let local = ("localSecondaryIndexes", &input.local_secondary_indexes, 2);
-    for (at, indexes, keys_max) in
-        [local, ("globalSecondaryIndexes", &input.global_secondary_indexes, global::KEYS_MAX)]
-    {
-        for (number, index) in (1..).zip(indexes.as_deref().unwrap_or_default()) {
-            checks.extend(check_index(index, &format!("{at}.{number}.member"), keys_max));
-        }
+    for (number, index) in (1..).zip(input.local_secondary_indexes.as_deref().unwrap_or_default()) {
+        checks.extend(check_local_index(index, &format!("localSecondaryIndexes.{number}.member")));
+    }
+    for (number, index) in (1..).zip(input.global_secondary_indexes.as_deref().unwrap_or_default()) {
+        checks.extend(check_global_index(index, &format!("globalSecondaryIndexes.{number}.member")));
     }
     checks
 }
 
+/// Checks each element of `AttributeDefinitions`.
 pub(super) fn check_definitions(input: &Input) -> Vec<Result<()>> {
-    let attributes = (1..).zip(input.attribute_definitions.as_deref().unwrap_or_default());
-    let check = |(number, attribute): (u32, &Attribute)| {
-        let at = format!("attributeDefinitions.{number}.member");
-        check_element(attribute, &at, ("attributeType", &attribute.attribute_type), &["B", "N", "S"])
-    };
-    attributes.flat_map(check).collect()
-}
-
-pub(super) fn check_index(index: &IndexInput, at: &str, keys_max: i64) -> Vec<Result<()>> {
-    let mut checks = check_key_schema(index.key_schema.as_deref(), &format!("{at}.keySchema"), keys_max);
-    checks.push(required(index.projection.as_ref(), &format!("{at}.projection")).and_then(|projection| {
-        let kind = projection.projection_type.as_deref();
-        let at = format!("{at}.projection");
-        one_of(kind, &format!("{at}.projectionType"), &["ALL", "INCLUDE", "KEYS_ONLY"])?;
-        let Some(names) = projection.non_key_attributes.as_deref() else { return Ok(()) };
-        check_list(names, &format!("{at}.nonKeyAttributes"), 1..=20)?;
-        names.iter().try_for_each(|name| check_text(name, &format!("{at}.nonKeyAttributes.member"), 1..=255))
-    }));
-    // A local index has no throughput, and ignores one.
-    checks.extend(check_name_and_throughput(index, at).into_iter().take(if keys_max > 2 { usize::MAX } else { 1 }));
+    let mut checks = Vec::new();
+    for (number, attribute) in (1..).zip(input.attribute_definitions.as_deref().unwrap_or_default()) {
+        let path = format!("attributeDefinitions.{number}.member");
+        checks.push(check_attribute_name(attribute, &path));
+        checks.push(check_choice(
+            attribute.attribute_type.as_deref(),
+            &format!("{path}.attributeType"),
+            &["B", "N", "S"],
+        ));
+    }
     checks
 }
 
-pub(super) fn check_name_and_throughput(index: &IndexInput, at: &str) -> Vec<Result<()>> {
-    let name_at = &format!("{at}.indexName");
-    let mut checks = vec![required(index.index_name.as_deref(), name_at).and_then(|name| check_name(name, name_at))];
-    checks.extend(check_throughput(index.provisioned_throughput.as_ref(), &format!("{at}.provisionedThroughput")));
+/// A local index has no throughput, and ignores one.
+fn check_local_index(index: &IndexInput, path: &str) -> Vec<Result<()>> {
+    let mut checks = check_key_schema(index.key_schema.as_deref(), &format!("{path}.keySchema"), KEYS_MAX);
+    checks.push(check_projection(index, &format!("{path}.projection")));
+    checks.push(check_index_name(index, &format!("{path}.indexName")));
     checks
 }
 
-fn check_key_schema(elements: Option<&[Attribute]>, at: &str, keys_max: i64) -> Vec<Result<()>> {
-    let Some(elements) = elements else { return vec![required(None, at)] };
+pub(super) fn check_global_index(index: &IndexInput, path: &str) -> Vec<Result<()>> {
+    let mut checks = check_key_schema(index.key_schema.as_deref(), &format!("{path}.keySchema"), global::KEYS_MAX);
+    checks.push(check_projection(index, &format!("{path}.projection")));
+    checks.extend(check_name_and_throughput(index, path));
+    checks
+}
+
+pub(super) fn check_name_and_throughput(index: &IndexInput, path: &str) -> Vec<Result<()>> {
+    let mut checks = vec![check_index_name(index, &format!("{path}.indexName"))];
+    checks.extend(check_throughput(index.provisioned_throughput.as_ref(), &format!("{path}.provisionedThroughput")));
+    checks
+}
+
+fn check_index_name(index: &IndexInput, path: &str) -> Result<()> {
+    check_name(required(index.index_name.as_deref(), path)?, path)
+}
+
+fn check_projection(index: &IndexInput, path: &str) -> Result<()> {
+    let projection = required(index.projection.as_ref(), path)?;
+    one_of(projection.projection_type.as_deref(), &format!("{path}.projectionType"), &["ALL", "INCLUDE", "KEYS_ONLY"])?;
+    let Some(names) = projection.non_key_attributes.as_deref() else { return Ok(()) };
+    check_list(names, &format!("{path}.nonKeyAttributes"), 1..=NON_KEY_ATTRIBUTES_MAX)?;
+    for name in names {
+        check_text(name, &format!("{path}.nonKeyAttributes.member"), 1..=255)?;
+    }
+    Ok(())
+}
+
+fn check_key_schema(elements: Option<&[Attribute]>, path: &str, keys_max: i64) -> Vec<Result<()>> {
+    let Some(elements) = elements else { return vec![required(None, path)] };
     let shown = elements.iter().map(|Attribute { attribute_name, key_type, .. }| {
         let [name, kind] = [attribute_name, key_type].map(|text| text.as_deref().unwrap_or_default());
         format!("KeySchemaElement(attributeName={name:.255}, keyType={kind:.255})")
     });
-    let mut checks = vec![check_list(&Vec::from_iter(shown), at, 1..=keys_max)];
+    let mut checks = vec![check_list(&Vec::from_iter(shown), path, 1..=keys_max)];
     for (number, element) in (1..).zip(elements) {
-        let at = format!("{at}.{number}.member");
-        checks.extend(check_element(element, &at, ("keyType", &element.key_type), &["HASH", "RANGE"]));
+        let path = format!("{path}.{number}.member");
+        checks.push(check_attribute_name(element, &path));
+        checks.push(check_choice(element.key_type.as_deref(), &format!("{path}.keyType"), &["HASH", "RANGE"]));
     }
     checks
 }
 
-fn check_element(element: &Attribute, at: &str, kind: (&str, &Option<String>), kinds: &[&str]) -> [Result<()>; 2] {
-    let name_at = &format!("{at}.attributeName");
-    let kind_at = &format!("{at}.{}", kind.0);
-    let kind = kind.1.as_deref();
-    [
-        required(element.attribute_name.as_deref(), name_at).and_then(|name| check_text(name, name_at, 1..=255)),
-        required(kind, kind_at).and(one_of(kind, kind_at, kinds)).map(drop),
-    ]
+fn check_attribute_name(element: &Attribute, path: &str) -> Result<()> {
+    let path = &format!("{path}.attributeName");
+    check_text(required(element.attribute_name.as_deref(), path)?, path, 1..=255)
+}
+
+/// Checks a member that must be one of these words.
+fn check_choice(value: Option<&str>, path: &str, choices: &[&str]) -> Result<()> {
+    required(value, path)?;
+    one_of(value, path, choices)?;
+    Ok(())
 }
 
 /// A definition that has only the keys and indexes. The input has passed [`check_members`].
@@ -90,6 +119,7 @@ pub(super) fn define(input: &Input, allow_unused_attributes: bool) -> Result<Def
     for attribute in input.attribute_definitions.as_deref().unwrap_or_default() {
         definition.attributes.push((name_of(attribute), attribute.attribute_type.clone().unwrap_or_default()));
     }
+
     if let Some(indexes) = input.local_secondary_indexes.as_deref() {
         ensure!(!indexes.is_empty(), "{INVALID} List of LocalSecondaryIndexes is empty");
         ensure!(
@@ -109,11 +139,12 @@ pub(super) fn define(input: &Input, allow_unused_attributes: bool) -> Result<Def
         }
         global::check_limits(&definition)?;
     }
+
     if allow_unused_attributes {
-        let used = Vec::from_iter(in_use(&definition).into_iter().map(str::to_owned));
-        definition.attributes.retain(|(name, _)| used.contains(name));
+        drop_unused_attributes(&mut definition);
     }
-    check_attributes(&definition).map(|()| definition)
+    check_attributes(&definition)?;
+    Ok(definition)
 }
 
 pub(super) fn name_of(attribute: &Attribute) -> String {
@@ -155,6 +186,7 @@ fn local_index(index: &IndexInput, table: &Definition) -> Result<IndexDefinition
     Ok(IndexDefinition { name, sort_key, projected: projected(index)? })
 }
 
+/// The attributes that an index shows besides the keys. `None` if it shows all.
 pub(super) fn projected(index: &IndexInput) -> Result<Option<Vec<String>>> {
     let IndexProjection { projection_type, non_key_attributes } = required(index.projection.as_ref(), "projection")?;
     match (projection_type.as_deref(), non_key_attributes.as_deref()) {
@@ -168,13 +200,21 @@ pub(super) fn projected(index: &IndexInput) -> Result<Option<Vec<String>>> {
 }
 
 /// The attributes that are a key of the table or of an index, each once.
-pub(super) fn in_use(table: &Definition) -> Vec<&str> {
+fn in_use(table: &Definition) -> Vec<&str> {
     let global = table.global_indexes.iter().flat_map(|index| index.partition_key.iter().chain(&index.sort_key));
     let mut keys = vec![&table.partition_key[..]];
     for key in table.sort_key.iter().chain(table.indexes.iter().map(|index| &index.sort_key)).chain(global) {
-        keys.extend((!keys.contains(&&key[..])).then_some(&key[..]));
+        if !keys.contains(&key.as_str()) {
+            keys.push(key);
+        }
     }
     keys
+}
+
+/// Drops the definitions of the attributes that are no key.
+pub(super) fn drop_unused_attributes(table: &mut Definition) {
+    let used = Vec::from_iter(in_use(table).into_iter().map(str::to_owned));
+    table.attributes.retain(|(name, _)| used.contains(name));
 }
 
 pub(super) fn check_defined(keys: &[&str], defined: &[&str]) -> Result<()> {

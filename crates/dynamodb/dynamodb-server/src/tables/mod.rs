@@ -1,4 +1,13 @@
 //! The operations on tables. They always read the newest definition, never the cache.
+//!
+//! | module | subject |
+//! | --- | --- |
+//! | `input` | the parameters of all these operations |
+//! | `keys`, `global` | checks the keys and the indexes, and defines them |
+//! | `settings`, `encryption` | the parts of a definition that can change |
+//! | `describe` | the responses |
+//! | `template` | a definition as backups, exports and other regions get it |
+//! | `absent_features` | the responses about features that the store does not have |
 
 mod absent_features;
 pub(crate) mod describe;
@@ -30,7 +39,7 @@ use crate::{
     api::Context,
     definition::Table,
     error::{ApiError, ErrorKind, Result, ensure},
-    parameters::{all, check_name, parse, table_name, within},
+    parameters::{check_all, check_name, parse, table_name, within},
     recovery,
     regions::{self, replicas::ReplicaRequests},
 };
@@ -41,21 +50,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::CreateTable => create(context, input).await?,
         Operation::DeleteTable => delete(context, input).await?,
         Operation::ListTables => list(context, input).await?,
-        Operation::DescribeTable => {
-            let table = find(context, input, Access::Describe).await?;
-            if let Some(wait_ms) = context.delivery_ms {
-                for index in Vec::from_iter(table.definition.index_tables()) {
-                    catch_up_index(context.backend, &table, index, wait_ms).await;
-                }
-            }
-            let counts = describe::count(context.backend, &table).await;
-            let mut description = describe::table(&table, &counts, context);
-            if input.return_cluster == Some(true) {
-                let region = mailbox::get::<Site>(context.backend, "").await?.map(|(site, _)| site.region);
-                description["Cluster"] = json!({ "PossibleLosses": context.backend.losses(), "Region": region });
-            }
-            json!({ "Table": description })
-        }
+        Operation::DescribeTable => describe_table(context, input).await?,
         Operation::UpdateTable => update(context, input).await?,
         Operation::UpdateTimeToLive => {
             let (enabled, attribute) = input.time_to_live()?;
@@ -65,9 +60,13 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
         Operation::DescribeTimeToLive => describe::time_to_live(&*find(context, input, Access::Describe).await?),
         Operation::TagResource => {
             input.check_call()?;
-            change(context, input, &settings::tag).await.map(|_| json!({}))?
+            change(context, input, &settings::tag).await?;
+            json!({})
         }
-        Operation::UntagResource => change(context, input, &settings::untag).await.map(|_| json!({}))?,
+        Operation::UntagResource => {
+            change(context, input, &settings::untag).await?;
+            json!({})
+        }
         Operation::ListTagsOfResource if input.stream_arn().is_none() => {
             describe::tags(&*find(context, input, Access::Describe).await?)
         }
@@ -80,27 +79,48 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Result<Bytes> {
     Ok(response.to_string().into())
 }
 
+async fn describe_table(context: &mut Context<'_>, input: &Input) -> Result<Json> {
+    let table = find(context, input, Access::Describe).await?;
+    // The sizes of the indexes are reads of them too.
+    if let Some(wait_ms) = context.delivery_ms {
+        for index in Vec::from_iter(table.definition.index_tables()) {
+            catch_up_index(context.backend, &table, index, wait_ms).await;
+        }
+    }
+    let counts = describe::count(context.backend, &table).await;
+    let mut description = describe::table(&table, &counts, context);
+    if input.return_cluster == Some(true) {
+        let region = mailbox::get::<Site>(context.backend, "").await?.map(|(site, _)| site.region);
+        description["Cluster"] = json!({ "PossibleLosses": context.backend.losses(), "Region": region });
+    }
+    Ok(json!({ "Table": description }))
+}
+
+/// The table that the call names, if the caller has this access to it.
 fn find<'a>(context: &'a mut Context<'_>, input: &'a Input, access: Access) -> BoxFuture<'a, Result<Arc<Table>>> {
     Box::pin(async move {
         let name = allowed_name(context, input, access)?;
         let table = context.catalog.read(context.backend, name).await?;
-        found(context, name, table)
+        require_table(context, name, table)
     })
 }
 
 fn allowed_name<'a>(context: &Context<'_>, input: &'a Input, access: Access) -> Result<&'a str> {
     let name = input.name(context.call.operation)?;
-    context.check(access, name).map(|()| name)
+    context.check_access(access, name)?;
+    Ok(name)
 }
 
-fn found(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
+/// Fails if the table is missing, and otherwise notes that the call has used it.
+fn require_table(context: &mut Context<'_>, name: &str, table: Option<Arc<Table>>) -> Result<Arc<Table>> {
     let missing =
         || ApiError::new(ErrorKind::NotFound, format!("Requested resource not found: Table: {name} not found"));
     let table = table.ok_or_else(missing)?;
-    context.used = vec![table.name.clone()];
+    context.used_tables = vec![table.name.clone()];
     Ok(table)
 }
 
+/// Edits the definition of the table that the call names. The edit may run several times.
 async fn change(
     context: &mut Context<'_>,
     input: &Input,
@@ -108,34 +128,40 @@ async fn change(
 ) -> Result<Arc<Table>> {
     let name = allowed_name(context, input, Access::Manage)?;
     let backend = context.backend;
-    let dated = |definition: &mut Definition| {
+    let dated_edit = |definition: &mut Definition| {
         regions::settings::edit(definition, backend, |definition| edit(input, definition))
     };
-    let changed = context.catalog.change(backend, name, &dated).await?;
-    found(context, name, changed)
+    let changed = context.catalog.change(backend, name, &dated_edit).await?;
+    require_table(context, name, changed)
 }
 
 async fn create(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = table_name(input.table_name.as_deref())?;
-    context.check(Access::Manage, name)?;
+    context.check_access(Access::Manage, name)?;
     let mut definition = define(input, context.call.setting.allow_unused_attributes)?;
     let view = input.view()?;
     input.check_call_in(context.declared)?;
     settings::settle_limits(input, &mut definition)?;
-    let (table, true) = context.catalog.find_or_create(context.backend, name, definition, view).await? else {
+    let (table, is_new) = context.catalog.find_or_create(context.backend, name, definition, view).await?;
+    if !is_new {
         return Err(ApiError::new(ErrorKind::InUse, format!("Table already exists: {name}")));
-    };
-    context.used.push(table.name.clone());
+    }
+    context.used_tables.push(table.name.clone());
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }))
 }
 
 /// Applies the checks of `CreateTable` to its parameters, and those of `UpdateTimeToLive` if they have its own.
 pub(crate) fn check_new(parameters: &[u8]) -> Result<Definition> {
     let input: Input = parse(parameters)?;
-    table_name(input.table_name.as_deref()).and(input.view()).and(input.check_call())?;
-    input.time_to_live_specification.iter().try_for_each(|_| input.time_to_live().map(drop))?;
+    table_name(input.table_name.as_deref())?;
+    input.view()?;
+    input.check_call()?;
+    if input.time_to_live_specification.is_some() {
+        input.time_to_live()?;
+    }
     let mut definition = define(&input, false)?;
-    settings::settle_limits(&input, &mut definition).map(|()| definition)
+    settings::settle_limits(&input, &mut definition)?;
+    Ok(definition)
 }
 
 /// Settings of `CreateTable` that come with a restore or an import.
@@ -145,7 +171,8 @@ impl GivenSettings {
     /// Applies the checks that need no other settings.
     pub fn read(parameters: &[u8], declared: &Declarations) -> Result<Self> {
         let input: Input = parse(parameters)?;
-        input.check_call_in(declared).map(|()| Self(input))
+        input.check_call_in(declared)?;
+        Ok(Self(input))
     }
 
     /// Completes a definition that was read from a template with these settings. A template has no encryption.
@@ -157,10 +184,12 @@ impl GivenSettings {
     }
 }
 
+/// The definition of a new table, without its ids and its stream.
 fn define(input: &Input, allow_unused_attributes: bool) -> Result<Definition> {
-    all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
+    check_all(settings::check_billing(input).into_iter().chain(keys::check_members(input)))?;
     let mut definition = keys::define(input, allow_unused_attributes)?;
-    settings::initial(input, &mut definition).map(|()| definition)
+    settings::initial(input, &mut definition)?;
+    Ok(definition)
 }
 
 async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
@@ -171,36 +200,44 @@ async fn update(context: &mut Context<'_>, input: &Input) -> Result<Json> {
         return Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }));
     }
     input.check_call_in(context.declared)?;
+
     let backend = context.backend;
     let updates = global::updates(input);
     let view = input.view()?;
     let is_plain = updates.is_empty() && view.is_none();
     let before = if is_plain { None } else { Some(find(context, input, Access::Manage).await?) };
     let needs_logs = view.is_some() || updates.iter().any(|update| update.create.is_some());
-    if let Some(before) = before.as_ref().filter(|_| needs_logs) {
-        // A call that is refused must not change the ring configuration.
+    if let Some(before) = &before
+        && needs_logs
+    {
+        // Activation changes the ring configuration for ever, so the edit is tried on a copy first.
         settings::update(input, &mut before.definition.clone(), backend)?;
         backend.activate(Feature::Logs).await?;
     }
+
     let stream = if let Some(view) = view { Some(streams::prepare(backend, view).await?) } else { None };
     let edit = |input: &Input, definition: &mut Definition| {
         settings::update(input, definition, backend)?;
-        stream.iter().for_each(|stream| add_stream(stream, definition));
+        if let Some(stream) = &stream {
+            add_stream(stream, definition);
+        }
         Ok(())
     };
     let mut table = change(context, input, &edit).await?;
     // If a partition is down, background tasks finish the work.
-    if input.stream_specification.is_some() {
-        table = streams::settle(context.catalog, backend, table.clone()).await.ok().flatten().unwrap_or(table);
+    if input.stream_specification.is_some()
+        && let Ok(Some(settled)) = streams::settle(context.catalog, backend, table.clone()).await
+    {
+        table = settled;
     }
     if !table.definition.retired.is_empty() {
         context.catalog.finish_retirement(backend, &table).await.ok();
     }
+
     let mut description = describe::table(&table, &describe::count(backend, &table).await, context);
     let deleted = updates.iter().find_map(|update| update.delete.as_ref()?.index_name.as_ref());
-    if let Some(index) = before
-        .as_ref()
-        .and_then(|table| table.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted))
+    if let Some(before) = &before
+        && let Some(index) = before.definition.global_indexes.iter().find(|index| Some(&index.name) == deleted)
     {
         describe::add_deleted(index, &mut description);
     }
@@ -214,7 +251,7 @@ async fn delete(context: &mut Context<'_>, input: &Input) -> Result<Json> {
     let name = allowed_name(context, input, Access::Manage)?;
     recovery::check_no_backup_runs(context.backend, name).await?;
     let deleted = context.catalog.delete(context.backend, name, begin_deletion).await?;
-    let table = found(context, name, deleted)?;
+    let table = require_table(context, name, deleted)?;
     Ok(json!({ "TableDescription": describe::table(&table, &Counts::default(), context) }))
 }
 
@@ -234,14 +271,20 @@ fn begin_deletion(definition: &mut Definition) -> Result<bool> {
 
 async fn list(context: &Context<'_>, input: &Input) -> Result<Json> {
     let limit = within(input.limit, "limit", 1..=100)?.unwrap_or(100) as usize;
-    input.exclusive_start_table_name.iter().try_for_each(|name| check_name(name, "exclusiveStartTableName"))?;
+    if let Some(name) = &input.exclusive_start_table_name {
+        check_name(name, "exclusiveStartTableName")?;
+    }
+
     let mut names = Vec::new();
     let mut after = input.exclusive_start_table_name.clone().unwrap_or_default();
     let mut has_more = context.backend.are_tables_active().await?;
+    // One name beyond the limit shows that another page follows.
     while has_more && names.len() <= limit {
         let (entries, end) = catalog::entries(context.backend, &after).await?;
         for (name, _) in entries {
-            names.extend(context.call.rights.allow(Access::Describe, &name).then(|| name.clone()));
+            if context.call.rights.allow(Access::Describe, &name) {
+                names.push(name.clone());
+            }
             after = name;
         }
         has_more = !end;

@@ -1,4 +1,6 @@
-//! The parts of a definition that can change.
+//! The parts of a definition that can change: billing, limits, the stream, protection, TTL and tags.
+//!
+//! These functions edit a definition in memory, and refuse what DynamoDB refuses. The caller stores the result.
 
 use std::collections::BTreeSet;
 
@@ -14,20 +16,22 @@ use super::{
 use crate::{
     Backend,
     error::{INVALID, Result, ensure, refuse},
-    parameters::{all, check_text, one_of, required, within},
+    parameters::{check_all, check_text, one_of, required, within},
 };
 
 const TAGS_MAX: usize = 50;
 pub(crate) const TABLE_CLASSES: [&str; 2] = ["STANDARD", "STANDARD_INFREQUENT_ACCESS"];
 
+/// Applies the settings of `CreateTable`.
 pub(super) fn initial(input: &Input, definition: &mut Definition) -> Result<()> {
     apply(input, true, definition)?;
     global::check_billing(definition)?;
     if input.tags.is_some() { tag(input, definition) } else { Ok(()) }
 }
 
+/// Applies `UpdateTable`. The caller adds a new stream, because that needs requests.
 pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn Backend) -> Result<()> {
-    all(check_billing(input))?;
+    check_all(check_billing(input))?;
     let throughputs = [&input.provisioned_throughput, &input.on_demand_throughput, &input.warm_throughput];
     let has_change = throughputs.into_iter().any(Option::is_some)
         || !global::updates(input).is_empty()
@@ -41,18 +45,25 @@ pub(super) fn update(input: &Input, definition: &mut Definition, backend: &dyn B
         "At least one of ProvisionedThroughput, BillingMode, UpdateStreamEnabled, GlobalSecondaryIndexUpdates or \
          SSESpecification or ReplicaUpdates is required"
     );
+
     if input.view()?.is_some() {
         let name = input.table_name.as_deref().unwrap_or_default();
         ensure!(definition.stream().is_none(), "Table already has an enabled stream: TableName: {name}");
     } else if input.ends_stream() {
-        definition.streams.iter_mut().for_each(Stream::disable);
+        for stream in &mut definition.streams {
+            stream.disable();
+        }
     }
+
     let was_provisioned = definition.billing.provisioned.is_some();
     apply(input, was_provisioned, definition)?;
     if was_provisioned && definition.billing.provisioned.is_none() {
         definition.billing.on_demand_since_ms = Some(backend.wall_clock().us / 1000);
-        definition.global_indexes.iter_mut().for_each(|index| index.billing.provisioned = None);
+        for index in &mut definition.global_indexes {
+            index.billing.provisioned = None;
+        }
     }
+
     if !global::updates(input).is_empty() {
         global::update(input, definition, backend)?;
     }
@@ -70,12 +81,8 @@ pub(super) fn limits_in_force(billing: &Billing) -> [Option<i64>; 2] {
 /// in the definition.
 pub(super) fn settle_limits(input: &Input, definition: &mut Definition) -> Result<()> {
     let of_indexes = input.global_indexes().flat_map(|index| &index.on_demand_throughput);
-    let mut given = input
-        .on_demand_throughput
-        .iter()
-        .chain(of_indexes)
-        .flat_map(|throughput| [throughput.read, throughput.write])
-        .flatten();
+    let throughputs = input.on_demand_throughput.iter().chain(of_indexes);
+    let mut given = throughputs.flat_map(|throughput| [throughput.read, throughput.write]).flatten();
     ensure!(
         definition.billing.provisioned.is_none() || !given.any(|units| units > 0),
         "{INVALID} OnDemandThroughput cannot be specified when the table BillingMode is PROVISIONED"
@@ -87,7 +94,7 @@ pub(super) fn settle_limits(input: &Input, definition: &mut Definition) -> Resul
     Ok(())
 }
 
-/// A stream's label is the time of its beginning, so no two streams of a table may share that.
+/// Adds a prepared stream. Its label is the time of its beginning, so no two streams of a table may share that.
 pub(crate) fn add_stream(stream: &Stream, definition: &mut Definition) {
     let created_ms = definition.latest_stream_ms().map_or(0, |ms| ms + 1).max(stream.created_ms);
     definition.streams.push(Stream { created_ms, ..stream.clone() });
@@ -101,24 +108,27 @@ pub(super) fn check_billing(input: &Input) -> Vec<Result<()>> {
     checks
 }
 
-pub(super) fn check_throughput(provisioned: Option<&Throughput>, at: &str) -> Vec<Result<()>> {
-    let both =
-        provisioned.iter().flat_map(|units| [(units.write, "writeCapacityUnits"), (units.read, "readCapacityUnits")]);
-    let check = |(units, name)| {
-        let at = &format!("{at}.{name}");
-        required(units, at).and(within(units, at, 1..=i64::MAX)).map(drop)
+pub(super) fn check_throughput(provisioned: Option<&Throughput>, path: &str) -> Vec<Result<()>> {
+    let Some(Throughput { read, write }) = provisioned else { return Vec::new() };
+    let check = |units: Option<i64>, name: &str| {
+        let path = &format!("{path}.{name}");
+        required(units, path)?;
+        within(units, path, 1..=i64::MAX)?;
+        Ok(())
     };
-    both.map(check).collect()
+    vec![check(*write, "writeCapacityUnits"), check(*read, "readCapacityUnits")]
 }
 
+/// The units for reads and writes. A number that the call leaves out stays as it was.
 pub(super) fn merged(new: &Option<Throughput>, old: [Option<i64>; 2]) -> [Option<i64>; 2] {
     new.as_ref().map_or(old, |new| [new.read.or(old[0]), new.write.or(old[1])])
 }
 
+/// Applies the settings that `CreateTable` and `UpdateTable` share.
 fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definition) -> Result<()> {
     let billing = &mut definition.billing;
-    let mode = input.billing_mode.as_deref();
-    match (mode.map_or(provisioned_by_default, |mode| mode == "PROVISIONED"), &input.provisioned_throughput) {
+    let is_provisioned = input.billing_mode.as_deref().map_or(provisioned_by_default, |mode| mode == "PROVISIONED");
+    match (is_provisioned, &input.provisioned_throughput) {
         (true, Some(units)) => billing.provisioned = units.read.zip(units.write).map(Into::into),
         (true, None) => ensure!(
             billing.provisioned.is_some(),
@@ -130,14 +140,18 @@ fn apply(input: &Input, provisioned_by_default: bool, definition: &mut Definitio
              PAY_PER_REQUEST"
         ),
     }
+
     billing.on_demand = merged(&input.on_demand_throughput, billing.on_demand);
     billing.warm = merged(&input.warm_throughput, billing.warm);
-    let class = one_of(input.table_class.as_deref(), "tableClass", &TABLE_CLASSES)?;
-    billing.class = class.map(str::to_owned).or(billing.class.take());
+    if let Some(class) = one_of(input.table_class.as_deref(), "tableClass", &TABLE_CLASSES)? {
+        billing.class = Some(class.to_owned());
+    }
     if let Some(specification) = &input.sse_specification {
         billing.encryption = specification.wanted()?;
     }
-    definition.deletion_protection = input.deletion_protection_enabled.unwrap_or(definition.deletion_protection);
+    if let Some(is_protected) = input.deletion_protection_enabled {
+        definition.deletion_protection = is_protected;
+    }
     Ok(())
 }
 
@@ -159,7 +173,8 @@ pub(super) fn tag(input: &Input, definition: &mut Definition) -> Result<()> {
     for tag in required(input.tags.as_deref(), "tags")? {
         let key = required(tag.key.clone(), "tags.member.key")?;
         let value = required(tag.value.clone(), "tags.member.value")?;
-        check_text(&key, "tags.member.key", 1..=128).and(check_text(&value, "tags.member.value", 0..=256))?;
+        check_text(&key, "tags.member.key", 1..=128)?;
+        check_text(&value, "tags.member.value", 0..=256)?;
         ensure!(given.insert(key.clone()), "{INVALID} Duplicate Tag Keys provided as input: {key}");
         definition.tags.insert(key, value);
     }

@@ -26,6 +26,7 @@ pub(crate) const SETTINGS: [&str; 12] = [
     "TableClass",
 ];
 
+/// The definition that a template describes. It has no ids yet.
 pub(crate) fn read(template: &str) -> Result<Definition> {
     let input: Input = parse(template.as_bytes())?;
     let mut definition = define(&input, false)?;
@@ -40,6 +41,7 @@ pub(crate) fn read(template: &str) -> Result<Definition> {
     Ok(definition)
 }
 
+/// The template of a definition.
 pub(crate) fn write(definition: &Definition) -> String {
     // Without `..`, so that the compiler asks for each new setting.
     let Definition {
@@ -69,7 +71,7 @@ pub(crate) fn write(definition: &Definition) -> String {
         "KeySchema": describe::key_schema(definition, sort_key.as_deref()),
     });
     if !indexes.is_empty() {
-        template["LocalSecondaryIndexes"] = indexes.iter().map(|other| index(definition, other)).collect();
+        template["LocalSecondaryIndexes"] = indexes.iter().map(|index| local_index(definition, index)).collect();
     }
     if !global_indexes.is_empty() {
         template["GlobalSecondaryIndexes"] = global_indexes.iter().map(global_index).collect();
@@ -89,7 +91,7 @@ pub(crate) fn write(definition: &Definition) -> String {
     template.to_string()
 }
 
-fn index(table: &Definition, index: &IndexDefinition) -> Json {
+fn local_index(table: &Definition, index: &IndexDefinition) -> Json {
     let keys = describe::key_schema(table, Some(&index.sort_key));
     let projection = describe::projection(index.projected.as_deref());
     json!({ "IndexName": index.name, "KeySchema": keys, "Projection": projection })

@@ -19,7 +19,7 @@ impl<'de> Deserialize<'de> for Document {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         let mut out = Document::begin(128);
         Reader { out: &mut out, part: Part::Document, level: 0 }.deserialize(input)?;
-        checked(Document::finish(out))
+        for_serde(Document::finish(out))
     }
 }
 
@@ -27,11 +27,12 @@ impl<'de> Deserialize<'de> for Literal {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         let mut out = Vec::new();
         Reader { out: &mut out, part: Part::Value, level: 1 }.deserialize(input)?;
-        checked(Literal::from_written(out, 1))
+        for_serde(Literal::from_written(out, 1))
     }
 }
 
-fn checked<T, E: Error>(result: Result<T>) -> Result<T, E> {
+/// Passes an API error through serde.
+fn for_serde<T, E: Error>(result: Result<T>) -> Result<T, E> {
     result.map_err(|error| to_serde(&error.message))
 }
 
@@ -55,18 +56,24 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn inner(&mut self, part: Part) -> Reader<'_> {
-        Reader { out: self.out, part, level: self.level + usize::from(matches!(part, Part::Value)) }
+        let level = if matches!(part, Part::Value) { self.level + 1 } else { self.level };
+        Reader { out: self.out, part, level }
     }
 
+    /// Reads an object such as `{"S": "text"}`. It must have exactly one type.
     fn read_value<'de, A: MapAccess<'de>>(mut self, mut input: A) -> Result<Option<Type>, A::Error> {
         let mut types = 0;
         while let Some(kind) = input.next_key_seed(self.inner(Part::TypeName))? {
-            match kind {
-                Some(kind) => types += usize::from(input.next_value_seed(self.inner(Part::Payload(kind)))?.is_some()),
-                None => input.next_value().map(|IgnoredAny| ())?,
+            let Some(kind) = kind else {
+                // A member that names no type is ignored.
+                input.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            if input.next_value_seed(self.inner(Part::Payload(kind)))?.is_some() {
+                types += 1;
             }
         }
-        checked(check_one_type(types).map(|()| None))
+        for_serde(check_one_type(types).map(|()| None))
     }
 }
 
@@ -98,7 +105,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         match self.part {
             // Some clients send the types that a value does not have as null.
             Part::Payload(_) => Ok(None),
-            _ => checked(check_one_type(0).map(|()| None)),
+            _ => for_serde(check_one_type(0).map(|()| None)),
         }
     }
 
@@ -129,7 +136,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         let start = self.out.len();
         self.out.reserve(text.len() + 8);
         match kind {
-            Type::Number => checked::<_, E>(Number::parse(text))?.encode(self.out),
+            Type::Number => for_serde::<_, E>(Number::parse(text))?.encode(self.out),
             Type::Binary => STANDARD.decode_vec(text, self.out).map_err(|_| E::custom("invalid Base64"))?,
             _ => self.out.extend_from_slice(text.as_bytes()),
         }
@@ -146,7 +153,7 @@ impl<'de> Visitor<'de> for Reader<'_> {
         let element = kind.member().map_or(Part::Value, Part::Member);
         while input.next_element_seed(self.inner(element))?.is_some() {}
         if kind.is_set() {
-            checked::<_, A::Error>(sort_set(kind, start, self.out))?;
+            for_serde::<_, A::Error>(sort_set(kind, start, self.out))?;
         }
         wrap(kind, start, self.out);
         Ok(Some(kind))
@@ -180,15 +187,18 @@ fn check_one_type(types: usize) -> Result<()> {
 pub(crate) fn sort_set(kind: Type, start: usize, out: &mut Vec<u8>) -> Result<()> {
     let unsorted = out.split_off(start);
     let mut members: Vec<_> = Value { kind, payload: &unsorted }.elements().collect();
-    match kind {
-        _ if !members.is_empty() => {}
-        Type::StringSet => refuse!("{INVALID} An string set  may not be empty"),
-        Type::NumberSet => refuse!("{INVALID} An number set  may not be empty"),
-        _ => refuse!("{INVALID} Binary sets should not be empty"),
+    if members.is_empty() {
+        match kind {
+            Type::StringSet => refuse!("{INVALID} An string set  may not be empty"),
+            Type::NumberSet => refuse!("{INVALID} An number set  may not be empty"),
+            _ => refuse!("{INVALID} Binary sets should not be empty"),
+        }
     }
     members.sort_unstable_by_key(|member| member.payload);
-    ensure!(members.windows(2).all(|two| two[0] != two[1]), "{INVALID} Input collection contains duplicates.");
-    members.iter().for_each(|member| member.write(out));
+    ensure!(members.windows(2).all(|pair| pair[0] != pair[1]), "{INVALID} Input collection contains duplicates.");
+    for member in members {
+        member.write(out);
+    }
     Ok(())
 }
 
@@ -200,6 +210,7 @@ pub(crate) fn sort_map(start: usize, out: &mut Vec<u8>) {
     }
     let unsorted = out.split_off(start);
     let mut entries: Vec<_> = Value { kind: Type::Map, payload: &unsorted }.entries().collect();
+    // The sort is stable, so the last of each name is the later one.
     entries.sort_by_key(|(name, _)| *name);
     for (name, value) in entries.chunk_by(|one, next| one.0 == next.0).filter_map(<[_]>::last) {
         write_bytes(name, out);

@@ -133,8 +133,9 @@ impl<'a> Value<'a> {
         std::iter::from_fn(move || Some((take_bytes(&mut rest)?, take_value(&mut rest)?)))
     }
 
+    /// The value with this name in a map.
     pub fn get(self, name: &[u8]) -> Option<Value<'a>> {
-        self.entries().find(|(own, _)| *own == name).map(|(_, value)| value)
+        self.entries().find(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
     pub fn write(self, out: &mut Vec<u8>) {
@@ -144,27 +145,37 @@ impl<'a> Value<'a> {
 
     /// The size by DynamoDB's way to count. `None` if the value is malformed or too deep.
     fn measure(self, level: usize) -> Option<usize> {
-        let (mut size, each) = match self.kind {
-            _ if level > LEVEL_MAX => return None,
+        if level > LEVEL_MAX {
+            return None;
+        }
+        // A list or a map counts for 3 bytes, and for 1 more with each element. The item itself and sets don't.
+        let (mut size, size_per_element) = match self.kind {
             Type::String | Type::Binary => return Some(self.payload.len()),
             Type::Number => return number::size(self.payload),
             Type::Bool | Type::Null => return Some(1),
             Type::List | Type::Map if level > 0 => (3, 1),
             _ => (0, 0),
         };
+        let member_kind = self.kind.member();
+        // The members of a set are on the level of the set.
+        let element_level = if member_kind.is_some() { level } else { level + 1 };
+
         let mut rest = self.payload;
         while !rest.is_empty() {
             if self.kind == Type::Map {
                 size += take_bytes(&mut rest)?.len();
             }
-            let inner =
-                take_value(&mut rest).filter(|value| self.kind.member().is_none_or(|kind| kind == value.kind))?;
-            size += each + inner.measure(level + usize::from(!self.kind.is_set()))?;
+            let element = take_value(&mut rest)?;
+            if member_kind.is_some_and(|kind| kind != element.kind) {
+                return None;
+            }
+            size += size_per_element + element.measure(element_level)?;
         }
         Some(size)
     }
 }
 
+/// Takes a length, and that many bytes. A length has at most four bytes of seven bits.
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let mut length = 0;
     for shift in [0, 7, 14, 21] {
@@ -200,8 +211,8 @@ pub(crate) fn wrap(kind: Type, start: usize, out: &mut Vec<u8>) {
     let end = out.len();
     out.push(kind as u8);
     write_length(end - start, out);
-    let head = out.len() - end;
-    out[start..].rotate_right(head);
+    let header_bytes = out.len() - end;
+    out[start..].rotate_right(header_bytes);
 }
 
 /// A value that stands in a request.
@@ -233,7 +244,10 @@ impl Codec for Literal {
 
     fn take(input: &mut Bytes) -> Option<Self> {
         let (kind, payload) = Codec::take(input)?;
-        Some(Literal { kind, payload }).filter(|literal| literal.value().measure(1).is_some())
+        let literal = Literal { kind, payload };
+        // It comes from a peer, and the code that reads values relies on their structure.
+        literal.value().measure(1)?;
+        Some(literal)
     }
 }
 
@@ -260,6 +274,7 @@ impl Document {
         out
     }
 
+    /// The caller has written valid values, so only their depth can be wrong.
     pub fn finish(out: Vec<u8>) -> Result<Document> {
         Document::open(out.into()).map_err(|_| ApiError::validation(TOO_DEEP))
     }

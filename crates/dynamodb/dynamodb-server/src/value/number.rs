@@ -30,37 +30,42 @@ pub(crate) struct Number {
 impl Number {
     const ZERO: Number = Number { negative: false, power: 0, digits: [0; DIGITS_MAX], length: 0 };
 
+    /// Reads a text such as `-1.5e3`.
     pub fn parse(text: &str) -> Result<Number> {
         let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let mut digits = whole.bytes().chain(fraction.bytes()).map(|byte| byte.wrapping_sub(b'0'));
         let is_decimal = whole.len() + fraction.len() > 0 && digits.clone().all(|digit| digit <= 9);
-        let Some(exponent) = exponent.parse::<i32>().ok().filter(|_| is_decimal) else {
-            refuse!("The parameter cannot be converted to a numeric value: {text}");
+        let exponent = match exponent.parse::<i32>() {
+            Ok(exponent) if is_decimal => exponent,
+            _ => refuse!("The parameter cannot be converted to a numeric value: {text}"),
         };
         Number::from_digits(text.starts_with('-'), i64::from(exponent) + whole.len() as i64 - 1, &mut digits)
     }
 
-    /// Drops the zeros at both ends, and checks the limits.
+    /// The number with these digits, of which the first has this power of ten. It drops the zeros at both ends, and
+    /// checks the limits.
     fn from_digits(negative: bool, power: i64, digits: &mut dyn Iterator<Item = u8>) -> Result<Number> {
         let mut number = Number { negative, ..Number::ZERO };
-        let mut first = None;
-        for (at, digit) in digits.enumerate().filter(|(_, digit)| *digit != 0) {
-            let at = at - *first.get_or_insert(at);
-            ensure!(at < DIGITS_MAX, "Attempting to store more than 38 significant digits in a Number");
-            number.digits[at] = digit;
-            number.length = at + 1;
+        let mut leading_zeros = None;
+        for (index, digit) in digits.enumerate().filter(|(_, digit)| *digit != 0) {
+            let index = index - *leading_zeros.get_or_insert(index);
+            ensure!(index < DIGITS_MAX, "Attempting to store more than 38 significant digits in a Number");
+            number.digits[index] = digit;
+            number.length = index + 1;
         }
-        let Some(first) = first else { return Ok(Number::ZERO) };
-        number.power = power - first as i64;
+        let Some(leading_zeros) = leading_zeros else { return Ok(Number::ZERO) };
+        number.power = power - leading_zeros as i64;
         let attempt = "Attempting to store a number with magnitude";
         ensure!(number.power <= POWER_MAX, "Number overflow. {attempt} larger than supported range");
         ensure!(number.power >= POWER_MIN, "Number underflow. {attempt} smaller than supported range");
         Ok(number)
     }
 
+    /// `None` if the payload is no valid number.
     pub fn decode(payload: &[u8]) -> Option<Number> {
+        // A negative number's bytes are inverted, so that a larger magnitude sorts lower.
         let (mask, power, pairs) = match payload {
             [ZERO] => return Some(Number::ZERO),
             [NEGATIVE, power, pairs @ .., 0xff] => (0xff, power, pairs),
@@ -69,24 +74,31 @@ impl Number {
         };
         let mut digits = [0; DIGITS_MAX];
         let used = digits.get_mut(..2 * pairs.len())?;
-        for (two, byte) in used.chunks_exact_mut(2).zip(pairs) {
+        for (two_digits, byte) in used.chunks_exact_mut(2).zip(pairs) {
             let pair = (byte ^ mask).checked_sub(1).filter(|pair| *pair < 100)?;
-            two[0] = pair / 10;
-            two[1] = pair % 10;
+            two_digits[0] = pair / 10;
+            two_digits[1] = pair % 10;
         }
-        let length = used.iter().rposition(|digit| *digit != 0).filter(|_| used[0] != 0)? + 1;
+        let length = used.iter().rposition(|digit| *digit != 0)? + 1;
+        if used[0] == 0 {
+            return None;
+        }
         Some(Number { negative: mask != 0, power: i64::from(power ^ mask) + POWER_MIN, digits, length })
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
         if self.length == 0 {
-            return out.push(ZERO);
+            out.push(ZERO);
+            return;
         }
         let (sign, mask) = if self.negative { (NEGATIVE, 0xff) } else { (POSITIVE, 0) };
         out.extend([sign, (self.power - POWER_MIN) as u8 ^ mask]);
         let pairs = self.digits.chunks_exact(2).take(self.length.div_ceil(2));
-        out.extend(pairs.map(|two| (two[0] * 10 + two[1] + 1) ^ mask));
-        out.extend(self.negative.then_some(0xff));
+        out.extend(pairs.map(|two_digits| (two_digits[0] * 10 + two_digits[1] + 1) ^ mask));
+        // Without this end, a shorter magnitude would sort lower than a longer one that begins with it.
+        if self.negative {
+            out.push(0xff);
+        }
     }
 
     pub fn payload(&self) -> Vec<u8> {
@@ -97,25 +109,34 @@ impl Number {
 
     /// Writes the number without an exponent, as DynamoDB does.
     pub fn print(&self, out: &mut Vec<u8>) {
-        out.extend(self.negative.then_some(b'-'));
+        if self.negative {
+            out.push(b'-');
+        }
         for power in (self.last_power().min(0)..=self.power.max(0)).rev() {
-            out.extend((power == -1).then_some(b'.'));
+            if power == -1 {
+                out.push(b'.');
+            }
             out.push(b'0' + self.digit(power));
         }
     }
 
+    /// The power of ten of the last digit.
     fn last_power(&self) -> i64 {
         self.power + 1 - self.length as i64
     }
 
+    /// The digit for this power of ten.
     fn digit(&self, power: i64) -> u8 {
-        usize::try_from(self.power - power).ok().and_then(|at| self.digits.get(at)).copied().unwrap_or(0)
+        usize::try_from(self.power - power).ok().and_then(|index| self.digits.get(index)).copied().unwrap_or(0)
     }
 
     /// The digits before the decimal point. `None` if the number is negative or too large.
     pub fn whole_part(&self) -> Option<u64> {
+        if self.negative {
+            return None;
+        }
         let append = |whole: u64, power| whole.checked_mul(10)?.checked_add(self.digit(power).into());
-        (0..=self.power).rev().try_fold(0, append).filter(|_| !self.negative)
+        (0..=self.power).rev().try_fold(0, append)
     }
 
     pub fn negated(self) -> Number {
@@ -124,6 +145,8 @@ impl Number {
 
     /// The exact sum. It is an error if that needs more than 38 digits.
     pub fn plus(self, other: Number) -> Result<Number> {
+        // Adds or subtracts the smaller magnitude by hand, from the last digit on. The result has the larger one's
+        // sign.
         let magnitude = |number: &Number| (number.length > 0, number.power, number.digits);
         let (large, small) = if magnitude(&self) >= magnitude(&other) { (self, other) } else { (other, self) };
         let sign = if large.negative == small.negative { 1 } else { -1 };

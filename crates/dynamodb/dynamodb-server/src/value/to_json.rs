@@ -1,4 +1,4 @@
-//! Writes answers as JSON, with items straight from the stored format.
+//! Writes responses as JSON, with items straight from the stored format.
 
 use std::fmt::Display;
 
@@ -9,7 +9,7 @@ use super::{Document, Type, Value, number::Number, text};
 
 /// A response of more bytes may have items that are not JSON yet. See [`whole_json`].
 const WHOLE_JSON_BYTES: usize = 4 << 20;
-/// Stands before the length of such an item, and behind the item. JSON never has this byte.
+/// Stands before the length of such an item, and after the item. JSON never has this byte.
 const MARK: u8 = 0;
 
 /// Whether a response can be sent as it is.
@@ -17,13 +17,15 @@ pub fn is_whole_json(response: &[u8]) -> bool {
     response.len() <= WHOLE_JSON_BYTES || memchr::memchr(MARK, response).is_none()
 }
 
-/// The text of a response, in pieces. Exponents make an item up to 45 times as long, and some answers can't end early.
-/// So they keep their further items in the stored format, and this writes one at a time.
+/// The text of a response, in pieces. Exponents make an item up to 45 times as long, and some responses can't end
+/// early. So they keep their further items in the stored format, and this writes one at a time.
 pub fn whole_json(mut response: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         if *response.first()? != MARK {
-            return Some(response.split_to(memchr::memchr(MARK, &response).unwrap_or(response.len())));
+            let text_bytes = memchr::memchr(MARK, &response).unwrap_or(response.len());
+            return Some(response.split_to(text_bytes));
         }
+        // A mark, the item's length, the item, and another mark.
         response.advance(1);
         let length = response.get_u32() as usize;
         let item = Document::open(response.split_to(length + 1).slice(..length)).expect("it was a document");
@@ -52,6 +54,7 @@ impl JsonWriter {
         self.0.len()
     }
 
+    /// Writes a comma, unless this is the first element, or the value of a member.
     fn separate(&mut self) {
         if !matches!(self.0.last(), None | Some(b'{' | b'[' | b':')) {
             self.0.push(b',');
@@ -84,7 +87,9 @@ impl JsonWriter {
 
     pub fn string(&mut self, string: &[u8]) -> &mut Self {
         // Without an early exit, the compiler checks many bytes at once.
-        if string.iter().fold(false, |found, &byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
+        let needs_escapes =
+            string.iter().fold(false, |found, &byte| found | (byte < b' ') | (byte == b'"') | (byte == b'\\'));
+        if needs_escapes {
             self.separate();
             serde_json::to_writer(&mut self.0, &*text(string)).expect("a vector takes any string");
             return self;
@@ -105,7 +110,7 @@ impl JsonWriter {
         self.payload(document.root())
     }
 
-    /// The same in a response that has no limit on its length.
+    /// The same in a response that has no limit on its length. A long one keeps the item for [`whole_json`].
     pub fn document_or_later(&mut self, document: &Document) -> &mut Self {
         if self.0.len() <= WHOLE_JSON_BYTES {
             return self.document(document);
@@ -115,6 +120,7 @@ impl JsonWriter {
         self.close(MARK)
     }
 
+    /// An attribute's value with its type, such as `{"S": "text"}`.
     fn value(&mut self, value: Value<'_>) -> &mut Self {
         self.open(b'{').key(value.kind.name()).payload(value).close(b'}')
     }
@@ -136,12 +142,26 @@ impl JsonWriter {
                 self.0.extend_from_slice(if value.payload == [0] { b"false" } else { b"true" });
                 self
             }
-            Type::List => value.elements().fold(self.open(b'['), Self::value).close(b']'),
+            Type::List => {
+                self.open(b'[');
+                for element in value.elements() {
+                    self.value(element);
+                }
+                self.close(b']')
+            }
             Type::Map => {
-                value.entries().fold(self.open(b'{'), |json, (name, inner)| json.name(name).value(inner)).close(b'}')
+                self.open(b'{');
+                for (name, child) in value.entries() {
+                    self.name(name).value(child);
+                }
+                self.close(b'}')
             }
             Type::StringSet | Type::NumberSet | Type::BinarySet => {
-                value.elements().fold(self.open(b'['), Self::payload).close(b']')
+                self.open(b'[');
+                for member in value.elements() {
+                    self.payload(member);
+                }
+                self.close(b']')
             }
         }
     }

@@ -47,7 +47,9 @@ fn a_wrong_batch_writes_nothing() {
 fn a_batch_reads_sixteen_megabytes_and_returns_the_other_keys() {
     let node = Node::with_table("N");
     let keys = Vec::from_iter((0..45).map(|sort| key("a", sort)));
-    keys.iter().for_each(|key| node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}}))));
+    for key in keys.iter() {
+        node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}})));
+    }
     let first = node.ok("BatchGetItem", json!({"RequestItems": {"things": {"Keys": keys}}}));
     let second = node.ok("BatchGetItem", json!({"RequestItems": first["UnprocessedKeys"]}));
     assert_eq!([first, second].map(|response| response["Responses"]["things"].as_array().unwrap().len()), [40, 5]);

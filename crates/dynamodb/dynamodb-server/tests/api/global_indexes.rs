@@ -56,7 +56,9 @@ fn numbers(node: &Node, query: Json) -> Vec<usize> {
 #[test]
 fn a_client_reads_its_own_writes_although_no_sender_runs() {
     let node = indexed();
-    (0..30).for_each(|number| node.put(item(number, ["even", "odd"][number % 2])));
+    for number in 0..30 {
+        node.put(item(number, ["even", "odd"][number % 2]));
+    }
     node.put(key("sparse", 1));
     assert!(numbers(&node.peer(), group("odd")).is_empty());
     assert_eq!(numbers(&node, with(group("odd"), json!({"Limit": 4}))), Vec::from_iter((1..30).step_by(2)));
@@ -229,7 +231,7 @@ fn a_new_index_cannot_give_a_key_attribute_another_type() {
     let node = indexed();
     let create = |key: &str, types: &[(&str, &str)]| {
         let types =
-            Json::from_iter(types.iter().map(|(name, its)| json!({"AttributeName": name, "AttributeType": its})));
+            Json::from_iter(types.iter().map(|(name, kind)| json!({"AttributeName": name, "AttributeType": kind})));
         let updates = json!([{"Create": index("other", key, "", "ALL")}]);
         json!({"AttributeDefinitions": types, "GlobalSecondaryIndexUpdates": updates})
     };

@@ -47,7 +47,9 @@ fn targets(node: &Node) -> Vec<(u16, TableId)> {
 fn an_index_is_filled_under_writes_and_leaves_out_what_it_cannot_take() {
     let node = Node::empty();
     node.ok("CreateTable", table("p s", &[]));
-    (0..600).for_each(|number| node.put(with(item(number, "old"), key("one", number))));
+    for number in 0..600 {
+        node.put(with(item(number, "old"), key("one", number)));
+    }
     node.put(with(key("odd", 1), json!({"g": {"N": "1"}})));
     let stale = node.peer();
     stale.put(item(0, "old"));
@@ -71,7 +73,9 @@ fn an_index_is_filled_under_writes_and_leaves_out_what_it_cannot_take() {
 fn a_deleted_index_leaves_nothing_and_its_table_is_logged_no_more() {
     let node = indexed();
     let stale = node.peer();
-    (0..20).for_each(|number| stale.put(item(number, "a")));
+    for number in 0..20 {
+        stale.put(item(number, "a"));
+    }
     node.keep_indexes(100);
     let delete = json!({"GlobalSecondaryIndexUpdates": [{"Delete": {"IndexName": "by_g"}}]});
     let deleted = &node.ok("UpdateTable", delete.clone())["TableDescription"];
@@ -81,7 +85,9 @@ fn a_deleted_index_leaves_nothing_and_its_table_is_logged_no_more() {
     stale.refuses("Scan", json!({"IndexName": "by_g"}), "does not have the specified index");
     node.keep_indexes(8000);
     assert!(node.state().items.keys().all(|(_, id)| !id.is_derived() || id.is_log()));
-    (0..20).for_each(|number| node.put(with(item(number, "a"), json!({"g": {"N": "1"}}))));
+    for number in 0..20 {
+        node.put(with(item(number, "a"), json!({"g": {"N": "1"}})));
+    }
     assert_eq!(node.state().logged, []);
 
     node.ok("DeleteTable", json!({}));
@@ -101,7 +107,9 @@ pub fn check_throttling(node: &Node) {
     let [(down, _)] = targets(node)[..] else { panic!("one entry has one target") };
     node.state().failing.insert(down, Error::NoMajority);
     let in_one = |number, group| with(item(number, group), key("one", number));
-    (1..10).for_each(|number| node.put(in_one(number, ["down", "up"][number % 2])));
+    for number in 1..10 {
+        node.put(in_one(number, ["down", "up"][number % 2]));
+    }
     node.keep_indexes(5000);
     assert_eq!(node.peer().ok("Query", group("up"))["Count"], 5);
     let report = node.tasks().into_iter().find(|report| report.kind == TaskKind::Delivery).unwrap();
@@ -124,9 +132,13 @@ pub fn check_throttling(node: &Node) {
 #[test]
 fn the_next_leader_delivers_what_the_last_one_has_left() {
     let node = indexed();
-    (0..50).for_each(|number| node.put(item(number, "a")));
+    for number in 0..50 {
+        node.put(item(number, "a"));
+    }
     node.keep_indexes(100);
-    (0..50).for_each(|number| node.put(item(number, "b")));
+    for number in 0..50 {
+        node.put(item(number, "b"));
+    }
     node.state().logged.clear();
     node.state().ballot.number += 1;
     node.peer().keep_indexes(3000);
@@ -136,7 +148,9 @@ fn the_next_leader_delivers_what_the_last_one_has_left() {
 #[test]
 fn the_checker_repairs_a_missing_entry_a_wrong_one_and_a_ghost() {
     let node = indexed();
-    (0..40).for_each(|number| node.put(item(number, "a")));
+    for number in 0..40 {
+        node.put(item(number, "a"));
+    }
     node.keep_indexes(100);
     let [target] = targets(&node)[..] else { panic!("one key has one target") };
     let before = node.state().items[&target].clone();
@@ -169,7 +183,10 @@ pub fn check_late_repair(node: &Node) {
     node.keep_indexes(20_000);
     assert_eq!(scan(node, Some("by_g")).len(), 1);
 
-    let is_repair = |request: &&Request| matches!(&request.action, Action::Log(action) if matches!(**action, LogAction::Repair { .. }));
+    let is_repair = |request: &&Request| match &request.action {
+        Action::Log(action) => matches!(**action, LogAction::Repair { .. }),
+        _ => false,
+    };
     let late = node.state().requests.iter().find(is_repair).unwrap().clone();
     node.put(item(0, "a"));
     node.keep_indexes(2000);
@@ -184,7 +201,9 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     node.put(item(0, "kept"));
     node.keep_indexes(2000);
     let before = node.state().items.clone();
-    (0..20).for_each(|number| node.put(item(number, "lost")));
+    for number in 0..20 {
+        node.put(item(number, "lost"));
+    }
     node.keep_indexes(2000);
     // The table and its logs go back, so that they use positions again that the index has had.
     node.state().items.retain(|(_, id), _| id.is_derived() && !id.is_log());
@@ -195,7 +214,9 @@ fn after_a_possible_loss_an_index_is_built_again_and_stays_readable() {
     let orphan = Item::new(LogPosition::default(), vec![0; 1 << 20].into());
     let orphans = (500..510).map(|position| (log::entry_key(position), orphan.clone()));
     node.state().items.iter_mut().find(|((_, table_id), _)| *table_id == id).unwrap().1.extend(orphans);
-    (10..30).for_each(|number| node.put(item(number, "later")));
+    for number in 10..30 {
+        node.put(item(number, "later"));
+    }
     while status(&node) == "ACTIVE" {
         node.work();
     }
@@ -213,10 +234,14 @@ fn deletions_on_full_disks_reach_the_index_and_leave_the_log() {
 }
 
 pub fn check_full_disks(node: &Node) {
-    (0..20).for_each(|number| node.put(item(number, "a")));
+    for number in 0..20 {
+        node.put(item(number, "a"));
+    }
     node.state().is_full = true;
     node.refuses("PutItem", json!({"Item": item(20, "a")}), "full or failing disk");
-    (0..10).for_each(|number| drop(node.ok("DeleteItem", json!({"Key": key(&format!("p{number}"), number)}))));
+    for number in 0..10 {
+        node.ok("DeleteItem", json!({"Key": key(&format!("p{number}"), number)}));
+    }
     node.keep_indexes(3000);
     assert_converged(node);
 }
@@ -224,7 +249,9 @@ pub fn check_full_disks(node: &Node) {
 #[test]
 fn a_target_that_is_slow_gets_its_entries() {
     let node = indexed();
-    (0..20).for_each(|number| node.put(item(number, "a")));
+    for number in 0..20 {
+        node.put(item(number, "a"));
+    }
     node.state().delivery_ms = 700;
     node.keep_indexes(9000);
     assert_converged(&node);
@@ -241,7 +268,9 @@ fn a_fill_pays_for_each_small_item_and_a_new_leader_knows_about_how_far_it_has_c
             cursor_of(&key)[0] / 8 == place && partition_of(partitions, name.as_bytes()) == 0
         };
         let name = (0..100_000).map(|salt| format!("{place:02}-{salt}")).find(fits).unwrap();
-        (0..40).for_each(|sort| node.put(key(&name, sort)));
+        for sort in 0..40 {
+            node.put(key(&name, sort));
+        }
     }
     add_index(&node);
     let next_page_kib = || (0..1000).map(|_| node.work().bytes as u64 >> 10).find(|kib| *kib > 0).unwrap();

@@ -129,7 +129,9 @@ fn a_listener_learns_the_table_and_the_sort_of_work_from_any_call() {
         for body in [parameters.to_string(), format!("{parameters:#}")] {
             let (kind, table) = operation.preview(body.as_bytes());
             assert_eq!((kind == Kind::Write, kind.is_data(), table), (writes, true, "things"), "{name} {body}");
-            (0..body.len()).for_each(|cut| _ = operation.preview(&body.as_bytes()[..cut]));
+            for cut in 0..body.len() {
+                operation.preview(&body.as_bytes()[..cut]);
+            }
         }
     }
 }

@@ -47,7 +47,9 @@ proptest! {
         let item = |[sort, index]: &[Vec<u8>; 2]| json!({"p": {"S": "a"}, "s": binary(sort), "i": binary(index)});
         keys.sort();
         keys.dedup_by(|one, other| one[0] == other[0]);
-        keys.iter().for_each(|key| node.put(item(key)));
+        for key in keys.iter() {
+            node.put(item(key));
+        }
         keys.sort_by(|one, other| one[by].cmp(&other[by]));
         if !forward {
             keys.reverse();
@@ -77,7 +79,9 @@ let values = &[binary(low), binary(high)][..=usize::from(operator == "BETWEEN")]
 #[test]
 fn a_page_ends_after_a_megabyte_before_the_filter() {
     let node = Node::with_table("N");
-    (0..9).for_each(|sort| node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(300_000)}}))));
+    for sort in 0..9 {
+        node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(300_000)}})));
+    }
     let lengths = |operation, parameters| node.pages(operation, parameters).iter().map(Vec::len).collect::<Vec<_>>();
     assert_eq!(lengths("Query", whole_partition()), [4, 4, 1]);
     assert_eq!(lengths("Scan", json!({"FilterExpression": "attribute_not_exists(v)"})), [0, 0, 0]);
@@ -87,7 +91,9 @@ fn a_page_ends_after_a_megabyte_before_the_filter() {
 #[test]
 fn any_number_of_segments_finds_each_item_once() {
     let node = Node::with_table("N");
-    (0..200).for_each(|number| node.put(key(&format!("k{}", number % 20), number)));
+    for number in 0..200 {
+        node.put(key(&format!("k{}", number % 20), number));
+    }
     for (total, limit) in [(1, 1000), (1, 1), (3, 9), (64, 10), (1000, 4)] {
         let segment = |segment| node.pages("Scan", json!({"Segment": segment, "TotalSegments": total, "Limit": limit}));
         let items = (0..total).flat_map(segment).flatten();
@@ -130,7 +136,9 @@ fn a_consistent_scan_has_a_count_confirmed_only_if_it_finds_no_item() {
 #[test]
 fn a_page_whose_items_take_long_lets_other_calls_run() {
     let node = Node::with_table("N");
-    (0..40).for_each(|number| node.put(key("a", number)));
+    for number in 0..40 {
+        node.put(key("a", number));
+    }
     for (operation, input) in [("Scan", json!({})), ("Query", whole_partition())] {
         for (step_ms, pauses) in [(0, 0), (1, 10), (50, 40)] {
             node.state().step_ms = step_ms;

@@ -70,7 +70,9 @@ pub fn log_bytes(node: &Node) -> usize {
 }
 
 fn put_large(node: &Node, items: usize) {
-    (0..items).for_each(|sort| node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}}))));
+    for sort in 0..items {
+        node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}})));
+    }
 }
 
 #[long]
@@ -164,7 +166,9 @@ fn a_change_while_the_clocks_disagree_is_in_uncertainty_until_a_round_finds_them
     let mut uncertainties_at = |now_ms: u64, is_disputed: bool, writes: usize| {
         node.state().now_ms = now_ms;
         node.state().is_disputed = is_disputed;
-        (0..writes).for_each(|_| node.put(with(key("a", 0), json!({"at": {"N": now_ms.to_string()}}))));
+        for _ in 0..writes {
+            node.put(with(key("a", 0), json!({"at": {"N": now_ms.to_string()}})));
+        }
         Vec::from_iter(round(&node, &mut collector).uncertainties)
     };
     assert_eq!(uncertainties_at(10_000, true, 0), []);

@@ -36,14 +36,18 @@ fn mutated_statement() -> impl Strategy<Value = String> {
     let word = prop_oneof![4 => select(words), 1 => "[ -~é\n]{0,3}"];
     (select(&STATEMENTS[..]), vec((any::<Index>(), vec(word, 0..3)), 0..4)).prop_map(|(text, edits)| {
         let mut words: Vec<_> = text.split(' ').map(str::to_owned).collect();
-        edits.into_iter().for_each(|(at, new)| *at.get_mut(&mut words) = new.join(" "));
+        for (at, new) in edits {
+            *at.get_mut(&mut words) = new.join(" ");
+        }
         words.join(" ")
     })
 }
 
 fn damaged(bytes: &[u8], damage: &[(Index, u8)]) -> Bytes {
     let mut bytes = bytes.to_vec();
-    damage.iter().for_each(|(at, byte)| *at.get_mut(&mut bytes) = *byte);
+    for (at, byte) in damage.iter() {
+        *at.get_mut(&mut bytes) = *byte;
+    }
     bytes.into()
 }
 

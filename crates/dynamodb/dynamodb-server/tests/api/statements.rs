@@ -128,7 +128,9 @@ fn a_select_with_its_partition_keys_makes_no_scan_and_pages_in_its_order() {
     assert_eq!(page["ConsumedCapacity"]["CapacityUnits"], 1.0);
 
     let node = indexed();
-    (0..6).for_each(|number| node.put(item(number, ["even", "odd"][number % 2])));
+    for number in 0..6 {
+        node.put(item(number, ["even", "odd"][number % 2]));
+    }
     node.keep_indexes(3000);
     let text = "SELECT p, s FROM things.by_g WHERE g IN ['odd', 'even'] AND n > 1 ORDER BY g, n DESC";
     assert_eq!(found(&node, text, 1), "p44 p22 p55 p33");

@@ -120,8 +120,12 @@ fn each_view_shows_its_images_and_a_write_that_changes_nothing_has_no_record() {
         [("KEYS_ONLY", false, false), ("NEW_IMAGE", false, true), ("OLD_IMAGE", true, false), (BOTH, true, true)]
     {
         let (node, _) = streamed(view);
-        [1, 1, 2].into_iter().for_each(|value| node.put(item("a", 7, value)));
-        (0..2).for_each(|_| drop(node.ok("DeleteItem", json!({"Key": key("a", 7)}))));
+        for value in [1, 1, 2] {
+            node.put(item("a", 7, value));
+        }
+        for _ in 0..2 {
+            node.ok("DeleteItem", json!({"Key": key("a", 7)}));
+        }
         node.keep_indexes(500);
         let (records, _) = follow(&node, &mut follower()).unwrap();
         let image = |value: Option<usize>, shown: bool| json!(value.filter(|_| shown).map(|it| item("a", 7, it)));
@@ -341,7 +345,9 @@ fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
     let mut reader = follower();
     let mut records = Vec::new();
     for round in 0..20 {
-        (0..100).for_each(|partition| node.put(item(&partition.to_string(), 1, round)));
+        for partition in 0..100 {
+            node.put(item(&partition.to_string(), 1, round));
+        }
         node.keep_indexes(4000);
         records.extend(follow(&node, &mut reader).unwrap().0);
     }
@@ -376,7 +382,9 @@ fn busy_shards_split_and_an_idle_table_returns_to_one_shard() {
 fn iterators_begin_where_they_say() {
     let (node, arn) = streamed(BOTH);
     for batch in 0..6 {
-        (0..100).for_each(|value| node.put(item("a", 1, 100 * batch + value)));
+        for value in 0..100 {
+            node.put(item("a", 1, 100 * batch + value));
+        }
         node.keep_indexes(1000);
     }
     let (all, _) = follow(&node, &mut follower()).unwrap();
@@ -404,7 +412,9 @@ fn read(node: &Node, iterator: Json) -> Vec<usize> {
 fn an_iterator_for_now_gets_no_write_that_is_still_in_a_log() {
     for (kind, more) in [("LATEST", json!({})), ("AT_TIMESTAMP", json!({"Timestamp": START_SECONDS + 1}))] {
         let (node, arn) = streamed(BOTH);
-        (0..10).for_each(|value| node.put(item(&value.to_string(), 1, value)));
+        for value in 0..10 {
+            node.put(item(&value.to_string(), 1, value));
+        }
         node.state().now_ms += 1000;
         let now = iterator(&node.peer(), with(place(&node, &arn, kind), more));
         node.put(item("a", 1, 10));
@@ -417,7 +427,9 @@ fn an_iterator_for_now_gets_no_write_that_is_still_in_a_log() {
 #[test]
 fn an_iterator_for_now_makes_one_write_for_all_logs_and_none_if_its_shard_has_all_changes() {
     let (node, arn) = streamed(BOTH);
-    (0..100).for_each(|value| node.put(item(&value.to_string(), 1, value)));
+    for value in 0..100 {
+        node.put(item(&value.to_string(), 1, value));
+    }
     for writes in [1, 0] {
         node.state().requests.clear();
         iterator(&node, place(&node, &arn, "LATEST"));
@@ -500,7 +512,9 @@ fn a_view_without_its_switch_is_refused() {
 #[test]
 fn a_page_has_at_most_a_megabyte() {
     let (node, arn) = streamed("NEW_IMAGE");
-    (0..4).for_each(|sort| node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}}))));
+    for sort in 0..4 {
+        node.put(with(key("a", sort), json!({"v": {"S": "x".repeat(390_000)}})));
+    }
     node.keep_indexes(500);
     let page = node.ok("GetRecords", iterator(&node, place(&node, &arn, "TRIM_HORIZON")));
     assert_eq!(page["Records"].as_array().unwrap().len(), 2);

@@ -196,7 +196,9 @@ impl Node {
                 work_ms = now_ms + finish(&self.memory, self.api.database.work(&*self.memory)).pause_ms;
             }
             let logged = std::mem::take(&mut self.state().logged);
-            logged.into_iter().for_each(|logged| self.api.database.on_logged(logged, now_ms));
+            for logged in logged {
+                self.api.database.on_logged(logged, now_ms);
+            }
             for _ in 0..10 {
                 assert!(indexes.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
             }

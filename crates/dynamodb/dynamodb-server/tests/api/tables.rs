@@ -174,10 +174,15 @@ fn of_two_changes_at_once_neither_is_lost() {
 #[test]
 fn a_description_counts_items_and_does_not_try_each_failing_partition() {
     let node = Node::with_table("N");
-    (0..30).for_each(|number| node.put(key(&number.to_string(), 0)));
+    for number in 0..30 {
+        node.put(key(&number.to_string(), 0));
+    }
     assert_eq!(node.ok("DescribeTable", json!({}))["Table"]["ItemCount"], 30);
     let catalog = std::mem::take(&mut node.state().requests)[0].partition;
-    node.state().failing = (0..PARTITIONS).filter(|its| *its != catalog).map(|its| (its, Error::NoMajority)).collect();
+    node.state().failing = (0..PARTITIONS)
+        .filter(|partition| *partition != catalog)
+        .map(|partition| (partition, Error::NoMajority))
+        .collect();
     assert_eq!(node.ok("DescribeTable", json!({}))["Table"]["TableStatus"], "ACTIVE");
     assert!(node.state().requests.len() < PARTITIONS.into());
 }

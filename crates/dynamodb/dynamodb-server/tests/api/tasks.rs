@@ -26,7 +26,9 @@ fn an_item_goes_seconds_after_its_time_and_others_stay() {
     set_expiry(&node, true);
     let text = with(key("a", 3), json!({"t": {"S": START_SECONDS.to_string()}}));
     let staying = [key("a", 0), expiring(1, 86_400), expiring(2, START_SECONDS * 1000), text];
-    staying.iter().cloned().chain([expiring(4, START_SECONDS + 30)]).for_each(|item| node.put(item));
+    for item in staying.iter().cloned().chain([expiring(4, START_SECONDS + 30)]) {
+        node.put(item);
+    }
     assert!(node.sweep(30_000).iter().all(|step| step.expired.is_none()));
     let expired: Vec<_> = node.sweep(5000).into_iter().filter_map(|step| step.expired).collect();
     assert_eq!(expired, [("things".into(), 1)]);
@@ -49,7 +51,9 @@ fn an_item_that_is_prolonged_at_the_last_moment_stays() {
 fn many_items_expire_in_steps_that_report_the_backlog() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..1000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..1000 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     assert!(node.work().surveyed);
     let first = node.work();
     assert!(first.expired == Some(("things".into(), 7)) && first.bytes > 7 * 1024 && first.pause_ms > 0, "{first:?}");
@@ -77,7 +81,9 @@ fn without_a_time_to_live_the_node_deletes_nothing_and_asks_little() {
 #[test]
 fn a_half_deleted_table_loses_its_entry_then_its_items_and_after_a_day_its_markers() {
     let node = Node::with_table("N");
-    (0..40).for_each(|number| node.put(key(&format!("k{}", number % 8), number)));
+    for number in 0..40 {
+        node.put(key(&format!("k{}", number % 8), number));
+    }
     node.fail("b", Error::NoMajority);
     node.peer().ok("DeleteTable", json!({}));
     node.sweep(5000);
@@ -95,23 +101,33 @@ fn a_half_deleted_table_loses_its_entry_then_its_items_and_after_a_day_its_marke
 #[test]
 fn a_large_table_is_purged_in_the_order_of_its_partitions_and_passes_one_that_fails() {
     let node = Node::with_table("N");
-    ["a", "b", "c", "d"].iter().for_each(|name| (0..520).for_each(|sort| node.put(key(name, sort))));
+    for name in ["a", "b", "c", "d"] {
+        for sort in 0..520 {
+            node.put(key(name, sort));
+        }
+    }
     let large = |node: &Node| {
         Vec::from_iter(node.state().items.iter().filter(|(_, items)| items.len() > 500).map(|((at, _), _)| *at))
     };
     let before = large(&node);
     node.ok("DeleteTable", json!({}));
-    (0..50).for_each(|_| _ = node.work());
+    for _ in 0..50 {
+        node.work();
+    }
     assert_eq!(large(&node), before[1..]);
     node.state().failing.insert(before[0], Error::NoMajority);
-    (0..30).for_each(|_| _ = node.work());
+    for _ in 0..30 {
+        node.work();
+    }
     assert_eq!(large(&node), before[2..]);
 }
 
 #[test]
 fn a_purge_makes_two_steps_a_second_while_a_node_is_strained() {
     let node = Node::with_table("N");
-    (0..800).for_each(|sort| node.put(key("a", sort)));
+    for sort in 0..800 {
+        node.put(key("a", sort));
+    }
     node.ok("DeleteTable", json!({}));
     let [first, second, third] = [true, true, false].map(|is_strained| {
         node.state().is_strained = is_strained;
@@ -143,7 +159,9 @@ fn expiry_reads_a_partition_again_only_after_a_write_or_when_an_item_is_due() {
 fn a_task_reports_why_it_fails_and_ends_with_its_ballot() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..100).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..100 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     node.work();
     node.fail("a", Error::DiskFull);
     node.work();
@@ -174,7 +192,9 @@ fn nothing_expires_while_the_catalog_is_unreadable() {
 fn a_backlog_does_not_lengthen_the_rest_of_expiry() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..3000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..3000 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     node.put(expiring(3000, START_SECONDS + 3));
     node.sweep(7000);
     assert_eq!(node.ok("Scan", json!({}))["Count"], 0);
@@ -184,9 +204,13 @@ fn a_backlog_does_not_lengthen_the_rest_of_expiry() {
 fn writes_pay_for_as_many_deletions_so_that_expiry_keeps_up_with_them() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..300).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..300 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     assert!(node.work().surveyed && node.work().bytes > 0);
-    (300..370).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 300..370 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     let free = std::iter::repeat_with(|| node.work()).take_while(|step| step.bytes == 0).take(40);
     // Its own writes count, too.
     assert_eq!(free.map(|step| step.expired.unwrap().1).sum::<u64>(), 77);
@@ -197,7 +221,9 @@ fn writes_pay_for_as_many_deletions_so_that_expiry_keeps_up_with_them() {
 fn each_new_leader_begins_a_long_pass_elsewhere_and_then_reads_everything() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..5000).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..5000 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     let mut beginnings = std::collections::BTreeSet::new();
     for _ in 0..3 {
         node.state().ballot.number += 1;
@@ -217,7 +243,9 @@ fn each_new_leader_begins_a_long_pass_elsewhere_and_then_reads_everything() {
 fn leaders_that_each_read_only_a_few_pages_reach_the_end_of_a_large_partition_key() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..5000).for_each(|sort| node.put(key("a", sort)));
+    for sort in 0..5000 {
+        node.put(key("a", sort));
+    }
     node.put(expiring(5000, START_SECONDS - 9));
     let finds_it = |_| {
         node.state().ballot.number += 1;
@@ -231,7 +259,9 @@ fn leaders_that_each_read_only_a_few_pages_reach_the_end_of_a_large_partition_ke
 fn items_that_expiry_fails_to_delete_count_as_its_backlog() {
     let node = Node::with_table("N");
     set_expiry(&node, true);
-    (0..5).for_each(|sort| node.put(expiring(sort, START_SECONDS - 9)));
+    for sort in 0..5 {
+        node.put(expiring(sort, START_SECONDS - 9));
+    }
     node.state().is_read_only = true;
     node.sweep(5000);
     assert_eq!(node.tasks()[0].progress.unwrap().backlog, 5);

@@ -82,7 +82,9 @@ fn a_transaction_changes_all_items_or_none_and_gives_its_reasons_in_order() {
 fn the_items_that_a_transaction_updates_may_have_5_mib_in_each_partition() {
     let node = Node::with_table("N");
     let keys = Vec::from_iter((0..14).map(|sort| key("a", sort)).chain((0..7).map(|sort| key("b", sort))));
-    keys.iter().for_each(|key| node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}}))));
+    for key in keys.iter() {
+        node.put(with(key.clone(), json!({"v": {"S": "x".repeat(400_000)}})));
+    }
     let update = |key: &Json| json!({"Update": with(add("a", 1)["Update"].take(), json!({"Key": key}))});
     node.refuses(WRITE, json!({"TransactItems": Json::from_iter(keys[..14].iter().map(update))}), "4MB limit");
     node.ok(WRITE, json!({"TransactItems": Json::from_iter(keys[1..].iter().map(update))}));

@@ -19,7 +19,9 @@ fn watermark(node: &Node, arn: &Json) -> Option<Watermark> {
 fn a_watermark_delivers_the_logs_and_needs_each_partition() {
     let (node, arn) = streamed("KEYS_ONLY");
     let mut reader = follower();
-    (0..20).for_each(|at| node.put(item(&at.to_string(), 0, 0)));
+    for at in 0..20 {
+        node.put(item(&at.to_string(), 0, 0));
+    }
     assert_eq!(follow(&node, &mut reader).unwrap().0.len(), 0);
     for at in 0..20 {
         node.fail(&at.to_string(), Error::NoMajority);
@@ -38,7 +40,10 @@ fn a_watermark_delivers_the_logs_and_needs_each_partition() {
 fn a_watermark_and_a_streams_end_wait_for_an_acknowledged_transaction_that_is_still_locked() {
     for ends in [false, true] {
         let (node, arn) = streamed("KEYS_ONLY");
-        let is_unlock = |request: &Request| matches!(&request.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        let is_unlock = |request: &Request| match &request.action {
+            Action::Transact(step) => matches!(**step, Step::Unlock { .. }),
+            _ => false,
+        };
         node.state().sabotage = Some((is_unlock, Error::NoMajority, false));
         let puts = ["a", "b", "c"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 0)}}));
         node.ok("TransactWriteItems", json!({"TransactItems": puts}));

@@ -16,7 +16,7 @@ use crate::{
     transactions::request_past_locks,
 };
 
-/// The requests with small responses that one call has in flight.
+/// How many requests with small responses one call has in flight.
 pub const CONCURRENCY: usize = 32;
 
 /// What all nodes must know before the cluster uses it.
@@ -30,11 +30,11 @@ pub enum Feature {
     Regions,
 }
 
-/// The cluster, the clocks and chance.
+/// The node's services: requests to the cluster, clocks and random numbers.
 pub trait Backend: Send + Sync {
     /// Makes a request to a partition. It must end by itself after a deadline. The caller may drop the future.
     fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
-    /// Switches a feature on in the cluster, unless it is.
+    /// Switches a feature on in the cluster, unless it is on already.
     fn activate(&self, feature: Feature) -> BoxFuture<'_, Result<(), DatabaseError>>;
     /// Whether tables are switched on.
     fn are_tables_active(&self) -> BoxFuture<'_, Result<bool, DatabaseError>>;
@@ -51,9 +51,10 @@ pub trait Backend: Send + Sync {
     fn now_ms(&self) -> u64;
     /// The cluster's time. The machine's own wall clock is out of reach on purpose.
     fn wall_clock(&self) -> WallClock;
-    /// The time by which to delete. `None` while the node has not heard most clocks.
+    /// The cluster's time, if it is reliable enough to delete data by it. `None` until the node knows most clocks.
     fn cluster_ms(&self) -> Option<u64> {
-        Some(self.wall_clock()).filter(|clock| clock.is_confirmed).map(|clock| clock.us / 1000)
+        let clock = self.wall_clock();
+        if clock.is_confirmed { Some(clock.us / 1000) } else { None }
     }
     /// How long a client may repeat a transaction with the same token. Only the simulator shortens it.
     fn token_ms(&self) -> u64 {
@@ -63,7 +64,7 @@ pub trait Backend: Send + Sync {
     fn tombstone_ms(&self) -> u64 {
         24 * 3600 * 1000
     }
-    /// The time below which this region needs no more write timestamps. 0 while the node has not heard most clocks.
+    /// The time below which this region needs no more write timestamps. 0 until the node knows most clocks.
     fn closed_timestamp_us(&self) -> u64 {
         self.cluster_ms().map_or(0, |now_ms| now_ms.saturating_sub(self.tombstone_ms()) * 1000)
     }
@@ -92,18 +93,18 @@ pub fn eventual(partition: u16, table: TableId, action: Action) -> Request {
     Request { partition, table, consistent: false, action }
 }
 
-/// Sends the requests, some at a time, and lets each wait for transactions. The results come as they arrive,
-/// each with its request's position.
+/// Sends the requests, `concurrency` at a time, and lets each wait for transactions. The results come as they arrive,
+/// each with its request's index.
 pub fn send_all(
     backend: &dyn Backend,
     requests: Vec<Request>,
     concurrency: usize,
 ) -> BoxStream<'_, (usize, Result<Response, Error>)> {
-    let send = move |(position, request)| async move { (position, request_past_locks(backend, request).await) };
+    let send = move |(index, request)| async move { (index, request_past_locks(backend, request).await) };
     stream::iter(requests.into_iter().enumerate()).map(send).buffer_unordered(concurrency).boxed()
 }
 
-/// Takes a response for the kind that its request must have.
+/// Unpacks a response of the expected kind. Any other kind is a [`DatabaseError::StrangeResponse`].
 pub trait ResponseExt {
     /// The item, if it exists.
     fn item(self) -> Result<Option<Item>>;

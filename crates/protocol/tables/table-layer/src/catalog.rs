@@ -26,14 +26,17 @@ use crate::{
 
 /// Each node keeps all definitions in memory.
 pub const TABLES_MAX: u64 = 2500;
-/// How often a change begins again because another one came between.
+/// How often a change is tried while concurrent changes make its condition fail.
 const ATTEMPTS_MAX: usize = 16;
+/// How long a cached definition serves calls without being renewed.
 const CACHE_MS: u64 = 60 * 60 * 1000;
+/// How long a drop marker stays. It must outlive each cached definition of its table.
 pub(crate) const MARKER_MS: u64 = 24 * CACHE_MS;
-/// That of all entries.
+/// The partition key of all entries of the catalog.
 pub const PARTITION_KEY: &[u8] = b"tables";
+const PAGE: PageSize = PageSize { items: 256, bytes: 256 << 10 };
 
-/// One node's way to the definitions.
+/// One node's access to the definitions, with its cache.
 pub struct Catalog<S> {
     cache: RwLock<BTreeMap<Arc<str>, Cached<S>>>,
 }
@@ -47,7 +50,7 @@ impl<S> Default for Catalog<S> {
 struct Cached<S> {
     table: Arc<Table<S>>,
     /// When the request began that has found the table.
-    asked_ms: u64,
+    requested_ms: u64,
 }
 
 /// The partition of the catalog, and of the [mailbox](crate::mailbox).
@@ -68,24 +71,23 @@ async fn count(backend: &dyn Backend) -> Result<u64> {
     Ok(backend.request(eventual(partition(backend), TableId::CATALOG, Action::Count)).await.count()?.items)
 }
 
-/// Some entries behind a name, and whether they are the last.
+/// One page of the entries whose names sort after `after`, and whether it is the last page.
 pub async fn entries(backend: &dyn Backend, after: &str) -> Result<(Vec<(String, Item)>, bool)> {
-    let partition_key = PARTITION_KEY.into();
     let from = format!("{after}\0").into();
-    let size = PageSize { items: 256, bytes: 256 << 10 };
-    let action = Action::Query(Query { partition_key, index: None, from, until: None, backward: false, size });
+    let query =
+        Query { partition_key: PARTITION_KEY.into(), index: None, from, until: None, backward: false, size: PAGE };
+    let action = Action::Query(query);
     let request = Request { partition: partition(backend), table: TableId::CATALOG, consistent: true, action };
-    let (items, end) = backend.request(request).await.page()?;
-    Ok((
-        items.into_iter().map(|(key, entry)| (String::from_utf8_lossy(&key.sort_key).into_owned(), entry)).collect(),
-        end,
-    ))
+    let (items, is_last_page) = backend.request(request).await.page()?;
+    let named = items.into_iter().map(|(key, entry)| (String::from_utf8_lossy(&key.sort_key).into_owned(), entry));
+    Ok((named.collect(), is_last_page))
 }
 
 impl<S: TableSchema> Catalog<S> {
-    /// A definition that is fit for calls about items.
+    /// The cached definition, unless it is too old for calls about items, or its table is being deleted.
     pub fn cached(&self, name: &str, now_ms: u64) -> Option<Arc<Table<S>>> {
-        let is_usable = |cached: &&Cached<S>| now_ms < cached.asked_ms + CACHE_MS && !cached.table.definition.deleting;
+        let is_usable =
+            |cached: &&Cached<S>| now_ms < cached.requested_ms + CACHE_MS && !cached.table.definition.deleting;
         self.cache.read().get(name).filter(is_usable).map(|cached| cached.table.clone())
     }
 
@@ -101,13 +103,14 @@ impl<S: TableSchema> Catalog<S> {
         self.cache.write().remove(name);
     }
 
-    fn remember(&self, name: &str, entry: &Item, asked_ms: u64) -> Result<Arc<Table<S>>> {
+    /// Caches an entry. It is parsed only if its version has changed.
+    fn remember(&self, name: &str, entry: &Item, requested_ms: u64) -> Result<Arc<Table<S>>> {
         let known = self.cache.read().get(name).map(|cached| cached.table.clone());
         let table = match known.filter(|known| known.version == entry.version) {
             Some(known) => known,
             None => Table::open(name, entry).inspect_err(|_| self.forget(name))?,
         };
-        self.cache.write().insert(table.name.clone(), Cached { table: table.clone(), asked_ms });
+        self.cache.write().insert(table.name.clone(), Cached { table: table.clone(), requested_ms });
         Ok(table)
     }
 
@@ -117,28 +120,32 @@ impl<S: TableSchema> Catalog<S> {
             if !backend.are_tables_active().await? {
                 return Ok(None);
             }
-            let asked_ms = backend.now_ms();
+            let requested_ms = backend.now_ms();
             let entry = backend.request(get_request(backend, TableId::CATALOG, entry_key(name), true)).await.item()?;
-            if entry.is_none() {
+            let Some(entry) = entry else {
                 self.forget(name);
-            }
-            entry.map(|entry| self.remember(name, &entry, asked_ms)).transpose()
+                return Ok(None);
+            };
+            self.remember(name, &entry, requested_ms).map(Some)
         })
     }
 
     /// Renews the whole cache. Returns all tables whose definitions this release understands.
     pub async fn read_all(&self, backend: &dyn Backend) -> Result<Vec<Arc<Table<S>>>> {
-        let asked_ms = backend.now_ms();
+        let requested_ms = backend.now_ms();
         let mut tables = Vec::new();
         let mut after = String::new();
         loop {
             let (entries, end) = entries(backend, &after).await?;
             for (name, entry) in entries {
-                tables.extend(self.remember(&name, &entry, asked_ms).ok());
+                if let Ok(table) = self.remember(&name, &entry, requested_ms) {
+                    tables.push(table);
+                }
                 after = name;
             }
             if end {
-                self.cache.write().retain(|_, cached| cached.asked_ms >= asked_ms);
+                // An entry that this pass has not renewed belongs to a deleted table.
+                self.cache.write().retain(|_, cached| cached.requested_ms >= requested_ms);
                 return Ok(tables);
             }
         }
@@ -152,13 +159,14 @@ impl<S: TableSchema> Catalog<S> {
         mut definition: Definition,
         view: Option<View>,
     ) -> Result<(Arc<Table<S>>, bool)> {
-        let feature = identify(backend, &mut definition, view);
+        let feature = assign_ids(backend, &mut definition, view);
         backend.activate(Feature::Tables).await?;
         for _ in 0..ATTEMPTS_MAX {
             if let Some(old) = self.read(backend, name).await? {
                 if !old.definition.deleting {
                     return Ok((old, false));
                 }
+                // The name is free only when the old table has its drop markers.
                 self.finish_deletion(backend, old).await.map_err(|_| DatabaseError::BeingDeleted(name.to_owned()))?;
             }
             if count(backend).await? >= TABLES_MAX {
@@ -184,11 +192,13 @@ impl<S: TableSchema> Catalog<S> {
         view: Option<View>,
     ) -> Result<()> {
         assert!(old.definition.streams.is_empty(), "a stream can't end without its table");
-        backend.activate(identify(backend, &mut definition, view)).await?;
+        backend.activate(assign_ids(backend, &mut definition, view)).await?;
         assert!(old.definition.ids().all(|id| definition.ids().any(|kept| kept == id)), "no item is left behind");
         add_first_stream(backend, &mut definition, view).await?;
-        let written = self.write(backend, &old.name, &definition, Condition::Version(old.version)).await?;
-        written.map(drop).ok_or(DatabaseError::Contended)
+        match self.write(backend, &old.name, &definition, Condition::Version(old.version)).await? {
+            Some(_) => Ok(()),
+            None => Err(DatabaseError::Contended),
+        }
     }
 
     /// Edits the newest definition, and returns the result. `None` if there is no such table.
@@ -214,7 +224,11 @@ impl<S: TableSchema> Catalog<S> {
     ) -> Result<Option<Arc<Table<S>>>, E> {
         let decide = |definition: &mut Definition| {
             definition.deleting = allow(definition)?;
-            definition.streams.iter_mut().filter(|_| definition.deleting).for_each(Stream::disable);
+            if definition.deleting {
+                for stream in &mut definition.streams {
+                    stream.disable();
+                }
+            }
             Ok::<_, E>(())
         };
         let Some(table) = self.edit_unless_deleting(backend, name, &decide).await? else { return Ok(None) };
@@ -234,7 +248,7 @@ impl<S: TableSchema> Catalog<S> {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let Some(table) = streams::settle(self, backend, table).await? else { return Ok(()) };
-            mark(backend, table.definition.ids().collect()).await?;
+            write_drop_markers(backend, table.definition.ids().collect()).await?;
             let remove = Mutation::Delete(Condition::Version(table.version));
             backend.request(write_request(backend, TableId::CATALOG, entry_key(&table.name), remove)).await?;
             Ok(())
@@ -258,9 +272,11 @@ impl<S: TableSchema> Catalog<S> {
                 return Ok(Some(newest));
             }
             if definition.streams.len() < newest.definition.streams.len() {
-                let kept = |old: &&Stream| definition.streams.iter().any(|stream| stream.id == old.id);
-                let gone = newest.definition.streams.iter().filter(|old| !kept(old)).map(|old| old.created_ms).max();
-                definition.former_stream_ms = definition.former_stream_ms.max(gone);
+                // The definition remembers when its newest stream began, also after that stream has left it.
+                let is_kept = |old: &Stream| definition.streams.iter().any(|stream| stream.id == old.id);
+                let removed = newest.definition.streams.iter().filter(|old| !is_kept(old));
+                let removed_ms = removed.map(|old| old.created_ms).max();
+                definition.former_stream_ms = definition.former_stream_ms.max(removed_ms);
             }
             if let Some(changed) = self.write(backend, &table.name, &definition, condition).await? {
                 return Ok(Some(changed));
@@ -272,14 +288,16 @@ impl<S: TableSchema> Catalog<S> {
     /// Marks the former indexes of a table in all partitions, and then forgets their ids.
     pub async fn finish_retirement(&self, backend: &dyn Backend, table: &Table<S>) -> Result<()> {
         let retired = &table.definition.retired;
-        mark(backend, retired.iter().copied().map(TableId).collect()).await?;
+        write_drop_markers(backend, retired.iter().copied().map(TableId).collect()).await?;
         let forget = |definition: &mut Definition| {
             definition.retired.retain(|id| !retired.contains(id));
-            Ok(())
+            Ok::<_, DatabaseError>(())
         };
-        self.change(backend, &table.name, &forget).await.map(drop)
+        self.change(backend, &table.name, &forget).await?;
+        Ok(())
     }
 
+    /// Like [`Catalog::change`], but returns a table that is being deleted without editing it.
     async fn edit_unless_deleting<E: From<DatabaseError>>(
         &self,
         backend: &dyn Backend,
@@ -289,7 +307,7 @@ impl<S: TableSchema> Catalog<S> {
         for _ in 0..ATTEMPTS_MAX {
             let table = match self.read(backend, name).await? {
                 Some(table) if !table.definition.deleting => table,
-                gone => return Ok(gone),
+                missing_or_deleting => return Ok(missing_or_deleting),
             };
             let mut definition = table.definition.clone();
             edit(&mut definition)?;
@@ -309,20 +327,21 @@ impl<S: TableSchema> Catalog<S> {
         condition: Condition,
     ) -> Result<Option<Arc<Table<S>>>> {
         let value = Bytes::from(serde_json::to_vec(definition).expect("a definition has only strings as keys"));
-        let asked_ms = backend.now_ms();
+        let requested_ms = backend.now_ms();
         let mutation = Mutation::Put { condition, value: value.clone() };
         match backend.request(write_request(backend, TableId::CATALOG, entry_key(name), mutation)).await? {
             Response::Written { applied: false, .. } => Ok(None),
             Response::Written { version: Some(version), .. } => {
-                self.remember(name, &Item::new(version, value), asked_ms).map(Some)
+                self.remember(name, &Item::new(version, value), requested_ms).map(Some)
             }
             _ => Err(DatabaseError::StrangeResponse),
         }
     }
 }
 
-/// Gives a new table and its indexes their ids. Returns what all nodes have to know for it.
-fn identify(backend: &dyn Backend, definition: &mut Definition, view: Option<View>) -> Feature {
+/// Gives a new table and its indexes their ids. Returns the feature that the table needs.
+fn assign_ids(backend: &dyn Backend, definition: &mut Definition, view: Option<View>) -> Feature {
+    // The kind of id makes each leader log the table's writes from the first one on.
     let (id, feature) = match (&definition.global_indexes[..], view) {
         ([], None) => (TableId::from_random(backend.random()), Feature::Tables),
         _ => (TableId::born_with_log(backend.random()), Feature::Logs),
@@ -339,7 +358,9 @@ fn identify(backend: &dyn Backend, definition: &mut Definition, view: Option<Vie
 }
 
 async fn add_first_stream(backend: &dyn Backend, definition: &mut Definition, view: Option<View>) -> Result<()> {
-    if let Some(view) = view.filter(|_| definition.streams.is_empty()) {
+    if let Some(view) = view
+        && definition.streams.is_empty()
+    {
         let stream = streams::prepare(backend, view).await?;
         definition.streams.push(Stream { phase: Phase::Enabled, is_original: true, ..stream });
     }
@@ -347,12 +368,14 @@ async fn add_first_stream(backend: &dyn Backend, definition: &mut Definition, vi
 }
 
 /// Puts the drop markers of these tables into all partitions.
-pub(crate) async fn mark(backend: &dyn Backend, tables: Vec<TableId>) -> Result<()> {
+pub(crate) async fn write_drop_markers(backend: &dyn Backend, tables: Vec<TableId>) -> Result<()> {
     let value = streams::late_now_ms(backend).to_be_bytes().to_vec().into();
-    let mark = Action::Write { key: marker_key(), mutation: Mutation::Put { condition: Condition::Absent, value } };
+    let mutation = Mutation::Put { condition: Condition::Absent, value };
+    let write = Action::Write { key: marker_key(), mutation };
     for table in tables {
-        let marks = backend.partitions().iter().map(|each| eventual(each.0, table.drop_marker(), mark.clone()));
-        let mut responses = send_all(backend, marks.collect(), 2 * CONCURRENCY);
+        let requests =
+            backend.partitions().iter().map(|partition| eventual(partition.0, table.drop_marker(), write.clone()));
+        let mut responses = send_all(backend, requests.collect(), 2 * CONCURRENCY);
         while let Some((_, response)) = responses.next().await {
             response?;
         }

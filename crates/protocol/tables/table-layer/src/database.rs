@@ -1,4 +1,4 @@
-//! One node's part in the database.
+//! One node's part in the database: the entry point through which the node runs this crate's background work.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -30,8 +30,14 @@ pub struct Database<S> {
 
 impl<S> Default for Database<S> {
     fn default() -> Self {
-        let (catalog, own_writes, heads, tasks, delivery, checker) = Default::default();
-        Database { catalog, own_writes, heads, tasks, delivery, checker }
+        Database {
+            catalog: Catalog::default(),
+            own_writes: OwnWrites::default(),
+            heads: Heads::default(),
+            tasks: Tasks::default(),
+            delivery: Delivery::default(),
+            checker: Checker::default(),
+        }
     }
 }
 
@@ -43,8 +49,9 @@ impl<S: TableSchema> Database<S> {
 
     /// Delivers the logs, and checks the indexes. It never ends. The node runs this once, beside the tasks.
     pub fn keep_indexes<'a>(&'a self, backend: &'a dyn TaskBackend) -> BoxFuture<'a, ()> {
-        let (catalog, Self { delivery, checker, .. }) = (&self.catalog, self);
-        Box::pin(async move { _ = join(delivery.run(catalog, backend), checker.run(catalog, backend)).await })
+        Box::pin(async move {
+            join(self.delivery.run(&self.catalog, backend), self.checker.run(&self.catalog, backend)).await;
+        })
     }
 
     /// See [`Delivery::on_logged`].
@@ -60,6 +67,9 @@ impl<S: TableSchema> Database<S> {
 
     /// The node's background tasks.
     pub fn reports(&self, now_ms: u64) -> Vec<TaskReport> {
-        [self.tasks.reports(), self.delivery.reports(now_ms), Vec::from_iter(self.checker.report())].concat()
+        let mut reports = self.tasks.reports();
+        reports.extend(self.delivery.reports(now_ms));
+        reports.extend(self.checker.report());
+        reports
     }
 }

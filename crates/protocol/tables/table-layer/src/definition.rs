@@ -17,6 +17,8 @@ pub const INDEXES_MAX: usize = 5;
 /// The most global indexes of a table.
 pub const GLOBAL_INDEXES_MAX: usize = 20;
 
+/// What the catalog stores about a table.
+///
 /// A node refuses a table whose definition has a field that it does not know. So a release leaves its new fields out
 /// while they are unused.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -50,7 +52,7 @@ pub struct Definition {
     /// The ids of former global indexes and copies that may lack their drop markers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<u64>,
-    /// Its stream, behind any that are ending.
+    /// Its stream, after any that are ending.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub streams: Vec<Stream>,
     /// When the newest of its former streams began.
@@ -96,7 +98,7 @@ pub struct GlobalIndexDefinition {
 pub struct Consumer {
     /// Its id.
     pub id: TableId,
-    /// Its place in [`Definition::global_indexes`], or in [`Definition::streams`].
+    /// Its index in [`Definition::global_indexes`], or in [`Definition::streams`].
     pub index: usize,
     /// Whether it is as old as the indexed table.
     pub is_original: bool,
@@ -113,10 +115,13 @@ impl GlobalIndexDefinition {
 impl Definition {
     /// The tables of its global indexes, and its streams that take changes.
     pub fn consumers(&self) -> impl Iterator<Item = Consumer> {
-        let streams = self.streams.iter().enumerate().filter(|(_, stream)| stream.phase < Phase::Closing);
-        let consumer =
-            |(index, stream): (_, &Stream)| Consumer { id: stream.table(), index, is_original: stream.is_original };
-        self.index_tables().chain(streams.map(consumer))
+        let streams = self
+            .streams
+            .iter()
+            .enumerate()
+            .filter(|(_, stream)| stream.phase < Phase::Closing)
+            .map(|(index, stream)| Consumer { id: stream.table(), index, is_original: stream.is_original });
+        self.index_tables().chain(streams)
     }
 
     /// Whether clients can use it, as far as its regions go.
@@ -137,25 +142,27 @@ impl Definition {
     /// The names and types of the attributes in its key.
     pub fn keys(&self) -> Vec<(String, String)> {
         let names = std::iter::once(&self.partition_key).chain(&self.sort_key);
-        names.filter_map(|name| self.attributes.iter().find(|(own, _)| own == name).cloned()).collect()
+        names.filter_map(|name| self.attributes.iter().find(|(attribute, _)| attribute == name).cloned()).collect()
     }
 
     /// The tables of its global indexes.
     pub fn index_tables(&self) -> impl Iterator<Item = Consumer> {
         self.global_indexes.iter().enumerate().flat_map(|(index, global_index)| {
             let consumer = |id, is_original| Consumer { id: TableId(id), index, is_original };
-            [
-                global_index.serving.map(|id| consumer(id, global_index.is_original)),
-                global_index.filling.map(|id| consumer(id, false)),
-            ]
-            .into_iter()
-            .flatten()
+            let serving = global_index.serving.map(|id| consumer(id, global_index.is_original));
+            let filling = global_index.filling.map(|id| consumer(id, false));
+            [serving, filling].into_iter().flatten()
         })
     }
 
     /// The tables of its global indexes that are being filled.
     pub fn filling(&self) -> impl Iterator<Item = TableId> {
         self.global_indexes.iter().filter_map(|index| index.filling.map(TableId))
+    }
+
+    /// Whether any of its global indexes is being filled.
+    pub fn is_filling(&self) -> bool {
+        self.filling().next().is_some()
     }
 
     /// Its own table, its former copies, and the tables of its present and former indexes.
@@ -178,6 +185,8 @@ pub struct IndexDefinition {
     pub projected: Option<Vec<String>>,
 }
 
+/// A table's or an index's throughput, and further settings.
+///
 /// A cluster may limit a table to its throughput. The other settings are kept only so that tools find what they have
 /// set. Pairs are for reads and writes.
 ///
@@ -239,9 +248,9 @@ pub struct Table<S> {
     pub id: TableId,
     /// The version of the entry.
     pub version: LogPosition,
-    /// What the entry says.
+    /// The entry's content.
     pub definition: Definition,
-    /// What the API makes of that.
+    /// The API's interpretation of the definition.
     pub schema: S,
 }
 

@@ -1,7 +1,7 @@
 //! What makes partitions a database: the catalog of tables, and the work that no client waits for.
 //!
 //! All of it is requests to partitions. The code is async, but has no runtime: a [`Backend`] gives it responses, clocks
-//! and chance. So the node and the simulator run the same futures.
+//! and random numbers. So the node and the simulator run the same futures.
 //!
 //! | module | subject |
 //! | --- | --- |

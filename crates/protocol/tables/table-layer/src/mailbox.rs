@@ -24,27 +24,29 @@ pub trait MailboxRecord: Serialize + DeserializeOwned + Send + Sync {
 }
 
 async fn request<T: MailboxRecord>(backend: &dyn Backend, action: Action) -> Result<Response, Error> {
-    let partition = catalog::partition(backend);
-    let table = T::TABLE;
-    backend.request(Request { partition, table, consistent: true, action }).await
+    let request = Request { partition: catalog::partition(backend), table: T::TABLE, consistent: true, action };
+    backend.request(request).await
 }
 
 /// The records of a kind whose names begin with a prefix, in order, each with its version.
 pub async fn list<T: MailboxRecord>(backend: &dyn Backend, prefix: &str) -> Result<Vec<(T, LogPosition)>> {
-    let mut all = Vec::new();
+    let mut records = Vec::new();
     let mut from = Bytes::from(prefix.to_owned());
+    // Names are UTF-8, which has no byte 0xff.
     let until = Some(Bytes::from([prefix.as_bytes(), &[0xff]].concat()));
     loop {
         let partition_key = T::KIND.into();
         let until = until.clone();
         let query = Query { partition_key, index: None, from: from.clone(), until, backward: false, size: PAGE };
-        let (items, end) = request::<T>(backend, Action::Query(query)).await.page()?;
+        let (items, is_last_page) = request::<T>(backend, Action::Query(query)).await.page()?;
         for (key, item) in items {
-            all.push((serde_json::from_slice(&item.value).map_err(|_| Error::NewerFormat)?, item.version));
+            let record = serde_json::from_slice(&item.value).map_err(|_| Error::NewerFormat)?;
+            records.push((record, item.version));
+            // The lowest key after this one.
             from = [&key.sort_key[..], &[0]].concat().into();
         }
-        if end {
-            return Ok(all);
+        if is_last_page {
+            return Ok(records);
         }
     }
 }
@@ -70,5 +72,6 @@ pub async fn put<T: MailboxRecord>(backend: &dyn Backend, record: &T, condition:
 
 /// Deletes a record.
 pub async fn delete<T: MailboxRecord>(backend: &dyn Backend, record: &T) -> Result<()> {
-    write(backend, record, Mutation::Delete(Condition::Always)).await.map(drop)
+    write(backend, record, Mutation::Delete(Condition::Always)).await?;
+    Ok(())
 }

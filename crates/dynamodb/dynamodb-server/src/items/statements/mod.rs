@@ -16,7 +16,7 @@ use super::capacity::{Consumed, Detail};
 use crate::{
     api::Context,
     error::{Result, ensure},
-    parameters::{Clipped, Deferred, List, all, check_bounds, check_list, check_text, one_of, required, within},
+    parameters::{Clipped, Deferred, List, check_all, check_bounds, check_list, check_text, one_of, required, within},
     partiql::{STATEMENT_MAX, Statement, Verb},
     value::{Document, JsonWriter, Literal},
 };
@@ -37,10 +37,10 @@ struct StatementInput {
 }
 
 impl StatementInput {
-    /// Checks each member by itself. `at` is the path to them, for messages.
-    fn checks(&self, at: &str) -> [Result<()>; 3] {
+    /// Checks each member by itself. `path` leads to them, for messages.
+    fn checks(&self, path: &str) -> [Result<()>; 3] {
         let [on_failure, statement, parameters] =
-            ["returnValuesOnConditionCheckFailure", "statement", "parameters"].map(|member| format!("{at}{member}"));
+            ["returnValuesOnConditionCheckFailure", "statement", "parameters"].map(|member| format!("{path}{member}"));
         let is_empty = self.parameters.is_some() && self.values().is_ok_and(<[_]>::is_empty);
         [
             one_of(self.return_values_on_condition_check_failure.as_deref(), &on_failure, &["ALL_OLD", "NONE"])
@@ -55,8 +55,13 @@ impl StatementInput {
         self.statement.as_deref().unwrap_or_default()
     }
 
+    /// The values for the statement's `?`s.
     fn values(&self) -> Result<&[Literal]> {
-        self.parameters.as_ref().map_or(Ok(&[]), |Deferred(values)| values.as_deref().map_err(Clone::clone))
+        match &self.parameters {
+            None => Ok(&[]),
+            Some(Deferred(Ok(values))) => Ok(values),
+            Some(Deferred(Err(error))) => Err(error.clone()),
+        }
     }
 
     /// The input has passed its [checks](Self::checks).
@@ -96,13 +101,15 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     let [on_failure, text, parameters] = input.checks("");
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let limit = within(input.limit, "limit", 1..=i64::MAX).map(drop);
-    all([on_failure, limit, text, detail.clone().map(drop), parameters])?;
+    check_all([on_failure, limit, text, detail.clone().map(drop), parameters])?;
     let statement = input.parse_alone()?;
     let detail = detail?;
+
     let table = context.table(Some(&statement.table), access_of(&statement)).await?;
     if statement.is_read() {
         return select::select(context, &table, statement, &input, detail).await;
     }
+
     ensure!(input.next_token.is_none(), "NextToken is only valid on a SELECT statement");
     let single = Single::find(statement, &table.schema, context.call.operation)?;
     single.check_types(&table.schema)?;
@@ -111,7 +118,10 @@ pub(crate) async fn execute(context: &mut Context<'_>) -> Result<Bytes> {
     let mut json = JsonWriter::object();
     let mut consumed = Consumed::default();
     consumed.add_write(&written.units);
-    let returned = written.attributes.map(Document::open).transpose()?;
-    returned.iter().fold(json.key("Items").open(b'['), JsonWriter::document).close(b']');
+    json.key("Items").open(b'[');
+    if let Some(attributes) = written.attributes {
+        json.document(&Document::open(attributes)?);
+    }
+    json.close(b']');
     Ok(consumed.finish(context, &table, detail, json))
 }

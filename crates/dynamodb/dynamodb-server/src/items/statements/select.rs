@@ -16,7 +16,7 @@ use crate::{
     items::{
         capacity::Detail,
         page::{Page, Selection},
-        query::{is_empty, pass, range, read_ranges, sort_attribute, start_place},
+        query::{is_empty, range, read_ranges, skip_past, sort_attribute, start_position},
         scan::read_partitions,
         transact::hash_of,
     },
@@ -49,10 +49,12 @@ pub(super) async fn select(
         consistent: input.is_consistent(),
         detail,
     };
+
     let mut page = Page::new(table, index.as_deref(), &selection)?;
     let plan = Plan::new(&selection.filter, &order, &page)?;
     let start = input.next_token.as_deref().map(|token| read_token(token, input)).transpose()?;
     let is_one_item = index.is_none() && plan.as_ref().is_some_and(|plan| plan.has_one_key);
+
     page.take_units(context)?;
     match plan {
         Some(plan) => plan.read(context, start.as_ref(), &mut page).await?,
@@ -63,7 +65,8 @@ pub(super) async fn select(
         if let Some(key) = last_key
             && !is_one_item
         {
-            json.key("NextToken").string(STANDARD.encode([&fingerprint(input), &key.bytes()[..]].concat()).as_bytes());
+            let token = [&fingerprint(input), &key.bytes()[..]].concat();
+            json.key("NextToken").string(STANDARD.encode(token).as_bytes());
             json.key("LastEvaluatedKey").document(&key);
         }
     }))
@@ -71,9 +74,10 @@ pub(super) async fn select(
 
 /// The refusals that DynamoDB words differently for a statement.
 fn check_index(table: &Table, name: Option<&str>, is_consistent: bool) -> Result<()> {
-    let Some(name) = name.filter(|name| table.schema.indexes.iter().all(|local| local.name != *name)) else {
+    let Some(name) = name else { return Ok(()) };
+    if table.schema.indexes.iter().any(|local| local.name == name) {
         return Ok(());
-    };
+    }
     let global = table.schema.globals.iter().find(|global| global.name == name);
     let global = global.ok_or_else(|| ApiError::validation("The table does not have the specified index"))?;
     ensure!(
@@ -88,10 +92,13 @@ fn check_index(table: &Table, name: Option<&str>, is_consistent: bool) -> Result
 fn fingerprint(input: &StatementInput) -> [u8; 16] {
     let mut request = Vec::new();
     Bytes::copy_from_slice(input.text().as_bytes()).put(&mut request);
-    input.values().into_iter().flatten().for_each(|value| value.put(&mut request));
+    for value in input.values().unwrap_or_default() {
+        value.put(&mut request);
+    }
     hash_of(&request).to_be_bytes()
 }
 
+/// The last key in a `NextToken`.
 fn read_token(token: &str, input: &StatementInput) -> Result<Document> {
     let bytes = STANDARD.decode(token).unwrap_or_default();
     let parts =
@@ -129,30 +136,35 @@ impl Plan {
         let branches = branches(condition, partition, sort)?;
         let mut ranges = Vec::new();
         for branch in &branches {
-            let Some(range) = range_of(branch, (partition, sort), page, backward)? else {
+            let Some(range) = range_of(branch, partition, sort, page, backward)? else {
                 let needs = "Must have at least one non-optional hash key condition in WHERE clause";
                 ensure!(order.is_empty(), "{needs} when using ORDER BY clause.");
                 return Ok(None);
             };
             ranges.push(range);
         }
-        let has_several = ranges.iter().any(|range| range.partition_key != ranges[0].partition_key);
-        let (mut ranges, have_overlapped) = joined(ranges);
+
+        let has_several_keys = ranges.iter().any(|range| range.partition_key != ranges[0].partition_key);
+        let (mut ranges, have_overlapped) = join_overlapping(ranges);
         ensure!(
             !have_overlapped || branches.iter().any(|branch| branch.may_overlap),
             "Overlapping conditions with range keys are not supported in where clause"
         );
         ensure!(
-            !has_several || order.is_empty() || is_descending(partition).is_some(),
+            !has_several_keys || order.is_empty() || is_descending(partition).is_some(),
             "Must have hash key in ORDER BY clause when more than one hash key condition specified in WHERE clause."
         );
-        if let Some(global) = page.global.filter(|_| !condition.0.iter().any(|step| matches!(step, Step::Or))) {
+        let has_or = condition.0.iter().any(|step| matches!(step, Step::Or));
+        if let Some(global) = page.global
+            && !has_or
+        {
             global.check_filter(condition)?;
         }
+
         let is_descending = is_descending(partition) == Some(true);
         ranges.sort_by(|one, other| {
-            turned(one.partition_key.cmp(&other.partition_key), is_descending)
-                .then(turned(one.from.cmp(&other.from), backward))
+            directed(one.partition_key.cmp(&other.partition_key), is_descending)
+                .then(directed(one.from.cmp(&other.from), backward))
         });
         let has_one_key = match &branches[..] {
             [branch] => sort.is_none() || branch.sort.iter().any(|test| test.operator == Operator::Equal),
@@ -162,44 +174,49 @@ impl Plan {
     }
 
     async fn read(mut self, context: &Context<'_>, start: Option<&Document>, page: &mut Page<'_>) -> Result<()> {
-        if let Some(start) = start.map(|start| start_place(start, page)).transpose()? {
+        if let Some(start) = start {
+            // Drops what the earlier pages have read.
+            let start = start_position(start, page)?;
             self.ranges.retain_mut(|range| {
-                let place = turned(range.partition_key.cmp(&start.partition_key), self.is_descending);
-                if place.is_eq() {
-                    pass(&start.sort_key, range);
+                let order = directed(range.partition_key.cmp(&start.partition_key), self.is_descending);
+                if order.is_eq() {
+                    skip_past(&start.sort_key, range);
                 }
-                place.is_ge() && !is_empty(range)
+                order.is_ge() && !is_empty(range)
             });
         }
         read_ranges(context, self.ranges, page).await
     }
 }
 
-fn turned(order: Ordering, is_reversed: bool) -> Ordering {
+fn directed(order: Ordering, is_reversed: bool) -> Ordering {
     if is_reversed { order.reverse() } else { order }
 }
 
-/// `None` if the branch leaves the partition key open.
+/// The range in which all tests of a branch hold. `None` if the branch leaves the partition key open.
 fn range_of(
     branch: &Branch<'_>,
-    (partition, sort): (&KeyAttribute, Option<&KeyAttribute>),
+    partition: &KeyAttribute,
+    sort: Option<&KeyAttribute>,
     page: &Page<'_>,
     backward: bool,
 ) -> Result<Option<Query>> {
     let Some(equality) = branch.partition else { return Ok(None) };
     check_type(partition, equality.low.kind)?;
     let mut whole = range(&[equality], page, backward)?;
-    for (test, sort) in branch.sort.iter().zip(sort.into_iter().cycle()) {
+    let Some(sort) = sort else { return Ok(Some(whole)) };
+    for test in &branch.sort {
         check_type(sort, test.low.kind)?;
         let Query { from, until, .. } = range(&[equality, *test], page, backward)?;
         whole.from = whole.from.max(from);
+        // A missing bound is no limit.
         whole.until = whole.until.into_iter().chain(until).min();
     }
     Ok(Some(whole))
 }
 
 /// Joins the ranges that overlap, and returns whether any did.
-fn joined(mut ranges: Vec<Query>) -> (Vec<Query>, bool) {
+fn join_overlapping(mut ranges: Vec<Query>) -> (Vec<Query>, bool) {
     ranges.retain(|range| !is_empty(range));
     ranges.sort_by(|one, other| (&one.partition_key, &one.from).cmp(&(&other.partition_key, &other.from)));
     let before = ranges.len();
@@ -207,6 +224,7 @@ fn joined(mut ranges: Vec<Query>) -> (Vec<Query>, bool) {
         let reaches = kept.until.as_ref().is_none_or(|until| next.from < until);
         let overlaps = reaches && next.partition_key == kept.partition_key;
         if overlaps {
+            // If either range has no end, the joined one has none.
             kept.until = kept.until.take().zip(next.until.take()).map(|(one, other)| one.max(other));
         }
         overlaps

@@ -14,6 +14,7 @@ use crate::{
     value::Document,
 };
 
+/// A statement, with the item that it is about.
 pub(super) struct Single {
     /// The item of an `INSERT`, or else the key.
     pub subject: Document,
@@ -23,30 +24,35 @@ pub(super) struct Single {
 impl Single {
     /// Finds the statement's item. Its key may still have other types than the table's.
     pub fn find(statement: Statement, schema: &Schema, operation: Operation) -> Result<Single> {
-        let subject = match (&statement.verb, keys::key_values(&statement.condition, schema)) {
-            (Verb::Insert(item), _) => item.clone(),
-            (Verb::Select { .. }, values) => {
+        let values = keys::key_values(&statement.condition, schema);
+        let subject = match &statement.verb {
+            Verb::Insert(item) => item.clone(),
+            Verb::Select { .. } => {
                 let is_exact = statement.index.is_none() && keys::is_only_about_key(&statement.condition, schema);
-                let Some(values) = values.ok().flatten().filter(|_| is_exact) else {
-                    let operation = operation.name();
-                    refuse!("Select statements within {operation} must specify the primary key in the where clause.");
-                };
-                keys::key_document(&values, schema)?
+                match values {
+                    Ok(Some(values)) if is_exact => keys::key_document(&values, schema)?,
+                    _ => {
+                        let operation = operation.name();
+                        refuse!(
+                            "Select statements within {operation} must specify the primary key in the where clause."
+                        );
+                    }
+                }
             }
-            (_, values) => {
+            Verb::Update(_) | Verb::Delete | Verb::Exists => {
                 let Some(values) = values? else {
                     refuse!("Where clause does not contain a mandatory equality on all key attributes");
                 };
-                schema
-                    .key_attributes()
-                    .zip(&values)
-                    .try_for_each(|(attribute, value)| keys::check_scalar(attribute, value.kind))?;
+                for (attribute, value) in schema.key_attributes().zip(&values) {
+                    keys::check_scalar(attribute, value.kind)?;
+                }
                 keys::key_document(&values, schema)?
             }
         };
         Ok(Single { subject, statement })
     }
 
+    /// Refuses a key with other types than the table's.
     pub fn check_types(&self, schema: &Schema) -> Result<()> {
         for attribute in schema.key_attributes() {
             let Some(value) = self.subject.root().get(&attribute.name) else { continue };
@@ -88,6 +94,7 @@ pub(super) fn to_write<'a>(
     let is_missing = Step::Test { operator: Operator::NotExists, operands: vec![key] };
     let mut item_on_failure = input.return_values_on_condition_check_failure.as_deref() == Some("ALL_OLD");
     let kind = match verb {
+        // An `INSERT` is a put that fails if the item exists.
         Verb::Insert(_) => {
             steps = vec![is_missing];
             item_on_failure = false;

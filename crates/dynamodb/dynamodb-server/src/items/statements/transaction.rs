@@ -17,7 +17,7 @@ use crate::{
         capacity::Detail,
         transact::{ITEMS_MAX, Transaction, check_size, checked_token},
     },
-    parameters::{Clipped, all},
+    parameters::{Clipped, check_all},
     partiql::{Statement, Verb},
     program::ReturnValues,
     value::JsonWriter,
@@ -36,12 +36,18 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
     let token = input.client_request_token.as_deref();
     let detail = Detail::parse(input.return_consumed_capacity.as_deref());
     let members = checks_of_list(input.transact_statements.as_ref(), "transactStatements");
-    all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
+    check_all([checked_token(token).map(drop)].into_iter().chain(members).chain([detail.clone().map(drop)]))?;
     let inputs = input.transact_statements.as_ref().map_or(&[][..], |list| &list.0);
     let detail = detail?;
-    inputs.iter().try_for_each(|input| input.values().map(drop))?;
-    let statements = inputs.iter().enumerate().map(|(at, input)| parsed(input).map_err(|error| placed(error, at)));
-    let statements = statements.collect::<Result<Vec<_>>>()?;
+    // A wrong value in any statement is reported before the statements' own faults.
+    for input in inputs {
+        input.values()?;
+    }
+
+    let mut statements = Vec::with_capacity(inputs.len());
+    for (position, input) in inputs.iter().enumerate() {
+        statements.push(parse_statement(input).map_err(|error| with_position(error, position))?);
+    }
     let is_read = statements[0].is_read();
     ensure!(
         statements.iter().all(|statement| statement.is_read() == is_read),
@@ -58,9 +64,10 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
                 None => transaction.add_unfit(ApiError::not_found()),
             }
         }
-        let show = |at: usize, item| plans[at].as_ref().map(|(_, single)| single.show(item)).transpose();
+        let show = |position: usize, item| plans[position].as_ref().map(|(_, single)| single.show(item)).transpose();
         return transaction.read(context, detail, &show).await;
     }
+
     check_size(plans.iter().flatten().map(|(_, single)| &single.subject))?;
     for (plan, input) in plans.into_iter().zip(inputs) {
         let Some((table, Single { subject, statement })) = plan else {
@@ -71,31 +78,31 @@ pub(crate) async fn execute_transaction(context: &mut Context<'_>) -> Result<Byt
         transaction.add_write(context, table, write)?;
     }
     let (consumed, kind) =
-        transaction.commit(context, token).await.map_err(|error| with_duplicates(error, &inserts))?;
+        transaction.commit(context, token).await.map_err(|error| report_duplicates(error, &inserts))?;
     let mut json = JsonWriter::object();
     json.key("Responses").open(b'[').close(b']');
     Ok(consumed.finish(context, detail, Some(kind), json))
 }
 
-fn parsed(input: &StatementInput) -> Result<Statement> {
+fn parse_statement(input: &StatementInput) -> Result<Statement> {
     let statement = input.parse()?;
     ensure!(statement.returning == ReturnValues::None, "RETURNING clause is not supported in ExecuteTransaction.");
     ensure!(statement.index.is_none(), "Reads on indices are not supported within transactions.");
     Ok(statement)
 }
 
-fn placed(error: ApiError, at: usize) -> ApiError {
-    error.prefixed(&format!("Validation failed in TransactStatements[{at}]: "))
+fn with_position(error: ApiError, position: usize) -> ApiError {
+    error.prefixed(&format!("Validation failed in TransactStatements[{position}]: "))
 }
 
 /// The item of each statement. `None` if its table does not exist.
 async fn plan(context: &mut Context<'_>, statements: Vec<Statement>) -> Result<Vec<Option<(Arc<Table>, Single)>>> {
     let mut plans = Vec::new();
-    for (at, statement) in statements.into_iter().enumerate() {
+    for (position, statement) in statements.into_iter().enumerate() {
         plans.push(match context.table(Some(&statement.table), access_of(&statement)).await {
             Ok(table) => {
                 let single = Single::find(statement, &table.schema, context.call.operation);
-                Some((table, single.map_err(|error| placed(error, at))?))
+                Some((table, single.map_err(|error| with_position(error, position))?))
             }
             Err(error) if error.kind == ErrorKind::NotFound => None,
             Err(error) => return Err(error),
@@ -105,7 +112,7 @@ async fn plan(context: &mut Context<'_>, statements: Vec<Statement>) -> Result<V
 }
 
 /// Renames the failed conditions of the `INSERT`s.
-fn with_duplicates(error: ApiError, inserts: &[bool]) -> ApiError {
+fn report_duplicates(error: ApiError, inserts: &[bool]) -> ApiError {
     let (ErrorKind::Cancelled, Some(Extra::Reasons(reasons))) = (error.kind, error.extra.as_deref()) else {
         return error;
     };

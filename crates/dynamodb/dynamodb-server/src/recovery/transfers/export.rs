@@ -1,18 +1,20 @@
 //! Checks the parameters and the times of `ExportTableToPointInTime`.
 
 use dynamo_admission::Access;
-use dynamo_table_layer::archive::{
-    mailbox::RestorableRange,
-    transfer::{Export, Work},
-};
+use dynamo_table_layer::archive::transfer::{Export, Work};
 use serde::Deserialize;
 
-use super::{Known, Order};
+use super::{KnownTransfer, Order};
 use crate::{
     api::Context,
     error::{Result, ensure},
     parameters::{one_of, parse, required, table_name},
-    recovery::{backups::SPREAD_MS, check_restored, continuous::ranges, error, no_table},
+    recovery::{
+        backups::SPREAD_MS,
+        check_restored,
+        continuous::{KnownRange, restorable_ranges},
+        error, no_table,
+    },
     streams::names::label,
 };
 
@@ -42,12 +44,13 @@ struct Incremental {
     export_view_type: Option<String>,
 }
 
-pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
+pub(super) async fn start(context: &mut Context<'_>) -> Result<KnownTransfer> {
     let input: Input = parse(&context.call.body)?;
     let arn = required(input.table_arn.as_deref(), "tableArn")?;
     let name = table_name(Some(arn))?;
-    context.check(Access::Read, name)?;
+    context.check_access(Access::Read, name)?;
     context.report.lock().managed.push(name.to_owned());
+
     let prefix = match input.s3_prefix.as_deref().unwrap_or_default().trim_end_matches('/') {
         "" => "AWSDynamoDB/".to_owned(),
         folder => format!("{folder}/AWSDynamoDB/"),
@@ -60,24 +63,26 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
     if let Some(known) = order.earlier(backend).await? {
         return Ok(known);
     }
+
     let table = context.catalog.read(backend, name).await?;
     let table = table.filter(|table| !table.definition.deleting).ok_or_else(|| no_table(arn))?;
     check_restored(&table)?;
     crate::regions::check_open(&table)?;
-    let mut restorable_ranges = ranges(backend, name).await?;
-    restorable_ranges.retain(|(range, _)| range.table_id == table.id.0);
-    if table.definition.recovery_days.is_none() && restorable_ranges.iter().all(|(range, _)| range.until_us.is_some()) {
+    let mut ranges = restorable_ranges(backend, name).await?;
+    ranges.retain(|known| known.range.table_id == table.id.0);
+    if table.definition.recovery_days.is_none() && !ranges.iter().any(KnownRange::is_growing) {
         let message = format!("Point in time recovery is not enabled for table '{name}'");
         return Err(error("PointInTimeRecoveryUnavailableException", message));
     }
     if input.export_time.is_some() || export.from_us.is_some() {
-        export.window = Some(window_with(&restorable_ranges, &export, now_us)?);
+        export.window = Some(window_with(&ranges, &export, now_us)?);
     }
     order.check_archiver(backend).await?;
     order.store(context, &table, Work::Export(export)).await
 }
 
 impl Input {
+    /// Checks the parameters, and returns what to export. It has no window yet.
     fn export(&self, now_us: u64) -> Result<Export> {
         let format = one_of(self.export_format.as_deref(), "exportFormat", &["DYNAMODB_JSON", "ION"])?;
         ensure!(format != Some("ION"), "Amazon Ion is not supported: nothing was started; use DYNAMODB_JSON");
@@ -94,11 +99,12 @@ impl Input {
             (kind == Some("INCREMENTAL_EXPORT")) == self.incremental_export_specification.is_some(),
             "the ExportType INCREMENTAL_EXPORT and IncrementalExportSpecification need each other"
         );
+
         // Whole milliseconds, so that a client can pass the described time back.
-        let us = |seconds: f64| ((seconds * 1e3).round() as u64).saturating_mul(1000);
+        let whole_ms_in_us = |seconds: f64| ((seconds * 1e3).round() as u64).saturating_mul(1000);
         let mut export = Export {
             window: None,
-            time_us: self.export_time.map_or(now_us, us),
+            time_us: self.export_time.map_or(now_us, whole_ms_in_us),
             from_us: None,
             has_old_images: false,
             kms_key: self.s3_sse_kms_key_id.clone(),
@@ -108,29 +114,31 @@ impl Input {
             let view =
                 one_of(changes.export_view_type.as_deref(), "exportViewType", &["NEW_IMAGE", "NEW_AND_OLD_IMAGES"])?;
             export.has_old_images = view != Some("NEW_IMAGE");
-            export.from_us = Some(us(required(changes.export_from_time, "exportFromTime")?));
-            export.time_us = changes.export_to_time.map_or(now_us, us);
+            export.from_us = Some(whole_ms_in_us(required(changes.export_from_time, "exportFromTime")?));
+            export.time_us = changes.export_to_time.map_or(now_us, whole_ms_in_us);
             ensure!(export.from_us < Some(export.time_us), "ExportFromTime must be before ExportToTime");
         }
         Ok(export)
     }
 }
 
-/// A restorable range that goes on will soon have the present.
-fn window_with(restorable_ranges: &[(RestorableRange, u64)], export: &Export, now_us: u64) -> Result<u64> {
-    let has_times = |range: &RestorableRange| {
+/// The newest recovery window that has the export's times. One that is still growing will soon have the present.
+fn window_with(ranges: &[KnownRange], export: &Export, now_us: u64) -> Result<u64> {
+    let has_times = |KnownRange { range, .. }: &KnownRange| {
         range.from_us <= export.from_us.unwrap_or(export.time_us)
             && export.time_us <= range.until_us.unwrap_or(now_us + AHEAD_US)
     };
-    if let Some((range, _)) = restorable_ranges.iter().rfind(|(range, _)| has_times(range)) {
-        return Ok(range.window);
+    if let Some(known) = ranges.iter().rfind(|known| has_times(known)) {
+        return Ok(known.range.window);
     }
-    let ranges = restorable_ranges.iter().map(|(window, _)| {
-        format!("{}Z to {}Z", label(window.from_us / 1000), label(window.until_us.unwrap_or(now_us) / 1000))
-    });
-    let advice = match Vec::from_iter(ranges).join(", ") {
-        none if none.is_empty() => "wait until DescribeContinuousBackups shows the table's times".to_owned(),
-        ranges => format!("the table can be exported from {ranges}"),
+
+    let show = |KnownRange { range, .. }: &KnownRange| {
+        format!("{}Z to {}Z", label(range.from_us / 1000), label(range.until_us.unwrap_or(now_us) / 1000))
+    };
+    let advice = if ranges.is_empty() {
+        "wait until DescribeContinuousBackups shows the table's times".to_owned()
+    } else {
+        format!("the table can be exported from {}", Vec::from_iter(ranges.iter().map(show)).join(", "))
     };
     Err(error("InvalidExportTimeException", format!("the archive lacks this time: nothing was started; {advice}")))
 }

@@ -11,7 +11,7 @@ use dynamo_table_layer::{
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use super::{Known, Order};
+use super::{KnownTransfer, Order};
 use crate::{
     api::Context,
     error::{ApiError, ErrorKind, Result, ensure},
@@ -43,7 +43,7 @@ struct FormatOptions {
     csv: Option<Csv>,
 }
 
-pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
+pub(super) async fn start(context: &mut Context<'_>) -> Result<KnownTransfer> {
     let input: Input = parse(&context.call.body)?;
     let settings = required(input.table_creation_parameters.as_ref(), "tableCreationParameters")?;
     let parameters = settings.to_string();
@@ -51,8 +51,10 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
     // As on AWS, it is no ARN here.
     let name = required(settings["TableName"].as_str(), "tableName")?;
     check_name(name, "tableName")?;
-    [Access::Manage, Access::Write].into_iter().try_for_each(|access| context.check(access, name))?;
+    context.check_access(Access::Manage, name)?;
+    context.check_access(Access::Write, name)?;
     let mut definition = tables::check_new(parameters.as_bytes())?;
+
     let backend = context.backend;
     let import = input.import(backend.losses())?;
     let source = required(input.s3_bucket_source.as_ref(), "s3BucketSource")?;
@@ -62,6 +64,7 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
     if let Some(known) = order.earlier(backend).await? {
         return Ok(known);
     }
+
     // The archiver can't report to a cluster that has never had a table.
     backend.activate(Feature::Tables).await?;
     order.check_archiver(backend).await?;
@@ -77,25 +80,24 @@ pub(super) async fn start(context: &mut Context<'_>) -> Result<Known> {
 }
 
 impl Input {
+    /// Checks the parameters, and returns how to read the objects.
     fn import(&self, losses: u64) -> Result<Import> {
-        let format = required(
-            one_of(self.input_format.as_deref(), "inputFormat", &["DYNAMODB_JSON", "ION", "CSV"])?,
-            "inputFormat",
-        )?;
+        let format = one_of(self.input_format.as_deref(), "inputFormat", &["DYNAMODB_JSON", "ION", "CSV"])?;
+        let format = required(format, "inputFormat")?;
         ensure!(format != "ION", "Amazon Ion is not supported: nothing was started; use DYNAMODB_JSON or CSV");
         let csv = self.input_format_options.as_ref().and_then(|options| options.csv.clone());
         ensure!(format == "CSV" || csv.is_none(), "the InputFormatOptions for Csv need the InputFormat CSV");
         let csv = csv.unwrap_or_default();
         ensure!(
-            csv.delimiter.is_none_or(|sign| ",;:|\t ".contains(sign)),
+            csv.delimiter.is_none_or(|delimiter| ",;:|\t ".contains(delimiter)),
             "a Delimiter is a comma, semicolon, colon, bar, tab or space"
         );
-        let compression =
-            match one_of(self.input_compression_type.as_deref(), "inputCompressionType", &["GZIP", "ZSTD", "NONE"])? {
-                Some("GZIP") => Some(Compression::Gzip),
-                Some("ZSTD") => Some(Compression::Zstd),
-                _ => None,
-            };
+        let compression = self.input_compression_type.as_deref();
+        let compression = match one_of(compression, "inputCompressionType", &["GZIP", "ZSTD", "NONE"])? {
+            Some("GZIP") => Some(Compression::Gzip),
+            Some("ZSTD") => Some(Compression::Zstd),
+            _ => None,
+        };
         Ok(Import { csv: (format == "CSV").then_some(csv), compression, losses })
     }
 }

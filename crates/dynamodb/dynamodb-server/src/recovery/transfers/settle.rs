@@ -22,6 +22,7 @@ const SETTLED_MAX: usize = 5000;
 /// `ImportTable` stores the table, and then the order. After this time the call has failed in between.
 const ORPHAN_MS: u64 = 120_000;
 
+/// Stores a transfer's progress, unless it has ended already.
 pub async fn advance(backend: &dyn Backend, id: &str, state: TransferState) -> Result<()> {
     match mailbox::get::<Transfer>(backend, Transfer::name_of(id)).await? {
         Some((known, version)) if known.id == id && known.state.outcome.is_none() && known.state != state => {
@@ -32,14 +33,16 @@ pub async fn advance(backend: &dyn Backend, id: &str, state: TransferState) -> R
     }
 }
 
+/// The failure of an import during which the cluster may have lost writes.
 fn lost_items(backend: &dyn Backend, transfer: &Transfer) -> Option<TransferOutcome> {
+    let Work::Import(import) = &transfer.work else { return None };
     let why = "the cluster may have lost writes during the import; start it again";
-    matches!(&transfer.work, Work::Import(import) if backend.losses() > import.losses)
-        .then(|| TransferOutcome::Failed("PossibleLoss".to_owned(), why.to_owned()))
+    (backend.losses() > import.losses).then(|| TransferOutcome::Failed("PossibleLoss".to_owned(), why.to_owned()))
 }
 
-/// Returns the transfers that go on. The tables were read after them.
-pub async fn all(
+/// Settles the transfers that have ended, and deletes the hidden tables that have no import. Returns the transfers that
+/// go on. The caller has read the tables after the transfers.
+pub async fn settle_ended(
     database: &Database,
     backend: &dyn Backend,
     transfers: Vec<(Transfer, LogPosition)>,
@@ -47,13 +50,12 @@ pub async fn all(
 ) -> Result<Vec<Transfer>> {
     for table in tables {
         let is_old = about_now_ms(backend).abs_diff(table.definition.created_ms) > ORPHAN_MS;
-        if is_hidden(&table.definition)
-            && is_old
-            && transfers.iter().all(|(transfer, _)| transfer.table_id != table.id.0)
-        {
+        let has_import = transfers.iter().any(|(transfer, _)| transfer.table_id == table.id.0);
+        if is_hidden(&table.definition) && is_old && !has_import {
             end_import(database, backend, &table.name, table.id.0, false).await?;
         }
     }
+
     let mut running = Vec::new();
     for (mut transfer, version) in transfers {
         let has_table = tables.iter().any(|table| table.id.0 == transfer.table_id && !table.definition.deleting);
@@ -61,9 +63,10 @@ pub async fn all(
             transfer.state.outcome = Some(TransferOutcome::Cancelled);
             store(backend, &transfer, Some(version)).await?;
         }
-        match transfer.state.outcome {
-            Some(_) => settle(database, backend, transfer).await?,
-            None => running.push(transfer),
+        if transfer.state.outcome.is_some() {
+            settle(database, backend, transfer).await?;
+        } else {
+            running.push(transfer);
         }
     }
     Ok(running)
@@ -81,6 +84,7 @@ pub async fn abandon(database: &Database, backend: &dyn Backend) -> Result<()> {
     Ok(())
 }
 
+/// Carries out a transfer's stored outcome, and moves it to the settled ones.
 async fn settle(database: &Database, backend: &dyn Backend, transfer: Transfer) -> Result<()> {
     if !transfer.is_export() {
         let is_filled = transfer.state.outcome == Some(TransferOutcome::Finished);
@@ -89,31 +93,38 @@ async fn settle(database: &Database, backend: &dyn Backend, transfer: Transfer) 
     let settled = Settled { transfer, ended_ms: about_now_ms(backend) };
     mailbox::put(backend, &settled, Condition::Absent).await?;
     mailbox::delete(backend, &settled.transfer).await?;
-    for (newer, (old, _)) in mailbox::list::<Settled>(backend, "").await?.into_iter().rev().enumerate() {
-        if newer >= SETTLED_MAX || old.ended_ms + KEEP_MS < settled.ended_ms {
+
+    // Forgets the transfers that are too old, or too many.
+    for (newer_count, (old, _)) in mailbox::list::<Settled>(backend, "").await?.into_iter().rev().enumerate() {
+        if newer_count >= SETTLED_MAX || old.ended_ms + KEEP_MS < settled.ended_ms {
             mailbox::delete(backend, &old).await?;
         }
     }
     Ok(())
 }
 
+/// Whether an import has yet to fill the table.
 fn is_hidden(definition: &Definition) -> bool {
     definition.restore.as_ref().and_then(Restore::import).is_some()
 }
 
-/// No client could write to the hidden table, so its deletion loses nothing.
+/// Shows an import's table to clients, or deletes it. No client could write to it, so its deletion loses nothing.
 async fn end_import(database: &Database, backend: &dyn Backend, name: &str, id: u64, is_filled: bool) -> Result<()> {
     let end = |definition: &mut Definition| {
-        if definition.id == id && is_hidden(definition) {
-            let failure = Some("its import has failed".to_owned());
-            definition.restore =
-                definition.restore.take().filter(|_| !is_filled).map(|restore| Restore { failure, ..restore });
+        if definition.id != id || !is_hidden(definition) {
+            return Ok(());
+        }
+        if is_filled {
+            definition.restore = None;
+        } else if let Some(restore) = &mut definition.restore {
+            restore.failure = Some("its import has failed".to_owned());
         }
         Ok(())
     };
     match database.catalog.change(backend, name, &end).await {
         Ok(Some(table)) if has_failed(&table.definition) => {
-            database.catalog.delete(backend, name, |definition| Ok(has_failed(definition))).await.map(drop)
+            database.catalog.delete(backend, name, |definition| Ok::<_, DatabaseError>(has_failed(definition))).await?;
+            Ok(())
         }
         Ok(_) | Err(DatabaseError::BeingDeleted(_)) => Ok(()),
         Err(error) => Err(error.into()),

@@ -5,7 +5,7 @@ use dynamo_table_layer::archive::transfer::{Export, Transfer, TransferOutcome, W
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Known, known};
+use super::{KnownTransfer, known_transfers};
 use crate::{
     Operation,
     api::Context,
@@ -33,6 +33,10 @@ const REPEATED: &[&str] = &[
     "InputCompressionType",
     "TableCreationParameters",
 ];
+/// No ID of a transfer is as long.
+const ID_BYTES_LIMIT: usize = 64;
+/// The most summaries of one page, and the default.
+const PAGE_MAX: i64 = 25;
 /// SDKs refuse a shorter token for `ListImports`.
 const TOKEN_DIGITS: usize = 112;
 
@@ -47,67 +51,70 @@ struct Input {
     next_token: Option<String>,
 }
 
-pub(super) async fn find(context: &Context<'_>) -> Result<Known> {
+pub(super) async fn find(context: &Context<'_>) -> Result<KnownTransfer> {
     let input: Input = parse(&context.call.body)?;
     let is_export = context.call.operation == Operation::DescribeExport;
     let kind = if is_export { "export" } else { "import" };
     let arn = required(input.arn.as_deref(), &format!("{kind}Arn"))?;
-    let Some((table, id)) =
-        name_in_arn(arn).and_then(|rest| rest.split_once(&format!("/{kind}/"))).filter(|(_, id)| id.len() < 64)
-    else {
+    let parts = name_in_arn(arn).and_then(|rest| rest.split_once(&format!("/{kind}/")));
+    let Some((table, id)) = parts.filter(|(_, id)| id.len() < ID_BYTES_LIMIT) else {
         refuse!("Invalid {kind} ARN");
     };
-    context.check(Access::Describe, table)?;
-    let is_meant =
-        |(transfer, _): &Known| transfer.id == id && transfer.table == table && transfer.is_export() == is_export;
+    context.check_access(Access::Describe, table)?;
+
+    let is_requested =
+        |transfer: &Transfer| transfer.id == id && transfer.table == table && transfer.is_export() == is_export;
+    let found = known_transfers(context.backend, id).await?.into_iter().find(|known| is_requested(&known.transfer));
     let name = if is_export { "ExportNotFoundException" } else { "ImportNotFoundException" };
-    known(context.backend, id)
-        .await?
-        .into_iter()
-        .find(is_meant)
-        .ok_or_else(|| error(name, format!("The {kind} was not found: {arn}")))
+    found.ok_or_else(|| error(name, format!("The {kind} was not found: {arn}")))
 }
 
 pub(super) async fn list(context: &Context<'_>) -> Result<Json> {
     let input: Input = parse(&context.call.body)?;
     let is_export = context.call.operation == Operation::ListExports;
-    let limit = within(input.max_results, "maxResults", 1..=25)?
-        .or(within(input.page_size, "pageSize", 1..=25)?)
-        .unwrap_or(25) as usize;
+    let max_results = within(input.max_results, "maxResults", 1..=PAGE_MAX)?;
+    let page_size = within(input.page_size, "pageSize", 1..=PAGE_MAX)?;
+    let limit = max_results.or(page_size).unwrap_or(PAGE_MAX) as usize;
     let only = input.table_arn.as_deref().map(|arn| table_name(Some(arn))).transpose()?;
+
+    // A token is the ID of the next page's first transfer. The newest come first, so later pages have lower ones.
     let token = |transfer: &Transfer| format!("{:0<TOKEN_DIGITS$}", transfer.id.replace('-', ""));
-    let mut all = known(context.backend, "").await?;
-    all.retain(|(transfer, _)| {
+    let mut all = known_transfers(context.backend, "").await?;
+    all.retain(|KnownTransfer { transfer, .. }| {
         transfer.is_export() == is_export
             && only.is_none_or(|name| name == transfer.table)
             && input.next_token.as_ref().is_none_or(|next| token(transfer) <= *next)
             && context.call.rights.allow(Access::Describe, &transfer.table)
     });
+
     let (name, members) =
         if is_export { ("ExportSummaries", EXPORT_SUMMARY) } else { ("ImportSummaryList", IMPORT_SUMMARY) };
-    let mut response =
-        json!({ name: Vec::from_iter(all.iter().take(limit).map(|its| pick(&description(its), members))) });
-    if let Some((next, _)) = all.get(limit) {
-        response["NextToken"] = token(next).into();
+    let summaries = Vec::from_iter(all.iter().take(limit).map(|known| pick(&description(known), members)));
+    let mut response = json!({ name: summaries });
+    if let Some(next) = all.get(limit) {
+        response["NextToken"] = token(&next.transfer).into();
     }
     Ok(response)
 }
 
+/// An object with only these members.
 fn pick(from: &Json, names: &[&str]) -> Json {
     Map::from_iter(names.iter().filter_map(|name| Some(((*name).to_owned(), from.get(name)?.clone())))).into()
 }
 
-pub(super) fn answer(known: &Known) -> Json {
-    let name = if known.0.is_export() { "ExportDescription" } else { "ImportTableDescription" };
+/// The response of a call that starts or describes a transfer.
+pub(super) fn response(known: &KnownTransfer) -> Json {
+    let name = if known.transfer.is_export() { "ExportDescription" } else { "ImportTableDescription" };
     json!({ name: description(known) })
 }
 
-fn description((transfer, ended_ms): &Known) -> Json {
+fn description(KnownTransfer { transfer, ended_ms }: &KnownTransfer) -> Json {
     let Transfer { id, table_arn, state, .. } = transfer;
     let mut shown = pick(&transfer.parameters.parse().unwrap_or_default(), REPEATED);
     shown["TableArn"] = table_arn.as_str().into();
     shown["TableId"] = uuid(transfer.table_id).into();
     shown["StartTime"] = seconds(transfer.started_ms).into();
+
     let mut status = "IN_PROGRESS";
     if let Some(ms) = ended_ms {
         shown["EndTime"] = seconds(*ms).into();
@@ -118,6 +125,7 @@ fn description((transfer, ended_ms): &Known) -> Json {
             shown["FailureMessage"] = why.into();
         }
     }
+
     if let Work::Export(export) = &transfer.work {
         add_export(transfer, export, status, &mut shown);
         return shown;
@@ -131,6 +139,7 @@ fn description((transfer, ended_ms): &Known) -> Json {
     shown
 }
 
+/// The `FailureCode` and the `FailureMessage`. As on AWS, an import with errors counts as failed.
 fn failure(transfer: &Transfer) -> Option<(&str, String)> {
     match transfer.state.outcome.as_ref()? {
         TransferOutcome::Failed(code, why) if transfer.is_export() => {
@@ -140,10 +149,8 @@ fn failure(transfer: &Transfer) -> Option<(&str, String)> {
         TransferOutcome::Finished if transfer.state.errors > 0 => {
             let first = transfer.state.first_errors.join("; ");
             let items = transfer.state.items;
-            Some((
-                "ItemValidationError",
-                format!("The table has only {items} of the records. The first errors: {first}"),
-            ))
+            let message = format!("The table has only {items} of the records. The first errors: {first}");
+            Some(("ItemValidationError", message))
         }
         _ => None,
     }
@@ -154,6 +161,7 @@ fn add_export(transfer: &Transfer, export: &Export, status: &str, shown: &mut Js
     shown["ExportArn"] = format!("{table_arn}/export/{id}").into();
     shown["ExportStatus"] = status.into();
     if shown["S3BucketOwner"].is_null() {
+        // The account in the table's ARN.
         shown["S3BucketOwner"] = table_arn.split(':').nth(4).into();
     }
     shown["ExportFormat"] = "DYNAMODB_JSON".into();

@@ -6,7 +6,7 @@ mod parts;
 use std::collections::BTreeSet;
 
 use dynamo_table_layer::{
-    definition::{Billing, Definition, GlobalIndexDefinition},
+    definition::{Billing, Definition, GlobalIndexDefinition, IndexDefinition},
     regions::{SettingTimes, calls::Shared},
 };
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,7 @@ pub(super) struct SharedSettings {
 }
 
 impl SharedSettings {
+    /// Those of a definition. Protection and tags belong to each region.
     pub fn of(definition: &Definition) -> Self {
         let shared = Definition { deletion_protection: false, tags: Default::default(), ..definition.clone() };
         let whole_us = definition.global.as_ref().map_or(0, |global| global.settings_us);
@@ -35,13 +36,14 @@ impl SharedSettings {
         Self { template: template::write(&shared), times, whole_us }
     }
 
+    /// Those in another region's heartbeat.
     pub fn sent_in(shared: &Shared) -> Self {
         let (whole_us, template) = shared.settings.clone();
         Self { template, times: shared.setting_times.clone().unwrap_or(SettingTimes::all_at(whole_us)), whole_us }
     }
 
-    /// Stores the times alone.
-    pub fn date(&self, definition: &mut Definition) {
+    /// Stores the times in a definition, without the values.
+    pub fn store_times(&self, definition: &mut Definition) {
         definition.global.as_mut().expect("only a global table shares settings").settings_us = self.whole_us;
         definition.billing.setting_times = Some(self.times.clone());
     }
@@ -57,9 +59,12 @@ impl SharedSettings {
         let theirs = parts::split(&other.template)?;
         let mut winners = Parts::new();
         for name in own.keys().chain(theirs.keys()) {
+            // In a tie the higher text wins.
             let rank = |times: &SettingTimes, parts: &Parts| (times.of(name), parts.get(name).map(ToString::to_string));
             let winner = if rank(&other.times, &theirs) > rank(&self.times, &own) { &theirs } else { &own };
-            winners.extend(winner.get(name).map(|value| (name.clone(), value.clone())));
+            if let Some(value) = winner.get(name) {
+                winners.insert(name.clone(), value.clone());
+            }
         }
         let mut times = self.times.clone();
         times.unite(&other.times);
@@ -70,11 +75,14 @@ impl SharedSettings {
         for name in differing(&winners, &parts::split(&template)?) {
             times.touch(&name, 0);
         }
-        let whole_us = newer.whole_us.saturating_add((template != newer.template).into()).max(times.newest_us());
+        // A merged template that neither region had must beat both as a whole.
+        let whole_us = if template == newer.template { newer.whole_us } else { newer.whole_us.saturating_add(1) };
+        let whole_us = whole_us.max(times.newest_us());
         Ok(Self { template, times, whole_us })
     }
 }
 
+/// The names of the settings that differ.
 fn differing(one: &Parts, other: &Parts) -> BTreeSet<String> {
     one.keys().chain(other.keys()).filter(|name| one.get(*name) != other.get(*name)).cloned().collect()
 }
@@ -98,19 +106,23 @@ pub(crate) fn edit(
         after.times.touch(&name, backend.wall_clock().us);
     }
     after.whole_us = after.times.newest_us().max(before.whole_us.saturating_add(1));
-    after.date(definition);
+    after.store_times(definition);
     Ok(())
 }
 
 /// Takes the settings that are newer in another region. Returns the names of those whose values have changed, or
 /// `None` if the definition stays as it is.
-pub(super) fn hear(table: &mut Definition, shared: &Shared, backend: &dyn Backend) -> Result<Option<BTreeSet<String>>> {
+pub(super) fn take_newer(
+    table: &mut Definition,
+    shared: &Shared,
+    backend: &dyn Backend,
+) -> Result<Option<BTreeSet<String>>> {
     let own = SharedSettings::of(table);
     let theirs = SharedSettings::sent_in(shared);
     if own == theirs {
         return Ok(None);
     }
-    let fits = fit(&template::read(&theirs.template)?, table);
+    let fits = has_same_keys(&template::read(&theirs.template)?, table);
     ensure!(fits, "the table {} has other keys here: nothing was changed", shared.name);
     let merged = own.merge(&theirs)?;
     if merged == own {
@@ -118,27 +130,27 @@ pub(super) fn hear(table: &mut Definition, shared: &Shared, backend: &dyn Backen
     }
     assert!(merged.whole_us >= own.whole_us, "the time of the settings never falls");
     adopt(table, &template::read(&merged.template)?, backend);
-    merged.date(table);
+    merged.store_times(table);
     Ok(Some(differing(&parts::split(&own.template)?, &parts::split(&merged.template)?)))
 }
 
 /// Whether a table can take these settings. Its keys and local indexes never change.
-fn fit(wanted: &Definition, table: &Definition) -> bool {
-    let fixed = |definition: &Definition| {
-        let indexes = definition
-            .indexes
-            .iter()
-            .map(|index| (index.name.clone(), types(definition, [&index.sort_key]), index.projected.clone()));
-        (definition.keys(), Vec::from_iter(indexes))
+fn has_same_keys(wanted: &Definition, table: &Definition) -> bool {
+    let local_indexes = |definition: &Definition| {
+        let shape = |index: &IndexDefinition| {
+            (index.name.clone(), types(definition, [&index.sort_key]), index.projected.clone())
+        };
+        Vec::from_iter(definition.indexes.iter().map(shape))
     };
-    fixed(wanted) == fixed(table)
+    wanted.keys() == table.keys() && local_indexes(wanted) == local_indexes(table)
 }
 
+/// These attributes, each with its type.
 fn types<'a>(table: &Definition, names: impl IntoIterator<Item = &'a String>) -> Vec<(String, String)> {
-    names.into_iter().filter_map(|name| table.attributes.iter().find(|(own, _)| own == name).cloned()).collect()
+    names.into_iter().filter_map(|name| table.attributes.iter().find(|(defined, _)| defined == name).cloned()).collect()
 }
 
-/// A global index stays only if its entries would be the same.
+/// Gives a table the wanted settings. A global index keeps its tables only if its entries would be the same.
 fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
     let shape = |of: &Definition, index: &GlobalIndexDefinition| {
         (index.name.clone(), types(of, &index.partition_key), types(of, &index.sort_key), index.projected.clone())
@@ -146,12 +158,16 @@ fn adopt(table: &mut Definition, wanted: &Definition, backend: &dyn Backend) {
     let mut old = std::mem::take(&mut table.global_indexes);
     for mut index in wanted.global_indexes.iter().cloned() {
         match old.iter().position(|own| shape(table, own) == shape(wanted, &index)) {
-            Some(at) => index = GlobalIndexDefinition { billing: index.billing, ..old.remove(at) },
-            None => drop(index.refill(backend.random(), backend.losses())),
+            Some(position) => index = GlobalIndexDefinition { billing: index.billing, ..old.remove(position) },
+            None => {
+                index.refill(backend.random(), backend.losses());
+            }
         }
         table.global_indexes.push(index);
     }
     table.retired.extend(old.into_iter().flat_map(|index| [index.serving, index.filling]).flatten());
+
+    // These three belong to each region.
     table.billing = Billing {
         encryption: table.billing.encryption.take(),
         on_demand_since_ms: table.billing.on_demand_since_ms,

@@ -29,6 +29,7 @@ fn list(json: &Json) -> &[Json] {
     json.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// The settings of a template.
 pub(super) fn split(template: &str) -> Result<Parts> {
     let table: Json = parse(template.as_bytes())?;
     let mut parts = Parts::from_iter(OF_TABLE.map(|member| (member.to_owned(), table[member].clone())));
@@ -72,6 +73,7 @@ pub(super) fn join(parts: &Parts, times: &SettingTimes, model: &str) -> Result<D
 
     let mut names = Vec::from_iter(parts.keys().filter_map(|name| name.strip_prefix("index/")));
     names.retain(|name| !name.contains('/'));
+    // The oldest index first, so that it wins a conflict.
     names.sort_by_key(|name| times.of(&format!("index/{name}")));
     for name in names {
         let larger = with_index(&table, name, parts);
@@ -81,14 +83,15 @@ pub(super) fn join(parts: &Parts, times: &SettingTimes, model: &str) -> Result<D
     }
 
     for (member, key) in [(ATTRIBUTES, "AttributeName"), (INDEXES, "IndexName")] {
-        let place = |entry: &Json| list(&model[member]).iter().position(|value| value[key] == entry[key]);
+        let position_in_model = |entry: &Json| list(&model[member]).iter().position(|value| value[key] == entry[key]);
         if let Some(entries) = table[member].as_array_mut() {
-            entries.sort_by_key(|entry| place(entry).unwrap_or(usize::MAX));
+            entries.sort_by_key(|entry| position_in_model(entry).unwrap_or(usize::MAX));
         }
     }
     template::read(&table.to_string())
 }
 
+/// The template with one more global index.
 fn with_index(table: &Json, name: &str, parts: &Parts) -> Json {
     let shape = &parts[&format!("index/{name}")];
     let mut index = json!({ "IndexName": name, "KeySchema": shape["KeySchema"], "Projection": shape["Projection"] });
@@ -105,6 +108,7 @@ fn with_index(table: &Json, name: &str, parts: &Parts) -> Json {
     table
 }
 
+/// Appends those entries to a JSON list that it lacks.
 fn add_missing(entries: &mut Json, further: &[Json]) {
     let present = list(entries);
     *entries = present.iter().chain(further.iter().filter(|entry| !present.contains(entry))).cloned().collect();

@@ -100,7 +100,7 @@ fn a_revival_whose_tombstone_is_gone_brings_the_item_back_by_a_copy() {
             versions: vec![revival],
         }]);
         us.run(|_, backend| serve_link(&us.api, backend, call, &AdmitAll, &drop)).unwrap();
-        assert_eq!(us.get(key("old", 0)), Json::Null, "it lies below the floor");
+        assert_eq!(us.get(key("old", 0)), Json::Null, "it lies below the low watermark");
         pass(15);
         assert_eq!(us.get(key("old", 0)), item("old", 0, 1));
     });

@@ -66,7 +66,9 @@ impl Surroundings for Side<'_> {
         if let LinkCall::Heartbeat(heartbeat) = &mut call
             && self.faults.lock().too_old == Some(self.name)
         {
-            heartbeat.0.tables.iter_mut().flatten().for_each(|table| table.setting_times = None);
+            for table in heartbeat.0.tables.iter_mut().flatten() {
+                table.setting_times = None;
+            }
         }
         let other = &self.all[NAMES.iter().position(|name| *name == region).unwrap()];
         let response = regions::serve_link(&other.api, other.memory(), call, &AdmitAll, &drop);
@@ -211,7 +213,9 @@ fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches
         eu.state().log_bytes_max = Some(1 << 20);
         eu.ok("DeleteItem", json!({"Key": key("old", 0)}));
         let large = |sort| with(key("large", sort), json!({"fill": {"S": "x".repeat(300_000)}}));
-        (0..8).for_each(|sort| eu.put(large(sort)));
+        for sort in 0..8 {
+            eu.put(large(sort));
+        }
         pass(2);
         assert!(log_bytes(eu) > 2 << 20);
         pass(60);
@@ -232,7 +236,10 @@ fn a_region_that_stays_away_fills_no_disk_and_holds_up_no_write_and_then_catches
 #[test]
 fn a_transaction_whose_lock_ends_days_later_loses_to_a_write_in_between() {
     in_regions(|[eu, us], _, pass| {
-        let unlocks = |request: &Request| matches!(&request.action, Action::Transact(step) if matches!(**step, Step::Unlock { .. }));
+        let unlocks = |request: &Request| match &request.action {
+            Action::Transact(step) => matches!(**step, Step::Unlock { .. }),
+            _ => false,
+        };
         eu.state().sabotage = Some((unlocks, Error::NoMajority, false));
         let puts = ["old", "new"].map(|name| json!({"Put": {"TableName": "things", "Item": item(name, 0, 2)}}));
         eu.ok("TransactWriteItems", json!({"TransactItems": puts}));
@@ -314,7 +321,9 @@ fn wrong_updates_are_refused_and_a_region_that_disassociates_keeps_its_table() {
 #[test]
 fn both_regions_delete_the_entries_of_a_backlog_bit_by_bit() {
     in_regions(|regions @ [eu, _], _, pass| {
-        (0..1200).for_each(|number| eu.put(item(&format!("key-{}", number % 12), number, 1)));
+        for number in 0..1200 {
+            eu.put(item(&format!("key-{}", number % 12), number, 1));
+        }
         let sizes = Vec::from_iter((0..25).map(|_| {
             pass(1);
             regions.map(log_bytes)

@@ -191,7 +191,9 @@ fn a_rejoin_that_loses_its_source_stays_closed_and_keeps_the_former_copy() {
         remove_by_force(eu, "us");
         pass(5);
         // Large items take several pages.
-        (0..12).for_each(|sort| us.put(with(key("large", sort), json!({"fill": {"S": "x".repeat(300_000)}}))));
+        for sort in 0..12 {
+            us.put(with(key("large", sort), json!({"fill": {"S": "x".repeat(300_000)}})));
+        }
         begin(us, pass).unwrap();
         cut(faults);
         remove_by_force(us, "eu");
@@ -211,7 +213,8 @@ fn two_rebuilt_regions_do_not_complete_each_other() {
     in_regions(|[eu, us, ap], faults, pass| {
         let copies = |request: &Request| matches!(request.action, Action::PastLocks(_));
         eu.state().sabotage = Some((copies, Error::NoMajority, false));
-        [us, ap].into_iter().for_each(wipe);
+        wipe(us);
+        wipe(ap);
         pass(15);
         assert_eq!(status(us).tables[0].lacks, ["recovery", "deletion protection"]);
         faults.lock().cuts = vec![("eu", "us"), ("eu", "ap"), ("us", "eu"), ("ap", "eu")];
@@ -302,7 +305,10 @@ fn a_rejoin_whose_source_deletes_the_table_names_the_way_out() {
 
 #[test]
 fn an_empty_region_does_not_carry_the_items_of_old_disks_to_a_healthy_one() {
-    let drops_cursor = |request: &Request| matches!(&request.action, Action::Log(action) if matches!(**action, LogAction::Unsubscribe(_)));
+    let drops_cursor = |request: &Request| match &request.action {
+        Action::Log(action) => matches!(**action, LogAction::Unsubscribe(_)),
+        _ => false,
+    };
     for (has_joined_later, is_in_log) in [(false, false), (true, false), (false, true)] {
         in_regions(|[eu, us, ap], faults, pass| {
             if has_joined_later {

@@ -94,7 +94,9 @@ fn a_new_index_follows_another_regions_billing_mode_and_a_later_limit_does_not_u
 #[test]
 fn the_times_of_many_deleted_indexes_take_bounded_room_and_never_fall() {
     let mut times = SettingTimes::all_at(0);
-    (1..=2000).for_each(|us| times.touch(&format!("index-{us}"), us));
+    for us in 1..=2000 {
+        times.touch(&format!("index-{us}"), us);
+    }
     assert_eq!(json!(times)["changed_us"].as_object().unwrap().len(), 512);
     assert!((1..=2000).all(|us| times.of(&format!("index-{us}")) == us.max(2000 - 512)));
 }

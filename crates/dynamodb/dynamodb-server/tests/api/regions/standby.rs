@@ -31,7 +31,9 @@ fn with_standby(test: impl FnOnce(&[Node; 3], &[Mutex<Faults>; 2], &mut dyn FnMu
                 }
                 reporters.extend(status(&all[0]).site.and_then(|site| site.process));
             }
-            all.iter().zip(&mut indexes).for_each(|(node, indexes)| node.go_on(indexes, 250));
+            for (node, indexes) in all.iter().zip(&mut indexes) {
+                node.go_on(indexes, 250);
+            }
         }
         reporters.dedup();
         reporters

@@ -1,4 +1,7 @@
 //! Reads the new entries of one partition's logs for the archiver. Any node does this.
+//!
+//! A request first raises the partition's clock, and then reads each log from its window's cursor on. The response has
+//! the *resolved time*, up to which the partition will get no further entries (rule 1 of the archive).
 
 use bytes::Bytes;
 use dynamo_item::{
@@ -15,7 +18,7 @@ use futures_util::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use crate::{
     Backend, DatabaseError,
     backend::{CONCURRENCY, Feature, ResponseExt, eventual, send_all},
-    delivery::access::{LogAccess, Way},
+    delivery::access::LogAccess,
     error::Result,
     transactions::lock_times_us,
 };
@@ -30,16 +33,16 @@ pub struct Collect {
     pub partition: u16,
     /// The highest clock that the archiver has seen in any partition.
     pub at_least_us: u64,
-    /// Each with the position behind which to read, if that is not the cursor's.
+    /// Each with the position after which to read, if that is not the cursor's.
     pub logs: Vec<(WindowRequest, Option<u64>)>,
 }
 
-/// The response.
+/// The response to [`Collect`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Collected {
     /// No entry and no lock had a later time when the request arrived.
     pub clock_us: u64,
-    /// The *resolved time*: no entry behind the runs has a time up to here. `None` if the response is full, and the
+    /// The *resolved time*: no entry after the runs has a time up to here. `None` if the response is full, and the
     /// logs have more.
     pub resolved_us: Option<u64>,
     /// See [`Backend::losses`].
@@ -74,7 +77,7 @@ pub struct CollectedLog {
 pub struct Run {
     /// The log's partition.
     pub partition: u16,
-    /// The range begins behind this position.
+    /// The range begins after this position.
     pub after: u64,
     /// Its last position.
     pub last: u64,
@@ -85,7 +88,7 @@ pub struct Run {
 /// A change, as the archive keeps it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Archived {
-    /// Its place in the log.
+    /// Its position in the log.
     pub position: u64,
     /// Its time.
     pub time_us: u64,
@@ -109,6 +112,7 @@ impl Archived {
     }
 }
 
+/// Raises the partition's clock and moves the windows' cursors, in one replicated write.
 async fn resolve(backend: &dyn Backend, partition: u16, resolve: Resolve) -> Result<Resolved> {
     let logs = resolve.logs.len();
     match backend.request(eventual(partition, TableId::CLOCKS, Action::Resolve(Box::new(resolve)))).await? {
@@ -124,8 +128,8 @@ async fn clock_record(backend: &dyn Backend, partition: u16, key: Key) -> Result
 
 /// Whether the partition's clock has reached the archive's time. Only rounds raise it, so that shows a rollback.
 ///
-/// An archive without a time has no promise from the clock yet. If the clock is far ahead, the node then sets it back.
-/// Another archive's window would take that for a rollback, and end.
+/// An archive without a time relies on nothing that the clock has shown. If the clock is far ahead, the node then sets
+/// it back. Another archive's window would take that for a rollback, and end.
 async fn check_clock(backend: &dyn Backend, partition: u16, archived_us: u64) -> Result<bool> {
     let Some(record) = clock_record(backend, partition, CLOCK).await? else { return Ok(archived_us == 0) };
     let now = backend.wall_clock();
@@ -154,61 +158,107 @@ pub fn collect(
             let collected = Collected { clock_us: 0, resolved_us: Some(0), losses: backend.losses(), logs };
             return Ok((collected, ClockReport { is_rolled_back: true, ..ClockReport::default() }));
         }
-        let logs = requests.iter().map(|(request, _)| *request).collect();
-        let Resolved { mut clock_us, logs: found } = resolve(backend, partition, Resolve { at_least_us, logs }).await?;
-        let mut resolved_us = Some(clock_us);
-        let mut room = RESPONSE_BYTES;
+
+        let window_requests = requests.iter().map(|(request, _)| *request).collect();
+        let resolved = resolve(backend, partition, Resolve { at_least_us, logs: window_requests }).await?;
+        let clock_us = resolved.clock_us;
+        let mut collection =
+            Collection { backend, partition, clock_us, resolved_us: Some(clock_us), bytes_left: RESPONSE_BYTES };
         let mut logs = Vec::new();
-        for ((request, after), ResolvedLog { mut state, has_locks, is_dropped }) in requests.into_iter().zip(found) {
-            let log = LogAccess { way: Way::Asking(backend), partition, table: request.table };
-            if has_locks && state.cursor(request.window).is_some() {
-                let (oldest_us, newest_us) = lock_times_us(backend, partition, request.table).await?;
-                resolved_us = resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
-                // A lock that has ended meanwhile has its entry by now.
-                state = log.state().await?;
-                // A backup may have the rest of a lock's commit, from a partition whose log was not on yet.
-                clock_us = clock_us.max(newest_us).max(state.head.clock_us);
-            }
-            let mut run = None;
-            if let Some(cursor) = state.cursor(request.window) {
-                let after = after.unwrap_or(cursor.position);
-                let is_whole = (cursor.position.max(state.cursors.trimmed)..=state.head.last).contains(&after);
-                run = if is_whole { read(log, request.window, after, state.head.last, &mut room).await? } else { None };
-            }
-            resolved_us = resolved_us.filter(|_| run.as_ref().is_none_or(|run| run.last == state.head.last));
-            logs.push(CollectedLog { run, is_final: is_dropped && !has_locks });
-            // A failure only leaves the entries for the next time. A deleted table's log is purged instead.
-            if !is_dropped {
-                log.trim(state).await.ok();
-            }
+        for ((request, after), log) in requests.into_iter().zip(resolved.logs) {
+            logs.push(collection.read_log(request, after, log).await?);
         }
-        let uncertainties = clock_record(backend, partition, UNCERTAINTIES).await?;
-        let now = backend.wall_clock();
-        let report = ClockReport {
-            is_rolled_back: false,
-            ahead_us: if now.is_far_behind(clock_us) { clock_us - now.us } else { 0 },
-            uncertainties: uncertainties.map(log::decode).transpose()?.unwrap_or_default(),
-        };
+
+        let Collection { clock_us, resolved_us, .. } = collection;
+        let report = clock_report(backend, partition, clock_us).await?;
         Ok((Collected { clock_us, resolved_us, losses: backend.losses(), logs }, report))
     })
 }
 
-/// The first entries behind a position. `None` if one of them is missing.
-async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: &mut usize) -> Result<Option<Run>> {
+/// The state of one response, while the node reads the partition's logs.
+struct Collection<'a> {
+    backend: &'a dyn Backend,
+    partition: u16,
+    /// See [`Collected::clock_us`].
+    clock_us: u64,
+    /// See [`Collected::resolved_us`].
+    resolved_us: Option<u64>,
+    bytes_left: usize,
+}
+
+impl Collection<'_> {
+    /// Reads one window's entries after the position `after`, or else after its cursor.
+    async fn read_log(
+        &mut self,
+        request: WindowRequest,
+        after: Option<u64>,
+        resolved: ResolvedLog,
+    ) -> Result<CollectedLog> {
+        let ResolvedLog { mut state, has_locks, is_dropped } = resolved;
+        let log = LogAccess::via_leader(self.backend, self.partition, request.table);
+        if has_locks && state.cursor(request.window).is_some() {
+            // A lock's entry comes later, but may have a time as low as the lock's.
+            let (oldest_us, newest_us) = lock_times_us(self.backend, self.partition, request.table).await?;
+            self.resolved_us = self.resolved_us.map(|us| us.min(oldest_us.saturating_sub(1)));
+            // A lock that has ended meanwhile has its entry by now.
+            state = log.state().await?;
+            // A backup may have the rest of a lock's commit, from a partition whose log was not on yet.
+            self.clock_us = self.clock_us.max(newest_us).max(state.head.clock_us);
+        }
+
+        let mut run = None;
+        if let Some(cursor) = state.cursor(request.window) {
+            let after = after.unwrap_or(cursor.position);
+            let available = cursor.position.max(state.cursors.trimmed)..=state.head.last;
+            if available.contains(&after) {
+                run = read_run(log, request.window, after, state.head.last, &mut self.bytes_left).await?;
+            }
+        }
+        // The response is full, and the entries that it lacks may have any time.
+        if run.as_ref().is_some_and(|run| run.last != state.head.last) {
+            self.resolved_us = None;
+        }
+
+        // A failure only leaves the entries for the next time. A deleted table's log is purged instead.
+        if !is_dropped {
+            log.trim(state).await.ok();
+        }
+        Ok(CollectedLog { run, is_final: is_dropped && !has_locks })
+    }
+}
+
+/// The report for a partition that has not been rolled back.
+async fn clock_report(backend: &dyn Backend, partition: u16, clock_us: u64) -> Result<ClockReport> {
+    let uncertainties = clock_record(backend, partition, UNCERTAINTIES).await?;
+    let now = backend.wall_clock();
+    Ok(ClockReport {
+        is_rolled_back: false,
+        ahead_us: if now.is_far_behind(clock_us) { clock_us - now.us } else { 0 },
+        uncertainties: uncertainties.map(log::decode).transpose()?.unwrap_or_default(),
+    })
+}
+
+/// The first entries after a position. `None` if one of them is missing.
+async fn read_run(
+    log: LogAccess<'_>,
+    window: TableId,
+    after: u64,
+    last: u64,
+    bytes_left: &mut usize,
+) -> Result<Option<Run>> {
     let mut run = Run { partition: log.partition, after, last: after, changes: Vec::new() };
-    while run.last < last && *room > 0 {
+    while run.last < last && *bytes_left > 0 {
         let entries = log.entries(run.last, last, Some(window), RESPONSE_BYTES / 2).await?;
         if entries.records < entries.end - run.last {
             return Ok(None);
         }
         run.last = entries.end;
-        *room = room.saturating_sub(entries.bytes);
-        run.changes.extend(entries.list.into_iter().filter_map(|(position, entry)| match entry {
-            Entry::Changed(log::Change { key, new: value, time_us, .. }) => {
-                Some(Archived { position, time_us, key, value })
+        *bytes_left = bytes_left.saturating_sub(entries.bytes);
+        for (position, entry) in entries.list {
+            if let Entry::Changed(log::Change { key, new: value, time_us, .. }) = entry {
+                run.changes.push(Archived { position, time_us, key, value });
             }
-            Entry::Copied { .. } | Entry::Listed { .. } => None,
-        }));
+        }
     }
     Ok(Some(run))
 }
@@ -216,7 +266,7 @@ async fn read(log: LogAccess<'_>, window: TableId, after: u64, last: u64, room: 
 /// The size of a table, with all acknowledged writes. A restore reports it.
 pub async fn count(backend: &dyn Backend, table: TableId) -> Result<Count> {
     let request = |partition| Request { partition, table, consistent: true, action: Action::Count };
-    let requests = backend.partitions().iter().map(|each| request(each.0)).collect();
+    let requests = backend.partitions().iter().map(|partition| request(partition.0)).collect();
     let mut responses = send_all(backend, requests, CONCURRENCY);
     let mut sum = Count::default();
     while let Some((_, response)) = responses.next().await {
@@ -229,11 +279,12 @@ pub async fn count(backend: &dyn Backend, table: TableId) -> Result<Count> {
 /// Takes the cursors of all windows from a table's logs.
 pub async fn remove_cursors(backend: &dyn Backend, table: TableId) -> Result<()> {
     let remove = |partition| async move {
-        let state = LogAccess { way: Way::Asking(backend), partition, table }.state().await?;
+        let state = LogAccess::via_leader(backend, partition, table).state().await?;
         let Some(window) = state.windows().next().map(|cursor| cursor.consumer) else { return Ok(()) };
         let logs = vec![WindowRequest { table, window, step: CursorStep::End }];
-        resolve(backend, partition, Resolve { at_least_us: 0, logs }).await.map(drop)
+        resolve(backend, partition, Resolve { at_least_us: 0, logs }).await?;
+        Ok(())
     };
-    let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));
+    let partitions = Vec::from_iter(backend.partitions().iter().map(|partition| partition.0));
     stream::iter(partitions).map(remove).buffer_unordered(CONCURRENCY).boxed().try_collect().await
 }

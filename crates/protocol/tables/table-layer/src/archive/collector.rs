@@ -41,12 +41,15 @@ impl LogSegment {
     #[must_use]
     pub fn join(mut self, next: LogSegment) -> LogSegment {
         for WindowSegment { window, positions, runs } in next.windows {
-            let Some(own) = self.windows.iter_mut().find(|segment| segment.window == window) else {
+            let Some(joined) = self.windows.iter_mut().find(|segment| segment.window == window) else {
                 self.windows.push(WindowSegment { window, positions, runs });
                 continue;
             };
-            own.runs.extend(runs);
-            own.positions = if next.until_us >= self.until_us { positions } else { own.positions };
+            joined.runs.extend(runs);
+            // A segment from the middle of a round has no time, and leaves the last round's sum in place.
+            if next.until_us >= self.until_us {
+                joined.positions = positions;
+            }
         }
         LogSegment { until_us: self.until_us.max(next.until_us), ..self }
     }
@@ -85,75 +88,131 @@ pub struct Round {
 /// A window's position in each partition's log.
 pub type Mark = Vec<u64>;
 
-struct Followed {
+/// What the collector remembers about one window.
+struct FollowedWindow {
     table: TableId,
     /// See [`Backend::losses`](crate::Backend::losses).
     losses: u64,
     /// What the next request does to the cursor in each partition.
     steps: Vec<CursorStep>,
-    /// `None` until the partition has answered.
+    /// The last position that it has of each partition's log. `None` until the partition has answered.
     reached: Vec<Option<u64>>,
+    /// The runs that are in no segment yet.
     runs: Vec<Run>,
     /// In how many partitions this round has found the log final.
     final_logs: usize,
     /// The highest clock of the first round that found all logs final. The table was deleted before that time.
     deleted_us: Option<u64>,
+    /// Why the window can't go on.
     broken: Option<WindowEnd>,
-    /// Its rounds so far, and the clock of the second one until a round's time has passed that.
+    /// How many rounds it has had.
     rounds: u64,
+    /// Locks from before the window may exist until a round's time has reached this. It is the clock of the second
+    /// round, `u64::MAX` before that round, and `None` once it is reached.
     unsettled_us: Option<u64>,
+}
+
+impl FollowedWindow {
+    /// Updates the window after a round with this resolved time and highest clock. Returns why it ends, if it does.
+    fn end_round(&mut self, until_us: u64, clock_us: u64) -> Option<WindowEnd> {
+        let is_final = std::mem::take(&mut self.final_logs) == self.steps.len();
+        // A restore goes no further than the window's last segment, and a lock in any table holds that back.
+        let is_over = is_final && self.deleted_us.is_some_and(|deleted_us| deleted_us <= until_us);
+        if is_final {
+            self.deleted_us.get_or_insert(clock_us);
+        } else {
+            self.deleted_us = None;
+        }
+
+        self.rounds += 1;
+        if self.rounds == 2 && self.unsettled_us.is_some() {
+            self.unsettled_us = Some(clock_us);
+        }
+        self.unsettled_us.take_if(|unsettled_us| *unsettled_us <= until_us);
+
+        // Each log has its cursor now.
+        for step in &mut self.steps {
+            if *step == CursorStep::Begin {
+                *step = CursorStep::Confirm(0);
+            }
+        }
+        self.broken.or(is_over.then_some(WindowEnd::Deleted))
+    }
 }
 
 /// Follows the windows of one cluster.
 pub struct Collector {
     partitions: usize,
-    windows: BTreeMap<TableId, Followed>,
+    windows: BTreeMap<TableId, FollowedWindow>,
     /// The windows whose cursors the next round removes, each with its table.
     leaving: Vec<(TableId, TableId)>,
-    /// The highest clock of any partition so far, and before this round.
+    /// The highest clock of any partition so far.
     clock_us: u64,
+    /// The same before this round. The round raises all clocks to it.
     at_least_us: u64,
-    /// Of this round: the lowest resolved time, and the partitions that have one.
-    resolved_us: u64,
-    resolved: usize,
+    /// See [`Collector::bytes`].
     bytes: usize,
     /// See [`Collector::archived_us`].
     archived_us: u64,
-    /// Of this round: why the history ends, and the sum of the reports.
+    round: RoundState,
+}
+
+/// What the responses of the present round have shown.
+struct RoundState {
+    /// The lowest resolved time.
+    resolved_us: u64,
+    /// How many partitions have a resolved time.
+    resolved_partitions: usize,
+    /// Why the history ends with this round.
     fork: Option<WindowEnd>,
     uncertainties: BTreeSet<ClockUncertainty>,
     ahead_us: u64,
 }
 
+impl RoundState {
+    fn new() -> Self {
+        Self { resolved_us: u64::MAX, resolved_partitions: 0, fork: None, uncertainties: BTreeSet::new(), ahead_us: 0 }
+    }
+
+    /// Takes a partition's report. A loss outranks a rollback, and both outrank a clock that is ahead.
+    fn on_report(&mut self, report: ClockReport, has_new_loss: bool) {
+        if has_new_loss {
+            self.fork = Some(WindowEnd::Loss);
+        } else if report.is_rolled_back && self.fork != Some(WindowEnd::Loss) {
+            self.fork = Some(WindowEnd::Rollback);
+        } else if report.ahead_us > 0 {
+            self.fork.get_or_insert(WindowEnd::Clock);
+        }
+        self.uncertainties.extend(report.uncertainties);
+        self.ahead_us = self.ahead_us.max(report.ahead_us);
+    }
+}
+
 impl Collector {
     /// It follows no window yet. `archived_us` is the highest time of the segments of its history, or 0.
     pub fn new(partitions: u32, archived_us: u64) -> Self {
-        let (windows, leaving, clock_us, at_least_us, resolved, bytes, fork, uncertainties, ahead_us) =
-            Default::default();
         Self {
             partitions: partitions as usize,
-            windows,
-            leaving,
-            clock_us,
-            at_least_us,
-            resolved_us: u64::MAX,
-            resolved,
-            bytes,
+            windows: BTreeMap::new(),
+            leaving: Vec::new(),
+            clock_us: 0,
+            at_least_us: 0,
+            bytes: 0,
             archived_us,
-            fork,
-            uncertainties,
-            ahead_us,
+            round: RoundState::new(),
         }
     }
 
-    /// What goes with each request.
+    /// The highest time of the segments of its history, or 0. Each request carries it, so that nodes notice a rollback.
     pub fn archived_us(&self) -> u64 {
         self.archived_us
     }
 
     /// Between two rounds: ends all windows, and forgets their times.
     pub fn fork(&mut self) {
-        Vec::from_iter(self.windows.keys().copied()).into_iter().for_each(|window| self.leave(window));
+        for (window, followed) in std::mem::take(&mut self.windows) {
+            self.leaving.push((window, followed.table));
+        }
         self.clock_us = 0;
         self.at_least_us = 0;
         self.archived_us = 0;
@@ -161,21 +220,29 @@ impl Collector {
 
     /// Between two rounds: follows a new window, or one that an earlier collector has begun.
     pub fn follow(&mut self, window: TableId, table: TableId, losses: u64, is_new: bool) {
-        let steps = vec![if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) }; self.partitions];
-        let reached = vec![None; self.partitions];
-        let (runs, final_logs, deleted_us, broken) = Default::default();
         // A request names a table only once, and the new window takes the old one's cursors away.
         self.leaving.retain(|(_, id)| *id != table);
-        let rounds = 0;
-        let unsettled_us = Some(u64::MAX);
-        let followed =
-            Followed { table, losses, steps, reached, runs, final_logs, deleted_us, broken, rounds, unsettled_us };
+        let first_step = if is_new { CursorStep::Begin } else { CursorStep::Confirm(0) };
+        let followed = FollowedWindow {
+            table,
+            losses,
+            steps: vec![first_step; self.partitions],
+            reached: vec![None; self.partitions],
+            runs: Vec::new(),
+            final_logs: 0,
+            deleted_us: None,
+            broken: None,
+            rounds: 0,
+            unsettled_us: Some(u64::MAX),
+        };
         self.windows.insert(window, followed);
     }
 
     /// Between two rounds: ends a window.
     pub fn leave(&mut self, window: TableId) {
-        self.leaving.extend(self.windows.remove(&window).map(|followed| (window, followed.table)));
+        if let Some(followed) = self.windows.remove(&window) {
+            self.leaving.push((window, followed.table));
+        }
     }
 
     /// Whether a round would do nothing.
@@ -185,9 +252,10 @@ impl Collector {
 
     /// The next request to a partition.
     pub fn request(&self, partition: u16) -> Collect {
-        let at = usize::from(partition);
+        let index = usize::from(partition);
         let followed = self.windows.iter().map(|(window, followed)| {
-            (WindowRequest { table: followed.table, window: *window, step: followed.steps[at] }, followed.reached[at])
+            let request = WindowRequest { table: followed.table, window: *window, step: followed.steps[index] };
+            (request, followed.reached[index])
         });
         let leaving =
             self.leaving.iter().map(|&(window, table)| (WindowRequest { table, window, step: CursorStep::End }, None));
@@ -196,34 +264,36 @@ impl Collector {
 
     /// Takes a partition's response. Returns whether the round is done with the partition.
     pub fn on_collected(&mut self, partition: u16, (collected, report): (Collected, ClockReport)) -> bool {
-        let at = usize::from(partition);
+        let index = usize::from(partition);
         let is_done = collected.resolved_us.is_some();
-        assert!(collected.logs.len() >= self.windows.len(), "the answer fits its request");
-        if self.windows.values().any(|window| collected.losses > window.losses) {
-            self.fork = Some(WindowEnd::Loss);
-        } else if report.is_rolled_back {
-            self.fork = self.fork.filter(|why| *why == WindowEnd::Loss).or(Some(WindowEnd::Rollback));
-        } else if report.ahead_us > 0 {
-            self.fork = self.fork.or(Some(WindowEnd::Clock));
-        }
-        self.uncertainties.extend(report.uncertainties);
-        self.ahead_us = self.ahead_us.max(report.ahead_us);
+        assert!(collected.logs.len() >= self.windows.len(), "the response fits its request");
+        let has_new_loss = self.windows.values().any(|window| collected.losses > window.losses);
+        self.round.on_report(report, has_new_loss);
+
+        let may_lack_writes = matches!(self.round.fork, Some(WindowEnd::Loss | WindowEnd::Rollback));
         for (window, CollectedLog { run, is_final }) in self.windows.values_mut().zip(collected.logs) {
             window.final_logs += usize::from(is_final && is_done);
-            match run {
-                _ if matches!(self.fork, Some(WindowEnd::Loss | WindowEnd::Rollback)) => window.broken = self.fork,
-                None => window.broken = window.broken.or(Some(WindowEnd::Overflow)),
-                Some(run) => {
-                    assert!(window.reached[at].is_none_or(|reached| reached == run.after), "runs follow each other");
-                    window.reached[at] = Some(run.last);
-                    self.bytes += run.changes.iter().map(Archived::bytes).sum::<usize>();
-                    window.runs.extend((run.last > run.after).then_some(run));
-                }
+            if may_lack_writes {
+                window.broken = self.round.fork;
+                continue;
+            }
+            let Some(run) = run else {
+                window.broken.get_or_insert(WindowEnd::Overflow);
+                continue;
+            };
+            assert!(window.reached[index].is_none_or(|reached| reached == run.after), "runs follow each other");
+            window.reached[index] = Some(run.last);
+            self.bytes += run.changes.iter().map(Archived::bytes).sum::<usize>();
+            if run.last > run.after {
+                window.runs.push(run);
             }
         }
+
         self.clock_us = self.clock_us.max(collected.clock_us);
-        self.resolved_us = self.resolved_us.min(collected.resolved_us.unwrap_or(u64::MAX));
-        self.resolved += usize::from(is_done);
+        if let Some(resolved_us) = collected.resolved_us {
+            self.round.resolved_us = self.round.resolved_us.min(resolved_us);
+            self.round.resolved_partitions += 1;
+        }
         is_done
     }
 
@@ -246,37 +316,30 @@ impl Collector {
 
     /// Ends a round that is done with all partitions.
     pub fn end_round(&mut self) -> Round {
-        assert_eq!(std::mem::take(&mut self.resolved), self.partitions, "each partition has answered once");
-        let segment =
-            LogSegment { until_us: std::mem::replace(&mut self.resolved_us, u64::MAX), ..self.take_segment() };
+        let RoundState { resolved_us, resolved_partitions, fork, uncertainties, ahead_us } =
+            std::mem::replace(&mut self.round, RoundState::new());
+        assert_eq!(resolved_partitions, self.partitions, "each partition has answered once");
+        let segment = LogSegment { until_us: resolved_us, ..self.take_segment() };
+
         let mut ended = Vec::new();
         for (window, followed) in &mut self.windows {
-            let is_final = std::mem::take(&mut followed.final_logs) == self.partitions;
-            // A restore goes no further than the window's last segment, and a lock in any table holds that back.
-            let is_over = is_final && followed.deleted_us.is_some_and(|deleted_us| deleted_us <= segment.until_us);
-            followed.deleted_us = is_final.then(|| followed.deleted_us.unwrap_or(self.clock_us));
-            followed.rounds += 1;
-            let unsettled_us = followed.unsettled_us.map(|us| if followed.rounds == 2 { self.clock_us } else { us });
-            followed.unsettled_us = unsettled_us.filter(|us| segment.until_us < *us);
-            ended.extend(
-                self.fork.or(followed.broken).or(is_over.then_some(WindowEnd::Deleted)).map(|why| (*window, why)),
-            );
-            followed
-                .steps
-                .iter_mut()
-                .filter(|step| **step == CursorStep::Begin)
-                .for_each(|step| *step = CursorStep::Confirm(0));
+            let own_end = followed.end_round(segment.until_us, self.clock_us);
+            if let Some(why) = fork.or(own_end) {
+                ended.push((*window, why));
+            }
         }
+        // This round has removed the cursors of the windows that were leaving.
         self.leaving.clear();
-        ended.iter().for_each(|(window, _)| self.leave(*window));
+        for (window, _) in &ended {
+            self.leave(*window);
+        }
+
         self.at_least_us = self.clock_us;
         if !segment.windows.is_empty() {
             self.archived_us = self.archived_us.max(segment.until_us);
         }
-        let uncertainties = std::mem::take(&mut self.uncertainties);
-        let ahead_us = std::mem::take(&mut self.ahead_us);
         let round = Round { segment, clock_us: self.clock_us, ended, uncertainties, ahead_us };
-        if self.fork.take().is_some() && !round.ended.is_empty() {
+        if fork.is_some() && !round.ended.is_empty() {
             self.fork();
         }
         round
@@ -286,7 +349,9 @@ impl Collector {
     pub fn confirm(&mut self) {
         for window in self.windows.values_mut() {
             for (step, reached) in window.steps.iter_mut().zip(&window.reached) {
-                *step = reached.map_or(*step, CursorStep::Confirm);
+                if let Some(position) = reached {
+                    *step = CursorStep::Confirm(*position);
+                }
             }
         }
     }
@@ -294,6 +359,10 @@ impl Collector {
     /// Between two rounds: where the next segment goes on. `None` until all locks from before the window have ended.
     /// The rest of such a commit may be in a backup, under a time that a clock has lost by being set back.
     pub fn mark(&self, window: TableId) -> Option<Mark> {
-        self.windows.get(&window).filter(|followed| followed.unsettled_us.is_none())?.reached.iter().copied().collect()
+        let followed = self.windows.get(&window)?;
+        if followed.unsettled_us.is_some() {
+            return None;
+        }
+        followed.reached.iter().copied().collect()
     }
 }

@@ -88,12 +88,12 @@ pub struct OrderedBackup {
     /// The table's encryption, which is no part of the template.
     #[serde(default)]
     pub encryption: Option<Encryption>,
-    /// The same for its stream.
+    /// The view of the table's stream, which is no part of the template either.
     #[serde(default)]
     pub stream: Option<View>,
 }
 
-/// The life of an [`OrderedBackup`].
+/// How far an [`OrderedBackup`] is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupStage {
     /// The archiver has still to make it.
@@ -109,7 +109,7 @@ pub enum BackupStage {
     Deleted,
 }
 
-/// The write timestamp of a table that a call of the API has restored. It is a part of the table's definition.
+/// The origin of a table that a call of the API has restored. It is a part of the table's definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
@@ -119,7 +119,7 @@ pub struct Restore {
     pub source: RestoreSource,
     /// The time of its state.
     pub time_us: u64,
-    /// Until then clients can't use the table.
+    /// Whether the archiver has filled the table. Until then clients can't use it.
     pub is_done: bool,
     /// Why the archiver has given up.
     pub failure: Option<String>,

@@ -105,7 +105,7 @@ pub struct TransferState {
     pub bytes: u64,
     /// The records of an import that are not written.
     pub errors: u64,
-    /// The places and faults of the first ones.
+    /// Where the first ones are, and what is wrong with them.
     pub first_errors: Vec<String>,
     /// A hash of the listing of an import's objects.
     pub listing: Option<u64>,
@@ -185,7 +185,8 @@ impl Restore {
 /// Whether an object of the backups at `location` could have a key with this prefix.
 pub fn touches(location: &str, bucket: &str, prefix: &str) -> bool {
     let mut parts = location.trim().split('/').filter(|part| !part.is_empty());
-    let is_bucket = ["s3:", bucket].iter().all(|own| parts.next().is_some_and(|part| part.eq_ignore_ascii_case(own)));
+    let is_bucket =
+        ["s3:", bucket].iter().all(|expected| parts.next().is_some_and(|part| part.eq_ignore_ascii_case(expected)));
     let folder = String::from_iter(parts.flat_map(|part| [part, "/"]));
     // Some servers take several slashes for one.
     let prefix = String::from_iter(prefix.split_inclusive('/').filter(|part| *part != "/"));

@@ -21,16 +21,17 @@ const GETS_MAX: u64 = 16;
 
 /// How requests reach the partition.
 #[derive(Clone, Copy)]
-pub(crate) enum Way<'a> {
+pub(crate) enum LogRoute<'a> {
     /// This node serves them, while it leads under the ballot.
-    Leading(&'a dyn TaskBackend, Ballot),
+    AsLeader(&'a dyn TaskBackend, Ballot),
     /// They go to the leader, and reads are consistent.
-    Asking(&'a dyn Backend),
+    ViaLeader(&'a dyn Backend),
 }
 
+/// The log of one table in one partition.
 #[derive(Clone, Copy)]
 pub(crate) struct LogAccess<'a> {
-    pub way: Way<'a>,
+    pub route: LogRoute<'a>,
     pub partition: u16,
     pub table: TableId,
 }
@@ -47,21 +48,30 @@ pub(crate) struct Entries {
 }
 
 impl<'a> LogAccess<'a> {
+    pub fn via_leader(backend: &'a dyn Backend, partition: u16, table: TableId) -> Self {
+        LogAccess { route: LogRoute::ViaLeader(backend), partition, table }
+    }
+
+    pub fn as_leader(backend: &'a dyn TaskBackend, ballot: Ballot, partition: u16, table: TableId) -> Self {
+        LogAccess { route: LogRoute::AsLeader(backend, ballot), partition, table }
+    }
+
     fn request(self, table: TableId, action: Action) -> BoxFuture<'a, Result<Response, Error>> {
         let request = Request { partition: self.partition, table, consistent: false, action };
-        match self.way {
-            Way::Leading(backend, ballot) => backend.request_as_leader(ballot, request),
-            Way::Asking(backend) => backend.request(Request { consistent: true, ..request }),
+        match self.route {
+            LogRoute::AsLeader(backend, ballot) => backend.request_as_leader(ballot, request),
+            LogRoute::ViaLeader(backend) => backend.request(Request { consistent: true, ..request }),
         }
     }
 
     fn query(self, from: Key, until: Option<Bytes>, items: u64) -> BoxFuture<'a, Result<Response, Error>> {
         let Key { partition_key, sort_key: from } = from;
-        let backward = false;
         let size = PageSize { items: items as u32, bytes: PAGE_BYTES as u32 };
-        self.request(self.table.log(), Action::Query(Query { partition_key, index: None, from, until, backward, size }))
+        let query = Query { partition_key, index: None, from, until, backward: false, size };
+        self.request(self.table.log(), Action::Query(query))
     }
 
+    /// The log's head and cursors.
     pub async fn state(self) -> Result<LogState> {
         let (records, _) = self.query(HEAD, None, log::EMPTY_RECORDS).await.page()?;
         let find = |wanted: Key| records.iter().find(|(key, _)| *key == wanted).map(|(_, record)| record.clone());
@@ -74,6 +84,7 @@ impl<'a> LogAccess<'a> {
 
     /// Deletes the entries that all cursors have passed in this state.
     pub async fn trim(self, mut state: LogState) -> Result<LogState> {
+        // One write deletes only some entries. The first goal stays the limit, so that the loop ends on a busy log.
         let passed = state.passed();
         while state.cursors.trimmed < passed.min(state.passed()) {
             state = self.change(LogAction::Advance(Vec::new())).await?;
@@ -81,7 +92,7 @@ impl<'a> LogAccess<'a> {
         Ok(state)
     }
 
-    /// The state, in which each consumer of the definition has a cursor.
+    /// Gives each consumer of the definition a cursor, unless it has one. Returns the log's state afterwards.
     pub async fn subscribe(self, definition: &Definition) -> Result<LogState> {
         let state = self.state().await?;
         if !state.cursors.is_new && definition.consumers().all(|consumer| state.cursor(consumer.id).is_some()) {
@@ -91,8 +102,8 @@ impl<'a> LogAccess<'a> {
         self.change(LogAction::Subscribe(consumers)).await
     }
 
-    /// The first entries behind a position, up to a chosen one. It stops soon after it has `bytes`. With `only`, it may
-    /// leave out the entries for other consumers.
+    /// One page of the entries after the position `after`, up to the chosen position `last`. The page ends soon after
+    /// it has `bytes`. With `only`, it may leave out the entries for other consumers.
     ///
     /// An entry is missing if it is trimmed, and then all targets have it. Otherwise disks were lost, and the indexes
     /// are built again. So the reader passes over a gap.
@@ -103,7 +114,7 @@ impl<'a> LogAccess<'a> {
             let (records, end) = self.records(first, last).await?;
             for (position, record) in records {
                 entries.end = position;
-                entries.bytes = entries.bytes + record.value.len();
+                entries.bytes += record.value.len();
                 entries.records += 1;
                 match log::decode(record)? {
                     Entry::Listed { consumer, .. } if only.is_some_and(|only| only != consumer) => {}
@@ -123,15 +134,19 @@ impl<'a> LogAccess<'a> {
 
     /// The records of some positions from `first` on, and the last of these positions.
     async fn records(self, first: u64, last: u64) -> Result<(Vec<(u64, Item)>, u64)> {
-        if last - first < GETS_MAX && matches!(self.way, Way::Leading(..)) {
+        if last - first < GETS_MAX && matches!(self.route, LogRoute::AsLeader(..)) {
             let record = self.request(self.table.log(), Action::Get(log::entry_key(first))).await.item()?;
             return Ok((Vec::from_iter(record.map(|record| (first, record))), first));
         }
-        let upto = last.min(first - first % GROUP + GROUP - 1);
-        let (page, is_all) = self.query(log::entry_key(first), Some((upto + 1).encode()), GROUP).await.page()?;
-        let placed = page.into_iter().map(|(key, record)| Some((u64::decode(key.sort_key)?, record)));
-        let records = placed.collect::<Option<Vec<_>>>().ok_or(Error::NewerFormat)?;
-        let end = records.last().filter(|_| !is_all).map_or(upto, |(position, _)| *position);
+        // A query stays within one group of positions, because each group has its own partition key.
+        let until = last.min(first - first % GROUP + GROUP - 1);
+        let (page, is_all) = self.query(log::entry_key(first), Some((until + 1).encode()), GROUP).await.page()?;
+        let records = page.into_iter().map(|(key, record)| Some((u64::decode(key.sort_key)?, record)));
+        let records = records.collect::<Option<Vec<_>>>().ok_or(Error::NewerFormat)?;
+        let end = match records.last() {
+            Some((position, _)) if !is_all => *position,
+            _ => until,
+        };
         Ok((records, end))
     }
 
@@ -143,7 +158,9 @@ impl<'a> LogAccess<'a> {
             && !others.is_empty()
         {
             let size = PageSize { items: others.len() as u32, bytes: PAGE_BYTES as u32 };
-            scanned.extend(self.request(self.table, Action::Scan { after: Some(first.clone()), size }).await.page()?.0);
+            let scan = Action::Scan { after: Some(first.clone()), size };
+            let (items, _) = self.request(self.table, scan).await.page()?;
+            scanned.extend(items);
         }
         for key in keys {
             let item = match scanned.remove(&key) {

@@ -8,7 +8,7 @@ use std::{future::ready, ops::Range};
 use dynamo_item::stream::ShardState;
 use futures_util::{StreamExt, future::select, stream};
 
-use super::shipping::{Backlog, Cargo, send};
+use super::shipping::{Backlog, ShipmentsByTarget, send};
 use crate::{
     Backend, TableSchema,
     backend::CONCURRENCY,
@@ -17,13 +17,14 @@ use crate::{
     streams::{Shard, Stream},
 };
 
-/// It reads so many logs at a time, and sends when it has this much.
+/// How many logs it reads at a time.
 const READS_IN_FLIGHT: usize = 8;
-const CARGO_BYTES: usize = 1 << 20;
+/// It sends when it has collected this much.
+const SHIPMENTS_BYTES: usize = 1 << 20;
 
 /// Brings a global index up to date.
 pub async fn catch_up_index<S: TableSchema>(backend: &dyn Backend, table: &Table<S>, consumer: Consumer, wait_ms: u64) {
-    catch_up(backend, table, consumer, (0..backend.partitions().get(), &[]), wait_ms).await;
+    catch_up(backend, table, consumer, 0..backend.partitions().get(), &[], wait_ms).await;
 }
 
 /// Brings a shard with this state up to date, if the table's definition has it as open.
@@ -36,21 +37,24 @@ pub async fn catch_up_shard<S: TableSchema>(
     let Some(consumer) = table.definition.consumers().find(|consumer| consumer.id == stream.table()) else { return };
     // The definition chooses the target, and another shard may lack the entries that this one has.
     if table.definition.streams[consumer.index].open_shards().any(|other| other.id == shard.id) {
-        catch_up(backend, table, consumer, (shard.sources.clone(), &state.sources), wait_ms).await;
+        catch_up(backend, table, consumer, shard.sources.clone(), &state.sources, wait_ms).await;
     }
 }
 
-/// `delivered` has positions that the consumer is known to have, by ascending partitions. Cursors lag behind them.
+/// Delivers the logs of the partitions in `sources`. `delivered` has the positions that the consumer is known to have,
+/// by ascending partitions. Cursors lag behind them.
 async fn catch_up<S: TableSchema>(
     backend: &dyn Backend,
     table: &Table<S>,
     consumer: Consumer,
-    (sources, delivered): (Range<u32>, &[(u16, u64)]),
+    sources: Range<u32>,
+    delivered: &[(u16, u64)],
     wait_ms: u64,
 ) {
     let find = |from: u32| async move {
-        let known = delivered.binary_search_by_key(&from, |(partition, _)| u32::from(*partition));
-        Backlog::find(backend, table, consumer, from as u16, known.map_or(0, |at| delivered[at].1)).await.ok()?
+        let found = delivered.binary_search_by_key(&from, |(partition, _)| u32::from(*partition));
+        let position = found.map_or(0, |index| delivered[index].1);
+        Backlog::find(backend, table, consumer, from as u16, position).await.ok()?
     };
     let found = stream::iter(sources).map(find).buffer_unordered(CONCURRENCY).filter_map(ready).boxed();
     // A silent partition leaves half of the time for the others.
@@ -65,20 +69,20 @@ async fn deliver<'a, S: TableSchema>(backend: &'a dyn Backend, backlogs: Vec<Bac
     let logs = stream::iter(backlogs).map(move |backlog| stream::unfold(backlog, next).boxed()).boxed();
     let mut pages = logs.flatten_unordered(READS_IN_FLIGHT).boxed();
     loop {
-        let mut cargo = Cargo::new();
+        let mut by_target = ShipmentsByTarget::new();
         let mut bytes = 0;
-        while bytes < CARGO_BYTES
+        while bytes < SHIPMENTS_BYTES
             && let Some(page) = pages.next().await
         {
             for (target, shipment) in page {
                 bytes += shipment.bytes();
-                cargo.entry(target).or_default().push(shipment);
+                by_target.entry(target).or_default().push(shipment);
             }
         }
-        for (target, shipments) in cargo {
+        for (target, shipments) in by_target {
             send(backend, target.partition, shipments, false).await?;
         }
-        if bytes < CARGO_BYTES {
+        if bytes < SHIPMENTS_BYTES {
             return Ok(());
         }
     }

@@ -14,9 +14,9 @@ use crate::{
     definition::{Consumer, Table},
 };
 
-/// Entries that come within this time share a mark.
-const MARK_MS: u64 = 100;
-const MARKS_MAX: usize = 1024;
+/// Entries that come within this time share an [`Arrival`].
+const ARRIVAL_MS: u64 = 100;
+const ARRIVALS_MAX: usize = 1024;
 
 pub(super) struct Feed<S> {
     pub ballot: Ballot,
@@ -26,20 +26,28 @@ pub(super) struct Feed<S> {
     pub stored: LogState,
     /// The last entry that is known to be chosen.
     pub last: u64,
-    /// Positions, each with the time at which the first entry behind the mark before it was noticed.
-    marks: VecDeque<(u64, u64)>,
+    /// When the undelivered entries came, the oldest first. Only the reported lag needs this.
+    arrivals: VecDeque<Arrival>,
     /// Whether the log may have more entries than `last` says.
-    pub is_unsure: bool,
+    pub needs_head: bool,
     /// Whether the table's definition has changed since `sending` was made.
     pub is_outdated: bool,
     /// Whether there was news since the last trimming.
     pub is_used: bool,
-    /// When its last turn began. The feed that has waited longest is next.
-    pub turn_ms: u64,
-    /// It gets no turn before this time.
+    /// When its last round began. The feed that has waited longest is next.
+    pub round_began_ms: u64,
+    /// It takes part in no round before this time.
     pub retry_ms: u64,
-    /// Why its last turn has failed.
+    /// Why its last round has failed.
     pub problem: Option<DatabaseError>,
+}
+
+/// A run of entries that came at about the same time.
+struct Arrival {
+    /// The position of the last one.
+    last: u64,
+    /// When the feed noticed the first one.
+    at_ms: u64,
 }
 
 /// Which target has which entries.
@@ -63,9 +71,19 @@ impl<S> Clone for Sending<S> {
 
 impl<S> Feed<S> {
     pub fn new(ballot: Ballot) -> Self {
-        let (sending, stored, last, marks, is_unsure, is_outdated) = Default::default();
-        let (is_used, turn_ms, retry_ms, problem) = Default::default();
-        Feed { ballot, sending, stored, last, marks, is_unsure, is_outdated, is_used, turn_ms, retry_ms, problem }
+        Feed {
+            ballot,
+            sending: None,
+            stored: LogState::default(),
+            last: 0,
+            arrivals: VecDeque::new(),
+            needs_head: false,
+            is_outdated: false,
+            is_used: false,
+            round_began_ms: 0,
+            retry_ms: 0,
+            problem: None,
+        }
     }
 
     pub fn on_logged(&mut self, last: u64, now_ms: u64) {
@@ -74,37 +92,42 @@ impl<S> Feed<S> {
             return;
         }
         self.last = last;
-        let is_full = self.marks.len() >= MARKS_MAX;
-        match self.marks.back_mut() {
-            Some((position, at_ms)) if is_full || now_ms < *at_ms + MARK_MS => *position = last,
-            _ => self.marks.push_back((last, now_ms)),
+        let is_full = self.arrivals.len() >= ARRIVALS_MAX;
+        match self.arrivals.back_mut() {
+            Some(newest) if is_full || now_ms < newest.at_ms + ARRIVAL_MS => newest.last = last,
+            _ => self.arrivals.push_back(Arrival { last, at_ms: now_ms }),
         }
     }
 
+    /// A census has found entries in the log.
     pub fn on_found(&mut self) {
         self.is_used = true;
-        // A busy feed hears of the next write anyway.
-        self.is_unsure |= self.sending.as_ref().is_some_and(|sending| sending.read >= self.last);
+        // Only an idle feed has to read the head. A busy one is notified of the next write anyway.
+        self.needs_head |= self.sending.as_ref().is_some_and(|sending| sending.read >= self.last);
     }
 
-    pub fn wants_turn(&self, down: &BTreeSet<Target>) -> bool {
-        self.is_unsure
+    pub fn has_work(&self, down: &BTreeSet<Target>) -> bool {
+        self.needs_head
             || self.is_outdated
             || self.sending.as_ref().is_none_or(|sending| sending.start(down) < self.last)
     }
 
-    pub fn end_turn(&mut self, sending: Sending<S>) {
+    pub fn end_round(&mut self, sending: Sending<S>) {
         let confirmed = sending.confirmed();
-        while self.marks.pop_front_if(|(position, _)| *position <= confirmed).is_some() {}
+        while self.arrivals.pop_front_if(|arrival| arrival.last <= confirmed).is_some() {}
         self.sending = Some(sending);
         self.retry_ms = 0;
         self.problem = None;
     }
 
-    /// The entries that a target may lack, and how long the first one has waited.
-    pub fn backlog(&self, now_ms: u64) -> (u64, u64) {
-        let left = self.last.saturating_sub(self.sending.as_ref().map_or(0, Sending::confirmed));
-        (left, self.marks.front().map_or(0, |(_, at_ms)| now_ms.saturating_sub(*at_ms)))
+    /// How many entries a target may lack.
+    pub fn backlog(&self) -> u64 {
+        self.last.saturating_sub(self.sending.as_ref().map_or(0, Sending::confirmed))
+    }
+
+    /// How long the oldest of these entries has waited.
+    pub fn lag_ms(&self, now_ms: u64) -> u64 {
+        self.arrivals.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.at_ms))
     }
 }
 
@@ -126,9 +149,10 @@ impl<S> Sending<S> {
         self.owed.values().copied().fold(self.read, u64::min)
     }
 
-    /// The position that all targets have that are not down.
+    /// Where the next round reads from: the lowest position among the targets that are not down.
     pub fn start(&self, down: &BTreeSet<Target>) -> u64 {
-        self.owed.iter().filter(|(target, _)| !down.contains(target)).map(|(_, at)| *at).fold(self.read, u64::min)
+        let reachable = self.owed.iter().filter(|(target, _)| !down.contains(target));
+        reachable.map(|(_, position)| *position).fold(self.read, u64::min)
     }
 
     pub fn owed_targets(&self) -> impl Iterator<Item = Target> {
@@ -142,6 +166,7 @@ impl<S> Sending<S> {
             self.owed.entry(*target).or_insert(self.read);
         }
         self.read = self.read.max(end);
+        // A target that has caught up with the others needs no position of its own.
         self.owed.retain(|target, position| {
             if !down.contains(target) && !missed.contains(target) {
                 *position = end.max(*position);

@@ -10,7 +10,7 @@
 //! | `trimming` | moves their cursors |
 //! | `catching_up` | lets a reader deliver all logs itself |
 //!
-//! This work waits for other nodes, and clients notice each delay. So it does not take turns with the
+//! This work waits for other nodes, and clients notice each delay. So it does not share the schedule of the
 //! [tasks](crate::tasks), but runs in loops of its own.
 
 pub(crate) mod access;
@@ -44,7 +44,7 @@ pub struct Delivery<S> {
     /// A feed may have something to send.
     has_news: Signal,
     /// A feed's table is not in the node's cache, or a shard is closed that the cache has as open.
-    has_stranger: Signal,
+    has_stale_catalog: Signal,
     /// A target has failed.
     has_failure: Signal,
 }
@@ -53,10 +53,24 @@ struct State<S> {
     /// The logs that have had entries lately.
     feeds: BTreeMap<FeedId, Feed<S>>,
     /// The targets that take no shipments at present, with or without their reserve, and why.
-    down: BTreeMap<(Target, bool), DatabaseError>,
+    down: BTreeMap<Destination, DatabaseError>,
 }
 
-/// What the loops work with.
+/// A target, and whether the writes to it may use its disks' reserve. It may take one kind and refuse the other.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Destination {
+    target: Target,
+    uses_reserve: bool,
+}
+
+impl<S> State<S> {
+    /// Why a target is down, if it is.
+    fn problem_of(&self, target: Target) -> Option<&DatabaseError> {
+        [false, true].into_iter().find_map(|uses_reserve| self.down.get(&Destination { target, uses_reserve }))
+    }
+}
+
+/// The context of the four loops. `sender` and `trimming` implement them.
 struct Work<'a, S> {
     delivery: &'a Delivery<S>,
     catalog: &'a Catalog<S>,
@@ -65,8 +79,12 @@ struct Work<'a, S> {
 
 impl<S> Default for Delivery<S> {
     fn default() -> Self {
-        let (feeds, down, has_news, has_stranger, has_failure) = Default::default();
-        Delivery { state: Mutex::new(State { feeds, down }), has_news, has_stranger, has_failure }
+        Delivery {
+            state: Mutex::new(State { feeds: BTreeMap::new(), down: BTreeMap::new() }),
+            has_news: Signal::default(),
+            has_stale_catalog: Signal::default(),
+            has_failure: Signal::default(),
+        }
     }
 }
 
@@ -87,22 +105,23 @@ impl<S: TableSchema> Delivery<S> {
 
     /// A write has appended to a log.
     pub fn on_logged(&self, Logged { partition, ballot, log, last }: Logged, now_ms: u64) {
-        self.tell((partition, log), ballot, |feed| feed.on_logged(last, now_ms));
+        self.notify_feed((partition, log), ballot, |feed| feed.on_logged(last, now_ms));
     }
 
     /// A census has found entries in a log. They may be from another leader, or the news about them was lost.
     pub fn on_found(&self, partition: u16, ballot: Ballot, log: TableId) {
-        self.tell((partition, log), ballot, Feed::on_found);
+        self.notify_feed((partition, log), ballot, Feed::on_found);
     }
 
-    fn tell(&self, id: FeedId, ballot: Ballot, news: impl FnOnce(&mut Feed<S>)) {
+    /// Updates a log's feed, and wakes the sender. A newer ballot starts a new feed, and an older one is ignored.
+    fn notify_feed(&self, id: FeedId, ballot: Ballot, update: impl FnOnce(&mut Feed<S>)) {
         let mut state = self.state.lock();
         let feed = state.feeds.entry(id).or_insert_with(|| Feed::new(ballot));
         if feed.ballot < ballot {
             *feed = Feed::new(ballot);
         }
         if feed.ballot == ballot {
-            news(feed);
+            update(feed);
         }
         drop(state);
         self.has_news.raise();
@@ -116,14 +135,11 @@ impl<S: TableSchema> Delivery<S> {
             let Some(sending) = feed.sending.as_ref().filter(|sending| !sending.consumers.is_empty()) else { continue };
             let table = &sending.table.name;
             let report = reports.entry(table).or_insert_with(|| TaskReport::new(TaskKind::Delivery, table.clone()));
-            let (left, lag_ms) = feed.backlog(now_ms);
-            let failing = || {
-                sending
-                    .owed_targets()
-                    .find_map(|target| Some(state.down.range((target, false)..=(target, true)).next()?.1))
-            };
-            report.add((left > 0).then_some(Progress { left, backlog: left }), feed.problem.as_ref().or_else(failing));
-            report.lag_ms = report.lag_ms.max(lag_ms);
+            let backlog = feed.backlog();
+            let progress = (backlog > 0).then_some(Progress { left: backlog, backlog });
+            let target_problem = || sending.owed_targets().find_map(|target| state.problem_of(target));
+            report.add(progress, feed.problem.as_ref().or_else(target_problem));
+            report.lag_ms = report.lag_ms.max(feed.lag_ms(now_ms));
         }
         reports.into_values().collect()
     }
@@ -132,6 +148,6 @@ impl<S: TableSchema> Delivery<S> {
     pub(crate) fn lag_ms(&self, table: TableId, now_ms: u64) -> u64 {
         let state = self.state.lock();
         let feeds = state.feeds.iter().filter(|((_, log), _)| *log == table.log());
-        feeds.map(|(_, feed)| feed.backlog(now_ms).1).max().unwrap_or(0)
+        feeds.map(|(_, feed)| feed.lag_ms(now_ms)).max().unwrap_or(0)
     }
 }

@@ -1,4 +1,7 @@
 //! Turns the entries of a log into shipments, and sends these to their targets.
+//!
+//! A *target* is a partition of an index, or a shard of a stream. A *shipment* is what one entry changes in one target.
+//! The sender uses this module, and so does any node that delivers a log before a read or the end of a stream.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +13,7 @@ use dynamo_item::{
 use dynamo_ring::PartitionCount;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::access::{LogAccess, PAGE_BYTES, Way};
+use super::access::{LogAccess, PAGE_BYTES};
 use crate::{
     Backend, DatabaseError, TableSchema,
     backend::eventual,
@@ -23,7 +26,7 @@ use crate::{
 /// A write to a target ends with the position that reaches either of these.
 const WRITE_SHIPMENTS: usize = 1024;
 const WRITE_BYTES: usize = 1 << 20;
-/// Each may hold a page of a log.
+/// How many logs are drained at a time. Each may hold a page in memory.
 const DRAINS_IN_FLIGHT: usize = 16;
 
 /// A partition of the indexes, or a shard. A shard gets writes of its own, because it may be closed.
@@ -34,13 +37,14 @@ pub(crate) struct Target {
 }
 
 /// Shipments by target. Those of one consumer and one log are in order.
-pub(crate) type Cargo = BTreeMap<Target, Vec<Shipment>>;
+pub(crate) type ShipmentsByTarget = BTreeMap<Target, Vec<Shipment>>;
 
 /// Makes the shipments of one log for one consumer.
 pub(crate) struct Packer<'a, S> {
     pub table: &'a Table<S>,
     pub partitions: PartitionCount,
     pub consumer: Consumer,
+    /// The log's partition.
     pub from: u16,
 }
 
@@ -64,6 +68,7 @@ impl<S: TableSchema> Packer<'_, S> {
         (target, stream.record_of(change).ship(stream.table(), shard.id, self.from, position))
     }
 
+    /// An item leaves its old key in the index, and enters its new one. These may lie in two targets.
     fn for_index(&self, position: u64, entry: &Entry) -> [Option<(Target, Shipment)>; 2] {
         let in_index = |value: &Option<_>| self.table.schema.index_entry(self.consumer.index, value.as_ref()?);
         let (old_key, put) = match entry {
@@ -75,6 +80,7 @@ impl<S: TableSchema> Packer<'_, S> {
             Entry::Listed { .. } => unreachable!("the reader makes a copy entry for each item"),
             Entry::Copied { value, suspect, .. } => (suspect.clone(), in_index(value)),
         };
+        // A put replaces the entry under the same key anyway.
         let delete = old_key.filter(|old| put.as_ref().is_none_or(|(new, _)| old != new));
         let target = |key: &Key| Target { partition: partition_of(self.partitions, &key.partition_key), shard: None };
         let leaves = delete.as_ref().map(target);
@@ -89,17 +95,18 @@ impl<S: TableSchema> Packer<'_, S> {
     }
 }
 
-/// Sends a write only when the one before has succeeded, because a target skips what is older than its position.
-/// Without shipments it finds out whether the target takes writes.
+/// Sends shipments to a partition in as many writes as they need. Each write waits for the success of the one before,
+/// because a target skips what is older than its position. Without shipments, this probes whether the target takes
+/// writes.
 pub(crate) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>, uses_reserve: bool) -> Result<()> {
     let mut rest = all.into_iter().peekable();
     loop {
-        let mut shipments = Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS));
+        let mut shipments: Vec<Shipment> = Vec::with_capacity(rest.len().min(WRITE_SHIPMENTS));
         let mut bytes = 0;
         while let Some(shipment) = rest.next_if(|next| {
-            let continues =
-                |last: &Shipment| (last.index, last.from, last.position) == (next.index, next.from, next.position);
-            shipments.len() < WRITE_SHIPMENTS && bytes < WRITE_BYTES || shipments.last().is_some_and(continues)
+            let has_room = shipments.len() < WRITE_SHIPMENTS && bytes < WRITE_BYTES;
+            // The shipments of one position must share a write, or the target would skip the later ones.
+            has_room || shipments.last().is_some_and(|last| is_same_position(last, next))
         }) {
             bytes += shipment.bytes();
             shipments.push(shipment);
@@ -113,22 +120,31 @@ pub(crate) async fn send(backend: &dyn Backend, target: u16, all: Vec<Shipment>,
     }
 }
 
-/// The position that all targets of a consumer have reached. `None` if the log has nothing for it.
-fn stored_position(state: &LogState, consumer: Consumer) -> Option<u64> {
-    let position = state.cursor(consumer.id).map(|cursor| cursor.position);
-    position.or((state.cursors.is_new && consumer.is_original).then_some(0))
+fn is_same_position(one: &Shipment, other: &Shipment) -> bool {
+    one.index == other.index && one.from == other.from && one.position == other.position
 }
 
-/// The shipments for one page of a log's entries behind a position, and the position that they reach.
+/// The position that all targets of a consumer have reached. `None` if the log has nothing for it.
+fn stored_position(state: &LogState, consumer: Consumer) -> Option<u64> {
+    match state.cursor(consumer.id) {
+        Some(cursor) => Some(cursor.position),
+        // The table was born with its log, and the leader has not stored the cursors yet.
+        None if state.cursors.is_new && consumer.is_original => Some(0),
+        None => None,
+    }
+}
+
+/// The shipments for one page of a log's entries after a position, and the position that they reach.
 async fn load<S: TableSchema>(
     backend: &dyn Backend,
     packer: &Packer<'_, S>,
     after: u64,
     last: u64,
 ) -> Result<(Vec<(Target, Shipment)>, u64)> {
-    let log = LogAccess { way: Way::Asking(backend), partition: packer.from, table: packer.table.id };
+    let log = LogAccess::via_leader(backend, packer.from, packer.table.id);
     let entries = log.entries(after, last, Some(packer.consumer.id), PAGE_BYTES).await?;
-    Ok((entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry)).collect(), entries.end))
+    let shipments = entries.list.iter().flat_map(|(position, entry)| packer.pack(*position, entry));
+    Ok((shipments.collect(), entries.end))
 }
 
 /// What an index may lack of one log, for any node to send. Also returns whether that is all: it reads only one page.
@@ -138,7 +154,7 @@ pub(crate) async fn load_missing<S: TableSchema>(
     consumer: Consumer,
     from: u16,
 ) -> Result<(Vec<(Target, Shipment)>, bool)> {
-    let state = LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.state().await?;
+    let state = LogAccess::via_leader(backend, from, table.id).state().await?;
     let Some(position) = stored_position(&state, consumer) else { return Ok((Vec::new(), false)) };
     let packer = Packer { table, partitions: backend.partitions(), consumer, from };
     let (shipments, end) = load(backend, &packer, position, state.head.last).await?;
@@ -161,7 +177,7 @@ impl<'a, S: TableSchema> Backlog<'a, S> {
         from: u16,
         delivered: u64,
     ) -> Result<Option<Self>> {
-        let state = LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.state().await?;
+        let state = LogAccess::via_leader(backend, from, table.id).state().await?;
         let packer = Packer { table, partitions: backend.partitions(), consumer, from };
         let last = state.head.last;
         let after = stored_position(&state, consumer).map(|stored| stored.max(delivered));
@@ -197,6 +213,7 @@ async fn drain_log<S: TableSchema>(
     outlast_locks(backend, from, table.id).await?;
     let Some(mut backlog) = Backlog::find(backend, table, consumer, from, 0).await? else { return Ok(()) };
     while let Some(shipments) = backlog.next_page(backend).await? {
+        // One shard takes all changes of a log.
         if let Some(&(Target { partition, .. }, _)) = shipments.first() {
             send(backend, partition, shipments.into_iter().map(|(_, shipment)| shipment).collect(), true).await?;
         }

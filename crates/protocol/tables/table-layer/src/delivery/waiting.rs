@@ -1,4 +1,4 @@
-//! Two ways in which a loop waits.
+//! How the loops of this crate wait: for a signal, or for responses that may never come.
 
 use std::{
     future::poll_fn,
@@ -34,7 +34,7 @@ impl Signal {
 }
 
 /// Collects results until none has come for a whole period of `timeout_ms`. Also returns whether these are all.
-pub(crate) async fn while_answered<T>(
+pub(crate) async fn collect_until_silent<T>(
     backend: &dyn Backend,
     timeout_ms: u64,
     mut results: BoxStream<'_, T>,
@@ -46,6 +46,7 @@ pub(crate) async fn while_answered<T>(
         while let Some(result) = period.next().await {
             collected.push(result);
         }
+        // The sleep has a result only if it has ended before the stream.
         let has_ended = period.take_result().is_none();
         if has_ended || collected.len() == before {
             return (collected, has_ended);

@@ -10,7 +10,7 @@ use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 
 use crate::delivery::{
-    access::{LogAccess, Way},
+    access::LogAccess,
     shipping::{load_missing, send},
 };
 use crate::{
@@ -29,12 +29,13 @@ const PAGE_BYTES: u32 = 128 << 10;
 /// The pause for each lookup, and for each KiB that is read.
 const LOOKUP_MS: u64 = 2;
 /// The time before the first pass.
-const FIRST_MS: u64 = 10_000;
-/// After a pass the checker rests ten times as long as it has worked, within these bounds.
+const FIRST_PASS_MS: u64 = 10_000;
+/// After a pass the checker rests this many times as long as it has worked, within the next two bounds.
+const REST_FACTOR: u64 = 10;
 const REST_MIN_MS: u64 = 60_000;
 const REST_MAX_MS: u64 = 6 * 60 * 60 * 1000;
 /// The pause after a partition that could not be checked.
-const FAILED_MS: u64 = 2000;
+const FAILURE_PAUSE_MS: u64 = 2000;
 
 #[derive(Default)]
 pub(crate) struct Checker(Mutex<Findings>);
@@ -55,16 +56,17 @@ impl Checker {
     }
 
     pub async fn run<S: TableSchema>(&self, catalog: &Catalog<S>, backend: &dyn TaskBackend) {
-        backend.sleep(FIRST_MS).await;
+        backend.sleep(FIRST_PASS_MS).await;
         loop {
             let began_ms = backend.now_ms();
-            let tables = catalog.pick(|table| !settled(table).is_empty());
+            let tables = catalog.pick(|table| !settled_indexes(table).is_empty());
             let has_tables = !tables.is_empty();
             for table in rotated(tables, backend) {
                 self.check_table(&table.name, catalog, backend).await;
             }
             self.0.lock().report = has_tables.then(|| TaskReport::new(TaskKind::Check, Arc::default()));
-            backend.sleep((10 * (backend.now_ms() - began_ms)).clamp(REST_MIN_MS, REST_MAX_MS)).await;
+            let worked_ms = backend.now_ms() - began_ms;
+            backend.sleep((REST_FACTOR * worked_ms).clamp(REST_MIN_MS, REST_MAX_MS)).await;
         }
     }
 
@@ -76,16 +78,16 @@ impl Checker {
             report.add(Some(Progress { left: led.len() as u64, backlog: 0 }), problem.as_ref());
             self.0.lock().report = Some(report);
             let Some(leadership) = led.pop() else { break };
-            let check = Check { checker: self, backend, table: &table, partition: leadership.partition };
-            problem = check.partition().await.err();
+            let check = PartitionCheck { checker: self, backend, table: &table, partition: leadership.partition };
+            problem = check.run().await.err();
             if problem.is_some() {
-                backend.sleep(FAILED_MS).await;
+                backend.sleep(FAILURE_PAUSE_MS).await;
             }
         }
     }
 }
 
-/// A pass begins at a random place. Otherwise a node that restarts often would never check the end.
+/// Lets a pass begin at a random element. Otherwise a node that restarts often would never check the end.
 fn rotated<T>(mut all: Vec<T>, backend: &dyn Backend) -> Vec<T> {
     if all.len() > 1 {
         let first = backend.random() as usize % all.len();
@@ -95,37 +97,42 @@ fn rotated<T>(mut all: Vec<T>, backend: &dyn Backend) -> Vec<T> {
 }
 
 /// The indexes that are filled, and are not being built again.
-fn settled<S>(table: &Table<S>) -> Vec<Consumer> {
+fn settled_indexes<S>(table: &Table<S>) -> Vec<Consumer> {
     let definition = &table.definition;
     definition.index_tables().filter(|consumer| definition.global_indexes[consumer.index].filling.is_none()).collect()
 }
 
 /// An item, and a key in an index under which it stands or should stand.
-struct Pair {
+struct Suspect {
     consumer: Consumer,
     item_key: Key,
     entry_key: Key,
 }
 
-struct Check<'a, S> {
+/// The check of one partition, for a table and its indexes.
+struct PartitionCheck<'a, S> {
     checker: &'a Checker,
     backend: &'a dyn Backend,
     table: &'a Table<S>,
     partition: u16,
 }
 
-impl<S: TableSchema> Check<'_, S> {
-    async fn partition(&self) -> Result<()> {
-        let consumers = settled(self.table);
+impl<S: TableSchema> PartitionCheck<'_, S> {
+    async fn run(&self) -> Result<()> {
+        let consumers = settled_indexes(self.table);
         if consumers.is_empty() {
             return Ok(());
         }
+
+        // Finds missing and outdated entries.
         let mut after = None;
         while let Some(items) = self.page(self.table.id, &mut after, consumers.len()).await? {
             let pairs = items.iter().flat_map(|item| consumers.iter().map(move |consumer| (*consumer, item)));
             let checks: Vec<_> = pairs.map(|(consumer, (key, item))| self.check_item(consumer, key, item)).collect();
             try_join_all(checks).await?;
         }
+
+        // Finds entries that no item has.
         for consumer in consumers {
             let mut after = None;
             while let Some(entries) = self.page(consumer.id, &mut after, 1).await? {
@@ -160,7 +167,7 @@ impl<S: TableSchema> Check<'_, S> {
         if entry.as_ref().is_some_and(|entry| entry.value == value) {
             return Ok(());
         }
-        self.look_closer(Pair { consumer, item_key: key.clone(), entry_key }, Some(item.clone()), entry).await
+        self.confirm_and_repair(Suspect { consumer, item_key: key.clone(), entry_key }, Some(item.clone()), entry).await
     }
 
     async fn check_entry(&self, consumer: Consumer, key: &Key, entry: &Item) -> Result<()> {
@@ -170,29 +177,36 @@ impl<S: TableSchema> Check<'_, S> {
         if expected.is_some_and(|(expected, _)| expected == *key) {
             return Ok(());
         }
-        self.look_closer(Pair { consumer, item_key, entry_key: key.clone() }, item, Some(entry.clone())).await
+        self.confirm_and_repair(Suspect { consumer, item_key, entry_key: key.clone() }, item, Some(entry.clone())).await
     }
 
     /// An item and an entry do not fit. Mostly a write is on its way. So this delivers the item's log, and has the
     /// pair repaired only if both are still the same.
-    async fn look_closer(&self, pair: Pair, item: Option<Item>, entry: Option<Item>) -> Result<()> {
+    async fn confirm_and_repair(&self, suspect: Suspect, item: Option<Item>, entry: Option<Item>) -> Result<()> {
         let backend = self.backend;
         let table = self.table;
-        let [from, target] =
-            [&pair.item_key, &pair.entry_key].map(|key| partition_of(backend.partitions(), &key.partition_key));
-        if self.get(table.id, &pair.item_key, true).await? != item {
+        let from = partition_of(backend.partitions(), &suspect.item_key.partition_key);
+        let target = partition_of(backend.partitions(), &suspect.entry_key.partition_key);
+        if self.get(table.id, &suspect.item_key, true).await? != item {
             return Ok(());
         }
-        let (shipments, true) = load_missing(backend, table, pair.consumer, from).await? else { return Ok(()) };
+
+        let (shipments, is_whole_backlog) = load_missing(backend, table, suspect.consumer, from).await?;
+        // The rest of a long backlog may explain the difference.
+        if !is_whole_backlog {
+            return Ok(());
+        }
         let shipments = shipments.into_iter().filter(|(to, _)| to.partition == target).map(|(_, shipment)| shipment);
         send(backend, target, shipments.collect(), false).await?;
-        if self.get(pair.consumer.id, &pair.entry_key, true).await? != entry
-            || self.get(table.id, &pair.item_key, true).await? != item
+        if self.get(suspect.consumer.id, &suspect.entry_key, true).await? != entry
+            || self.get(table.id, &suspect.item_key, true).await? != item
         {
             return Ok(());
         }
-        let repair = LogAction::Repair { consumer: pair.consumer.id, key: pair.item_key, suspect: pair.entry_key };
-        LogAccess { way: Way::Asking(backend), partition: from, table: table.id }.change(repair).await?;
+
+        let repair =
+            LogAction::Repair { consumer: suspect.consumer.id, key: suspect.item_key, suspect: suspect.entry_key };
+        LogAccess::via_leader(backend, from, table.id).change(repair).await?;
         *self.checker.0.lock().repairs.entry(table.name.clone()).or_default() += 1;
         Ok(())
     }

@@ -10,7 +10,7 @@ use dynamo_item::{TableId, partition_of};
 use futures_util::{StreamExt, future::select, stream};
 use parking_lot::Mutex;
 
-use crate::delivery::shipping::{Cargo, Target, load_missing, send};
+use crate::delivery::shipping::{ShipmentsByTarget, Target, load_missing, send};
 use crate::{
     Backend, TableSchema,
     backend::CONCURRENCY,
@@ -22,9 +22,10 @@ const TOUCHES_MAX: usize = 1024;
 const RECENT_MS: u64 = 2000;
 /// A read delivers the logs of the newest writes only. Once in `RECENT_MS` it may deliver all, as after a test's load.
 const LOGS_MAX: usize = 32;
-/// It reads so many logs at a time, and no more once it has this much to send.
+/// How many logs a read loads at a time.
 const READS_IN_FLIGHT: usize = 8;
-const CARGO_BYTES: usize = 2 << 20;
+/// It loads no more once it has this much to send.
+const SHIPMENTS_BYTES: usize = 2 << 20;
 /// After this time the read goes on with the index as it is.
 const WAIT_MS: u64 = 1000;
 
@@ -42,11 +43,12 @@ struct Recent {
     /// The oldest first.
     touches: VecDeque<Touch>,
     /// The number of the last one.
-    noted: u64,
+    last_number: u64,
     /// From when on a read may deliver more than `LOGS_MAX` logs.
-    wide_ms: u64,
+    unlimited_from_ms: u64,
 }
 
+/// A write's change of one key of an index.
 struct Touch {
     number: u64,
     index: TableId,
@@ -59,12 +61,12 @@ struct Touch {
 impl OwnWrites {
     /// A write to a partition has changed an entry of an index, under a partition key with this [`key_hash`].
     pub fn note(&self, index: TableId, key_hash: u64, from: u16, now_ms: u64) {
-        let Recent { touches, noted, .. } = &mut *self.0.lock();
-        *noted += 1;
+        let Recent { touches, last_number, .. } = &mut *self.0.lock();
+        *last_number += 1;
         if touches.len() == TOUCHES_MAX {
             touches.pop_front();
         }
-        touches.push_back(Touch { number: *noted, index, key_hash, from, at_ms: now_ms });
+        touches.push_back(Touch { number: *last_number, index, key_hash, from, at_ms: now_ms });
     }
 
     /// Prepares the read of one partition key of an index, or of all. A failure only leaves the index as it is.
@@ -76,16 +78,19 @@ impl OwnWrites {
         partition_key: Option<&[u8]>,
     ) {
         let key_hash = partition_key.map(key_hash);
-        let noted = self.0.lock().noted;
-        let is_meant = |touch: &Touch| {
-            touch.index == consumer.id && key_hash.is_none_or(|hash| hash == touch.key_hash) && touch.number <= noted
+        // The read need not wait for writes that come after this point.
+        let last_number = self.0.lock().last_number;
+        let is_relevant = |touch: &Touch| {
+            touch.index == consumer.id
+                && key_hash.is_none_or(|hash| hash == touch.key_hash)
+                && touch.number <= last_number
         };
-        let logs = self.0.lock().logs(is_meant, backend.now_ms());
+        let logs = self.0.lock().logs(is_relevant, backend.now_ms());
         if !logs.is_empty() {
             let only = partition_key.map(|key| partition_of(backend.partitions(), key));
             select(Box::pin(deliver_logs(backend, table, consumer, logs, only)), backend.sleep(WAIT_MS)).await;
             // Only now, because a second read of the key must not overtake the delivery.
-            self.0.lock().touches.retain(|touch| !is_meant(touch));
+            self.0.lock().touches.retain(|touch| !is_relevant(touch));
         }
     }
 }
@@ -100,29 +105,32 @@ async fn deliver_logs<S: TableSchema>(
 ) {
     let load = |from| load_missing(backend, table, consumer, from);
     let mut loads = stream::iter(logs).map(load).buffer_unordered(READS_IN_FLIGHT).boxed();
-    let mut cargo = Cargo::new();
+    let mut by_target = ShipmentsByTarget::new();
     let mut bytes = 0;
-    while let Some(loaded) = loads.next().await.filter(|_| bytes < CARGO_BYTES) {
-        for (target, shipment) in loaded.unwrap_or_default().0 {
+    while let Some(loaded) = loads.next().await
+        && bytes < SHIPMENTS_BYTES
+    {
+        let (shipments, _) = loaded.unwrap_or_default();
+        for (target, shipment) in shipments {
             if only.is_none_or(|only| only == target.partition) {
                 bytes += shipment.bytes();
-                cargo.entry(target).or_default().push(shipment);
+                by_target.entry(target).or_default().push(shipment);
             }
         }
     }
     let send = |(target, shipments): (Target, _)| send(backend, target.partition, shipments, false);
-    stream::iter(cargo).map(send).buffer_unordered(CONCURRENCY).boxed().count().await;
+    stream::iter(by_target).map(send).buffer_unordered(CONCURRENCY).boxed().count().await;
 }
 
 impl Recent {
-    /// The partitions whose logs have the touches that are meant.
-    fn logs(&mut self, is_meant: impl Fn(&Touch) -> bool, now_ms: u64) -> BTreeSet<u16> {
+    /// The partitions whose logs have the relevant touches.
+    fn logs(&mut self, is_relevant: impl Fn(&Touch) -> bool, now_ms: u64) -> BTreeSet<u16> {
         while self.touches.pop_front_if(|touch| touch.at_ms + RECENT_MS < now_ms).is_some() {}
-        let limit = if now_ms >= self.wide_ms { TOUCHES_MAX } else { LOGS_MAX };
-        let newest = self.touches.iter().rev().filter(|touch| is_meant(touch)).take(limit);
+        let limit = if now_ms >= self.unlimited_from_ms { TOUCHES_MAX } else { LOGS_MAX };
+        let newest = self.touches.iter().rev().filter(|touch| is_relevant(touch)).take(limit);
         let logs: BTreeSet<u16> = newest.map(|touch| touch.from).collect();
         if logs.len() > LOGS_MAX {
-            self.wide_ms = now_ms + RECENT_MS;
+            self.unlimited_from_ms = now_ms + RECENT_MS;
         }
         logs
     }

@@ -81,7 +81,7 @@ pub enum LocalCall {
         partition: u16,
         /// Whether it reads the tombstones, and not the items.
         of_tombstones: bool,
-        /// The page begins behind this key.
+        /// The page begins after this key.
         after: Option<Key>,
     },
     /// The same as at another region.
@@ -102,7 +102,7 @@ pub enum LinkCall {
     Heartbeat(Json<Heartbeat>),
     /// Gets for each batch whether the region has it now, or why not.
     Receive(Vec<Batch>),
-    /// See there.
+    /// Reads for a comparison. Each [`Inspection`] names its response.
     Inspect(Inspection),
     /// Gets [`Relay::response`].
     Relay(Json<Relay>),
@@ -126,7 +126,7 @@ pub enum Inspection {
     List {
         /// The table.
         table: GlobalName,
-        /// A partition, and the key behind which the page begins.
+        /// A partition, and the key after which the page begins.
         from: (u16, Option<Key>),
     },
     /// Gets the digests of those of the items that exist.
@@ -168,11 +168,12 @@ pub struct Wanted {
     pub partition: u16,
     /// The link's cursor.
     pub link: TableId,
-    /// They begin behind this position.
+    /// They begin after this position.
     pub after: u64,
     /// They end here.
     pub last: u64,
-    /// For the entries up to here, the node reads the present state of their items.
+    /// For the entries up to here, the node reads the present state of their items. See
+    /// [`Fence::noted`](dynamo_item::region::Fence::noted).
     pub noted: u64,
     /// Whether it leaves these out, because the copy waits.
     pub skips_noted: bool,
@@ -196,7 +197,7 @@ pub struct Run {
 pub struct Batch {
     /// The table.
     pub table: GlobalName,
-    /// Under which they were read.
+    /// The generation under which they were read.
     pub generation: Generation,
     /// Those of one item are in order.
     pub versions: Vec<Version>,
@@ -211,7 +212,7 @@ pub struct Survey {
     pub partitions: u32,
     /// The cluster's time.
     pub now_us: u64,
-    /// What a round may closed timestamp.
+    /// The closed timestamp that a round may store now.
     #[serde(rename = "promise_us")]
     pub closed_timestamp_us: u64,
     /// The tables that have other regions.
@@ -235,7 +236,7 @@ pub struct Surveyed {
     pub template: String,
     /// When each of these settings has changed.
     pub setting_times: SettingTimes,
-    /// That of its stream.
+    /// The view of its stream.
     pub view: Option<View>,
     /// Whether a client has asked for its encryption.
     #[serde(default)]
@@ -308,8 +309,8 @@ impl Reply {
     /// shows itself by a report without low watermarks.
     pub fn read(json: &Value) -> Option<Self> {
         let mut reply = Self::deserialize(json).ok()?;
-        for (at, found) in reply.tables.iter_mut().flatten().enumerate() {
-            let report = &json["tables"]["Ok"][at]["Member"][1];
+        for (index, found) in reply.tables.iter_mut().flatten().enumerate() {
+            let report = &json["tables"]["Ok"][index]["Member"][1];
             if report.is_object() && report.get("floors").is_none() {
                 *found = Found::too_old(&reply.from.0);
             }
@@ -325,7 +326,7 @@ pub enum Found {
     Member(Membership, Progress),
     /// No table.
     Nothing,
-    /// Another table, or no place for this one. The text says which.
+    /// Another table of this name, or one that the region can't create. The text says which.
     Stranger(String),
     /// It can't tell at present, for this reason.
     Failure(String),

@@ -43,12 +43,15 @@ pub enum Completeness {
 impl Completeness {
     /// That of a table for the writes of one peer. `losses` is [`Backend::losses`](crate::Backend::losses).
     pub fn of(global: &Global, peer: Option<&Peer>, losses: u64, now_ms: u64) -> Self {
-        let progress = peer.and_then(|peer| peer.tables.get(&global.membership.id));
+        let Some(progress) = peer.and_then(|peer| peer.tables.get(&global.membership.id)) else { return Self::Unknown };
         // A new generation may follow a loss, and a new loss is about to begin one.
-        let progress = progress.filter(|progress| progress.generation == global.membership.generation().hash);
-        let Some(progress) = progress.filter(|_| losses <= global.losses) else { return Self::Unknown };
+        if progress.generation != global.membership.generation().hash || losses > global.losses {
+            return Self::Unknown;
+        }
         let Some(watermark) = progress.watermark else { return Self::Unknown };
-        let Some(until_ms) = watermark.believed_us(now_ms * 1000).map(|us| us / 1000) else { return Self::Unknown };
+        let Some(until_us) = watermark.believed_us(now_ms * 1000) else { return Self::Unknown };
+
+        let until_ms = until_us / 1000;
         let overdue_ms = now_ms.saturating_sub(until_ms).saturating_sub(watermark.round_ms.saturating_mul(2));
         if overdue_ms > BEHIND_MS { Self::Behind(until_ms) } else { Self::Current(until_ms) }
     }

@@ -48,7 +48,7 @@ pub struct FormerCursor {
     pub partition: u16,
     /// Whether its items are done.
     pub of_tombstones: bool,
-    /// The page begins behind this key.
+    /// The page begins after this key.
     pub after: Option<Key>,
 }
 
@@ -81,7 +81,7 @@ pub async fn close(backend: &dyn Backend, table: TableId, generation: Generation
         }
         Ok(rounded.found.generation)
     };
-    let partitions = Vec::from_iter(backend.partitions().iter().map(|each| each.0));
+    let partitions = Vec::from_iter(backend.partitions().iter().map(|partition| partition.0));
     let found: Result<Vec<_>> =
         stream::iter(partitions).map(close_one).buffer_unordered(CONCURRENCY).boxed().try_collect().await;
     Ok(found?.into_iter().fold(generation, Generation::max))
@@ -101,11 +101,11 @@ pub async fn differences(
     let (nearby, _) = scan(backend, (table, partition), of_tombstones, after).await?;
     let nearby = &BTreeMap::from_iter(nearby.into_iter().map(|version| (version.key.clone(), version)));
     let pair = |old: Version| async move {
-        let now = match nearby.get(&old.key) {
-            Some(now) => Ok(Some(now.clone())),
+        let current = match nearby.get(&old.key) {
+            Some(current) => Ok(Some(current.clone())),
             None => present(backend, table, partition, old.key.clone()).await,
         };
-        now.map(|now| (old, now))
+        current.map(|current| (old, current))
     };
     let mut pairs = stream::iter(versions).map(pair).buffered(CONCURRENCY).boxed();
 
@@ -113,43 +113,52 @@ pub async fn differences(
     let mut last = None;
     let mut bytes = 0;
     while bytes < PAGE_BYTES
-        && let Some((old, now)) = pairs.try_next().await?
+        && let Some((old, current)) = pairs.try_next().await?
     {
         page.read += 1;
         page.read_bytes += old.bytes() as u64;
         last = Some(old.key.clone());
-        if let Some(difference) = judge(former, old, now, backend.closed_timestamp_us()) {
+        if let Some(difference) = judge(former, old, current, backend.closed_timestamp_us()) {
             bytes += difference.value.len();
             page.list.push(difference);
         }
     }
+
     let is_last_partition = u32::from(partition) + 1 == backend.partitions().get();
-    page.next = match last.filter(|_| !is_end || page.read < count) {
-        None if !of_tombstones => Some(FormerCursor { partition, of_tombstones: true, after: None }),
-        None if is_last_partition => None,
-        None => Some(FormerCursor { partition: partition + 1, ..FormerCursor::default() }),
-        after => Some(FormerCursor { partition, of_tombstones, after }),
+    page.next = if last.is_some() && (!is_end || page.read < count) {
+        Some(FormerCursor { partition, of_tombstones, after: last })
+    } else if !of_tombstones {
+        Some(FormerCursor { partition, of_tombstones: true, after: None })
+    } else if !is_last_partition {
+        Some(FormerCursor { partition: partition + 1, ..FormerCursor::default() })
+    } else {
+        None
     };
     Ok(page)
 }
 
+/// How the former copy's version of an item differs from the table's, if it does.
+///
 /// All regions still have the tombstones after `closed_timestamp_us`. It is 0 while the node does not know the time.
-fn judge(former: FormerCopy, old: Version, now: Option<Version>, closed_timestamp_us: u64) -> Option<Difference> {
-    if old.value.as_ref() == now.as_ref().and_then(|now| now.value.as_ref()) {
+fn judge(former: FormerCopy, old: Version, current: Option<Version>, closed_timestamp_us: u64) -> Option<Difference> {
+    if old.value.as_ref() == current.as_ref().and_then(|current| current.value.as_ref()) {
         return None;
     }
+
     let is_after_split = old.write_timestamp.us >= former.since_ms * 1000;
     // The write timestamp of a restored item is the time of the restore, if it has one.
     let is_dated = is_after_split || former.cause != SplitCause::Restored;
-    let is_newer = match &now {
-        Some(now) => is_dated && old.write_timestamp.us > now.write_timestamp.us,
-        None => is_after_split || is_dated && closed_timestamp_us > 0 && old.write_timestamp.us > closed_timestamp_us,
+    let is_newer = match &current {
+        Some(current) => is_dated && old.write_timestamp.us > current.write_timestamp.us,
+        // If the others had deleted a write after the closed timestamp, they would still have the tombstone.
+        None => is_after_split || (is_dated && closed_timestamp_us > 0 && old.write_timestamp.us > closed_timestamp_us),
     };
-    let (kind, value) = match (old.value, now) {
+    let (kind, value) = match (old.value, current) {
         (Some(value), _) if is_newer => (DifferenceKind::Newer, value),
         (Some(value), None) => (DifferenceKind::Missing, value),
         (Some(value), Some(_)) => (DifferenceKind::Replaced, value),
-        (None, now) => (DifferenceKind::Deleted, now?.value.filter(|_| is_newer)?),
+        (None, Some(Version { value: Some(value), .. })) if is_newer => (DifferenceKind::Deleted, value),
+        (None, _) => return None,
     };
     Some(Difference { kind, value })
 }

@@ -1,5 +1,8 @@
-//! The regions of a table. Each region stores them in the table's definition, and unites what it hears of them. So no
+//! The regions of a table. Each region stores them in the table's definition, and merges what the others report. So no
 //! region is a master (rules 5 and 6).
+//!
+//! A [`Membership`] only grows, so all regions reach the same one in any order of messages. This module decides no
+//! consequences for the table itself: `split` does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +19,16 @@ pub const REGIONS_MAX: usize = 5;
 /// What a name has to look like.
 pub fn check_region_name(name: &str) -> Result<(), String> {
     let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-    match name {
-        "local" => Err("`local` stands for whichever cluster answers, so a region needs another name".to_owned()),
-        _ if is_plain && (1..=32).contains(&name.len()) && name.trim_matches('-') == name => Ok(()),
-        _ => Err("a region's name has 1 to 32 small letters, digits and inner hyphens, such as eu-west-1".to_owned()),
+    if name == "local" {
+        return Err("`local` stands for whichever cluster answers, so a region needs another name".to_owned());
     }
+    if !is_plain || !(1..=32).contains(&name.len()) || name.trim_matches('-') != name {
+        return Err("a region's name has 1 to 32 small letters, digits and inner hyphens, such as eu-west-1".to_owned());
+    }
+    Ok(())
 }
 
-/// How far a region is in one of its lives. It never goes back.
+/// How far a region is in one of its incarnations. It never goes back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Stage {
     /// It waits for the copies of the others.
@@ -67,7 +72,7 @@ pub struct Membership {
 pub struct Global {
     /// This region's name.
     pub region: String,
-    /// See there.
+    /// The table's regions, as far as this one knows them.
     pub membership: Membership,
     /// Whether this region has had the copies of all others. Until then clients can't use the table.
     pub is_filled: bool,
@@ -92,12 +97,12 @@ pub struct Global {
 pub enum Event {
     /// All regions copy their items to each other, unless the generation with this hash has ended anyway.
     Restart(Option<u64>),
-    /// This region has this membership.
+    /// The named region has reported this membership.
     Hear(String, Membership),
-    /// This region is no member any more. It is not asked.
+    /// The named region is no member any more. It is not asked.
     Remove(String),
-    /// This region has no such table, and was to leave in this incarnation or has never opened. With a reason, it can't
-    /// join.
+    /// The named region has no such table, and was to leave in this incarnation or has never opened. With a reason, it
+    /// can't join.
     Gone(String, u32, Option<String>),
     /// The others have all writes of this region, and its copies under the generation with this hash.
     Drained(u64),
@@ -126,6 +131,7 @@ impl Event {
 impl Membership {
     /// Grows with each region that joins, leaves or restarts.
     pub fn generation(&self) -> Generation {
+        // Each join and each departure of a region raises its count.
         let events = |member: &Member| 2 * u64::from(member.incarnation) + u64::from(member.stage == Stage::Left);
         let incarnations = Vec::from_iter(self.members.iter().map(|(name, member)| (name, events(member))));
         let text = serde_json::to_vec(&(self.id, &incarnations, &self.restarts)).expect("lists are JSON");
@@ -135,10 +141,8 @@ impl Membership {
 
     /// The regions that have not left.
     pub fn present(&self) -> impl Iterator<Item = (&str, Member)> {
-        self.members
-            .iter()
-            .filter(|(_, member)| member.stage != Stage::Left)
-            .map(|(name, member)| (name.as_str(), *member))
+        let present = self.members.iter().filter(|(_, member)| member.stage != Stage::Left);
+        present.map(|(name, member)| (name.as_str(), *member))
     }
 
     /// The stage of a region. One that never joined counts as one that has left.
@@ -153,7 +157,9 @@ impl Membership {
 
     /// Moves a region on, unless it is further.
     pub fn advance(&mut self, region: &str, stage: Stage) {
-        self.members.get_mut(region).into_iter().for_each(|member| member.stage = member.stage.max(stage));
+        if let Some(member) = self.members.get_mut(region) {
+            member.stage = member.stage.max(stage);
+        }
     }
 
     /// Begins a region's next incarnation.
@@ -224,11 +230,12 @@ impl Global {
         self.is_filled && !self.is_deleting()
     }
 
-    /// Whether a region with this membership counts. One that has left does not.
+    /// Whether this region takes reports from a region that has this membership. It takes none from one that has left.
     pub fn listens_to(&self, region: &str, theirs: &Membership) -> bool {
-        let Some(claimed) = theirs.members.get(region).filter(|_| theirs.id == self.membership.id) else {
+        if theirs.id != self.membership.id {
             return false;
-        };
+        }
+        let Some(claimed) = theirs.members.get(region) else { return false };
         self.membership.members.get(region).is_none_or(|known| *known < Member { stage: Stage::Left, ..*claimed })
     }
 
@@ -236,15 +243,16 @@ impl Global {
     /// each of them has known it.
     pub fn has_forgotten_member(&self, region: &str, theirs: &Membership) -> bool {
         let incarnation = |name: &str| self.membership.members.get(name).map(|member| member.incarnation);
-        let is_counted =
+        let lists_this_region =
             theirs.present().any(|(name, member)| name == self.region && Some(member.incarnation) == incarnation(name));
-        let has_stranger = theirs
+        let has_unknown_member = theirs
             .present()
             .any(|(name, member)| member.stage == Stage::Open && Some(member.incarnation) > incarnation(name));
-        self.listens_to(region, theirs) && is_counted && has_stranger
+        self.listens_to(region, theirs) && lists_this_region && has_unknown_member
     }
 
-    fn hear(&mut self, region: &str, theirs: &Membership) {
+    /// Merges the membership that another region has reported.
+    fn merge(&mut self, region: &str, theirs: &Membership) {
         let incarnation =
             |membership: &Membership| membership.members.get(&self.region).map(|member| member.incarnation);
         if !self.listens_to(region, theirs) {
@@ -258,8 +266,10 @@ impl Global {
         }
         // This region was removed and added again, and has missed the deletions in between.
         if incarnation(theirs) > incarnation(&self.membership) {
-            return self.membership.advance(&self.region, Stage::Left);
+            self.membership.advance(&self.region, Stage::Left);
+            return;
         }
+
         for (name, member) in &theirs.members {
             let known = self.membership.members.entry(name.clone()).or_insert(*member);
             *known = (*known).max(*member);
@@ -267,15 +277,15 @@ impl Global {
         self.membership.restarts.extend(&theirs.restarts);
     }
 
-    /// Changes the membership alone.
+    /// Applies an event to the membership. `random` names a restart.
     pub fn apply(&mut self, event: &Event, random: u64) {
         let generation = self.membership.generation().hash;
         let stage = self.stage();
         match event {
-            Event::Restart(under) if under.is_none_or(|under| under == generation) => {
+            Event::Restart(expected) if expected.is_none_or(|expected| expected == generation) => {
                 self.membership.restarts.insert(random);
             }
-            Event::Hear(region, theirs) => self.hear(region, theirs),
+            Event::Hear(region, theirs) => self.merge(region, theirs),
             Event::Remove(region) if *region != self.region => {
                 self.membership.advance(region, Stage::Left);
                 self.failures.remove(region);
@@ -286,15 +296,19 @@ impl Global {
                 }
             }
             Event::Gone(region, incarnation, why) => {
-                let is_meant = |member: &Member| {
+                let is_same_attempt = |member: &Member| {
                     member.incarnation == *incarnation && !matches!(member.stage, Stage::Open | Stage::Left)
                 };
-                if self.membership.members.get(region).is_some_and(is_meant) {
+                if self.membership.members.get(region).is_some_and(is_same_attempt) {
                     self.membership.advance(region, Stage::Left);
-                    self.failures.extend(why.clone().map(|why| (region.clone(), why)));
+                    if let Some(why) = why {
+                        self.failures.insert(region.clone(), why.clone());
+                    }
                 }
             }
-            Event::Drained(under) if *under == generation && matches!(stage, Stage::Deleting | Stage::Detaching) => {
+            Event::Drained(expected)
+                if *expected == generation && matches!(stage, Stage::Deleting | Stage::Detaching) =>
+            {
                 self.drained = Some(stage);
                 self.membership.advance(&self.region, Stage::Left);
             }
@@ -310,10 +324,12 @@ impl Global {
         self.membership.join(&self.region, Stage::Open);
         self.membership.id = id;
         self.drained = None;
-        assert!(self.is_alone() && !self.is_deleting());
+        assert!(self.is_alone() && !self.is_deleting(), "a separate table has no other region, and stays");
     }
 
     fn part_with_all(&mut self) {
-        self.membership.members.values_mut().for_each(|member| member.stage = Stage::Left);
+        for member in self.membership.members.values_mut() {
+            member.stage = Stage::Left;
+        }
     }
 }

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use super::calls::Grown;
 use crate::{Backend, delivery::waiting::Signal};
 
+/// How long a watch waits for news.
 const WAIT_MS: u64 = 1000;
 
 /// The last positions of the logs that a replicator has asked about.
@@ -25,10 +26,19 @@ pub struct Heads {
 
 #[derive(Default)]
 struct State {
-    /// A random number of this process, and how much news it has had.
-    count: (u64, u64),
-    /// By log and partition: the last position, and the number of that news.
-    logs: BTreeMap<TableId, BTreeMap<u16, (u64, u64)>>,
+    /// A random number of this process, which shows a restart to the replicator. 0 until the first watch.
+    process: u64,
+    /// How often a watched log has grown.
+    updates: u64,
+    /// By log and partition.
+    logs: BTreeMap<TableId, BTreeMap<u16, Head>>,
+}
+
+struct Head {
+    /// The log's last position.
+    last: u64,
+    /// [`State::updates`] when the log reached it.
+    update: u64,
 }
 
 impl Heads {
@@ -37,15 +47,16 @@ impl Heads {
         if !self.is_watched.load(Ordering::Relaxed) {
             return;
         }
-        let State { count, logs } = &mut *self.state.lock();
+        let State { updates, logs, .. } = &mut *self.state.lock();
         if let Some(partitions) = logs.get_mut(&log) {
-            count.1 += 1;
-            partitions.insert(partition, (last, count.1));
+            *updates += 1;
+            partitions.insert(partition, Head { last, update: *updates });
             self.has_grown.raise();
         }
     }
 
-    /// See [`LocalCall::Watch`](super::calls::LocalCall::Watch).
+    /// See [`LocalCall::Watch`](super::calls::LocalCall::Watch). `since` is the process and its count of updates, as
+    /// the last response had them.
     pub async fn watch(
         &self,
         backend: &dyn Backend,
@@ -54,19 +65,29 @@ impl Heads {
     ) -> ((u64, u64), Vec<Grown>) {
         self.is_watched.store(!tables.is_empty(), Ordering::Relaxed);
         let has_news = {
-            let State { count, logs } = &mut *self.state.lock();
-            count.0 = if count.0 == 0 { backend.random() | 1 } else { count.0 };
+            let State { process, updates, logs } = &mut *self.state.lock();
+            if *process == 0 {
+                *process = backend.random() | 1;
+            }
+            // Forgets the logs that the replicator no longer watches.
             *logs = tables.iter().map(|id| (id.log(), logs.remove(&id.log()).unwrap_or_default())).collect();
-            *count != since
+            (*process, *updates) != since
         };
         if !has_news {
             select(Box::pin(self.has_grown.wait()), backend.sleep(WAIT_MS)).await;
         }
+
         let state = self.state.lock();
-        let after = if state.count.0 == since.0 { since.1 } else { 0 };
-        let heads =
-            state.logs.iter().flat_map(|(log, its)| its.iter().map(|(partition, head)| (*log, *partition, *head)));
-        let grown = heads.filter(|(.., (_, number))| *number > after);
-        (state.count, grown.map(|(log, partition, (last, _))| ((log, partition), last)).collect())
+        let (known_process, known_updates) = since;
+        let known_updates = if known_process == state.process { known_updates } else { 0 };
+        let mut grown = Vec::new();
+        for (log, partitions) in &state.logs {
+            for (partition, head) in partitions {
+                if head.update > known_updates {
+                    grown.push(((*log, *partition), head.last));
+                }
+            }
+        }
+        ((state.process, state.updates), grown)
     }
 }

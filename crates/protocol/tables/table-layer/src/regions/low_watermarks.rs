@@ -18,7 +18,7 @@ fn key(region: &str, member: Member) -> String {
 
 impl StoredLowWatermarks {
     /// All that the other regions have reported about a table.
-    pub fn heard(peers: &[Peer], membership: &Membership) -> Self {
+    pub fn reported_by(peers: &[Peer], membership: &Membership) -> Self {
         let mut low_watermarks = Self::default();
         for progress in peers.iter().filter_map(|peer| peer.tables.get(&membership.id)) {
             low_watermarks.unite(&progress.low_watermarks, membership);
@@ -44,7 +44,7 @@ impl StoredLowWatermarks {
 
     /// A region may drop tombstones only up to the low watermarks that it remembers of all others.
     pub fn tombstone_limit_us(peers: &[Peer], global: &Global) -> u64 {
-        let low_watermarks = Self::heard(peers, &global.membership);
+        let low_watermarks = Self::reported_by(peers, &global.membership);
         global.others().map(|(region, member)| low_watermarks.of(region, member)).min().unwrap_or(u64::MAX)
     }
 }

@@ -1,7 +1,7 @@
 //! Tables in several regions. A *region* is one cluster, and a *link* sends one region's own writes to another one.
 //! docs/internals/REGIONS.md has the rules.
 //!
-//! | module | who runs it | subject |
+//! | module | runs in | subject |
 //! | --- | --- | --- |
 //! | `global` | a node | the members of a table, and how they change |
 //! | `split` | a node | what becomes of a table that loses its other regions |

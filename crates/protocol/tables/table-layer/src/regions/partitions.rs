@@ -15,7 +15,7 @@ use super::calls::{Listed, Run, Wanted};
 use crate::{
     Backend, DatabaseError,
     backend::{CONCURRENCY, ResponseExt},
-    delivery::access::{LogAccess, PAGE_BYTES, Way},
+    delivery::access::{LogAccess, LogRoute, PAGE_BYTES},
     error::Result,
     streams::about_now_ms,
     tasks::TaskBackend,
@@ -27,84 +27,92 @@ const PAGE: PageSize = PageSize { items: 1024, bytes: 256 << 10 };
 const RESPONSE_BYTES: usize = 2 << 20;
 const READS_IN_FLIGHT: usize = 8;
 
-pub(super) fn step(partition: u16, table: TableId, step: RegionStep) -> Request {
+pub(super) fn step_request(partition: u16, table: TableId, step: RegionStep) -> Request {
     Request { partition, table, consistent: true, action: Action::Region(Box::new(step)) }
 }
 
 /// A consistent read that waits for no lock. The lock's write gets an entry of its own.
-pub(super) fn reading(partition: u16, table: TableId, action: Action) -> Request {
+pub(super) fn read_request(partition: u16, table: TableId, action: Action) -> Request {
     let action = Action::PastLocks(Box::new(Read::new(action).expect("it is a read")));
     Request { partition, table, consistent: true, action }
 }
 
-/// Makes a round, and deletes the entries that all cursors have passed. Also returns what the round has promised.
+/// Makes a round, and deletes the entries that all cursors have passed. Also returns the round's closed timestamp.
 pub async fn round(backend: &dyn Backend, table: TableId, partition: u16, round: Round) -> Result<(Rounded, u64)> {
     // A lock's write needs the lock's time as its write timestamp. A lock that comes after this read is newer than the
     // closed timestamp.
     let (oldest_us, _) = lock_times_us(backend, partition, table).await?;
     let closed_timestamp_us = round.closed_timestamp_us.min(oldest_us.saturating_sub(1));
     let round = Round { closed_timestamp_us, ..round };
-    let Response::Rounded(rounded) = backend.request(step(partition, table, RegionStep::Round(round))).await? else {
+    let Response::Rounded(rounded) = backend.request(step_request(partition, table, RegionStep::Round(round))).await?
+    else {
         return Err(DatabaseError::StrangeResponse);
     };
     // A failure only leaves the entries for the next time.
-    LogAccess { way: Way::Asking(backend), partition, table }.trim(rounded.state.clone()).await.ok();
+    LogAccess::via_leader(backend, partition, table).trim(rounded.state.clone()).await.ok();
     Ok((*rounded, closed_timestamp_us))
 }
 
 /// See [`LocalCall::OutlastLocks`](super::calls::LocalCall::OutlastLocks).
 pub async fn last_after_locks(backend: &dyn Backend, table: TableId, partition: u16) -> Result<u64> {
     outlast_locks(backend, partition, table).await?;
-    Ok(LogAccess { way: Way::Asking(backend), partition, table }.state().await?.head.last)
+    Ok(LogAccess::via_leader(backend, partition, table).state().await?.head.last)
 }
 
 /// See [`LocalCall::Read`](super::calls::LocalCall::Read).
 pub async fn read(backend: &dyn TaskBackend, wanted: Vec<Wanted>) -> Vec<Option<Run>> {
-    let taken = &AtomicUsize::new(0);
+    let response_bytes = &AtomicUsize::new(0);
     let read = |wanted: Wanted| async move {
-        if taken.load(Ordering::Relaxed) >= RESPONSE_BYTES {
+        if response_bytes.load(Ordering::Relaxed) >= RESPONSE_BYTES {
             return None;
         }
-        let led = match backend.leadership(wanted.partition) {
-            Some(leadership) => run(backend, Way::Leading(backend, leadership.chosen.ballot), wanted).await.ok(),
+        let as_leader = match backend.leadership(wanted.partition) {
+            Some(leadership) => {
+                read_run(backend, LogRoute::AsLeader(backend, leadership.chosen.ballot), wanted).await.ok()
+            }
             None => None,
         };
-        // This node may lead no more, and then it lacks the last entries.
-        let run = match led.filter(|run| !run.has_gap) {
+        // A gap may only mean that this node leads no more, and lacks the last entries.
+        let run = match as_leader.filter(|run| !run.has_gap) {
             Some(run) => run,
             None => run_or_skip(backend, wanted).await.ok()?,
         };
-        taken.fetch_add(run.versions.iter().map(Version::bytes).sum(), Ordering::Relaxed);
+        response_bytes.fetch_add(run.versions.iter().map(Version::bytes).sum(), Ordering::Relaxed);
         Some(run)
     };
     stream::iter(wanted).map(read).buffered(READS_IN_FLIGHT).boxed().collect().await
 }
 
-/// Entries are also missing if another replicator has sent them.
+/// Reads a run through the partition's leader. It passes over a gap whose entries another replicator has sent.
 async fn run_or_skip(backend: &dyn Backend, wanted: Wanted) -> Result<Run> {
-    let (way, Wanted { table, partition, link, after, .. }) = (Way::Asking(backend), wanted);
-    let run = run(backend, way, wanted).await?;
+    let run = read_run(backend, LogRoute::ViaLeader(backend), wanted).await?;
     if !run.has_gap {
         return Ok(run);
     }
-    let position = LogAccess { way, partition, table }.state().await?.cursor(link).map(|cursor| cursor.position);
-    Ok(position.filter(|position| *position > after).map_or(run, |last| Run { last, ..Run::default() }))
+    let state = LogAccess::via_leader(backend, wanted.partition, wanted.table).state().await?;
+    match state.cursor(wanted.link) {
+        Some(cursor) if cursor.position > wanted.after => Ok(Run { last: cursor.position, ..Run::default() }),
+        _ => Ok(run),
+    }
 }
 
-async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run> {
+/// This region's own writes in one page of the wanted entries.
+async fn read_run(backend: &dyn Backend, route: LogRoute<'_>, wanted: Wanted) -> Result<Run> {
     let Wanted { table, partition, link, after, last, noted, skips_noted } = wanted;
-    // The copy covers the entries up to the noted position, so a gap there does no harm.
+    // Entries up to the noted position are from before this generation. The copy covers them, so a gap does no harm.
     let is_noted = after < noted;
-    let log = LogAccess { way, partition, table };
     if is_noted && skips_noted {
         return Ok(Run { last: noted, ..Run::default() });
     }
-    let entries = log.entries(after, if is_noted { last.min(noted) } else { last }, Some(link), PAGE_BYTES).await?;
+    let until = if is_noted { last.min(noted) } else { last };
+    let entries = LogAccess { route, partition, table }.entries(after, until, Some(link), PAGE_BYTES).await?;
     if !is_noted && entries.records < entries.end - after {
         return Ok(Run { last: after, has_gap: true, ..Run::default() });
     }
+
     let mut run = Run { last: entries.end, ..Run::default() };
     for (_, entry) in entries.list {
+        // A received write has no write timestamp in its entry, so no link sends it on (rule 2).
         let Entry::Changed(Change { key, new: value, write_timestamp: Some(write_timestamp), time_us, .. }) = entry
         else {
             continue;
@@ -112,9 +120,10 @@ async fn run(backend: &dyn Backend, way: Way<'_>, wanted: Wanted) -> Result<Run>
         if run.versions.is_empty() && time_us > 0 {
             run.age_ms = about_now_ms(backend).saturating_sub(time_us / 1000);
         }
-        match is_noted {
-            true => run.versions.extend(present(backend, table, partition, key).await?),
-            false => run.versions.push(Version { key, write_timestamp, value }),
+        if is_noted {
+            run.versions.extend(present(backend, table, partition, key).await?);
+        } else {
+            run.versions.push(Version { key, write_timestamp, value });
         }
     }
     Ok(run)
@@ -127,7 +136,7 @@ pub(super) async fn present(
     partition: u16,
     key: Key,
 ) -> Result<Option<Version>> {
-    let get = |table| backend.request(reading(partition, table, Action::Get(key.clone())));
+    let get = |table| backend.request(read_request(partition, table, Action::Get(key.clone())));
     if let Some(item) = get(table).await.item()? {
         return Ok(Some(Version::of_item(key, item)));
     }
@@ -143,7 +152,8 @@ pub async fn scan(
     after: Option<Key>,
 ) -> Result<(Vec<Version>, bool)> {
     let table = if of_tombstones { table.tombstones() } else { table };
-    let (records, end) = backend.request(reading(partition, table, Action::Scan { after, size: PAGE })).await.page()?;
+    let (records, end) =
+        backend.request(read_request(partition, table, Action::Scan { after, size: PAGE })).await.page()?;
     let version = |(key, record)| {
         if of_tombstones { Version::of_tombstone(key, record) } else { Ok(Version::of_item(key, record)) }
     };
@@ -151,6 +161,7 @@ pub async fn scan(
 }
 
 fn digest(item: &Item) -> u64 {
+    // An item from before the table had regions counts as written at 1.
     xxh3_64_with_seed(&item.value, item.write_timestamp_us.max(1))
 }
 
@@ -158,13 +169,16 @@ fn digest(item: &Item) -> u64 {
 pub async fn list(backend: &dyn Backend, table: TableId, from: (u16, Option<Key>)) -> Result<Listed> {
     let mut digests = Vec::new();
     let mut next = Some(from);
-    while let Some((partition, after)) = next.take_if(|_| digests.len() < PAGE.items as usize / 2) {
-        let (items, end) =
-            backend.request(reading(partition, table, Action::Scan { after, size: PAGE })).await.page()?;
-        next = match items.last().filter(|_| !end) {
-            Some((key, _)) => Some((partition, Some(key.clone()))),
-            None => (u32::from(partition) + 1 < backend.partitions().get()).then(|| (partition + 1, None)),
-        };
+    while digests.len() < PAGE.items as usize / 2
+        && let Some((partition, after)) = next.take()
+    {
+        let scan = read_request(partition, table, Action::Scan { after, size: PAGE });
+        let (items, end) = backend.request(scan).await.page()?;
+        if !end && let Some((key, _)) = items.last() {
+            next = Some((partition, Some(key.clone())));
+        } else if u32::from(partition) + 1 < backend.partitions().get() {
+            next = Some((partition + 1, None));
+        }
         digests.extend(items.into_iter().map(|(key, item)| (key, digest(&item))));
     }
     Ok((digests, next))
@@ -173,7 +187,7 @@ pub async fn list(backend: &dyn Backend, table: TableId, from: (u16, Option<Key>
 /// See [`Inspection::Lookup`](super::calls::Inspection::Lookup).
 pub async fn lookup(backend: &dyn Backend, table: TableId, keys: Vec<Key>) -> Result<Vec<Option<u64>>> {
     let get = |key: Key| async move {
-        let request = reading(partition_of(backend.partitions(), &key.partition_key), table, Action::Get(key));
+        let request = read_request(partition_of(backend.partitions(), &key.partition_key), table, Action::Get(key));
         Ok(backend.request(request).await.item()?.as_ref().map(digest))
     };
     stream::iter(keys).map(get).buffered(CONCURRENCY).boxed().try_collect().await

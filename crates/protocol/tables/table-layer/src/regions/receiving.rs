@@ -10,7 +10,7 @@ use dynamo_item::{
 use futures_util::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 
 use super::{
-    partitions::{present, reading, step},
+    partitions::{present, read_request, step_request},
     records::SKEW_MAX_MS,
 };
 use crate::{
@@ -22,16 +22,16 @@ use crate::{
     transactions::request_past_locks,
 };
 
-/// The most versions of one turn. A client's batch has as many items.
-const TURN_VERSIONS: usize = 25;
+/// The most versions that are written under one permit. A client's batch has as many items.
+const PERMIT_VERSIONS: usize = 25;
 const READS_IN_FLIGHT: usize = 8;
 
-/// A version, with its places in local indexes.
+/// A version, with its keys in local indexes.
 pub type PlacedVersion = (Version, Vec<IndexKey>);
 
 /// Shares a node between a link and the clients.
 pub trait LinkAdmission: Sync {
-    /// Waits until so many items and bytes may be written to a table. The turn ends when the result is dropped.
+    /// Waits for a permit to write so many items and bytes to a table. The permit ends when it is dropped.
     fn turn<'a>(&'a self, table: &'a str, items: usize, bytes: usize) -> BoxFuture<'a, Result<Box<dyn Send>, Error>>;
 }
 
@@ -57,11 +57,11 @@ pub enum Reception {
 pub struct Receiver<'a, S> {
     /// The cluster.
     pub backend: &'a dyn Backend,
-    /// Gives the writes their turns.
+    /// Gives the writes their permits.
     pub admission: &'a dyn LinkAdmission,
     /// With its newest definition, if the batch has an expiry or a revival.
     pub table: &'a Table<S>,
-    /// Under which the batch was read.
+    /// The generation under which the batch was read.
     pub generation: Generation,
     /// Whether this region's clock is far ahead of another region's.
     pub is_ahead: bool,
@@ -79,7 +79,11 @@ impl<S: TableSchema> Receiver<'_, S> {
         }
         let shares = stream::iter(shares).map(|(partition, share)| self.receive_share(partition, share).boxed());
         let results: Vec<_> = shares.buffer_unordered(2 * CONCURRENCY).boxed().collect().await;
-        results.into_iter().try_fold(Reception::Whole, |worst, result| Ok(worst.max(result?)))
+        let mut worst = Reception::Whole;
+        for result in results {
+            worst = worst.max(result?);
+        }
+        Ok(worst)
     }
 
     /// A region whose clock is behind must not bring back expired items. Between equal clocks, such a revival only
@@ -91,22 +95,25 @@ impl<S: TableSchema> Receiver<'_, S> {
         }
     }
 
+    /// Stores the versions of one partition.
     async fn receive_share(&self, partition: u16, share: Vec<PlacedVersion>) -> Result<Reception> {
         // The expiries come last, because their items may be in the same batch.
         let (expiries, writes): (Vec<_>, Vec<_>) = share.into_iter().partition(|(version, _)| version.is_expiry());
         let mut reception = Reception::Whole;
-        for group in writes.chunks(TURN_VERSIONS) {
-            let _turn = self.turn(group).await?;
+        for group in writes.chunks(PERMIT_VERSIONS) {
+            let _permit = self.permit(group).await?;
             self.store(partition, group).await?;
             for (version, _) in group {
-                let key = &version.key;
-                if version.is_revival() && present(self.backend, self.table.id, partition, key.clone()).await?.is_none()
-                {
+                if !version.is_revival() {
+                    continue;
+                }
+                // The partition has neither the item nor a tombstone, so it has ignored the revival.
+                if present(self.backend, self.table.id, partition, version.key.clone()).await?.is_none() {
                     reception = Reception::NeedsCopy;
                 }
             }
         }
-        for group in expiries.chunks(TURN_VERSIONS) {
+        for group in expiries.chunks(PERMIT_VERSIONS) {
             self.receive_expiries(partition, group).await?;
         }
         Ok(reception)
@@ -114,14 +121,16 @@ impl<S: TableSchema> Receiver<'_, S> {
 
     /// Expires the items whose time has come here too. The partition gets the other expiries, and keeps their items.
     async fn receive_expiries(&self, partition: u16, expiries: &[PlacedVersion]) -> Result<()> {
-        let mut turn = self.turn(expiries).await?;
+        let mut permit = self.permit(expiries).await?;
         let items = self.items(partition, expiries.iter().map(|(version, _)| version.key.clone()).collect()).await?;
-        assert_eq!(items.len(), expiries.len());
+        assert_eq!(items.len(), expiries.len(), "each key was read");
+
         let mut due = BTreeMap::new();
         let mut others = Vec::new();
         let mut wait_ms = 0;
         for ((version, _), item) in expiries.iter().zip(items) {
-            assert!(version.is_expiry());
+            assert!(version.is_expiry(), "the other versions are stored already");
+            // An expiry is due if it is meant for the present item, and that has expired here too or is about to.
             if let Some(item) = item.filter(|item| item.write_timestamp_us.max(1) == version.write_timestamp.us)
                 && let Some(left_ms) = self.lifetime_left_ms(&item.value)?.filter(|ms| *ms <= SKEW_MAX_MS)
             {
@@ -131,12 +140,15 @@ impl<S: TableSchema> Receiver<'_, S> {
                 others.push((version.clone(), Vec::new()));
             }
         }
+
         if wait_ms > 0 {
-            // The sender's clock is only a little ahead. A revival would show in its stream.
-            drop(turn);
+            // The sender's clock is only a little ahead, so this region waits for its own. Otherwise it would revive
+            // the item, which would show in the sender's stream. Clients may use the permit meanwhile.
+            drop(permit);
             self.backend.sleep(wait_ms).await;
-            turn = self.turn(expiries).await?;
+            permit = self.permit(expiries).await?;
         }
+
         if !due.is_empty() {
             let action = Action::WriteMany(due.into_iter().collect());
             match self.backend.request(Request { partition, table: self.table.id, consistent: true, action }).await {
@@ -147,7 +159,7 @@ impl<S: TableSchema> Receiver<'_, S> {
             }
         }
         self.store(partition, &others).await?;
-        drop(turn);
+        drop(permit);
         Ok(())
     }
 
@@ -155,25 +167,26 @@ impl<S: TableSchema> Receiver<'_, S> {
     fn lifetime_left_ms(&self, value: &Bytes) -> Result<Option<u64>> {
         let Some(attribute) = &self.table.definition.ttl_attribute else { return Ok(None) };
         let now_ms = self.backend.cluster_ms().ok_or(Error::NotReady)?;
-        let counts = |seconds: &u64| (now_ms / 1000).saturating_sub(*seconds) <= EXPIRY_AGE_MAX_SECONDS;
-        let seconds = S::seconds_in(value, attribute).filter(counts);
+        let is_plausible = |seconds: &u64| (now_ms / 1000).saturating_sub(*seconds) <= EXPIRY_AGE_MAX_SECONDS;
+        let seconds = S::seconds_in(value, attribute).filter(is_plausible);
         Ok(seconds.map(|seconds| seconds.saturating_mul(1000).saturating_sub(now_ms)))
     }
 
-    async fn turn(&self, group: &[PlacedVersion]) -> Result<Box<dyn Send>, Error> {
+    async fn permit(&self, group: &[PlacedVersion]) -> Result<Box<dyn Send>, Error> {
         let bytes = group.iter().map(|(version, _)| version.bytes()).sum();
         self.admission.turn(&self.table.name, group.len(), bytes).await
     }
 
     async fn items(&self, partition: u16, keys: Vec<Key>) -> Result<Vec<Option<Item>>> {
-        let get = |key| self.backend.request(reading(partition, self.table.id, Action::Get(key)));
+        let get = |key| self.backend.request(read_request(partition, self.table.id, Action::Get(key)));
         stream::iter(keys).map(get).buffered(READS_IN_FLIGHT).map(ResponseExt::item).boxed().try_collect().await
     }
 
+    /// Writes versions to their partition. The leader may take only some of them in one write.
     async fn store(&self, partition: u16, mut left: &[PlacedVersion]) -> Result<()> {
         while !left.is_empty() {
             let receive = RegionStep::Receive { generation: self.generation, versions: left.to_vec() };
-            let response = request_past_locks(self.backend, step(partition, self.table.id, receive)).await?;
+            let response = request_past_locks(self.backend, step_request(partition, self.table.id, receive)).await?;
             let Response::Received(taken @ 1..) = response else { return Err(DatabaseError::StrangeResponse) };
             left = left.get(taken as usize..).ok_or(DatabaseError::StrangeResponse)?;
         }

@@ -162,7 +162,7 @@ pub struct Departure {
 pub struct Progress {
     /// The hash of the generation. The times count only under it.
     pub generation: u64,
-    /// All partitions have promised this much.
+    /// The lowest closed timestamp of its partitions.
     #[serde(rename = "promised_us")]
     pub closed_us: u64,
     /// For each other region: it has the copy, and all writes up to this time.
@@ -173,12 +173,12 @@ pub struct Progress {
     pub heartbeats: u64,
     /// For the region that gets the report. `None` until the sender has reported.
     pub watermark: Option<Watermark>,
-    /// How much of its copy that region has. `None` until then, too.
+    /// How much of its copy that region has. `None` until the sender has reported.
     pub copied_percent: Option<u8>,
     /// Whether the sender's own table was not filled yet. Then its copy alone opens no table.
     #[serde(default)]
     pub is_partial: bool,
-    /// They count under all generations.
+    /// The stored low watermarks that the sender knows of. They count under all generations.
     #[serde(default)]
     #[serde(rename = "floors")]
     pub low_watermarks: StoredLowWatermarks,
@@ -205,14 +205,14 @@ pub struct Relay {
 }
 
 impl Site {
-    /// Whether the replicator with the report `asking` has to stand by, because another one works.
-    pub fn excludes(&self, asking: &Site, now_ms: u64) -> bool {
-        let is_other = self.process.zip(asking.process).is_some_and(|(working, asking)| working != asking);
-        is_other && now_ms.abs_diff(self.seen_ms) < TAKEOVER_MS && !self.is_outdone_by(asking, now_ms)
+    /// Whether the replicator with the report `candidate` has to stand by, because another one works.
+    pub fn excludes(&self, candidate: &Site, now_ms: u64) -> bool {
+        let is_other = self.process.zip(candidate.process).is_some_and(|(working, candidate)| working != candidate);
+        is_other && now_ms.abs_diff(self.seen_ms) < TAKEOVER_MS && !self.is_outdone_by(candidate, now_ms)
     }
 
     /// Whether another replicator reaches all regions that this one does, and one more. So two that each lack another
-    /// link do not take turns.
+    /// link do not keep taking over from each other.
     fn is_outdone_by(&self, other: &Site, now_ms: u64) -> bool {
         let other_reaches = |link: &&LinkReport| other.link(&link.region).is_some_and(|report| report.works(now_ms));
         let (dead, alive): (Vec<_>, Vec<_>) = self.links.iter().partition(|link| link.is_dead(now_ms));
@@ -242,12 +242,13 @@ impl LinkReport {
 
     /// What the link does for a table.
     pub fn flow(&self, table: &str) -> Option<&FlowReport> {
-        self.tables.binary_search_by(|flow| flow.table.as_str().cmp(table)).ok().map(|at| &self.tables[at])
+        let index = self.tables.binary_search_by(|flow| flow.table.as_str().cmp(table)).ok()?;
+        Some(&self.tables[index])
     }
 }
 
 impl Peer {
-    /// Remembers it if this region or the peer leaves a table.
+    /// Remembers the departures that a table's membership shows, of this region (`own`) and of the peer.
     pub fn note_departures(&mut self, membership: &Membership, own: &str) {
         let own_incarnation = membership.incarnation_of(own);
         let both = membership.members.iter().filter(|(region, _)| *region == own || **region == self.region);
@@ -261,11 +262,12 @@ impl Peer {
                 None => self.departures.push(departure),
             }
         }
+        // Forgets the oldest ones.
         self.departures.drain(..self.departures.len().saturating_sub(DEPARTURES_MAX));
     }
 
     /// Whether a membership is from before a departure, as one from old disks is. A departure does not count once a
-    /// person has added this region again: the peer may never hear that it was removed.
+    /// person has added this region again: the peer may never learn that it was removed.
     pub fn is_outdated(&self, membership: &Membership, own: &str) -> bool {
         let mut departures = self.departures.iter().filter(|departure| departure.id == membership.id);
         departures.any(|departure| {
@@ -275,18 +277,18 @@ impl Peer {
     }
 
     /// Up to when this peer has delivered a table's writes to a region, under a generation. 0 until it has copied.
-    pub fn delivered_us(&self, under: (u64, u64), to: &str) -> u64 {
-        self.progress(under).and_then(|progress| progress.delivered_us.get(to)).copied().unwrap_or(0)
+    pub fn delivered_us(&self, table_generation: (u64, u64), to: &str) -> u64 {
+        self.progress(table_generation).and_then(|progress| progress.delivered_us.get(to)).copied().unwrap_or(0)
     }
 
-    /// Its report for a table, if that is of this generation.
+    /// Its report for the table with this [`Membership::id`], if that is of the generation with this hash.
     pub fn progress(&self, (id, generation): (u64, u64)) -> Option<&Progress> {
         self.tables.get(&id).filter(|progress| progress.generation == generation)
     }
 
     /// Whether it has had the whole table under this generation.
-    pub fn is_filled(&self, under: (u64, u64)) -> bool {
-        self.progress(under).is_some_and(|progress| !progress.is_partial)
+    pub fn is_filled(&self, table_generation: (u64, u64)) -> bool {
+        self.progress(table_generation).is_some_and(|progress| !progress.is_partial)
     }
 }
 
@@ -294,21 +296,27 @@ impl Progress {
     /// Takes a report of the present generation. A replicator that has just started reports less than it has done.
     pub fn raise(&mut self, newer: &Progress, now_us: u64) {
         if self.generation != newer.generation {
+            // Only the low watermarks outlive a generation.
             let low_watermarks = std::mem::take(&mut self.low_watermarks);
             *self = Progress { generation: newer.generation, is_partial: true, low_watermarks, ..Progress::default() };
         }
         self.is_partial &= newer.is_partial;
         self.copied_percent = newer.copied_percent;
         self.closed_us = self.closed_us.max(newer.closed_us);
+
         let known_us = self.watermark.and_then(|known| known.believed_us(now_us));
         // With older disks, this region lacks writes that the sender counts as delivered.
         let has_gone_back = self.heartbeats < newer.heartbeats;
         self.watermark = newer.watermark.map(|sent| {
-            let us = known_us.max(sent.believed_us(now_us)).filter(|_| !has_gone_back);
+            let us = if has_gone_back { None } else { known_us.max(sent.believed_us(now_us)) };
             Watermark { us, ..sent }
         });
-        // So a count that has gone back stays low until the sender has seen it, even if replies are lost.
-        self.heartbeats += u64::from(self.heartbeats == newer.heartbeats);
+
+        // The count rises only when the sender has confirmed it. So one that has gone back stays low until the sender
+        // has seen it, even if replies are lost.
+        if self.heartbeats == newer.heartbeats {
+            self.heartbeats += 1;
+        }
         for (region, us) in &newer.delivered_us {
             let known = self.delivered_us.entry(region.clone()).or_default();
             *known = (*known).max(*us);

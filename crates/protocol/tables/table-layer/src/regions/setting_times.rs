@@ -53,6 +53,6 @@ impl SettingTimes {
         times_us.sort_unstable();
         self.base_us = self.base_us.max(times_us.into_iter().nth_back(NAMES_MAX).unwrap_or(0));
         self.changed_us.retain(|_, us| *us > self.base_us);
-        assert!(self.changed_us.len() <= NAMES_MAX);
+        assert!(self.changed_us.len() <= NAMES_MAX, "the base has passed the other times");
     }
 }

@@ -9,7 +9,7 @@ use super::{Event, Global, Stage};
 use crate::{
     Backend,
     definition::Definition,
-    streams::{Stream, View, about_now_ms},
+    streams::{View, about_now_ms},
 };
 
 /// Why a table has split.
@@ -87,13 +87,14 @@ impl Definition {
 
     /// Records that the table stands in for a global one with these regions, unless a person has decided its regions.
     pub fn note_restored(&mut self, regions: Vec<String>, now_ms: u64) {
-        match &mut self.billing.replica.split {
-            split if self.global.is_none() => {
-                *split = Some(Split { cause: SplitCause::Restored, since_ms: now_ms, regions, view: None });
-            }
+        let split = &mut self.billing.replica.split;
+        if self.global.is_none() {
+            *split = Some(Split { cause: SplitCause::Restored, since_ms: now_ms, regions, view: None });
+        } else if let Some(split) = split
+            && split.cause == SplitCause::Restored
+        {
             // The restore's writes must not count as newer than those of the other regions.
-            Some(split) if split.cause == SplitCause::Restored => split.since_ms = now_ms,
-            _ => {}
+            split.since_ms = now_ms;
         }
     }
 
@@ -124,18 +125,22 @@ impl Definition {
         global.is_filled = matches!(cause, SplitCause::Removed | SplitCause::Restored);
         self.billing.replica.is_dismissed = false;
         self.billing.replica.split = Some(Split { cause, since_ms: about_now_ms(backend), regions, view: None });
-        assert!(self.split().is_some());
+        assert!(self.split().is_some(), "a separate table counts as split");
     }
 
     /// Changes the table's regions. [`Definition::settle_regions`] has to follow.
     pub fn apply_event(&mut self, event: &Event, backend: &dyn Backend) {
         let Some(global) = &mut self.global else { return };
         let before = global.own();
-        // Low watermarks can't show that if all the members that it remembers have gone back with it, or were emptied.
+        // The low watermarks don't show old disks if all members that this region remembers have gone back with it, or
+        // were emptied. A member that it has forgotten does.
         let has_gone_back = matches!(event, Event::Hear(region, theirs) if global.has_forgotten_member(region, theirs));
         global.apply(event, backend.random());
+        // A client of this region sets the stage directly. So an event that does so comes from another region.
         self.billing.replica.is_dismissed |= before.stage <= Stage::Open && global.is_deleting();
-        if has_gone_back && global.is_filled || *event == Event::OldDisks(before.incarnation) && !global.is_alone() {
+
+        let has_old_disks = *event == Event::OldDisks(before.incarnation) && !global.is_alone();
+        if (has_gone_back && global.is_filled) || has_old_disks {
             self.split_off(SplitCause::OldDisks, backend);
         } else if has_gone_back && self.billing.replica.former.is_empty() {
             // Its copy so far may come from old disks. The other regions create it again.
@@ -145,7 +150,9 @@ impl Definition {
 
     fn delete(&mut self) {
         self.deleting = true;
-        self.streams.iter_mut().for_each(Stream::disable);
+        for stream in &mut self.streams {
+            stream.disable();
+        }
     }
 
     /// Ends what nothing holds up any more: this region's wait for copies, or its leaving.
@@ -158,12 +165,15 @@ impl Definition {
         // Regions that remove each other at the same time would delete all copies.
         let is_last = global.others().all(|(_, member)| member.stage == Stage::Deleting);
         if replica.is_dismissed && global.stage() == Stage::Deleting && is_last {
-            return self.split_off(SplitCause::Removed, backend);
+            self.split_off(SplitCause::Removed, backend);
+            return;
         }
+
         let is_removed = global.stage() == Stage::Left && global.drained.is_none();
         if !is_removed && !global.is_alone() {
             return;
         }
+        // The last other region has left, so no further copy will come.
         if global.stage() <= Stage::Open {
             global.membership.advance(&global.region, Stage::Open);
             if !global.is_filled && replica.split.is_none() {
@@ -173,12 +183,13 @@ impl Definition {
         }
 
         // A table that has never opened has no writes of its own. Another region can't give up a former copy.
-        let is_unwanted = global.is_deleting() && !self.deletion_protection || is_removed && !global.is_filled;
+        let is_unwanted = (global.is_deleting() && !self.deletion_protection) || (is_removed && !global.is_filled);
         if is_unwanted && replica.former.is_empty() {
             self.delete();
         } else if is_removed || global.is_deleting() || !global.is_filled {
             self.split_off(SplitCause::Removed, backend);
         } else {
+            // This region has detached itself, and keeps an ordinary table.
             global.separate(backend.random());
             replica.is_dismissed = false;
         }

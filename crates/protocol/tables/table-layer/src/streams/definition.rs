@@ -48,9 +48,13 @@ impl View {
     pub(super) fn has_old_image(self) -> bool {
         matches!(self, Self::OldImage | Self::NewAndOldImages)
     }
+
+    fn has_new_image(self) -> bool {
+        matches!(self, Self::NewImage | Self::NewAndOldImages)
+    }
 }
 
-/// The life of a stream.
+/// A stream's state, in the order in which it passes through them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Phase {
     /// Some partitions may not log for it yet.
@@ -128,6 +132,7 @@ impl Stream {
         open.find(|shard| shard.sources.contains(&partition.into())).expect("each partition has an open shard")
     }
 
+    /// The record for a change, with the images that the view asks for.
     pub(crate) fn record_of(&self, Change { key, old, new, time_us, is_expiry, .. }: &Change) -> Record {
         let event = match (old, new) {
             (None, _) => Event::Insert,
@@ -140,8 +145,8 @@ impl Stream {
             // In a cluster's first moments with logs, its leaders have no confirmed time.
             time_us: self.created_ms.saturating_mul(1000).max(*time_us),
             key: key.clone(),
-            old: old.clone().filter(|_| self.view.has_old_image()),
-            new: new.clone().filter(|_| matches!(self.view, View::NewImage | View::NewAndOldImages)),
+            old: if self.view.has_old_image() { old.clone() } else { None },
+            new: if self.view.has_new_image() { new.clone() } else { None },
         }
     }
 }

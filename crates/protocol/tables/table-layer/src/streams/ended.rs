@@ -63,18 +63,19 @@ pub(super) async fn add<S: TableSchema>(backend: &dyn Backend, table: &Table<S>,
     Ok(())
 }
 
-/// Condemns a stream's records in all partitions, and then forgets the stream.
+/// Has a stream's records purged in all partitions, and then forgets the stream.
 pub(crate) async fn remove(backend: &dyn Backend, ended: &Readable) -> Result<()> {
-    catalog::mark(backend, vec![ended.stream.table()]).await?;
+    catalog::write_drop_markers(backend, vec![ended.stream.table()]).await?;
     let key = key(&ended.table, ended.stream.created_ms);
     request(backend, Action::Write { key, mutation: Mutation::Delete(Condition::Always) }).await?;
     Ok(())
 }
 
-/// Some ended streams behind a [sort key](Readable::sort_key), of one table or of all. Empty at the end.
+/// Some ended streams after a [sort key](Readable::sort_key), of one table or of all. Empty at the end.
 pub async fn page(backend: &dyn Backend, table: Option<&str>, after: &[u8]) -> Result<Vec<Readable>> {
     let Key { partition_key, sort_key: first } = key(table.unwrap_or_default(), 0);
     let from = first.max([after, &[0]].concat().into());
+    // All keys of a table have a zero byte after its name.
     let until = table.map(|table| [table.as_bytes(), &[1]].concat().into());
     let query = Query { partition_key, index: None, from, until, backward: false, size: PAGE };
     let (items, _) = request(backend, Action::Query(query)).await.page()?;
@@ -89,17 +90,19 @@ pub async fn find<S: TableSchema>(
     (name, created_ms): (&str, u64),
     is_newest: bool,
 ) -> Result<Option<Readable>> {
-    let inside = |table: &Table<S>| {
+    let in_definition = |table: &Table<S>| {
         let stream = table.definition.streams.iter().find(|stream| stream.created_ms == created_ms)?;
         Some(Readable::of(table, stream.clone()))
     };
-    let cached = catalog.cached(name, backend.now_ms()).filter(|_| !is_newest).and_then(|table| inside(&table));
+    let cached = if is_newest { None } else { catalog.cached(name, backend.now_ms()) };
+    let cached = cached.and_then(|table| in_definition(&table));
     if cached.is_some() || !backend.are_tables_active().await? {
         return Ok(cached);
     }
-    if let Some(found) = catalog.read(backend, name).await?.and_then(|table| inside(&table)) {
+    if let Some(found) = catalog.read(backend, name).await?.and_then(|table| in_definition(&table)) {
         return Ok(Some(found));
     }
+    // The definition comes first, because a stream is stored as ended before it leaves the definition.
     let record = request(backend, Action::Get(key(name, created_ms))).await.item()?;
     Ok(record.as_ref().map(Readable::open).transpose()?)
 }

@@ -1,13 +1,13 @@
 //! The streams of tables. docs/internals/CHANGE-LOG.md has the rules.
 //!
-//! A stream is a consumer of its table's logs, so the [sender](crate::indexes) delivers the changes to its shards.
+//! A stream is a consumer of its table's logs, so the [sender](crate::delivery) delivers the changes to its shards.
 //!
 //! | module | subject |
 //! | --- | --- |
 //! | `definition` | what the catalog stores about a stream |
 //! | `phases` | begins a stream, and ends it without losing a change |
 //! | `shards` | reads a shard's records, and replaces shards by their children |
-//! | `watermark` | the place up to which a stream has all acknowledged writes |
+//! | `watermark` | the positions up to which a stream has all acknowledged writes |
 //! | `ended` | the streams that have ended, and can still be read |
 //!
 //! Two [tasks](crate::tasks) close shards, and delete old records and old streams.

@@ -11,17 +11,15 @@ use crate::{
     backend::CONCURRENCY,
     catalog::Catalog,
     definition::Table,
-    delivery::{
-        access::{LogAccess, Way},
-        shipping::drain,
-    },
+    delivery::{access::LogAccess, shipping::drain},
     error::Result,
 };
 
 /// More steps than this are needed only if other calls switch the table's stream all the time.
 const STEPS_MAX: usize = 32;
 
-type Newest<S> = Result<Option<Arc<Table<S>>>>;
+/// The table's definition after a step. `None` if the table is gone.
+type NewestTable<S> = Result<Option<Arc<Table<S>>>>;
 
 /// A new stream, whose first shard is stored. No definition has it yet.
 pub async fn prepare(backend: &dyn Backend, view: View) -> Result<Stream> {
@@ -29,9 +27,15 @@ pub async fn prepare(backend: &dyn Backend, view: View) -> Result<Stream> {
     let created_ms = about_now_ms(backend);
     let name = ShardName { created_ms, number: 0 };
     let first = shards::create(backend, id, name, 0..backend.partitions().get(), Vec::new()).await?;
-    let phase = Phase::Enabling;
-    let losses = backend.losses();
-    Ok(Stream { id: id.0, created_ms, view, phase, is_original: false, losses, shards: vec![first] })
+    Ok(Stream {
+        id: id.0,
+        created_ms,
+        view,
+        phase: Phase::Enabling,
+        is_original: false,
+        losses: backend.losses(),
+        shards: vec![first],
+    })
 }
 
 /// Works until the table has an enabled stream or none. Returns its definition, unless the table is gone.
@@ -39,7 +43,7 @@ pub fn settle<'a, S: TableSchema>(
     catalog: &'a Catalog<S>,
     backend: &'a dyn Backend,
     mut table: Arc<Table<S>>,
-) -> BoxFuture<'a, Newest<S>> {
+) -> BoxFuture<'a, NewestTable<S>> {
     Box::pin(async move {
         for _ in 0..STEPS_MAX {
             let losses = backend.losses();
@@ -61,6 +65,7 @@ pub fn settle<'a, S: TableSchema>(
     })
 }
 
+/// One step of one stream towards its next phase.
 struct PhaseStep<'a, S> {
     catalog: &'a Catalog<S>,
     backend: &'a dyn Backend,
@@ -70,30 +75,30 @@ struct PhaseStep<'a, S> {
 
 impl<S: TableSchema> PhaseStep<'_, S> {
     fn partitions(&self) -> Vec<u16> {
-        self.backend.partitions().iter().map(|each| each.0).collect()
+        self.backend.partitions().iter().map(|partition| partition.0).collect()
     }
 
-    async fn reach(&self, phase: Phase) -> Newest<S> {
+    /// Stores a later phase, unless another node has gone further.
+    async fn reach(&self, phase: Phase) -> NewestTable<S> {
         let raise = |streams: &mut Vec<Stream>| {
-            streams
-                .iter_mut()
-                .filter(|stream| stream.id == self.stream.id)
-                .for_each(|stream| stream.phase = stream.phase.max(phase));
+            for stream in streams.iter_mut().filter(|stream| stream.id == self.stream.id) {
+                stream.phase = stream.phase.max(phase);
+            }
         };
         self.catalog.change_streams(self.backend, self.table, &raise).await
     }
 
-    async fn subscribe(&self) -> Newest<S> {
-        let way = Way::Asking(self.backend);
-        let table = self.table;
-        let subscribe = |partition| LogAccess { way, partition, table: table.id }.subscribe(&table.definition);
+    /// Gives the stream a cursor in each log, and then enables it.
+    async fn subscribe(&self) -> NewestTable<S> {
+        let PhaseStep { backend, table, .. } = *self;
+        let subscribe = |partition| LogAccess::via_leader(backend, partition, table.id).subscribe(&table.definition);
         let all = stream::iter(self.partitions()).map(subscribe).buffer_unordered(CONCURRENCY).boxed();
         all.try_collect::<Vec<_>>().await?;
         self.reach(Phase::Enabled).await
     }
 
     /// Delivers each change that was acknowledged before the stream was switched off.
-    async fn drain(&self) -> Newest<S> {
+    async fn drain(&self) -> NewestTable<S> {
         let PhaseStep { catalog, backend, table, stream } = *self;
         let Err(error) = drain(backend, table, stream).await else {
             return self.reach(Phase::Closing).await;
@@ -103,7 +108,10 @@ impl<S: TableSchema> PhaseStep<'_, S> {
         if newest.as_ref().is_none_or(|other| other.version != table.version) {
             return Ok(newest);
         }
-        for shard in stream.open_shards().filter(|_| error == Error::ShardClosed.into()).collect::<Vec<_>>() {
+        if error != Error::ShardClosed.into() {
+            return Err(error);
+        }
+        for shard in Vec::from_iter(stream.open_shards()) {
             if shards::state(backend, stream, shard).await?.is_some_and(|state| state.is_closed) {
                 return shards::roll_over(catalog, backend, table, stream, &[shard]).await;
             }
@@ -111,13 +119,14 @@ impl<S: TableSchema> PhaseStep<'_, S> {
         Err(error)
     }
 
-    async fn close(&self) -> Newest<S> {
+    /// Closes the open shards, and moves the stream from the definition to the ended streams.
+    async fn close(&self) -> NewestTable<S> {
         let mut ended = Stream { phase: Phase::Ended, ..self.stream.clone() };
         for shard in &mut ended.shards {
             if shard.end.is_none() {
                 let state = shards::change(self.backend, self.stream.table(), shard, ShardAction::Close).await?;
-                shard.end =
-                    Some(ShardEnd { last: state.map_or(0, |state| state.last), at_ms: late_now_ms(self.backend) });
+                let last = state.map_or(0, |state| state.last);
+                shard.end = Some(ShardEnd { last, at_ms: late_now_ms(self.backend) });
             }
         }
         // In this order, so that a reader always finds the stream in one of the two places.
@@ -128,16 +137,19 @@ impl<S: TableSchema> PhaseStep<'_, S> {
 
     /// After a possible loss, a log may use a position twice, and a shard may lack what it had confirmed. The stream
     /// ends, so that its readers notice.
-    async fn replace(&self) -> Newest<S> {
+    async fn replace(&self) -> NewestTable<S> {
         if self.stream.phase == Phase::Draining {
             return self.reach(Phase::Closing).await;
         }
         let successor = prepare(self.backend, self.stream.view).await?;
         let replace = |streams: &mut Vec<Stream>| {
-            if let Some(old) =
-                streams.last_mut().filter(|stream| stream.id == self.stream.id && stream.phase <= Phase::Enabled)
+            // Another node may have replaced the stream, or a client may have switched it off.
+            if let Some(old) = streams.last_mut()
+                && old.id == self.stream.id
+                && old.phase <= Phase::Enabled
             {
                 old.phase = Phase::Closing;
+                // Clients tell a table's streams apart by their times.
                 let created_ms = successor.created_ms.max(old.created_ms + 1);
                 streams.push(Stream { created_ms, ..successor.clone() });
             }

@@ -1,4 +1,7 @@
-//! Reads the records of a shard, and replaces shards by their children.
+//! Reads the records of a shard, and replaces shards by their children (rules 1 and 2 of streams).
+//!
+//! A shard numbers its records by *position*. The records of one write share a *chunk*, which is one item under the
+//! position of its last record. [Tasks](crate::tasks) decide when a shard is closed or trimmed.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -50,8 +53,10 @@ pub(crate) async fn chunks(
     let Key { partition_key, sort_key: from } = chunk_key(shard.id, position);
     let query = Query { partition_key, index: None, from, until: None, backward: false, size };
     let (items, _) = request(backend, stream.table(), shard, Action::Query(query)).await.page()?;
-    let open = |(key, record): (Key, _)| Ok((u64::decode(key.sort_key).ok_or(Error::NewerFormat)?, decode(record)?));
-    let mut chunks: Vec<(u64, Chunk)> = items.into_iter().map(open).collect::<Result<_, Error>>()?;
+    let decode_chunk =
+        |(key, record): (Key, _)| Ok((u64::decode(key.sort_key).ok_or(Error::NewerFormat)?, decode(record)?));
+    let mut chunks: Vec<(u64, Chunk)> = items.into_iter().map(decode_chunk).collect::<Result<_, Error>>()?;
+    // The first chunk begins after the position, so the position is trimmed.
     if chunks.first().is_some_and(|(last, chunk)| last - position >= chunk.records.len() as u64) {
         chunks.clear();
     }
@@ -68,11 +73,11 @@ pub async fn records(
     size: PageSize,
 ) -> Result<Option<Vec<Record>>> {
     let mut records = Vec::new();
-    let mut room = size.bytes;
+    let mut bytes_left = size.bytes;
     let mut next = positions.start;
     let end = positions.end.min(positions.start + u64::from(size.items));
     while next < end {
-        let page = PageSize { items: (end - next) as u32, bytes: room };
+        let page = PageSize { items: (end - next) as u32, bytes: bytes_left };
         let chunks = chunks(backend, stream, shard, next, page).await?;
         if chunks.is_empty() {
             return Ok((!records.is_empty()).then_some(records));
@@ -83,11 +88,11 @@ pub async fn records(
                 if position != next {
                     continue;
                 }
-                if record.len() > room as usize && !records.is_empty() {
+                if record.len() > bytes_left as usize && !records.is_empty() {
                     return Ok(Some(records));
                 }
                 next += 1;
-                room = room.saturating_sub(record.len() as u32);
+                bytes_left = bytes_left.saturating_sub(record.len() as u32);
                 records.push(Record::decode(record).ok_or(Error::NewerFormat)?);
             }
         }
@@ -95,7 +100,7 @@ pub async fn records(
     Ok(Some(records))
 }
 
-/// The position behind which the shard's records from a time on begin.
+/// The position after which the shard's records from a time on begin.
 pub async fn position_before(
     backend: &dyn Backend,
     stream: &Stream,
@@ -103,21 +108,25 @@ pub async fn position_before(
     state: &ShardState,
     time_us: u64,
 ) -> Result<u64> {
-    // Both bounds lie between two chunks. The chunks up to `low` are older than the time, and those behind `high` not.
+    // A binary search over the chunks. Both bounds lie between two chunks. The chunks up to `low` are older than the
+    // time, and those after `high` are not.
     let mut low = state.trimmed;
     let mut high = state.last;
-    let mut found = Vec::new();
+    let mut first_newer_records = Vec::new();
     while low < high {
         let middle = low + 1 + (high - low) / 2;
         match chunks(backend, stream, shard, middle, PageSize { items: 1, bytes: 1 }).await?.pop() {
             Some((last, chunk)) if chunk.time_us >= time_us => {
                 high = last - chunk.records.len() as u64;
-                found = chunk.records;
+                first_newer_records = chunk.records;
             }
-            older => low = older.map_or(middle, |(last, _)| last),
+            Some((last, _)) => low = last,
+            // The chunk was trimmed meanwhile.
+            None => low = middle,
         }
     }
-    let older = found.into_iter().map_while(Record::decode).take_while(|record| record.time_us < time_us);
+    // A chunk has the time at which the shard took it, so its first records may still be older.
+    let older = first_newer_records.into_iter().map_while(Record::decode).take_while(|record| record.time_us < time_us);
     Ok(high + older.count() as u64)
 }
 
@@ -131,7 +140,8 @@ pub(super) async fn create(
 ) -> Result<Shard> {
     let partition = ((backend.random() >> 8) % u64::from(backend.partitions().get())) as u16;
     let shard = Shard { id: backend.random(), name, parent: None, partition, sources, end: None };
-    change(backend, stream, &shard, ShardAction::Create(positions)).await.map(|_| shard)
+    change(backend, stream, &shard, ShardAction::Create(positions)).await?;
+    Ok(shard)
 }
 
 /// Closes an open shard, and gives it one child or two. Or it closes all shards of an idle stream, and joins them.
@@ -142,19 +152,19 @@ pub(crate) async fn roll_over<S: TableSchema>(
     stream: &Stream,
     parents: &[&Shard],
 ) -> Result<Option<Arc<Table<S>>>> {
+    // The parents are closed before a child exists. Otherwise both could take an entry.
     let mut positions = BTreeMap::new();
     let mut states = Vec::new();
     for parent in parents {
         // Only a loss of disks takes an open shard away, and then the whole stream is replaced.
         let state = change(backend, stream.table(), parent, ShardAction::Close).await?.ok_or(Error::ShardClosed)?;
         for (partition, position) in &state.sources {
-            positions
-                .entry(*partition)
-                .and_modify(|known: &mut u64| *known = *position.max(known))
-                .or_insert(*position);
+            let highest: &mut u64 = positions.entry(*partition).or_default();
+            *highest = (*highest).max(*position);
         }
         states.push(state);
     }
+
     let now_ms = late_now_ms(backend);
     let ranges = match (parents, &states[..]) {
         ([parent], [state]) => ranges_of_children(backend, stream, parent, state.bytes, now_ms),
@@ -168,22 +178,34 @@ pub(crate) async fn roll_over<S: TableSchema>(
         let child = create(backend, stream.table(), parents[0].name, sources, positions.clone()).await?;
         children.push(Shard { parent: Some(parents[0].name), ..child });
     }
+
     let ends = Vec::from_iter(parents.iter().zip(&states).map(|(parent, state)| (parent.id, state.last)));
     let edit = |streams: &mut Vec<Stream>| {
-        let own = streams.iter_mut().filter(|other| other.id == stream.id && other.phase < Phase::Closing);
-        own.for_each(|stream| publish(stream, &ends, &children, now_ms));
+        for stored in streams {
+            if stored.id == stream.id && stored.phase < Phase::Closing {
+                publish(stored, &ends, &children, now_ms);
+            }
+        }
     };
     let Some(newest) = catalog.change_streams(backend, table, &edit).await? else { return Ok(None) };
-    for child in &children {
-        if !newest.definition.streams.iter().flat_map(|stream| &stream.shards).any(|shard| shard.id == child.id) {
-            // It will never be listed. A failure leaves only its state, until the stream goes.
+    remove_unlisted(backend, stream, &children, &newest).await;
+    Ok(Some(newest))
+}
+
+/// Removes the children that the catalog has not taken. They will never be listed.
+async fn remove_unlisted<S>(backend: &dyn Backend, stream: &Stream, children: &[Shard], newest: &Table<S>) {
+    for child in children {
+        let is_listed =
+            newest.definition.streams.iter().flat_map(|stream| &stream.shards).any(|shard| shard.id == child.id);
+        if !is_listed {
+            // A failure leaves only the child's state, until the stream goes.
             change(backend, stream.table(), child, ShardAction::Close).await.ok();
             change(backend, stream.table(), child, ShardAction::Remove).await.ok();
         }
     }
-    Ok(Some(newest))
 }
 
+/// The source partitions of a shard's children: two halves if the shard has grown fast, and otherwise all for one.
 fn ranges_of_children(
     backend: &dyn Backend,
     stream: &Stream,
@@ -198,19 +220,25 @@ fn ranges_of_children(
     [start..middle, middle..end].into_iter().filter(|range| !range.is_empty()).collect()
 }
 
-/// Lists the ends and the children at once, unless another node has given one of the parents its children.
+/// Lists the ends and the children at once, unless another node has given one of the parents its children. `ends` has
+/// each parent's id and last position.
 fn publish(stream: &mut Stream, ends: &[(u64, u64)], children: &[Shard], at_ms: u64) {
     let open = Vec::from_iter(stream.open_shards().map(|shard| shard.id));
     if !ends.iter().all(|(id, _)| open.contains(id)) || open.len() + children.len() > OPEN_MAX + ends.len() {
         return;
     }
+
+    let sources = |stream: &Stream| stream.open_shards().map(|shard| shard.sources.len()).sum::<usize>();
+    let sources_before = sources(stream);
     for shard in &mut stream.shards {
-        shard.end =
-            shard.end.or(ends.iter().find(|(id, _)| *id == shard.id).map(|&(_, last)| ShardEnd { last, at_ms }));
+        if let Some(&(_, last)) = ends.iter().find(|(id, _)| *id == shard.id) {
+            shard.end.get_or_insert(ShardEnd { last, at_ms });
+        }
     }
     for child in children {
         let newest = stream.shards.last().expect("the parent is listed").name;
         let name = ShardName { created_ms: at_ms.max(newest.created_ms + 1), number: newest.number + 1 };
         stream.shards.push(Shard { name, ..child.clone() });
     }
+    assert_eq!(sources(stream), sources_before, "the children take exactly the partitions of their parents");
 }

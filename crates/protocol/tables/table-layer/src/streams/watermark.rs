@@ -1,4 +1,4 @@
-//! Finds the place up to which a stream has all acknowledged writes. It needs a response of each partition.
+//! Finds the positions up to which a stream has all acknowledged writes. It needs a response of each partition.
 
 use dynamo_item::Error;
 
@@ -21,6 +21,7 @@ pub async fn watermark<S: TableSchema>(
         Err(DatabaseError::Request(Error::ShardClosed)) => return Err(DatabaseError::Contended),
         drained => drained?,
     }
+
     // Other nodes may have delivered to children that the first definition lacks.
     let Some(table) = catalog.read(backend, table_name).await? else { return Ok(None) };
     let Some(stream) = enabled(&table, stream_id) else { return Ok(None) };
@@ -29,6 +30,7 @@ pub async fn watermark<S: TableSchema>(
         let state = shards::state(backend, stream, shard).await?.ok_or(DatabaseError::Contended)?;
         ends.push((shard.name, state.last));
     }
+
     // After a possible loss the stream may lack records, and is about to be replaced.
     if stream.is_settled(backend.losses()) { Ok(Some(ends)) } else { Err(DatabaseError::Contended) }
 }

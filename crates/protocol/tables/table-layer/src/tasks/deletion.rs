@@ -1,7 +1,7 @@
 //! The three tasks that follow the deletion of a table: they mark it in all partitions, delete its items, and a day
 //! later remove the markers.
 //!
-//! Only a marker condemns items. A table that is merely missing from the catalog keeps them.
+//! Only a marker lets a purge delete items. A table that is merely missing from the catalog keeps them.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use crate::{
     backend::ResponseExt,
     catalog::{MARKER_MS, marker_key},
     definition::Table,
-    delivery::access::{LogAccess, Way},
     error::Result,
 };
 
@@ -23,20 +22,23 @@ use crate::{
 const STEP_ITEMS: u64 = 256;
 /// What a purged item counts for in the rate of background work. A deletion in key order is cheap.
 const PURGED_BYTES: usize = 128;
-/// How often the purge of a log looks whether the archiver is done with it.
-const ARCHIVER_MS: u64 = 5000;
+/// How often the purge of a log checks whether the archiver is done with it.
+const ARCHIVER_POLL_MS: u64 = 5000;
 
-/// The leader of the catalog's partition runs it for a table whose entry says `deleting`.
+/// Finishes an interrupted deletion. The leader of the catalog's partition runs it for a table whose entry says
+/// `deleting`.
 pub(super) struct Deletion<S>(pub Arc<Table<S>>);
 
 impl<S: TableSchema> Task<S> for Deletion<S> {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
         Box::pin(async {
-            context.catalog.finish_deletion(context.backend, self.0.clone()).await.map(|()| Step::default())
+            context.catalog.finish_deletion(context.backend, self.0.clone()).await?;
+            Ok(Step::default())
         })
     }
 }
 
+/// Deletes the items of a table that has a drop marker, or those of one of its companion tables.
 #[derive(Default)]
 pub(super) struct Purge {
     /// An estimate of the items that are left. `None` before the first step.
@@ -48,6 +50,47 @@ pub(super) struct Purge {
 impl Purge {
     pub fn of_companion(table: TableId, companion: TableId) -> Purge {
         Purge { left: None, log_of: (table.is_dynamodb() && companion.is_log()).then_some(table) }
+    }
+
+    async fn delete_some<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
+        if let Some(table) = self.log_of {
+            if is_log_needed(context, table).await? {
+                return Ok(Step::rest(ARCHIVER_POLL_MS));
+            }
+            self.log_of = None;
+        }
+        if self.left.is_none() && context.items > STEP_ITEMS {
+            skip_deleted_items(context).await?;
+        }
+
+        let items = self.left.unwrap_or(context.items).max(1);
+        let Response::Purged { left: has_more } = context.request(context.table, Action::Purge).await? else {
+            return Err(DatabaseError::StrangeResponse);
+        };
+        let deleted = if has_more { STEP_ITEMS } else { items.min(STEP_ITEMS) };
+        let left = items.saturating_sub(deleted);
+        self.left = Some(left);
+        let next = if has_more { Next::Work(Progress { left, backlog: 0 }) } else { Next::End };
+        Ok(Step { bytes: deleted as usize * PURGED_BYTES, next, ..Step::default() })
+    }
+}
+
+/// Whether the archiver has still to read a deleted table's log, and may do so.
+async fn is_log_needed<S: TableSchema>(context: &StepContext<'_, S>, table: TableId) -> Result<bool> {
+    let state = context.log(table).state().await?;
+    if state.windows().next().is_none() {
+        return Ok(false);
+    }
+    Ok(marker_age_ms(context, table).await?.is_some_and(|age_ms| age_ms < WAIT_MAX_MS))
+}
+
+/// An earlier leader may have deleted millions of items, and the engine keeps a marker for each. A read passes these
+/// without holding up the writes, and notes them as a gap. Only then does it find that the table is deleted.
+async fn skip_deleted_items<S: TableSchema>(context: &StepContext<'_, S>) -> Result<()> {
+    let first = Action::Scan { after: None, size: PageSize { items: 1, bytes: 1 } };
+    match context.request(context.table, first).await {
+        Ok(_) | Err(dynamo_item::Error::Dropped | dynamo_item::Error::Damaged) => Ok(()),
+        Err(error) => Err(error.into()),
     }
 }
 
@@ -62,39 +105,11 @@ async fn marker_age_ms<S: TableSchema>(context: &StepContext<'_, S>, table: Tabl
 
 impl<S: TableSchema> Task<S> for Purge {
     fn step<'a>(&'a mut self, context: &'a StepContext<'a, S>) -> BoxFuture<'a, Result<Step>> {
-        Box::pin(async {
-            if let Some(table) = self.log_of {
-                let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
-                let state = LogAccess { way, partition: context.leadership.partition, table }.state().await?;
-                if state.windows().next().is_some()
-                    && marker_age_ms(context, table).await?.is_some_and(|ms| ms < WAIT_MAX_MS)
-                {
-                    return Ok(Step { next: Next::Rest(ARCHIVER_MS), ..Step::default() });
-                }
-                self.log_of = None;
-            }
-            if self.left.is_none() && context.items > STEP_ITEMS {
-                // An earlier leader may have deleted millions. A read passes their markers without holding up the
-                // writes, and notes them as a gap. Only then it finds that the table is deleted.
-                let first = Action::Scan { after: None, size: PageSize { items: 1, bytes: 1 } };
-                match context.request(context.table, first).await {
-                    Ok(_) | Err(dynamo_item::Error::Dropped | dynamo_item::Error::Damaged) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            let items = self.left.unwrap_or(context.items).max(1);
-            let Response::Purged { left } = context.request(context.table, Action::Purge).await? else {
-                return Err(DatabaseError::StrangeResponse);
-            };
-            let deleted = if left { STEP_ITEMS } else { items.min(STEP_ITEMS) };
-            let progress = Progress { left: *self.left.insert(items.saturating_sub(deleted)), backlog: 0 };
-            let bytes = deleted as usize * PURGED_BYTES;
-            Ok(Step { bytes, next: if left { Next::Work(progress) } else { Next::End }, ..Step::default() })
-        })
+        Box::pin(self.delete_some(context))
     }
 }
 
-/// It runs only where the table has no more items.
+/// Removes a drop marker when it is old enough. It runs only where the table has no more items.
 pub(super) struct Marker;
 
 impl<S: TableSchema> Task<S> for Marker {
@@ -103,9 +118,9 @@ impl<S: TableSchema> Task<S> for Marker {
             let marker = context.table.drop_marker();
             let step = Step { bytes: DELETION_BYTES, ..Step::default() };
             let Some(age_ms) = marker_age_ms(context, context.table).await? else { return Ok(step) };
-            let young_ms = MARKER_MS.saturating_sub(age_ms);
-            if young_ms > 0 {
-                return Ok(Step { next: Next::Rest(young_ms), ..step });
+            let left_ms = MARKER_MS.saturating_sub(age_ms);
+            if left_ms > 0 {
+                return Ok(Step { next: Next::Rest(left_ms), ..step });
             }
             context.request(marker, Action::Purge).await?;
             Ok(step)

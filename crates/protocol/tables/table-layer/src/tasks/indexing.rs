@@ -16,7 +16,7 @@ use crate::{
     DatabaseError, TableSchema,
     backend::{CONCURRENCY, ResponseExt},
     definition::{Definition, Table},
-    delivery::access::{LogAccess, Way},
+    delivery::access::LogAccess,
     error::Result,
 };
 
@@ -25,22 +25,29 @@ const PAGE: PageSize = PageSize { items: 512, bytes: 512 << 10 };
 const ITEM_BYTES_MIN: usize = 1024;
 /// The copy pauses while the table's logs are this far behind, because clients' writes wait behind its entries.
 const LAG_MAX_MS: u64 = 500;
-/// How soon a task looks again whether others have got on.
+/// How soon a task checks again whether others have made progress.
 const WAIT_MS: u64 = 200;
 /// The rest of a task that is done. A survey ends it when the index is filled in all partitions.
 const DONE_MS: u64 = 60_000;
 
+/// Appends a copy entry for each item of a partition, for one new index after the other.
 pub(super) struct Fill<S> {
     table: Arc<Table<S>>,
     /// The items that are copied for the present index. Those of earlier leaders are estimated.
     copied: u64,
-    /// Behind which record of the log it has still to look for orphans. `None` when that is done.
-    unswept: Option<Option<Key>>,
+    sweep: Sweep,
+}
+
+/// How far the search for orphans in the log is.
+enum Sweep {
+    /// It goes on after this record, or at the log's start.
+    After(Option<Key>),
+    Done,
 }
 
 impl<S: TableSchema> Fill<S> {
     pub fn new(table: Arc<Table<S>>) -> Self {
-        Fill { table, copied: 0, unswept: Some(None) }
+        Fill { table, copied: 0, sweep: Sweep::After(None) }
     }
 
     /// A log that a loss has torn may have entries outside its bounds. No trimming finds these orphans, and they would
@@ -49,42 +56,50 @@ impl<S: TableSchema> Fill<S> {
         let (records, end) = context.request(context.table.log(), Action::Scan { after, size: PAGE }).await.page()?;
         let state = log.state().await?;
         let bounds = state.cursors.trimmed + 1..=state.head.last;
-        let orphans =
-            records.iter().filter(|(key, _)| u64::decode(key.sort_key.clone()).is_some_and(|at| !bounds.contains(&at)));
+        let is_orphan =
+            |key: &Key| u64::decode(key.sort_key.clone()).is_some_and(|position| !bounds.contains(&position));
+        let orphans = records.iter().filter(|(key, _)| is_orphan(key));
         let delete = |(key, entry): &(Key, Item)| (key.clone(), Mutation::Delete(Condition::Version(entry.version)));
         let deletions: Vec<_> = orphans.map(delete).collect();
         if !deletions.is_empty() {
             context.request(context.table.log(), Action::WriteMany(deletions)).await?;
         }
-        self.unswept = (!end).then(|| records.last().map(|(key, _)| key.clone()));
+        self.sweep = if end { Sweep::Done } else { Sweep::After(records.last().map(|(key, _)| key.clone())) };
         let bytes = records.iter().map(|(_, record)| record.value.len()).sum();
         Ok(Step { bytes, next: Next::Work(Progress { left: context.items, backlog: 0 }), ..Step::default() })
     }
 
     async fn copy_page(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
-        let way = Way::Leading(context.backend, context.leadership.chosen.ballot);
         let definition = &self.table.definition;
-        let log = LogAccess { way, partition: context.leadership.partition, table: context.table };
+        let log = context.log(context.table);
+        // The cursor comes before the scan, so that the log has each write that the scan misses.
         let state = log.subscribe(definition).await?;
-        if let Some(after) = self.unswept.clone().filter(|_| context.backend.losses() > 0) {
+        if let Sweep::After(after) = &self.sweep
+            && context.backend.losses() > 0
+        {
+            let after = after.clone();
             return self.sweep(context, log, after).await;
         }
-        let unfinished = |consumer| match &state.cursor(consumer)?.copying {
+
+        let copy_position = |consumer| match &state.cursor(consumer)?.copying {
             Copying::After(after) => Some((consumer, after.clone())),
             Copying::Ended(_) => None,
         };
-        let mut unfinished = definition.filling().filter_map(unfinished);
-        let (Some((consumer, after)), others) = (unfinished.next(), unfinished.count() as u64) else {
-            return Ok(Step { next: Next::Rest(DONE_MS), ..Step::default() });
-        };
-        if let Some(after) = after.as_ref().filter(|_| self.copied == 0) {
+        let mut unfinished = definition.filling().filter_map(copy_position);
+        let Some((consumer, after)) = unfinished.next() else { return Ok(Step::rest(DONE_MS)) };
+        let items_of_later_indexes = unfinished.count() as u64 * context.items;
+        if let Some(after) = &after
+            && self.copied == 0
+        {
+            // An earlier leader has begun this copy.
             self.copied = items_before(after, context.items);
         }
-        let left =
-            |copied| Progress { left: context.items.saturating_sub(copied) + others * context.items, backlog: 0 };
+        let progress =
+            |copied| Progress { left: context.items.saturating_sub(copied) + items_of_later_indexes, backlog: 0 };
         if context.delivery.lag_ms(context.table, context.backend.now_ms()) > LAG_MAX_MS {
-            return Ok(Step { next: Next::Wait(left(self.copied), WAIT_MS), ..Step::default() });
+            return Ok(Step { next: Next::Wait(progress(self.copied), WAIT_MS), ..Step::default() });
         }
+
         // A page takes a write to each partition of the index, so an item of a large one costs much less.
         let size = context.page_size(PAGE);
         let (items, end) = context.request(context.table, Action::Scan { after: after.clone(), size }).await.page()?;
@@ -93,7 +108,7 @@ impl<S: TableSchema> Fill<S> {
         let copied = self.copied + keys.len() as u64;
         log.change(LogAction::Copy { consumer, after, keys, end }).await?;
         self.copied = if end { 0 } else { copied };
-        Ok(Step { bytes, next: Next::Work(left(copied)), ..Step::default() })
+        Ok(Step { bytes, next: Next::Work(progress(copied)), ..Step::default() })
     }
 }
 
@@ -103,7 +118,8 @@ impl<S: TableSchema> Task<S> for Fill<S> {
     }
 }
 
-/// The leader of the catalog's partition runs it for a table that [needs it](Upkeep::is_needed).
+/// Changes a table's definition when its indexes are filled, deleted, or have to be built again. The leader of the
+/// catalog's partition runs it for a table that [needs it](Upkeep::is_needed).
 pub(super) struct Upkeep<S> {
     table: Arc<Table<S>>,
     /// The partitions below this one have filled the indexes.
@@ -124,22 +140,19 @@ impl<S: TableSchema> Upkeep<S> {
     async fn advance(&mut self, context: &StepContext<'_, S>) -> Result<Next> {
         let table = self.table.clone();
         let backend = context.backend;
-        let losses = context.backend.losses();
-        let change = async |edit: &(dyn Fn(&mut Definition) + Sync)| {
-            let edit = |definition: &mut Definition| {
-                edit(definition);
-                Ok::<_, DatabaseError>(())
-            };
-            context.catalog.change(backend, &table.name, &edit).await.map(|_| Next::End)
-        };
+        let losses = backend.losses();
         if table.definition.global_indexes.iter().any(|index| index.losses < losses) {
-            return change(&|definition| rebuild(definition, losses, || backend.random())).await;
+            self.change(context, &|definition| rebuild(definition, losses, || backend.random())).await?;
+            return Ok(Next::End);
         }
         if !table.definition.retired.is_empty() {
-            return context.catalog.finish_retirement(backend, &table).await.map(|()| Next::End);
+            context.catalog.finish_retirement(backend, &table).await?;
+            return Ok(Next::End);
         }
-        let (filling, partitions): (Vec<_>, _) = (table.definition.filling().collect(), backend.partitions().get());
-        let read = |its| LogAccess { way: Way::Asking(backend), partition: its as u16, table: table.id }.state();
+
+        let filling: Vec<_> = table.definition.filling().collect();
+        let partitions = backend.partitions().get();
+        let read = |partition| LogAccess::via_leader(backend, partition as u16, table.id).state();
         let mut states = stream::iter(self.filled..partitions).map(read).buffered(CONCURRENCY).boxed();
         while let Some(state) = states.next().await.transpose()? {
             if !filling.iter().all(|index| state.cursor(*index).is_some_and(Cursor::is_filled)) {
@@ -147,7 +160,17 @@ impl<S: TableSchema> Upkeep<S> {
             }
             self.filled += 1;
         }
-        change(&|definition| serve(definition, &filling)).await
+        self.change(context, &|definition| serve(definition, &filling)).await?;
+        Ok(Next::End)
+    }
+
+    async fn change(&self, context: &StepContext<'_, S>, edit: &(dyn Fn(&mut Definition) + Sync)) -> Result<()> {
+        let edit = |definition: &mut Definition| {
+            edit(definition);
+            Ok::<_, DatabaseError>(())
+        };
+        context.catalog.change(context.backend, &self.table.name, &edit).await?;
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The work that no client waits for. A *task* is one job of a leader for one table in one partition.
 //!
 //! Each node has one [`Tasks`]. Every few seconds it makes a *survey*: it reads the catalog, which renews the node's
-//! cache, and begins and ends tasks. In between, the tasks that are due take turns, one bounded step each. So a large
+//! cache, and begins and ends tasks. In between, the tasks that are due alternate, one bounded step each. So a large
 //! table does not delay a small one, and all tasks share one rate.
 //!
 //! A task knows its partition, its ballot and the last chosen write. Its requests fail as soon as the ballot has ended.
@@ -52,26 +52,42 @@ const LARGE_PURGE_ITEMS: u64 = 512;
 /// The background tasks of one node. One caller repeats [`Tasks::step`], and any may ask for [`Tasks::reports`].
 pub struct Tasks<S>(Mutex<Schedule<S>>);
 
+/// The node's tasks, and the order of their steps.
 struct Schedule<S> {
     survey_at_ms: u64,
+    /// The tables of the last successful read of the catalog.
     tables: BTreeMap<TableId, Arc<Table<S>>>,
+    /// See [`StepContext::knows_catalog`].
     knows_catalog: bool,
     census: Census,
     /// See [`StepContext::units_on_node`].
     units: BTreeMap<TableId, u64>,
-    slots: BTreeMap<TaskId, Slot<S>>,
-    /// When which task has its next turn. The number keeps those of one millisecond in their order.
-    due: BTreeSet<(u64, u64, TaskId)>,
-    turns: u64,
+    tasks: BTreeMap<TaskId, ScheduledTask<S>>,
+    /// The next step of each task.
+    due: BTreeSet<DueStep>,
+    /// How many steps were ever queued.
+    queued_count: u64,
     /// When the next bulk task may work if a node is strained.
-    bulk_ms: u64,
+    next_bulk_ms: u64,
 }
 
-struct Slot<S> {
+/// A task's next step. Steps sort by their time, and then by the order in which they were queued.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DueStep {
+    at_ms: u64,
+    sequence: u64,
+    id: TaskId,
+}
+
+/// A task, with what the reports say about it.
+struct ScheduledTask<S> {
     /// `None` during its step.
     task: Option<Box<dyn Task<S>>>,
+    /// Its table's name.
     name: Arc<str>,
+    /// See [`Wanted::setting`].
     setting: Option<String>,
+    /// See [`StepContext::items`].
     items: u64,
     /// `None` while the task rests.
     progress: Option<Progress>,
@@ -82,7 +98,11 @@ struct Slot<S> {
 }
 
 /// A task that is about to make a step.
-type Begun<'a, S> = (TaskId, Box<dyn Task<S>>, StepContext<'a, S>);
+struct BegunStep<'a, S> {
+    id: TaskId,
+    task: Box<dyn Task<S>>,
+    context: StepContext<'a, S>,
+}
 
 /// What [`Tasks::step`] has done.
 #[derive(Debug, Default)]
@@ -138,17 +158,16 @@ impl TaskReport {
 
 impl<S> Default for Tasks<S> {
     fn default() -> Self {
-        let (survey_at_ms, tables, knows_catalog, census, units, slots, due, turns) = Default::default();
         Tasks(Mutex::new(Schedule {
-            survey_at_ms,
-            tables,
-            knows_catalog,
-            census,
-            units,
-            slots,
-            due,
-            turns,
-            bulk_ms: 0,
+            survey_at_ms: 0,
+            tables: BTreeMap::new(),
+            knows_catalog: false,
+            census: Census::new(),
+            units: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            due: BTreeSet::new(),
+            queued_count: 0,
+            next_bulk_ms: 0,
         }))
     }
 }
@@ -167,16 +186,18 @@ impl<S: TableSchema> Tasks<S> {
             if surveyed {
                 self.survey(catalog, delivery, backend).await;
             } else {
-                let next = self.0.lock().next_turn(catalog, delivery, backend);
-                if let Some((id, mut task, context)) = next {
+                let next = self.0.lock().begin_step(catalog, delivery, backend);
+                if let Some(BegunStep { id, mut task, context }) = next {
                     let result = task.step(&context).await;
-                    worked = self.0.lock().end_turn(id, task, result, backend.now_ms());
+                    worked = self.0.lock().end_step(id, task, result, backend.now_ms());
                 }
             }
+
+            // The pause lasts until something is due, and until the highest rate has covered this step.
             let schedule = self.0.lock();
-            let next_ms = schedule.due.first().map_or(u64::MAX, |(at_ms, ..)| *at_ms).min(schedule.survey_at_ms);
-            let paid_ms = (worked.bytes / (BYTES_PER_MS_MAX * backend.processors().max(2))) as u64;
-            Worked { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(paid_ms), ..worked }
+            let next_ms = schedule.due.first().map_or(u64::MAX, |step| step.at_ms).min(schedule.survey_at_ms);
+            let rate_limit_ms = (worked.bytes / (BYTES_PER_MS_MAX * backend.processors().max(2))) as u64;
+            Worked { pause_ms: next_ms.saturating_sub(backend.now_ms()).max(rate_limit_ms), ..worked }
         })
     }
 
@@ -205,15 +226,15 @@ impl<S: TableSchema> Tasks<S> {
     /// The tasks by kind and table.
     pub fn reports(&self) -> Vec<TaskReport> {
         let mut reports = BTreeMap::new();
-        for (id, slot) in &self.0.lock().slots {
-            let is_nameless =
+        for (id, scheduled) in &self.0.lock().tasks {
+            let has_no_table =
                 matches!(id.kind, TaskKind::Marker | TaskKind::Forget | TaskKind::EndedStreams | TaskKind::Archive);
             let kind = id.kind;
-            let table = if is_nameless { Arc::default() } else { slot.name.clone() };
+            let table = if has_no_table { Arc::default() } else { scheduled.name.clone() };
             let report = reports.entry((kind, table.clone())).or_insert_with(|| TaskReport::new(kind, table));
-            report.add(slot.progress, slot.problem.as_ref());
-            report.lag_ms = report.lag_ms.max(slot.lag_ms);
-            report.lead_ms = report.lead_ms.max(slot.lead_ms);
+            report.add(scheduled.progress, scheduled.problem.as_ref());
+            report.lag_ms = report.lag_ms.max(scheduled.lag_ms);
+            report.lead_ms = report.lead_ms.max(scheduled.lead_ms);
         }
         reports.into_values().collect()
     }
@@ -228,99 +249,134 @@ fn names_of<S>(table: &Table<S>) -> impl Iterator<Item = (TableId, Arc<str>)> {
 impl<S: TableSchema> Schedule<S> {
     /// Ends the tasks that are not wanted, and begins the missing ones.
     fn adopt(&mut self, wanted: Vec<Wanted<S>>, mut names: BTreeMap<TableId, Arc<str>>, now_ms: u64) {
-        let mut before = std::mem::take(&mut self.slots);
-        before.iter().for_each(|(id, slot)| _ = names.entry(id.table).or_insert_with(|| slot.name.clone()));
+        let mut previous = std::mem::take(&mut self.tasks);
+        // The tasks of a deleted table keep its name.
+        for (id, scheduled) in &previous {
+            names.entry(id.table).or_insert_with(|| scheduled.name.clone());
+        }
+
         let mut begun = BTreeSet::new();
         self.units.clear();
         for Wanted { id, count, setting, task } in wanted {
-            let same = before.remove(&id).filter(|slot| slot.setting == setting && slot.task.is_some());
-            let slot = same.unwrap_or_else(|| {
-                begun.insert(id);
-                let name = names.entry(id.table).or_insert_with(|| format!("({:016x})", id.table.0).into()).clone();
-                let progress = Some(Progress { left: count.items, backlog: 0 });
-                Slot { task: Some(task), name, setting, items: 0, progress, problem: None, lag_ms: 0, lead_ms: 0 }
-            });
-            *self.units.entry(id.table).or_default() += slot.task.as_ref().map_or(0, |task| task.units_kept());
-            self.slots.insert(id, Slot { items: count.items, ..slot });
+            let mut scheduled = match previous.remove(&id) {
+                Some(scheduled) if scheduled.setting == setting && scheduled.task.is_some() => scheduled,
+                _ => {
+                    begun.insert(id);
+                    let name = names.entry(id.table).or_insert_with(|| format!("({:016x})", id.table.0).into()).clone();
+                    let progress = Some(Progress { left: count.items, backlog: 0 });
+                    ScheduledTask {
+                        task: Some(task),
+                        name,
+                        setting,
+                        items: 0,
+                        progress,
+                        problem: None,
+                        lag_ms: 0,
+                        lead_ms: 0,
+                    }
+                }
+            };
+            scheduled.items = count.items;
+            *self.units.entry(id.table).or_default() += scheduled.task.as_ref().map_or(0, |task| task.units_kept());
+            self.tasks.insert(id, scheduled);
         }
-        self.due.retain(|(.., id)| self.slots.contains_key(id) && !begun.contains(id));
-        begun.into_iter().for_each(|id| self.queue(id, now_ms));
-        assert_eq!(self.due.len(), self.slots.len(), "each task has one next turn");
+
+        self.due.retain(|step| self.tasks.contains_key(&step.id) && !begun.contains(&step.id));
+        for id in begun {
+            self.queue(id, now_ms);
+        }
+        assert_eq!(self.due.len(), self.tasks.len(), "each task has one next step");
     }
 
     fn queue(&mut self, id: TaskId, at_ms: u64) {
-        self.turns += 1;
-        self.due.insert((at_ms, self.turns, id));
+        self.queued_count += 1;
+        self.due.insert(DueStep { at_ms, sequence: self.queued_count, id });
     }
 
-    /// A large purge gives its turn to that of its table's lowest partition. So the stores get their markers in key
-    /// order, and can merge them early.
+    /// Takes the first step that is due, and returns the task that makes it.
     fn pop_due(&mut self, now_ms: u64) -> Option<TaskId> {
-        let mut due = self.due.iter().copied().take_while(|(at_ms, ..)| *at_ms <= now_ms).peekable();
-        let (.., first) = *due.peek()?;
-        let is_large_purge = first.kind == TaskKind::Purge && self.slots.get(&first)?.items > LARGE_PURGE_ITEMS;
-        if is_large_purge {
-            let same = due.filter(|(.., id)| (id.kind, id.table) == (first.kind, first.table));
-            let (at_ms, turn, lowest) = same.min_by_key(|(.., id)| id.partition)?;
-            self.due.remove(&(at_ms, turn, lowest));
-            self.due.insert((at_ms, turn, first));
-            return self.due.pop_first().map(|_| lowest);
+        let mut due = self.due.iter().copied().take_while(|step| step.at_ms <= now_ms).peekable();
+        let first = due.peek()?.id;
+        let mut chosen = first;
+        // A large purge swaps its step with that of its table's lowest partition. So the stores get their deletion
+        // markers in key order, and can merge them early.
+        if first.kind == TaskKind::Purge && self.tasks.get(&first)?.items > LARGE_PURGE_ITEMS {
+            let same_purge = due.filter(|step| step.id.kind == first.kind && step.id.table == first.table);
+            let lowest = same_purge.min_by_key(|step| step.id.partition)?;
+            self.due.remove(&lowest);
+            self.due.insert(DueStep { id: first, ..lowest });
+            chosen = lowest.id;
         }
-        self.due.pop_first().map(|_| first)
+        self.due.pop_first();
+        Some(chosen)
     }
 
-    /// The task whose turn it is. Tasks whose ballot has ended go.
-    fn next_turn<'a>(
+    /// The next task that may make a step. It drops the tasks whose ballot has ended.
+    fn begin_step<'a>(
         &mut self,
         catalog: &'a Catalog<S>,
         delivery: &'a Delivery<S>,
         backend: &'a dyn TaskBackend,
-    ) -> Option<Begun<'a, S>> {
+    ) -> Option<BegunStep<'a, S>> {
         loop {
             let id = self.pop_due(backend.now_ms())?;
-            let Some(leadership) =
-                backend.leadership(id.partition).filter(|leadership| leadership.chosen.ballot == id.ballot)
-            else {
-                self.slots.remove(&id);
+            let leadership = backend.leadership(id.partition);
+            let Some(leadership) = leadership.filter(|leadership| leadership.chosen.ballot == id.ballot) else {
+                self.tasks.remove(&id);
                 continue;
             };
-            if id.kind.is_bulk() && backend.now_ms() < self.bulk_ms && backend.is_any_node_strained() {
-                self.queue(id, self.bulk_ms.min(backend.now_ms() + STRAINED_STEP_MS));
+            if id.kind.is_bulk() && backend.now_ms() < self.next_bulk_ms && backend.is_any_node_strained() {
+                // The task looks again soon, because the strain may end earlier.
+                self.queue(id, self.next_bulk_ms.min(backend.now_ms() + STRAINED_STEP_MS));
                 continue;
             }
-            let slot = self.slots.get_mut(&id)?;
-            let table = id.table;
-            let items = slot.items;
-            let knows_catalog = self.knows_catalog;
-            let units_on_node = self.units.get(&table).copied().unwrap_or(0);
-            let context =
-                StepContext { catalog, delivery, backend, leadership, table, items, units_on_node, knows_catalog };
-            return Some((id, slot.task.take()?, context));
+
+            let scheduled = self.tasks.get_mut(&id)?;
+            let context = StepContext {
+                catalog,
+                delivery,
+                backend,
+                leadership,
+                table: id.table,
+                items: scheduled.items,
+                units_on_node: self.units.get(&id.table).copied().unwrap_or(0),
+                knows_catalog: self.knows_catalog,
+            };
+            return Some(BegunStep { id, task: scheduled.task.take()?, context });
         }
     }
 
-    fn end_turn(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
-        let slot = self.slots.get_mut(&id).expect("no survey runs during a step");
+    /// Notes a step's result, and queues the task's next step.
+    fn end_step(&mut self, id: TaskId, task: Box<dyn Task<S>>, result: Result<Step>, now_ms: u64) -> Worked {
+        let scheduled = self.tasks.get_mut(&id).expect("no survey runs during a step");
         let undeleted = task.undeleted();
-        slot.lag_ms = task.lag_ms();
-        slot.lead_ms = task.lead_ms();
-        slot.task = Some(task);
-        slot.problem = result.as_ref().err().cloned();
+        scheduled.lag_ms = task.lag_ms();
+        scheduled.lead_ms = task.lead_ms();
+        scheduled.task = Some(task);
+        scheduled.problem = result.as_ref().err().cloned();
         let Ok(Step { bytes, expired, dropped, next }) = result else {
-            let progress = slot.progress.get_or_insert_default();
+            let progress = scheduled.progress.get_or_insert_default();
             progress.backlog = progress.backlog.max(undeleted);
             self.queue(id, now_ms + RETRY_MS);
             return Worked::default();
         };
+
         if id.kind.is_bulk() && (bytes > 0 || expired > 0) {
-            self.bulk_ms = now_ms + STRAINED_STEP_MS.max(bytes as u64 / STRAINED_BYTES_PER_MS);
+            self.next_bulk_ms = now_ms + STRAINED_STEP_MS.max(bytes as u64 / STRAINED_BYTES_PER_MS);
         }
-        let [expired, dropped] = [expired, dropped].map(|count| (count > 0).then(|| (slot.name.clone(), count)));
-        slot.progress = if let Next::Work(progress) | Next::Wait(progress, _) = next { Some(progress) } else { None };
+        let named = |count: u64| (count > 0).then(|| (scheduled.name.clone(), count));
+        let expired = named(expired);
+        let dropped = named(dropped);
+        scheduled.progress = match next {
+            Next::Work(progress) | Next::Wait(progress, _) => Some(progress),
+            Next::Rest(_) | Next::End => None,
+        };
         match next {
             Next::Work(_) => self.queue(id, now_ms),
             Next::Wait(_, rest_ms) | Next::Rest(rest_ms) => self.queue(id, now_ms + rest_ms),
-            Next::End => drop(self.slots.remove(&id)),
+            Next::End => {
+                self.tasks.remove(&id);
+            }
         }
         Worked { bytes, expired, dropped, ..Worked::default() }
     }

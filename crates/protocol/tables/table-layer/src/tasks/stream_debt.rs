@@ -9,7 +9,7 @@ use bytes::Bytes;
 use dynamo_item::stream::{Event, Record, ShardState};
 
 use super::{
-    streams::{TRIM_PAGE, delete_chunks},
+    streams::{READ_DISCOUNT, TRIM_PAGE, delete_chunks},
     task::{Next, Progress, Step, TaskBackend},
 };
 use crate::{
@@ -19,12 +19,15 @@ use crate::{
 
 /// Deletions count for this long. Those before the disk was full count too, because they may have filled it.
 const RECENT_MS: u64 = 10 * 60 * 1000;
+/// A stream owes this many times the size of a deletion's images, so that the deletion frees space on balance.
+const DEBT_FACTOR: usize = 2;
 
 /// What a stream owes for its shards in one partition. A new task counts the recent deletions again.
 #[derive(Default)]
 pub(super) struct Debt {
     /// For each shard: the position up to which its deletions are counted.
     counted: BTreeMap<u64, u64>,
+    /// What is still owed.
     bytes: usize,
 }
 
@@ -33,7 +36,9 @@ impl Debt {
     pub async fn count(
         &mut self,
         backend: &dyn TaskBackend,
-        (stream, shard, state): (&Stream, &Shard, &ShardState),
+        stream: &Stream,
+        shard: &Shard,
+        state: &ShardState,
         now_ms: u64,
     ) -> Result<Option<Step>> {
         let counted = self.counted.entry(shard.id).or_default();
@@ -45,11 +50,12 @@ impl Debt {
         let page = shards::records(backend, stream, shard, after + 1..state.last + 1, TRIM_PAGE).await?;
         let records = page.unwrap_or_default();
         *counted = after + records.len() as u64;
+
         let size = |record: &Record| record.old.iter().chain(&record.new).map(Bytes::len).sum::<usize>();
         let deletions = records.iter().filter(|record| matches!(record.event, Event::Remove | Event::Expire));
-        self.bytes += 2 * deletions.map(size).sum::<usize>();
+        self.bytes += DEBT_FACTOR * deletions.map(size).sum::<usize>();
         let next = Next::Work(Progress { left: state.last - *counted, backlog: 0 });
-        Ok(Some(Step { bytes: records.iter().map(size).sum::<usize>() / 8, next, ..Step::default() }))
+        Ok(Some(Step { bytes: records.iter().map(size).sum::<usize>() / READ_DISCOUNT, next, ..Step::default() }))
     }
 
     /// Deletes a page of the stream's oldest records on full disks. `None` if nothing is owed, or all are too young.
@@ -62,15 +68,15 @@ impl Debt {
             let state = shards::state(backend, stream, shard).await?.unwrap_or_default();
             let mut chunks = shards::chunks(backend, stream, shard, state.trimmed + 1, TRIM_PAGE).await?;
             let mut owed = self.bytes;
-            let due = chunks.iter().take_while(|(_, chunk)| {
-                let is_due = owed > 0 && chunk.time_us <= newest_us;
-                if is_due {
-                    owed = owed.saturating_sub(chunk.records.iter().map(Bytes::len).sum());
+            let mut due_count = 0;
+            for (_, chunk) in &chunks {
+                if owed == 0 || chunk.time_us > newest_us {
+                    break;
                 }
-                is_due
-            });
-            let due = due.count();
-            chunks.truncate(due);
+                owed = owed.saturating_sub(chunk.records.iter().map(Bytes::len).sum());
+                due_count += 1;
+            }
+            chunks.truncate(due_count);
             if let Some((last, _)) = chunks.last() {
                 let bytes = delete_chunks(backend, stream, shard, &chunks).await?;
                 self.bytes = owed;

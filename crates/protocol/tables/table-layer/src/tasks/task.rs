@@ -7,7 +7,13 @@ use dynamo_item::{
 };
 use futures_util::future::BoxFuture;
 
-use crate::{Backend, backend::ResponseExt, catalog::Catalog, delivery::Delivery, error::Result};
+use crate::{
+    Backend,
+    backend::ResponseExt,
+    catalog::Catalog,
+    delivery::{Delivery, access::LogAccess},
+    error::Result,
+};
 
 /// What the deletion of an item counts for in the rate of background work.
 pub(super) const DELETION_BYTES: usize = 1024;
@@ -142,14 +148,18 @@ impl<S> StepContext<'_, S> {
         PageSize { items: pages * usual.items, bytes: pages * usual.bytes }
     }
 
-    /// Behind which key a task's first pass begins. If a long one began at the start, frequent changes of the leader
-    /// would keep it from ever reaching the end. Items are in the order of a hash, so any random key will do.
-    pub fn first_place(&self) -> Option<Key> {
-        let random_key = || Key { partition_key: self.backend.random().encode(), sort_key: Default::default() };
-        (self.items > LONG_PASS_ITEMS).then(random_key)
+    /// The key after which a task's first pass begins, or `None` for the table's start. If a long pass began at the
+    /// start, frequent changes of the leader would keep it from ever reaching the end. Items are in the order of a
+    /// hash, so any random key will do.
+    pub fn random_start(&self) -> Option<Key> {
+        if self.items <= LONG_PASS_ITEMS {
+            return None;
+        }
+        Some(Key { partition_key: self.backend.random().encode(), sort_key: Default::default() })
     }
 
-    /// The same within a large partition key, if this page has no other one. A task leaps only once.
+    /// A random key further on in a large partition key, if this page has only items of that key. It serves the same
+    /// end as [`StepContext::random_start`]. A task seeks only once.
     pub async fn random_seek(&self, table: TableId, page: &[(Key, Item)]) -> Result<Option<Key>> {
         let [(first, _), .., (Key { partition_key, sort_key }, _)] = page else { return Ok(None) };
         if self.items <= LONG_PASS_ITEMS || first.partition_key != *partition_key {
@@ -166,8 +176,13 @@ impl<S> StepContext<'_, S> {
         Ok(Some(Key { partition_key: partition_key.clone(), sort_key: random_seek.place() }))
     }
 
-    /// A request to the task's partition. A read shows only chosen writes, and all of those up to the turn's log
-    /// position.
+    /// A table's log in the task's partition.
+    pub fn log(&self, table: TableId) -> LogAccess<'_> {
+        LogAccess::as_leader(self.backend, self.leadership.chosen.ballot, self.leadership.partition, table)
+    }
+
+    /// A request to the task's partition. A read shows only chosen writes, and all of those that were chosen when the
+    /// step began.
     pub fn request(&self, table: TableId, action: Action) -> BoxFuture<'_, Result<Response, Error>> {
         let Leadership { partition, chosen } = self.leadership;
         self.backend.request_as_leader(chosen.ballot, Request { partition, table, consistent: false, action })
@@ -186,10 +201,17 @@ pub(super) struct Step {
     pub next: Next,
 }
 
+impl Step {
+    /// A step that has found nothing to do, and rests for so many milliseconds.
+    pub fn rest(ms: u64) -> Step {
+        Step { next: Next::Rest(ms), ..Step::default() }
+    }
+}
+
 /// What a task does after a step.
 #[derive(Default, Clone, Copy)]
 pub(super) enum Next {
-    /// It goes on at its next turn.
+    /// It goes on as soon as the other tasks have had their steps.
     Work(Progress),
     /// It has work left, and waits so many milliseconds for others.
     Wait(Progress, u64),

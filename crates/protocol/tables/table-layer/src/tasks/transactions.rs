@@ -18,14 +18,22 @@ use crate::{
 };
 
 const PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
-/// A lock that two looks have found is resolved. The time between them exceeds that for which an attempt waits.
+/// A lock that two polls have found is resolved. The time between them exceeds that for which an attempt waits.
 const POLL_MS: u64 = 6000;
 
-/// Its table is that of the locks.
+// These are tenths of `Backend::token_ms`, and so minutes outside the simulator.
+/// A decision stays this long after its attempt began.
+const KEPT_TENTHS: u64 = 16;
+/// Its deletion raises the partition's horizon to this long after its attempt began (rule 8).
+const HORIZON_TENTHS: u64 = 11;
+/// The rest between two passes.
+const REST_TENTHS: u64 = 4;
+
+/// Resolves the old locks in a table of locks.
 #[derive(Default)]
 pub(super) struct Resolve {
-    /// The last chosen write at the last look.
-    looked_at: LogPosition,
+    /// The last chosen write at the last poll.
+    last_poll: LogPosition,
 }
 
 impl<S: TableSchema> Task<S> for Resolve {
@@ -33,15 +41,15 @@ impl<S: TableSchema> Task<S> for Resolve {
         Box::pin(async {
             let StepContext { backend, leadership, table, .. } = *context;
             let mut old = locks_of(backend, leadership.partition, table).await?;
-            old.retain(|lock| lock.number <= self.looked_at);
+            old.retain(|lock| lock.number <= self.last_poll);
             resolve(backend, leadership.partition, &old).await?;
-            self.looked_at = leadership.chosen;
+            self.last_poll = leadership.chosen;
             Ok(Step { bytes: old.len() * DELETION_BYTES, next: Next::Rest(POLL_MS), ..Step::default() })
         })
     }
 }
 
-/// Reads a partition's decisions in passes.
+/// Deletes a partition's old decisions. It reads them in passes, and holds the pass under way.
 #[derive(Default)]
 pub(super) struct Forget(Option<Pass>);
 
@@ -63,10 +71,14 @@ impl Pass {
         let Verdict::Commit(locks) = &decided.verdict else { return false };
         for (partition, number) in locks {
             if !self.numbers.contains_key(partition) && !self.has_failed {
-                let numbers = numbers_in(backend, *partition).await.ok();
-                self.has_failed = numbers.is_none();
-                self.numbers.extend(numbers.map(|numbers| (*partition, numbers)));
+                match lock_numbers_in(backend, *partition).await {
+                    Ok(numbers) => {
+                        self.numbers.insert(*partition, numbers);
+                    }
+                    Err(_) => self.has_failed = true,
+                }
             }
+            // A partition that has not responded may have the lock.
             if self.numbers.get(partition).is_none_or(|numbers| numbers.contains(number)) {
                 return true;
             }
@@ -75,7 +87,8 @@ impl Pass {
     }
 }
 
-async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<LogPosition>> {
+/// The numbers of all locks in a partition, of any table.
+async fn lock_numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<LogPosition>> {
     let count = Request { partition, table: TableId::CATALOG, consistent: true, action: Action::CountAll };
     let Response::Counts(counts) = backend.request(count).await? else { return Err(DatabaseError::StrangeResponse) };
     let mut numbers = BTreeSet::new();
@@ -86,27 +99,27 @@ async fn numbers_in(backend: &dyn Backend, partition: u16) -> Result<BTreeSet<Lo
 }
 
 impl Forget {
-    /// With tokens of 10 minutes: a decision stays for 16, and the horizon then passes 11.
     async fn forget_page<S: TableSchema>(&mut self, context: &StepContext<'_, S>) -> Result<Step> {
         let backend = context.backend;
         let tenth_ms = context.backend.token_ms() / 10;
-        let rest = Step { next: Next::Rest(4 * tenth_ms), ..Step::default() };
+        let rest = Step::rest(REST_TENTHS * tenth_ms);
         let Some(now_ms) = backend.cluster_ms() else { return Ok(rest) };
-        let new = Pass { began_at: context.leadership.chosen, ..Pass::default() };
-        let pass = self.0.get_or_insert(new);
-        let (records, end) =
-            context.request(context.table, Action::Scan { after: pass.after.clone(), size: PAGE }).await.page()?;
+        let pass = self.0.get_or_insert_with(|| Pass { began_at: context.leadership.chosen, ..Pass::default() });
+        let scan = Action::Scan { after: pass.after.clone(), size: PAGE };
+        let (records, end) = context.request(context.table, scan).await.page()?;
+
         let mut decisions = Vec::new();
         let mut horizon_ms = 0;
         for (key, record @ Item { version, .. }) in &records {
             let decided: Decided = log::decode(record.clone())?;
             let began_ms = decided.attempt.began_ms;
-            if *version > pass.began_at || now_ms < began_ms.saturating_add(16 * tenth_ms) {
+            // The pass may have read a partition's locks before a newer decision's attempt took its own.
+            if *version > pass.began_at || now_ms < began_ms.saturating_add(KEPT_TENTHS * tenth_ms) {
                 continue;
             }
             if !pass.is_needed(backend, &decided).await {
                 decisions.push((key.clone(), *version));
-                horizon_ms = horizon_ms.max(began_ms + 11 * tenth_ms);
+                horizon_ms = horizon_ms.max(began_ms + HORIZON_TENTHS * tenth_ms);
             }
         }
         let bytes = decisions.len() * DELETION_BYTES + records.iter().map(|(_, item)| item.value.len()).sum::<usize>();
@@ -114,8 +127,9 @@ impl Forget {
             let step = transaction::Step::Forget { decisions, horizon_ms };
             context.request(context.table, Action::Transact(Box::new(step))).await?;
         }
+
         pass.after = records.last().map(|(key, _)| key.clone());
-        pass.read = pass.read + records.len() as u64;
+        pass.read += records.len() as u64;
         let progress = Progress { left: context.items.saturating_sub(pass.read), backlog: 0 };
         if end {
             self.0 = None;

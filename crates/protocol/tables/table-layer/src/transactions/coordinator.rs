@@ -1,8 +1,12 @@
-//! Runs a client's transaction. Any node does this.
+//! The coordinator of a client's transaction. The node that gets the call runs it.
+//!
+//! A write takes three rounds: it locks its items, stores one decision, and unlocks. If one partition has all items and
+//! the decision, one round does all three. docs/internals/TABLES.md has the rules. The leader's part is in
+//! [`dynamo_item::transaction`].
 
 use bytes::Bytes;
 use dynamo_item::{
-    Error, Item, Key, Response, TableId,
+    Error, Item, Key, LogPosition, Response, TableId,
     codec::Codec,
     log, partition_of,
     transaction::{Attempt, BYTES_MAX, Decided, Finding, Intent, Reason, Verdict},
@@ -17,14 +21,15 @@ use crate::{
     streams::late_now_ms,
 };
 
-/// The responses of refusing mutations that a decision keeps for a repeated call, and that a client gets.
+/// How much of the responses of refusing mutations a decision stores for a repeated call.
 const KEPT_RESPONSE_BYTES: usize = 4 << 10;
+/// How much of these responses the first call returns.
 const SHOWN_RESPONSE_BYTES: usize = 4 << 20;
 const READS_IN_FLIGHT: usize = 20;
 /// How long a node that has just started waits for the clocks of the others.
 const CLOCK_WAIT_MS: u64 = 2000;
 const CLOCK_PAUSE_MS: u64 = 20;
-/// Finding a name in a certain partition takes about as many hashes as there are partitions.
+/// The limit of the search for a name in a certain partition. That takes about as many hashes as there are partitions.
 const NAMES_MAX: u16 = 4096;
 
 /// The outcome of a transaction that writes.
@@ -58,52 +63,68 @@ pub struct Identity<'a> {
     pub arrived_ms: u64,
 }
 
-async fn begin(backend: &dyn Backend, Identity { token, request_hash, arrived_ms }: Identity<'_>) -> Result<Attempt> {
+/// Starts an attempt. Its name is the key of its decision, and comes from the client's token if there is one.
+async fn begin(backend: &dyn Backend, identity: Identity<'_>) -> Result<Attempt> {
+    let Identity { token, request_hash, arrived_ms } = identity;
+
+    // A decision is forgotten by its attempt's time, so that must be the cluster's time (rule 8).
     let until_ms = backend.now_ms() + CLOCK_WAIT_MS;
-    let began_ms = loop {
-        match backend.cluster_ms() {
-            Some(_) => break late_now_ms(backend).saturating_sub(backend.now_ms() - arrived_ms),
-            None if backend.now_ms() >= until_ms => return Err(Error::NoMajority.into()),
-            None => backend.sleep(CLOCK_PAUSE_MS).await,
+    while backend.cluster_ms().is_none() {
+        if backend.now_ms() >= until_ms {
+            return Err(Error::NoMajority.into());
         }
-    };
+        backend.sleep(CLOCK_PAUSE_MS).await;
+    }
+    let began_ms = late_now_ms(backend).saturating_sub(backend.now_ms() - arrived_ms);
+
+    // The first byte keeps random names apart from tokens.
     let id = backend.random();
-    let name = token.map_or_else(|| (0u8, (id, backend.random())).encode(), |token| [&[1], token].concat().into());
+    let name = match token {
+        Some(token) => [&[1], token].concat().into(),
+        None => (0u8, (id, backend.random())).encode(),
+    };
     Ok(Attempt { name, id, began_ms, request_hash })
 }
 
 /// Whether the decision can lie in the partition of all items. Without a token the attempt gets a name for that.
-fn gather(backend: &dyn Backend, attempt: &mut Attempt, has_token: bool, intents: &[Intent]) -> bool {
+fn colocate_decision(backend: &dyn Backend, attempt: &mut Attempt, has_token: bool, intents: &[Intent]) -> bool {
     let partition = |key: &[u8]| partition_of(backend.partitions(), key);
-    let mut of_items = intents.iter().map(|intent| partition(&intent.key.partition_key));
-    let Some(only) = of_items.next().filter(|first| of_items.all(|other| other == *first)) else { return false };
+    let mut partitions = intents.iter().map(|intent| partition(&intent.key.partition_key));
+    let Some(only) = partitions.next() else { return false };
+    if partitions.any(|other| other != only) {
+        return false;
+    }
     if !has_token {
+        // Varies the last two bytes of the random name until it hashes to that partition.
         let mut name = attempt.name.to_vec();
-        let last = name.len() - 2;
-        (0..NAMES_MAX).any(|number| {
-            name[last..].copy_from_slice(&number.to_be_bytes());
-            partition(&name) == only
-        });
+        let suffix = name.len() - size_of::<u16>();
+        for number in 0..NAMES_MAX {
+            name[suffix..].copy_from_slice(&number.to_be_bytes());
+            if partition(&name) == only {
+                break;
+            }
+        }
         attempt.name = name.into();
     }
     partition(&attempt.name) == only
 }
 
-fn answers(locks: &Locks<'_>) -> Vec<Bytes> {
-    let response = |finding: Option<&Finding>| {
-        if let Some(Finding::Fine(reply)) = finding { reply.clone() } else { Bytes::new() }
+fn mutation_responses(locks: &Locks<'_>) -> Vec<Bytes> {
+    let response = |finding: Option<&Finding>| match finding {
+        Some(Finding::Fine(response)) => response.clone(),
+        _ => Bytes::new(),
     };
     locks.findings().into_iter().map(response).collect()
 }
 
-/// Answers that exceed `room` together are left empty.
-fn reasons(locks: &Locks<'_>, mut room: usize) -> Vec<Reason> {
+/// The reason for each item of a cancelled transaction. A response that exceeds `bytes_left` is left empty.
+fn reasons(locks: &Locks<'_>, mut bytes_left: usize) -> Vec<Reason> {
     let findings = locks.findings();
     // An item that is taken says nothing about a transaction that can't succeed anyway.
     let is_refused = findings.iter().any(|finding| matches!(finding, Some(Finding::Refused(_))));
     let reason = |finding: Option<&Finding>| match finding {
-        Some(Finding::Refused(response)) if response.len() <= room => {
-            room -= response.len();
+        Some(Finding::Refused(response)) if response.len() <= bytes_left => {
+            bytes_left -= response.len();
             Reason::Refused(response.clone())
         }
         Some(Finding::Refused(_)) => Reason::Refused(Bytes::new()),
@@ -125,36 +146,43 @@ pub async fn write(backend: &dyn Backend, identity: Identity<'_>, intents: Vec<I
     }
     backend.activate(Feature::Logs).await?;
     let mut attempt = begin(backend, identity).await?;
-    let is_gathered = gather(backend, &mut attempt, identity.token.is_some(), &intents);
-    let items = intents.len();
+    let is_colocated = colocate_decision(backend, &mut attempt, identity.token.is_some(), &intents);
+    let item_count = intents.len();
     let mut locks = Locks::new(backend, attempt, intents);
-    if !is_gathered {
-        return in_three_rounds(backend, locks, items).await;
+    if !is_colocated {
+        return in_three_rounds(backend, locks, item_count).await;
     }
+
     match locks.try_at_once().await {
-        Ok(Response::Locked { number: Some(_), findings, .. }) if findings.len() == items => {
-            Ok(Ending::Committed(Some(answers(&locks))))
+        // The leader has locked, decided and unlocked in one write.
+        Ok(Response::Locked { number: Some(_), findings, .. }) if findings.len() == item_count => {
+            Ok(Ending::Committed(Some(mutation_responses(&locks))))
         }
-        Ok(Response::Decided(Some(decided))) => Ok(as_decided(*decided, &locks.attempt, items)),
+        Ok(Response::Decided(Some(decided))) => Ok(ending_of(*decided, &locks.attempt, item_count)),
         Ok(Response::Decided(None)) => Err(DatabaseError::TooOld),
-        Ok(Response::Locked { number: None, .. }) | Err(Error::Invalid) => in_three_rounds(backend, locks, items).await,
+        // The leader has written nothing: an item is taken, a condition has failed, or the changes are too large.
+        Ok(Response::Locked { number: None, .. }) | Err(Error::Invalid) => {
+            in_three_rounds(backend, locks, item_count).await
+        }
         Ok(_) => Err(DatabaseError::StrangeResponse),
         // Until there is a decision, the request may still commit.
         Err(Error::MayBeWritten) => {
-            in_three_rounds(backend, locks, items).await.map_err(|_| Error::MayBeWritten.into())
+            in_three_rounds(backend, locks, item_count).await.map_err(|_| Error::MayBeWritten.into())
         }
-        Err(error) => look_for_earlier(backend, locks, items, error.into()).await,
+        Err(error) => find_earlier_decision(backend, locks, item_count, error.into()).await,
     }
 }
 
-async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usize) -> Result<Ending> {
+/// Locks, decides and unlocks.
+async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, item_count: usize) -> Result<Ending> {
     let verdict = match locks.take().await {
         Ok(Some(numbers)) => Verdict::Commit(numbers),
         Ok(None) => Verdict::Abort(reasons(&locks, KEPT_RESPONSE_BYTES)),
-        Err(error) => return look_for_earlier(backend, locks, items, error).await,
+        Err(error) => return find_earlier_decision(backend, locks, item_count, error).await,
     };
-    let request = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
-    let decided = match decide(backend, request.clone()).await {
+
+    let proposed = Decided { attempt: locks.attempt.clone(), verdict, time_us: locks.time_us() };
+    let decided = match decide(backend, proposed.clone()).await {
         Ok(Some(decided)) => decided,
         // A commit may have been stored, so only resolvers can end the locks.
         Ok(None) => return Err(DatabaseError::TooOld),
@@ -163,46 +191,52 @@ async fn in_three_rounds(backend: &dyn Backend, mut locks: Locks<'_>, items: usi
         }
         Err(error) => return Err(give_up(locks, error).await),
     };
+
     locks.end(Some(&decided)).await;
+    // A resolver or another attempt with the same token may have decided first. Only the decision counts (rule 3).
+    if decided.attempt.id != proposed.attempt.id || decided.verdict != proposed.verdict {
+        return Ok(ending_of(decided, &proposed.attempt, item_count));
+    }
     Ok(match decided.verdict {
-        _ if decided.attempt.id != request.attempt.id || decided.verdict != request.verdict => {
-            as_decided(decided, &request.attempt, items)
-        }
-        Verdict::Commit(_) => Ending::Committed(Some(answers(&locks))),
+        Verdict::Commit(_) => Ending::Committed(Some(mutation_responses(&locks))),
         Verdict::Abort(_) => Ending::Cancelled(reasons(&locks, SHOWN_RESPONSE_BYTES)),
     })
 }
 
 /// The outcome for an attempt that finds the decision of a resolver, or of another attempt.
-fn as_decided(decided: Decided, attempt: &Attempt, items: usize) -> Ending {
+fn ending_of(decided: Decided, attempt: &Attempt, item_count: usize) -> Ending {
+    if decided.attempt.request_hash != attempt.request_hash {
+        return Ending::OtherRequest;
+    }
     match decided.verdict {
-        _ if decided.attempt.request_hash != attempt.request_hash => Ending::OtherRequest,
         Verdict::Commit(_) => Ending::Committed(None),
-        Verdict::Abort(reasons) if reasons.len() == items => Ending::Cancelled(reasons),
-        Verdict::Abort(_) => Ending::Cancelled(vec![Reason::Conflict; items]),
+        Verdict::Abort(reasons) if reasons.len() == item_count => Ending::Cancelled(reasons),
+        // A resolver's abort has no reasons.
+        Verdict::Abort(_) => Ending::Cancelled(vec![Reason::Conflict; item_count]),
     }
 }
 
 /// The attempt can't take its locks. An earlier one with the same token may have committed all the same.
-async fn look_for_earlier(
+async fn find_earlier_decision(
     backend: &dyn Backend,
     locks: Locks<'_>,
-    items: usize,
+    item_count: usize,
     error: DatabaseError,
 ) -> Result<Ending> {
     let attempt = locks.attempt.clone();
     let error = give_up(locks, error).await;
-    match backend.request(get_request(backend, TableId::DECISIONS, attempt.decision_key(), true)).await.item() {
-        Ok(Some(record)) => Ok(as_decided(log::decode(record)?, &attempt, items)),
-        Ok(None) => Err(error),
-        // Clients repeat a call after this, and not after every `error`.
-        Err(unread) => Err(unread),
+    // If this read fails, its error replaces `error`: clients repeat a call after it, but not after every `error`.
+    let read = get_request(backend, TableId::DECISIONS, attempt.decision_key(), true);
+    match backend.request(read).await.item()? {
+        Some(record) => Ok(ending_of(log::decode(record)?, &attempt, item_count)),
+        None => Err(error),
     }
 }
 
 /// Ends an attempt that has surely not committed. It stores no decision, so that the client can try again.
 async fn give_up(mut locks: Locks<'_>, error: DatabaseError) -> DatabaseError {
     locks.end(None).await;
+    // Whatever became of the failed step, the transaction itself has changed nothing.
     if error == Error::MayBeWritten.into() { Error::TimedOut.into() } else { error }
 }
 
@@ -215,18 +249,10 @@ async fn give_up(mut locks: Locks<'_>, error: DatabaseError) -> DatabaseError {
 /// [`Error::Invalid`] says that the items are too large.
 pub async fn read(backend: &dyn Backend, keys: Vec<(TableId, Key)>) -> Result<Snapshot> {
     backend.activate(Feature::Logs).await?;
-    if let Some(first) = read_once(backend, &keys).await? {
-        let versions =
-            |items: &[Option<Item>]| items.iter().map(|item| Some(item.as_ref()?.version)).collect::<Option<Vec<_>>>();
-        let is_same = match versions(&first) {
-            _ if keys.len() == 1 => true,
-            Some(before) => read_once(backend, &keys).await?.and_then(|second| versions(&second)) == Some(before),
-            None => false,
-        };
-        if is_same {
-            return Ok(Snapshot::Taken(first));
-        }
+    if let Some(items) = read_without_locks(backend, &keys).await? {
+        return Ok(Snapshot::Taken(items));
     }
+
     let intents = keys.iter().map(|(table, key)| Intent { table: *table, key: key.clone(), mutation: None }).collect();
     let identity = Identity { token: None, request_hash: 0, arrived_ms: backend.now_ms() };
     let mut locks = Locks::new(backend, begin(backend, identity).await?, intents);
@@ -238,14 +264,34 @@ pub async fn read(backend: &dyn Backend, keys: Vec<(TableId, Key)>) -> Result<Sn
         }
         Err(error) => Err(error),
     };
+    let items = match items {
+        Ok(items) => items,
+        Err(error) => return Err(give_up(locks, error).await),
+    };
+
+    // A resolver may have ended a lock before the last item was read.
+    let has_held_locks = locks.end(None).await;
     match items {
-        // A resolver may have ended a lock before the last item was read.
-        Ok(items) => Ok(match (locks.end(None).await, items) {
-            (true, Some(items)) => Snapshot::Taken(items),
-            _ => Snapshot::Cancelled(vec![Reason::Conflict; keys.len()]),
-        }),
-        Err(error) => Err(give_up(locks, error).await),
+        Some(items) if has_held_locks => Ok(Snapshot::Taken(items)),
+        _ => Ok(Snapshot::Cancelled(vec![Reason::Conflict; keys.len()])),
     }
+}
+
+/// The items, if two readings prove that they were like this at one moment.
+async fn read_without_locks(backend: &dyn Backend, keys: &[(TableId, Key)]) -> Result<Option<Vec<Option<Item>>>> {
+    let Some(first) = read_once(backend, keys).await? else { return Ok(None) };
+    // The read of a single item is atomic by itself.
+    if keys.len() == 1 {
+        return Ok(Some(first));
+    }
+    let Some(first_versions) = versions(&first) else { return Ok(None) };
+    let Some(second) = read_once(backend, keys).await? else { return Ok(None) };
+    if versions(&second) == Some(first_versions) { Ok(Some(first)) } else { Ok(None) }
+}
+
+/// `None` if an item is missing.
+fn versions(items: &[Option<Item>]) -> Option<Vec<LogPosition>> {
+    items.iter().map(|item| Some(item.as_ref()?.version)).collect()
 }
 
 /// `None` if a transaction is about to change one of the items.

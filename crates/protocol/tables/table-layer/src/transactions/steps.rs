@@ -1,4 +1,4 @@
-//! Sends the steps of transactions. Each may be repeated, so an unknown outcome is no end.
+//! Sends one step of a transaction to one partition. Steps are idempotent, so an unknown outcome is retried.
 
 use dynamo_item::{
     Action, Error, Key, LogPosition, Request, Response, TableId, partition_of,
@@ -20,6 +20,7 @@ pub(super) async fn send(backend: &dyn Backend, partition: u16, step: Step) -> R
     for tries in 0..TRIES {
         match backend.request(request.clone()).await {
             Err(Error::MayBeWritten) => {}
+            // An earlier try may have written, so this error would promise too much.
             Err(_) if tries > 0 => break,
             result => return result,
         }
@@ -27,10 +28,10 @@ pub(super) async fn send(backend: &dyn Backend, partition: u16, step: Step) -> R
     Err(Error::MayBeWritten)
 }
 
-/// The transaction's decision, which need not be the request. `None` if the attempt is too old.
-pub(super) async fn decide(backend: &dyn Backend, request: Decided) -> Result<Option<Decided>> {
-    let partition = partition_of(backend.partitions(), &request.attempt.name);
-    match send(backend, partition, Step::Decide(request)).await? {
+/// Proposes a decision, and returns the stored one, which may differ. `None` if the attempt is too old.
+pub(super) async fn decide(backend: &dyn Backend, proposed: Decided) -> Result<Option<Decided>> {
+    let partition = partition_of(backend.partitions(), &proposed.attempt.name);
+    match send(backend, partition, Step::Decide(proposed)).await? {
         Response::Decided(decided) => Ok(decided.map(|decided| *decided)),
         _ => Err(DatabaseError::StrangeResponse),
     }
@@ -40,13 +41,15 @@ pub(super) async fn decide(backend: &dyn Backend, request: Decided) -> Result<Op
 pub(super) async fn unlock(
     backend: &dyn Backend,
     partition: u16,
-    (attempt, number): (u64, LogPosition),
+    attempt: u64,
+    number: LogPosition,
     commit_us: Option<u64>,
     mut items: &[(TableId, Key)],
 ) -> Result<bool> {
     let mut found_all = true;
     let commit = commit_us.is_some();
     let time_us = commit_us.unwrap_or(0);
+    // A leader may handle only some of the items in one write.
     while !items.is_empty() {
         let step = Step::Unlock { attempt, number, commit, time_us, items: items.to_vec() };
         let Response::Unlocked { passed: passed @ 1.., ended } = send(backend, partition, step).await? else {

@@ -17,11 +17,11 @@ const PAUSE_MAX_MS: u64 = 8;
 const WAIT_MAX_MS: u64 = 20_000;
 const LOCKS_PAGE: PageSize = PageSize { items: 256, bytes: 1 << 20 };
 
-/// The pauses of one request.
+/// The state of one request that waits for locks.
 #[derive(Default)]
 pub(super) struct Waiter {
-    /// The lock that it has last met, and since when.
-    met: Option<(LogPosition, u64)>,
+    /// The number of the oldest lock that has last blocked the request, and since when it has done so.
+    blocker: Option<(LogPosition, u64)>,
     pause_ms: u64,
 }
 
@@ -30,11 +30,15 @@ impl Waiter {
     pub async fn wait(&mut self, backend: &dyn Backend, partition: u16, locks: &[Locked]) -> Result<()> {
         let now_ms = backend.now_ms();
         let oldest = locks.iter().map(|lock| lock.number).min().unwrap_or_default();
-        let (_, since_ms) = *self.met.insert(self.met.filter(|(met, _)| *met == oldest).unwrap_or((oldest, now_ms)));
+        let since_ms = match self.blocker {
+            Some((number, since_ms)) if number == oldest => since_ms,
+            _ => now_ms,
+        };
+        self.blocker = Some((oldest, since_ms));
         if now_ms >= since_ms + RESOLVE_MS && !locks.is_empty() {
             return resolve(backend, partition, locks).await;
         }
-        // Chance keeps the same waiter from coming too late each time.
+        // The pause is random, so that the same waiter does not come too late each time.
         self.pause_ms = PAUSE_MAX_MS.min(self.pause_ms + 1);
         backend.sleep(1 + backend.random() % self.pause_ms).await;
         Ok(())
@@ -45,15 +49,14 @@ impl Waiter {
 pub(crate) async fn resolve(backend: &dyn Backend, partition: u16, locks: &[Locked]) -> Result<()> {
     let mut locks = Vec::from_iter(locks);
     locks.sort_unstable_by_key(|lock| (lock.number, lock.attempt.id));
-    for same in locks.chunk_by(|one, next| (one.number, one.attempt.id) == (next.number, next.attempt.id)) {
-        let Locked { attempt, number, .. } = same[0];
-        let decided =
-            decide(backend, Decided { attempt: attempt.clone(), verdict: Verdict::Abort(Vec::new()), time_us: 0 })
-                .await?;
+    for group in locks.chunk_by(|one, next| (one.number, one.attempt.id) == (next.number, next.attempt.id)) {
+        let Locked { attempt, number, .. } = group[0];
+        let abort = Decided { attempt: attempt.clone(), verdict: Verdict::Abort(Vec::new()), time_us: 0 };
+        let decided = decide(backend, abort).await?;
         // A decision is not forgotten while a lock that it commits exists.
         let commit = decided.and_then(|decided| decided.commit_us(partition, attempt, *number));
-        let items: Vec<_> = same.iter().map(|lock| (lock.table, lock.key.clone())).collect();
-        unlock(backend, partition, (attempt.id, *number), commit, &items).await?;
+        let items: Vec<_> = group.iter().map(|lock| (lock.table, lock.key.clone())).collect();
+        unlock(backend, partition, attempt.id, *number, commit, &items).await?;
     }
     Ok(())
 }
@@ -77,7 +80,7 @@ pub(crate) async fn locks_of(backend: &dyn Backend, partition: u16, table: Table
 pub(crate) async fn outlast_locks(backend: &dyn Backend, partition: u16, table: TableId) -> Result<()> {
     let mut locks = locks_of(backend, partition, table.locks()).await?;
     let mut waiter = Waiter::default();
-    while !keep_existing(backend, partition, &mut locks).await? {
+    while !have_all_ended(backend, partition, &mut locks).await? {
         waiter.wait(backend, partition, &locks).await?;
     }
     Ok(())
@@ -94,7 +97,9 @@ pub(crate) async fn lock_times_us(backend: &dyn Backend, partition: u16, table: 
         let (records, end) = backend.request(request).await.page()?;
         for (key, record) in records {
             let lock: Lock = log::decode(record)?;
-            oldest_us = if lock.pending == Pending::Keep { oldest_us } else { oldest_us.min(lock.time_us) };
+            if lock.pending != Pending::Keep {
+                oldest_us = oldest_us.min(lock.time_us);
+            }
             newest_us = newest_us.max(lock.time_us);
             after = Some(key);
         }
@@ -116,12 +121,13 @@ pub async fn request_past_locks(backend: &dyn Backend, request: Request) -> Resu
     }
 }
 
+/// Repeats a blocked request until it gets through.
 async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Response) -> Result<Response, Error> {
     let mut waiter = Waiter::default();
     let until_ms = backend.now_ms() + WAIT_MAX_MS;
     let partition = request.partition;
     // The request itself has done nothing, whatever became of a step of the resolver.
-    let harmless = |error| match error {
+    let as_unwritten = |error| match error {
         DatabaseError::Request(error) if error != Error::MayBeWritten => error,
         _ => Error::TimedOut,
     };
@@ -129,11 +135,12 @@ async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Resp
         if backend.now_ms() >= until_ms {
             return Err(Error::Overloaded);
         }
-        waiter.wait(backend, partition, &locks).await.map_err(harmless)?;
+        waiter.wait(backend, partition, &locks).await.map_err(as_unwritten)?;
         if let Some(read) = Read::new(request.action.clone()) {
-            while !keep_existing(backend, partition, &mut locks).await.map_err(harmless)? {
-                waiter.wait(backend, partition, &locks).await.map_err(harmless)?;
+            while !have_all_ended(backend, partition, &mut locks).await.map_err(as_unwritten)? {
+                waiter.wait(backend, partition, &locks).await.map_err(as_unwritten)?;
             }
+            // If the response has listed all locks, any further ones are newer than the read, which may ignore them.
             if is_all {
                 request.action = Action::PastLocks(Box::new(read));
             }
@@ -143,8 +150,9 @@ async fn outlast(backend: &dyn Backend, mut request: Request, mut response: Resp
     Ok(response)
 }
 
-/// Drops the first locks that have ended. Returns whether none is left.
-async fn keep_existing(backend: &dyn Backend, partition: u16, locks: &mut Vec<Locked>) -> Result<bool> {
+/// Whether all of these locks have ended. It checks them in batches, drops those that have ended, and stops after the
+/// first batch with one that still exists.
+async fn have_all_ended(backend: &dyn Backend, partition: u16, locks: &mut Vec<Locked>) -> Result<bool> {
     let exists = |lock: &Locked| {
         let table = lock.table.locks();
         let action = Action::Get(lock.key.clone());

@@ -1,4 +1,7 @@
-//! What the replicator remembers about one table under one generation.
+//! What the replicator remembers about one table under one generation, and what it concludes from that.
+//!
+//! This is plain state without calls. The loops feed it the results of rounds and heartbeats, and ask it which rounds
+//! are due, which partitions may send, and which [`Event`] the region has to store.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +13,10 @@ use dynamo_item::{
 
 use super::{
     disk_age::DiskAge,
-    flow::{CopyState, Flow, LogEnd, PendingReport, Sent, Since},
+    flow::{CopyState, Flow, LogEnd, PendingReport, Since},
 };
 use crate::regions::{
-    Event, Stage, StoredLowWatermarks,
+    Event, Member, Stage, StoredLowWatermarks,
     calls::{GlobalName, Surveyed},
     records::{Peer, Site},
 };
@@ -21,69 +24,81 @@ use crate::regions::{
 /// A clock that goes back by more than this was wrong.
 const CORRECTION_US: u64 = 60_000_000;
 
+/// A table that the replicator follows.
 pub(super) struct Followed {
     pub table: Surveyed,
     pub generation: Generation,
-    pub parts: Vec<Part>,
+    pub partitions: Vec<PartitionState>,
+    /// By the other region's name.
     pub flows: BTreeMap<String, Flow>,
+    /// When the replicator began to follow this generation.
     pub began_ms: u64,
     pub disk_age: DiskAge,
-    /// What the other regions remember, and this region's own low watermark among that.
+    /// The stored low watermarks that the other regions remember.
     pub low_watermarks: StoredLowWatermarks,
+    /// This region's own one among them.
     pub own_low_watermark_us: u64,
     /// Why all regions have to copy again.
     pub restart: Option<&'static str>,
-    /// When all partitions last had a round, and when those did whose cursors could move.
-    round_ms: u64,
-    confirmed_ms: u64,
+    /// When all partitions last had a round.
+    full_round_ms: u64,
+    /// When the partitions whose cursors could move last had one.
+    cursor_round_ms: u64,
     /// The highest time that a log has given to a write.
     pub logged_us: u64,
 }
 
 /// One partition.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Part {
-    /// What it had promised before this replicator came. `None` until it is known to have the generation.
+pub(super) struct PartitionState {
+    /// Its closed timestamp before this replicator came. `None` until it is known to have the generation.
     pub found_us: Option<u64>,
     /// See [`Fence::noted`](dynamo_item::region::Fence::noted).
     pub noted: u64,
-    /// The last position that its log is known to have, and the node that has said so.
+    /// The last position that its log is known to have.
     pub last: u64,
+    /// The node that has last reported a write to it, and so probably leads it.
     pub node: Option<usize>,
-    /// Its last round: the closed timestamp, and the log's position then.
+    /// The closed timestamp after its last round.
     closed_us: u64,
-    marked: u64,
-    /// Whether that position is behind all writes that have to arrive before this region leaves.
+    /// The log's last position at that round.
+    round_position: u64,
+    /// Whether that position is after all writes that have to arrive before this region leaves.
     is_sealed: bool,
+}
+
+/// The times between rounds.
+#[derive(Clone, Copy)]
+pub(super) struct RoundPeriods {
+    /// For all partitions.
+    pub full_ms: u64,
+    /// For those whose cursors can move.
+    pub cursors_ms: u64,
 }
 
 impl Followed {
     pub fn new(table: Surveyed, partitions: u32, now_ms: u64) -> Self {
-        let flow =
-            |link: TableId| Flow { link: link.0, parts: vec![Sent::default(); partitions as usize], ..Flow::default() };
-        let flows =
-            table.global.others().map(|(region, member)| (region.to_owned(), flow(member.link(region)))).collect();
-        let generation = table.global.membership.generation();
-        let parts = vec![Part::default(); partitions as usize];
+        let new_flow =
+            |(region, member): (&str, Member)| (region.to_owned(), Flow::new(member.link(region), partitions));
         Self {
+            generation: table.global.membership.generation(),
+            partitions: vec![PartitionState::default(); partitions as usize],
+            flows: table.global.others().map(new_flow).collect(),
+            began_ms: now_ms,
             disk_age: DiskAge::new(table.age_rule, partitions),
             low_watermarks: StoredLowWatermarks::default(),
             own_low_watermark_us: 0,
-            table,
-            generation,
-            parts,
-            flows,
-            began_ms: now_ms,
             restart: None,
-            round_ms: now_ms,
-            confirmed_ms: now_ms,
+            full_round_ms: now_ms,
+            cursor_round_ms: now_ms,
             logged_us: 0,
+            table,
         }
     }
 
     /// Takes over the lags from the last stored report, so that neither a restart nor a new generation lowers them.
     pub fn inherit(&mut self, site: &Site, cluster_ms: u64, now_ms: u64) {
-        let id = self.table.global.membership.id;
+        let id = self.membership_id();
         let silence_ms = cluster_ms.saturating_sub(site.seen_ms);
         for (region, flow) in &mut self.flows {
             let report = site.link(region).and_then(|link| link.tables.iter().find(|report| report.id == id));
@@ -96,8 +111,17 @@ impl Followed {
         TableId(self.table.id)
     }
 
+    pub fn membership_id(&self) -> u64 {
+        self.table.global.membership.id
+    }
+
     pub fn name(&self) -> GlobalName {
-        (self.table.name.clone(), self.table.global.membership.id)
+        (self.table.name.clone(), self.membership_id())
+    }
+
+    /// The key of this table and generation in a [`Peer`]'s reports.
+    fn report_key(&self) -> (u64, u64) {
+        (self.membership_id(), self.generation.hash)
     }
 
     pub fn is_leaving(&self) -> bool {
@@ -106,24 +130,27 @@ impl Followed {
 
     /// Up to when another region has delivered its writes to a third one, or to this one.
     pub fn reported_us(&self, peers: &[Peer], from: &str, to: &str) -> u64 {
-        let under = (self.table.global.membership.id, self.generation.hash);
-        peers.iter().find(|peer| peer.region == from).map_or(0, |peer| peer.delivered_us(under, to))
+        peers.iter().find(|peer| peer.region == from).map_or(0, |peer| peer.delivered_us(self.report_key(), to))
     }
 
     /// The reports of all links between all regions. The lowest one is the low watermark (rule 3).
     pub fn reports_us(&self, peers: &[Peer]) -> Vec<u64> {
-        let regions = || self.table.global.membership.present().map(|(region, _)| region);
-        let from_other =
-            |from| regions().filter(move |to| *to != from).map(move |to| self.reported_us(peers, from, to));
-        let others = self.flows.keys().map(String::as_str).flat_map(from_other);
-        self.flows.values().map(|flow| flow.delivered_us).chain(others).collect()
+        let mut reports_us: Vec<_> = self.flows.values().map(|flow| flow.delivered_us).collect();
+        for from in self.flows.keys() {
+            for (to, _) in self.table.global.membership.present() {
+                if to != from {
+                    reports_us.push(self.reported_us(peers, from, to));
+                }
+            }
+        }
+        reports_us
     }
 
-    /// The rounds that are due. All partitions get one every `every_ms`, and those with news every `confirm_ms`.
+    /// The rounds that are due, each with its partition.
     pub fn rounds(
         &mut self,
         now_ms: u64,
-        [every_ms, confirm_ms]: [u64; 2],
+        periods: RoundPeriods,
         closed_timestamp_us: u64,
         peers: &[Peer],
     ) -> Vec<(u16, Round)> {
@@ -131,24 +158,25 @@ impl Followed {
         if self.table.global.stage() == Stage::Left {
             return Vec::new();
         }
-        let take = |at_ms: &mut u64, pause_ms| (now_ms >= *at_ms + pause_ms).then(|| *at_ms = now_ms).is_some();
-        let is_full = take(&mut self.round_ms, every_ms);
-        let confirms = take(&mut self.confirmed_ms, confirm_ms);
+        let is_full_round = restart_if_elapsed(&mut self.full_round_ms, periods.full_ms, now_ms);
+        let is_cursor_round = restart_if_elapsed(&mut self.cursor_round_ms, periods.cursors_ms, now_ms);
         let low_watermark_us = self.reports_us(peers).into_iter().min().unwrap_or(0);
+
         let mut rounds = Vec::new();
-        for (partition, part) in (0..=u16::MAX).zip(&self.parts) {
-            let has_moved = |flow: &Flow| {
-                let sent = &flow.parts[usize::from(partition)];
-                !flow.is_broken && sent.stored != (sent.position, sent.copy == CopyState::Done)
-            };
-            let has_news = confirms && self.flows.values().any(has_moved);
-            let is_unknown = part.closed_us == 0 || !self.disk_age.has_shown(partition, self.own_low_watermark_us);
-            if !(is_full || has_news || is_unknown || self.is_leaving() && !part.is_sealed) {
+        for (partition, state) in (0..=u16::MAX).zip(&self.partitions) {
+            let has_moved = |flow: &Flow| !flow.is_broken && flow.partitions[usize::from(partition)].has_moved();
+            let moves_cursors = is_cursor_round && self.flows.values().any(has_moved);
+            let is_unknown = state.closed_us == 0 || !self.disk_age.has_shown(partition, self.own_low_watermark_us);
+            let needs_seal = self.is_leaving() && !state.is_sealed;
+            if !(is_full_round || moves_cursors || is_unknown || needs_seal) {
                 continue;
             }
+
             let mut round = self.probe(partition);
             // The first round raises nothing. So it shows what the partition had, even if it is repeated.
-            round.closed_timestamp_us = part.found_us.map_or(0, |_| closed_timestamp_us.max(part.closed_us + 1));
+            if state.found_us.is_some() {
+                round.closed_timestamp_us = closed_timestamp_us.max(state.closed_us + 1);
+            }
             if self.disk_age.may_raise(partition, low_watermark_us, self.own_low_watermark_us) {
                 round.low_watermark_us = low_watermark_us;
             }
@@ -159,23 +187,23 @@ impl Followed {
 
     /// How many entries of a log all links have passed since its last round.
     pub fn passed_entries(&self, partition: u16) -> u64 {
-        let links = || self.flows.values().map(|flow| &flow.parts[usize::from(partition)]);
+        let links = || self.flows.values().map(|flow| &flow.partitions[usize::from(partition)]);
         let passed = links().map(|sent| sent.position).min().unwrap_or(0);
-        let stored = links().map(|sent| sent.stored.0).min().unwrap_or(0);
+        let stored = links().map(|sent| sent.stored_position).min().unwrap_or(0);
         passed.saturating_sub(stored)
     }
 
     /// A round that raises neither the closed timestamp nor the low watermark.
     pub fn probe(&self, partition: u16) -> Round {
         let link = |flow: &Flow| {
-            let sent = &flow.parts[usize::from(partition)];
-            LinkProgress { link: TableId(flow.link), position: sent.position, is_copied: sent.copy == CopyState::Done }
+            let sent = &flow.partitions[usize::from(partition)];
+            LinkProgress { link: flow.link, position: sent.position, is_copied: sent.is_copied() }
         };
         let links = self.flows.values().map(link).collect();
         Round { generation: self.generation, links, closes: self.table.global.is_deleting(), ..Round::default() }
     }
 
-    pub fn hear_low_watermarks(&mut self, low_watermarks: &StoredLowWatermarks) {
+    pub fn merge_low_watermarks(&mut self, low_watermarks: &StoredLowWatermarks) {
         let global = &self.table.global;
         self.low_watermarks.unite(low_watermarks, &global.membership);
         self.own_low_watermark_us = self.low_watermarks.of(&global.region, global.own());
@@ -183,15 +211,15 @@ impl Followed {
 
     /// Whether a partition has this generation, and has shown that its disks are recent.
     pub fn may_send(&self, partition: u16) -> bool {
-        self.parts[usize::from(partition)].found_us.is_some()
+        self.partitions[usize::from(partition)].found_us.is_some()
             && self.disk_age.may_send(partition, self.own_low_watermark_us)
     }
 
-    /// An empty region remembers no low watermark, and would pass on the items of old disks. So its copy and its
-    /// entries wait until all regions have told theirs. It could not open without them anyway.
+    /// Whether the link to a region may send. An empty region remembers no low watermark, and would pass on the items
+    /// of old disks. So its copy and its entries wait until all regions have replied with theirs. It could not open
+    /// without them anyway.
     pub fn may_send_to(&self, region: &str, peers: &[Peer]) -> bool {
-        let under = (self.table.global.membership.id, self.generation.hash);
-        let is_filled = peers.iter().any(|peer| peer.region == region && peer.is_filled(under));
+        let is_filled = peers.iter().any(|peer| peer.region == region && peer.is_filled(self.report_key()));
         is_filled || self.flows.values().all(|flow| flow.has_replied)
     }
 
@@ -199,96 +227,115 @@ impl Followed {
         !self.table.awaits_acceptance && self.may_send_to(region, peers)
     }
 
-    /// `seals` says that this region was leaving when the round began.
-    pub fn on_rounded(&mut self, partition: u16, (round, seals): (&Round, bool), rounded: &Rounded, now_ms: u64) {
-        let at = usize::from(partition);
-        let Rounded { found, state, has_locks } = rounded;
-        let part = &mut self.parts[at];
+    /// Takes the result of a round. `was_leaving` says that this region was leaving when the round began.
+    pub fn on_rounded(&mut self, partition: u16, round: &Round, was_leaving: bool, rounded: &Rounded, now_ms: u64) {
+        let index = usize::from(partition);
+        let Rounded { found, state: log, has_locks } = rounded;
+        let state = &mut self.partitions[index];
         if found.generation != self.generation {
-            return self.restart = Some("a partition knows events that the catalog has lost");
+            self.restart = Some("a partition knows events that the catalog has lost");
+            return;
         }
-        if found.closed_us < part.closed_us {
-            return self.restart = Some("a partition has gone back to older disks");
+        if found.closed_us < state.closed_us {
+            self.restart = Some("a partition has gone back to older disks");
+            return;
         }
-        let is_first = part.found_us.is_none();
-        part.found_us.get_or_insert(found.closed_us);
-        part.noted = found.noted;
-        part.marked = state.head.last;
-        self.logged_us = self.logged_us.max(state.head.clock_us);
-        part.closed_us = found.closed_us.max(round.closed_timestamp_us);
-        part.is_sealed = seals && round.closed_timestamp_us > 0 && !(round.closes && *has_locks);
+
+        let is_first = state.found_us.is_none();
+        state.found_us.get_or_insert(found.closed_us);
+        state.noted = found.noted;
+        state.round_position = log.head.last;
+        state.closed_us = found.closed_us.max(round.closed_timestamp_us);
+        // A closed partition still gets the writes of its locks.
+        state.is_sealed = was_leaving && round.closed_timestamp_us > 0 && !(round.closes && *has_locks);
+        self.logged_us = self.logged_us.max(log.head.clock_us);
+
         for flow in self.flows.values_mut() {
+            let sent = &mut flow.partitions[index];
             if is_first {
-                flow.parts[at].since = flow.inherited;
+                sent.since = flow.inherited;
             }
-            let Some(cursor) = state.cursor(TableId(flow.link)) else {
+            let Some(cursor) = log.cursor(flow.link) else {
                 flow.is_broken = true;
                 continue;
             };
-            let sent = &mut flow.parts[at];
-            sent.stored = (cursor.position, matches!(cursor.copying, Copying::Ended(_)));
+            sent.stored_position = cursor.position;
+            sent.is_copy_stored = matches!(cursor.copying, Copying::Ended(_));
+            // Another replicator may have come further.
             sent.position = sent.position.max(cursor.position);
-            if sent.stored.1 {
+            if sent.is_copy_stored {
                 sent.copy = CopyState::Done;
             }
         }
-        self.on_grown(partition, state.head.last, now_ms);
+        self.on_grown(partition, log.head.last, now_ms);
     }
 
     /// A log has all writes up to `last` that were acknowledged before these times of the other regions.
     pub fn on_log_end(&mut self, partition: u16, last: u64, clocks_us: &BTreeMap<String, u64>, now_ms: u64) {
         // The positions of a log that has gone back prove nothing.
-        if self.restart.is_some() || self.parts[usize::from(partition)].found_us.is_none() {
+        if self.restart.is_some() || self.partitions[usize::from(partition)].found_us.is_none() {
             return;
         }
         for (region, flow) in &mut self.flows {
-            let sent = &mut flow.parts[usize::from(partition)];
-            sent.next_end = sent.next_end.or(clocks_us.get(region).map(|us| LogEnd { position: last, us: *us }));
+            let sent = &mut flow.partitions[usize::from(partition)];
+            if let Some(&us) = clocks_us.get(region) {
+                sent.next_end.get_or_insert(LogEnd { position: last, us });
+            }
         }
         self.on_grown(partition, last, now_ms);
     }
 
-    /// Takes what a round could closed timestamp now. Promises from a clock that was ahead would keep all new write
-    /// timestamps ahead. A new generation drops these promises, and its copies bring back the items that have expired
-    /// too early.
+    /// Takes the closed timestamp that a round could store now, and restarts if the stored ones are far ahead of it.
+    /// They would keep all new write timestamps ahead. A new generation drops them, and its copies bring back the items
+    /// that have expired too early.
     pub fn on_clock(&mut self, closed_timestamp_us: u64) {
-        if closed_timestamp_us > 0 && self.parts.iter().any(|part| part.closed_us > closed_timestamp_us + CORRECTION_US)
-        {
+        let is_ahead = |state: &PartitionState| state.closed_us > closed_timestamp_us + CORRECTION_US;
+        if closed_timestamp_us > 0 && self.partitions.iter().any(is_ahead) {
             self.restart = Some("this region's clock has gone back");
         }
     }
 
+    /// A partition's log has reached this position.
     pub fn on_grown(&mut self, partition: u16, last: u64, now_ms: u64) {
-        let Some(part) = self.parts.get_mut(usize::from(partition)) else { return };
-        part.last = part.last.max(last);
-        for sent in self.flows.values_mut().map(|flow| &mut flow.parts[usize::from(partition)]) {
-            sent.since = (sent.position < part.last).then(|| sent.since.unwrap_or(Since::age(0, now_ms)));
+        let Some(state) = self.partitions.get_mut(usize::from(partition)) else { return };
+        state.last = state.last.max(last);
+        for sent in self.flows.values_mut().map(|flow| &mut flow.partitions[usize::from(partition)]) {
+            if sent.position < state.last {
+                sent.since.get_or_insert(Since::age(0, now_ms));
+            } else {
+                sent.since = None;
+            }
         }
     }
 
+    /// The closed timestamp that all partitions have.
     pub fn closed_us(&self) -> u64 {
-        self.parts.iter().map(|part| part.closed_us).min().unwrap_or(0)
+        self.partitions.iter().map(|state| state.closed_us).min().unwrap_or(0)
     }
 
-    /// A link reports a closed timestamp once it has copied, and has sent the entries from before that closed timestamp
-    /// (rule 5).
+    /// Updates the links' reports and watermarks. A link reports a closed timestamp once it has copied, and has sent
+    /// the entries from before that closed timestamp (rule 5).
     pub fn review(&mut self) {
         let closed_us = self.closed_us();
         for flow in self.flows.values_mut().filter(|flow| !flow.is_broken) {
-            assert_eq!(flow.parts.len(), self.parts.len());
-            for sent in &mut flow.parts {
+            assert_eq!(flow.partitions.len(), self.partitions.len(), "a flow covers all partitions");
+            for sent in &mut flow.partitions {
                 if let Some(end) = sent.next_end.take_if(|end| sent.position >= end.position) {
                     sent.complete_us = Some(end.us);
                 }
             }
+
             if flow.pending.is_none() && closed_us > flow.delivered_us {
-                let positions = self.parts.iter().map(|part| part.marked).collect();
-                let is_sealed = self.parts.iter().all(|part| part.is_sealed);
+                let positions = self.partitions.iter().map(|state| state.round_position).collect();
+                let is_sealed = self.partitions.iter().all(|state| state.is_sealed);
                 flow.pending = Some(PendingReport { closed_us, positions, is_sealed });
             }
+
             let has_copied = flow.has_copied();
-            let has = |marks: &[u64]| flow.parts.iter().zip(marks).all(|(sent, mark)| sent.position >= *mark);
-            if let Some(report) = flow.pending.take_if(|report| has_copied && has(&report.positions)) {
+            let has_reached = |positions: &[u64]| {
+                flow.partitions.iter().zip(positions).all(|(sent, position)| sent.position >= *position)
+            };
+            if let Some(report) = flow.pending.take_if(|report| has_copied && has_reached(&report.positions)) {
                 assert!(report.closed_us > flow.delivered_us, "a link's reports rise");
                 flow.delivered_us = report.closed_us;
                 flow.is_drained = report.is_sealed;
@@ -304,33 +351,41 @@ impl Followed {
             return is_released.then_some((Event::Released, "this region has left"));
         }
         if self.disk_age.is_too_old {
-            return Some((
-                Event::OldDisks(global.own().incarnation),
-                "its disks are too old, so it is closed until it rejoins",
-            ));
+            let event = Event::OldDisks(global.own().incarnation);
+            return Some((event, "its disks are too old, so it is closed until it rejoins"));
         }
         if let Some(why) = self.restart_cause() {
             return Some((Event::Restart(Some(self.generation.hash)), why));
         }
         // The last whole copy stays until another region has opened its own.
-        let has_heir =
-            !global.is_filled || peers.iter().any(|peer| peer.is_filled((global.membership.id, self.generation.hash)));
+        let has_heir = !global.is_filled || peers.iter().any(|peer| peer.is_filled(self.report_key()));
         // A link without news is drained at once, also if its region is gone.
         let is_drained =
             self.is_leaving() && has_heir && self.flows.values().all(|flow| flow.is_drained && flow.confirms_leaving);
         is_drained.then_some((Event::Drained(self.generation.hash), "the other regions have all writes of this one"))
     }
 
+    /// Why all regions have to copy again, if they have to (rule 6).
     fn restart_cause(&self) -> Option<&'static str> {
-        let held_us = self.flows.values().filter_map(|flow| flow.held_us).max().unwrap_or(0);
-        match self.restart {
-            None if self.parts.iter().any(|part| part.found_us.is_some_and(|us| us < held_us)) => {
-                Some("another region holds a report that this one has forgotten")
-            }
-            None if self.flows.values().any(|flow| flow.is_broken && flow.is_agreed) => {
-                Some("a log has dropped writes that another region lacks")
-            }
-            restart => restart,
+        if self.restart.is_some() {
+            return self.restart;
         }
+        let held_us = self.flows.values().filter_map(|flow| flow.held_us).max().unwrap_or(0);
+        if self.partitions.iter().any(|state| state.found_us.is_some_and(|us| us < held_us)) {
+            return Some("another region holds a report that this one has forgotten");
+        }
+        if self.flows.values().any(|flow| flow.is_broken && flow.is_agreed) {
+            return Some("a log has dropped writes that another region lacks");
+        }
+        None
     }
+}
+
+/// Whether a period has passed since `began_ms`. If so, the next one begins now.
+fn restart_if_elapsed(began_ms: &mut u64, period_ms: u64, now_ms: u64) -> bool {
+    let has_elapsed = now_ms >= *began_ms + period_ms;
+    if has_elapsed {
+        *began_ms = now_ms;
+    }
+    has_elapsed
 }

@@ -6,7 +6,7 @@
 //! | `flow` | one link's part in that |
 //! | `disk_age` | whether its partitions are recent enough to send |
 //! | `reports` | what it tells others about that table |
-//! | `schema_sync` | reports to its cluster, greets the other regions, and relays calls |
+//! | `schema_sync` | reports to its cluster, sends heartbeats to the other regions, and relays calls |
 //! | `rounds` | writes to each partition now and then |
 //! | `sending` | sends entries and copies |
 //! | `checking` | compares the regions |
@@ -26,22 +26,23 @@ mod sending;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use dynamo_item::{codec::Codec, region::Generation};
+use dynamo_item::{TableId, codec::Codec, region::Generation};
 use futures_util::{
     FutureExt,
     future::{BoxFuture, join_all, select},
 };
 use parking_lot::Mutex;
 
-use self::followed::Followed;
+use self::{flow::Flow, followed::Followed};
 use super::{
     calls::{LinkCall, LocalCall},
     records::{Check, LinkReport, Peer, Relay},
 };
 use crate::delivery::waiting::Signal;
 
-/// Each link has so many batches of entries in flight, and so many pages of copies.
+/// Each link has so many batches of entries in flight. A *lane* sends those of every `LANES`th partition.
 const LANES: usize = 4;
+/// Each link has so many pages of copies in flight.
 const COPIERS: usize = 12;
 
 /// Which node of the replicator's cluster should get a call.
@@ -104,18 +105,23 @@ impl Settings {
 }
 
 /// A table under one generation. Results for an earlier one are dropped.
-type FollowedId = (u64, Generation);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FollowedId {
+    table: TableId,
+    generation: Generation,
+}
 
 /// The times of the last survey.
 #[derive(Default)]
 struct SurveyedClock {
     cluster_us: u64,
-    /// What rounds could closed timestamp.
+    /// The closed timestamp that rounds could store.
     closed_timestamp_us: u64,
     /// By the replicator's own clock.
     at_ms: u64,
 }
 
+/// What the loops of one replicator share.
 #[derive(Default)]
 struct State {
     /// See [`Site::id`](super::records::Site::id). `None` until the cluster has answered.
@@ -126,8 +132,9 @@ struct State {
     /// The time of each other region, as its last reply has shown it.
     clocks_us: BTreeMap<String, u64>,
     tables: BTreeMap<FollowedId, Followed>,
+    /// What the other regions have reported to this one.
     peers: Vec<Peer>,
-    /// Without their tables.
+    /// By region, and without their tables.
     links: BTreeMap<String, LinkReport>,
     /// By region and [`Membership::id`](super::Membership::id).
     checks: BTreeMap<(String, u64), Check>,
@@ -137,31 +144,35 @@ struct State {
 
 struct Replicator<'a> {
     settings: &'a Settings,
-    around: &'a dyn Surroundings,
+    surroundings: &'a dyn Surroundings,
     state: Mutex<State>,
     /// For each region and lane: a log has grown.
     has_news: BTreeMap<&'a str, [Signal; LANES]>,
 }
 
 /// Runs a replicator. It never ends, and may be dropped at any time.
-pub async fn replicate(settings: &Settings, around: &dyn Surroundings) {
+pub async fn replicate(settings: &Settings, surroundings: &dyn Surroundings) {
     loop {
-        work(settings, around).await;
+        work(settings, surroundings).await;
     }
 }
 
 /// Stands by as long as another replicator works, and then works until another one has taken over.
-async fn work(settings: &Settings, around: &dyn Surroundings) {
-    let link = |(region, endpoint): (&String, &String)| {
-        let problem = Some("the replicator has just started".to_owned());
-        (
-            region.clone(),
-            LinkReport { region: region.clone(), endpoint: endpoint.clone(), problem, ..Default::default() },
-        )
-    };
-    let state = Mutex::new(State { links: settings.links.iter().map(link).collect(), ..State::default() });
+async fn work(settings: &Settings, surroundings: &dyn Surroundings) {
+    let mut links = BTreeMap::new();
+    for (region, endpoint) in &settings.links {
+        let report = LinkReport {
+            region: region.clone(),
+            endpoint: endpoint.clone(),
+            problem: Some("the replicator has just started".to_owned()),
+            ..LinkReport::default()
+        };
+        links.insert(region.clone(), report);
+    }
+    let state = Mutex::new(State { links, ..State::default() });
     let has_news = settings.links.keys().map(|region| (region.as_str(), Default::default())).collect();
-    let replicator = Replicator { settings, around, state, has_news };
+    let replicator = Replicator { settings, surroundings, state, has_news };
+
     let mut loops = vec![replicator.make_rounds().boxed(), replicator.watch().boxed()];
     for region in settings.links.keys() {
         loops.extend([
@@ -172,6 +183,7 @@ async fn work(settings: &Settings, around: &dyn Surroundings) {
         loops.extend((0..LANES).map(|lane| replicator.send(region, lane).boxed()));
         loops.extend((0..COPIERS).map(|_| replicator.copy(region).boxed()));
     }
+    // Only the survey ends. The other loops are dropped with it, and so is all that this replicator remembers.
     select(replicator.survey().boxed(), join_all(loops)).await;
 }
 
@@ -183,25 +195,33 @@ fn decoded<T: Codec>(response: Bytes) -> Result<T, String> {
 
 impl Replicator<'_> {
     async fn local<T: Codec>(&self, route: Route, call: LocalCall) -> Result<T, String> {
-        decoded(self.around.local(route, call).await?)
+        decoded(self.surroundings.local(route, call).await?)
     }
 
     async fn remote<T: Codec>(&self, region: &str, call: LinkCall) -> Result<T, String> {
-        decoded(self.around.remote(region, call).await?)
+        decoded(self.surroundings.remote(region, call).await?)
     }
 
     /// Changes what it remembers about a table, unless the generation has ended.
-    fn with<T>(&self, id: FollowedId, change: impl FnOnce(&mut Followed) -> T) -> Option<T> {
+    fn with_table<T>(&self, id: FollowedId, change: impl FnOnce(&mut Followed) -> T) -> Option<T> {
         self.state.lock().tables.get_mut(&id).map(change)
+    }
+
+    /// The same for the table's flow to one region.
+    fn with_flow(&self, id: FollowedId, region: &str, change: impl FnOnce(&mut Flow)) {
+        if let Some(flow) = self.state.lock().tables.get_mut(&id).and_then(|table| table.flows.get_mut(region)) {
+            change(flow);
+        }
     }
 
     /// The pause of a loop that has found nothing to do in memory.
     fn idle(&self) -> BoxFuture<'_, ()> {
-        self.around.sleep(self.settings.tick_ms / 4)
+        self.surroundings.sleep(self.settings.tick_ms / 4)
     }
 }
 
 impl State {
+    /// The cluster's time, estimated from the last survey.
     fn cluster_ms(&self, now_ms: u64) -> u64 {
         self.clock.cluster_us / 1000 + now_ms.saturating_sub(self.clock.at_ms)
     }

@@ -3,19 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_item::{
-    TableId,
-    region::{Round, Rounded},
-};
+use dynamo_item::region::{Round, Rounded};
 use futures_util::{StreamExt, stream};
 
-use super::{FollowedId, Replicator, Route, State};
+use super::{FollowedId, Replicator, Route, State, followed::RoundPeriods};
 use crate::regions::calls::LocalCall;
 
 const ENDED: &str = "the generation has ended";
 const ROUNDS_IN_FLIGHT: usize = 16;
-/// The rounds of all tables together come no more often than this.
-const ROUNDS_PER_PERIOD: u64 = 5;
+/// So many tables get their rounds in one period. With more tables the period is longer.
+const TABLES_PER_PERIOD: u64 = 5;
 /// Deleting so few entries costs about as much as the round itself.
 const FREE_ENTRIES: u64 = 16;
 /// Rounds delete further entries at this rate, as long as that takes at most half of their period.
@@ -26,7 +23,7 @@ struct DueRound {
     partition: u16,
     round: Round,
     /// Whether this region was leaving when the round became due.
-    seals: bool,
+    was_leaving: bool,
     /// About how many entries it deletes, beyond [`FREE_ENTRIES`].
     entries: u64,
 }
@@ -45,15 +42,15 @@ fn pauses_ms(entries: &[u64], period_ms: u64) -> Vec<u64> {
 }
 
 impl Replicator<'_> {
-    /// Rounds take no turns at the front end. All at once, they would put the deletions for a whole period of writes
-    /// in front of the clients.
+    /// The loop that makes rounds. They need no permit at the front end, so it paces them itself. All at once, they
+    /// would put the deletions for a whole period of writes in front of the clients.
     pub(super) async fn make_rounds(&self) {
         loop {
             let due = self.due_rounds();
             let pauses = pauses_ms(&Vec::from_iter(due.iter().map(|due| due.entries)), self.settings.round_ms);
             let paced = stream::iter(due.into_iter().zip(pauses)).then(|(due, pause_ms)| async move {
                 if pause_ms > 0 {
-                    self.around.sleep(pause_ms).await;
+                    self.surroundings.sleep(pause_ms).await;
                 }
                 due
             });
@@ -65,60 +62,61 @@ impl Replicator<'_> {
 
     /// The time between two rounds of a partition without news.
     pub(super) fn round_ms(&self, state: &State) -> u64 {
-        self.settings.round_ms * (state.tables.len() as u64).div_ceil(ROUNDS_PER_PERIOD)
+        self.settings.round_ms * (state.tables.len() as u64).div_ceil(TABLES_PER_PERIOD)
     }
 
     fn due_rounds(&self) -> Vec<DueRound> {
-        let now_ms = self.around.now_ms();
+        let now_ms = self.surroundings.now_ms();
         let state = &mut *self.state.lock();
-        let periods = [self.round_ms(state), self.settings.round_ms];
+        let periods = RoundPeriods { full_ms: self.round_ms(state), cursors_ms: self.settings.round_ms };
         let mut due = Vec::new();
         for (id, table) in &mut state.tables {
             table.review();
             for (partition, round) in table.rounds(now_ms, periods, state.clock.closed_timestamp_us, &state.peers) {
                 let entries = table.passed_entries(partition).saturating_sub(FREE_ENTRIES);
-                due.push(DueRound { id: *id, partition, round, seals: table.is_leaving(), entries });
+                due.push(DueRound { id: *id, partition, round, was_leaving: table.is_leaving(), entries });
             }
         }
         due
     }
 
-    /// Also returns what the round has promised.
+    /// Makes a round, and judges the age of the partition's disks by it. Also returns the round's closed timestamp.
     async fn call_round(&self, id: FollowedId, partition: u16, round: &Round) -> Result<(Rounded, u64), String> {
-        let reported_us = self.with(id, |table| table.own_low_watermark_us).ok_or(ENDED)?;
-        let call = LocalCall::Round { table: TableId(id.0), partition, round: round.clone() };
+        let reported_us = self.with_table(id, |table| table.own_low_watermark_us).ok_or(ENDED)?;
+        let call = LocalCall::Round { table: id.table, partition, round: round.clone() };
         let (rounded, closed_timestamp_us): (Rounded, u64) = self.local(Route::Partition(partition), call).await?;
         let found_us = rounded.found.forgotten_us;
         let left_us = if round.applies_to(&rounded.found) { found_us.max(round.low_watermark_us) } else { found_us };
-        self.with(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
+        self.with_table(id, |table| table.disk_age.on_round(partition, found_us, left_us, reported_us));
         Ok((rounded, closed_timestamp_us))
     }
 
     /// Fails if a page that was just read may come from old disks. They can appear between two rounds.
     pub(super) async fn check_disks(&self, id: FollowedId, partition: u16) -> Result<(), String> {
-        let probe = self.with(id, |table| table.probe(partition)).ok_or(ENDED)?;
+        let probe = self.with_table(id, |table| table.probe(partition)).ok_or(ENDED)?;
         self.call_round(id, partition, &probe).await?;
-        let may_send = self.with(id, |table| table.may_send(partition)).ok_or(ENDED)?;
+        let may_send = self.with_table(id, |table| table.may_send(partition)).ok_or(ENDED)?;
         if may_send { Ok(()) } else { Err("its disks may be too old".to_owned()) }
     }
 
     /// After a failure, the partition's entries and reports wait for a later round.
-    async fn make_round(&self, DueRound { id, partition, round, seals, .. }: DueRound) {
-        let table = TableId(id.0);
-        let route = Route::Partition(partition);
+    async fn make_round(&self, DueRound { id, partition, round, was_leaving, .. }: DueRound) {
         // The other clocks have shown these times before the round, so the round sees each write from before them.
         let clocks_us: BTreeMap<String, u64> = self.state.lock().clocks_us.clone();
         let Ok((rounded, closed_timestamp_us)) = self.call_round(id, partition, &round).await else { return };
         let round = Round { closed_timestamp_us, ..round };
-        self.with(id, |table| table.on_rounded(partition, (&round, seals), &rounded, self.around.now_ms()));
+        self.with_table(id, |table| {
+            table.on_rounded(partition, &round, was_leaving, &rounded, self.surroundings.now_ms())
+        });
 
         // A transaction may be acknowledged before its locks end, and only their end logs its writes.
-        let last = match rounded.has_locks {
-            true => self.local(route, LocalCall::OutlastLocks { table, partition }).await,
-            false => Ok(rounded.state.head.last),
+        let last = if rounded.has_locks {
+            self.local(Route::Partition(partition), LocalCall::OutlastLocks { table: id.table, partition }).await
+        } else {
+            Ok(rounded.state.head.last)
         };
         if let Ok(last) = last {
-            self.with(id, |table| table.on_log_end(partition, last, &clocks_us, self.around.now_ms()));
+            self.with_table(id, |table| table.on_log_end(partition, last, &clocks_us, self.surroundings.now_ms()));
         }
     }
 }

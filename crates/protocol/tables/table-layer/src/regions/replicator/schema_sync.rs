@@ -1,18 +1,22 @@
-//! The replicator's talk about definitions: with its own cluster, and with each other region.
+//! The replicator's exchanges about definitions: surveys of its own cluster, heartbeats to each other region, and the
+//! API's relayed calls. No items travel here.
 
 use std::collections::BTreeMap;
 
-use super::{Replicator, Route, Settings, State, SurveyedClock, UNREADABLE, followed::Followed};
+use dynamo_item::TableId;
+
+use super::{FollowedId, Replicator, Route, Settings, State, SurveyedClock, UNREADABLE, followed::Followed};
 use crate::regions::{
     Event, StoredLowWatermarks,
     calls::{Found, GlobalName, Heartbeat, Json, LinkCall, LocalCall, Reply, Survey},
-    records::{FlowReport, LinkReport, Relay, Site},
+    records::{LinkReport, Relay, Site},
 };
 
 impl Replicator<'_> {
     /// Reports to the cluster, and learns its tables. The other loops have nothing to do until it has adopted a
     /// survey. It returns when another replicator has taken over.
     pub(super) async fn survey(&self) {
+        // No real problem is empty, so the first result is always logged.
         let mut problem = Some(String::new());
         let mut stands_by = false;
         loop {
@@ -22,63 +26,74 @@ impl Replicator<'_> {
             if let Ok(Json(survey)) = &result
                 && survey.site.excludes(&self.site(), survey.now_us / 1000)
             {
+                // A replicator that has worked starts afresh, and so forgets what it has sent.
                 if !is_first {
                     return;
                 }
-                if !std::mem::replace(&mut stands_by, true) {
-                    self.around
-                        .tell("Another replicator works. This one takes over when that is silent, or loses a link.");
+                if !stands_by {
+                    stands_by = true;
+                    let sentence =
+                        "Another replicator works. This one takes over when that is silent, or loses a link.";
+                    self.surroundings.tell(sentence);
                 }
                 self.stand_by(survey);
-                self.around.sleep(self.settings.tick_ms).await;
+                self.surroundings.sleep(self.settings.tick_ms).await;
                 continue;
             }
-            let now = result.map(|Json(survey)| self.adopt(survey)).err();
-            if now != problem {
-                let working = || format!("This cluster is the region {}.", self.settings.region);
-                self.around.tell(&now.as_ref().map_or_else(working, |why| format!("This cluster fails: {why}")));
-            }
-            problem = now;
-            let events = self.state.lock().events();
-            for (table, event, why) in events {
-                let name = table.0.clone();
-                let is_restart = matches!(event, Event::Restart(_));
-                if self.decide(table, event).await {
-                    let then = if is_restart { ", so all regions copy it again" } else { "" };
-                    self.around.tell(&format!("Table {name}: {why}{then}."));
+
+            let new_problem = match result {
+                Ok(Json(survey)) => {
+                    self.adopt(survey);
+                    None
                 }
+                Err(why) => Some(why),
+            };
+            if new_problem != problem {
+                self.surroundings.tell(&match &new_problem {
+                    Some(why) => format!("This cluster fails: {why}"),
+                    None => format!("This cluster is the region {}.", self.settings.region),
+                });
             }
-            self.around.sleep(self.settings.tick_ms).await;
+            problem = new_problem;
+            self.decide_due_events().await;
+            self.surroundings.sleep(self.settings.tick_ms).await;
         }
     }
 
-    /// After a failure, the cause of the event is found again.
+    async fn decide_due_events(&self) {
+        let events = self.state.lock().events();
+        for (table, event, why) in events {
+            let name = table.0.clone();
+            let consequence = if matches!(event, Event::Restart(_)) { ", so all regions copy it again" } else { "" };
+            if self.decide(table, event).await {
+                self.surroundings.tell(&format!("Table {name}: {why}{consequence}."));
+            }
+        }
+    }
+
+    /// Has the cluster store an event, and returns whether it did. After a failure, the event's cause is found again.
     async fn decide(&self, table: GlobalName, event: Event) -> bool {
         self.local::<bool>(Route::Any, LocalCall::Decide { table, event: Json(event) }).await.is_ok()
     }
 
+    /// This replicator's report to its cluster.
     fn site(&self) -> Site {
-        let now_ms = self.around.now_ms();
+        let now_ms = self.surroundings.now_ms();
         let state = self.state.lock();
         let cluster_ms = state.cluster_ms(now_ms);
         let mut links = state.links.clone();
+        // A member without a configured link gets a report too, which says so.
         for region in state.tables.values().flat_map(|table| table.flows.keys()) {
             let problem = Some(format!("this region has no link to {region}: add one, or remove the region by force"));
             links.entry(region.clone()).or_insert(LinkReport { region: region.clone(), problem, ..Default::default() });
         }
         for (region, link) in &mut links {
-            let checked = |report: FlowReport| FlowReport {
-                check: state.checks.get(&(region.clone(), report.id)).cloned(),
-                ..report
-            };
-            link.tables = state
-                .tables
-                .values()
-                .filter_map(|table| table.report(region, cluster_ms, now_ms))
-                .map(checked)
-                .collect();
+            link.tables = state.tables.values().filter_map(|table| table.report(region, cluster_ms, now_ms)).collect();
+            for report in &mut link.tables {
+                report.check = state.checks.get(&(region.clone(), report.id)).cloned();
+            }
             link.tables.sort_by(|one, next| one.table.cmp(&next.table));
-            link.expires_ms = self.around.expires_ms(region);
+            link.expires_ms = self.surroundings.expires_ms(region);
         }
         let Settings { region, process, .. } = self.settings;
         Site { region: region.clone(), id: 0, seen_ms: 0, links: links.into_values().collect(), process: *process }
@@ -87,31 +102,36 @@ impl Replicator<'_> {
     /// Takes what a heartbeat needs: the other regions' certificates, and the cluster's time.
     fn prepare_links(&self, survey: &Survey) {
         for peer in &survey.peers {
-            peer.certificates.iter().for_each(|pem| self.around.on_certificates(&peer.region, pem));
+            if let Some(pem) = &peer.certificates {
+                self.surroundings.on_certificates(&peer.region, pem);
+            }
         }
-        let at_ms = self.around.now_ms();
+        let at_ms = self.surroundings.now_ms();
         self.state.lock().clock =
             SurveyedClock { cluster_us: survey.now_us, closed_timestamp_us: survey.closed_timestamp_us, at_ms };
     }
 
+    /// A standby tries its own links only while the working replicator has a dead one.
     fn stand_by(&self, survey: &Survey) {
         self.prepare_links(survey);
         let has_dead_link = survey.site.links.iter().any(|link| link.is_dead(survey.now_us / 1000));
         self.state.lock().probing_as = has_dead_link.then_some(survey.site.id);
     }
 
+    /// Follows the tables of a survey. A table whose generation has changed starts afresh.
     fn adopt(&self, survey: Survey) {
         self.prepare_links(&survey);
-        let now_ms = self.around.now_ms();
+        let now_ms = self.surroundings.now_ms();
         let state = &mut *self.state.lock();
         if state.id.replace(survey.site.id).is_none() {
             state.inherit(survey.site.clone());
         }
         state.peers = survey.peers;
-        let mut before = std::mem::take(&mut state.tables);
+
+        let mut previous = std::mem::take(&mut state.tables);
         for table in survey.tables {
-            let id = (table.id, table.global.membership.generation());
-            let mut followed = match before.remove(&id) {
+            let id = FollowedId { table: TableId(table.id), generation: table.global.membership.generation() };
+            let mut followed = match previous.remove(&id) {
                 Some(mut followed) => {
                     followed.disk_age.rule = table.age_rule;
                     followed.table = table;
@@ -124,97 +144,132 @@ impl Replicator<'_> {
                     followed
                 }
             };
-            followed.hear_low_watermarks(&StoredLowWatermarks::heard(&state.peers, &followed.table.global.membership));
+            followed.merge_low_watermarks(&StoredLowWatermarks::reported_by(
+                &state.peers,
+                &followed.table.global.membership,
+            ));
             state.tables.insert(id, followed);
         }
+
         let mut known = std::mem::take(&mut state.relays);
-        state.relays.extend(
-            survey.relays.into_iter().map(|relay| (relay.number, known.remove(&relay.number).unwrap_or(Some(relay)))),
-        );
+        for relay in survey.relays {
+            // A relay that is begun stays so, although the survey lists it until it has its response.
+            let number = relay.number;
+            state.relays.insert(number, known.remove(&number).unwrap_or(Some(relay)));
+        }
     }
 
-    /// Tells a region this one's tables, and learns whether the link works.
+    /// The loop that sends a region this one's tables, and learns whether the link works.
     pub(super) async fn send_heartbeat(&self, region: &str) {
         // The tables go only to a cluster that has shown the right name.
-        let mut is_right = false;
+        let mut is_verified = false;
         loop {
-            if let Some((ids, heartbeat)) = self.heartbeat(region, is_right) {
-                let began_ms = self.around.now_ms();
+            if let Some((ids, heartbeat)) = self.heartbeat(region, is_verified) {
+                let began_ms = self.surroundings.now_ms();
                 let reply = self.remote(region, LinkCall::Heartbeat(Json(heartbeat))).await;
                 let reply = reply.and_then(|Json(json)| Reply::read(&json).ok_or_else(|| UNREADABLE.to_owned()));
                 let found = self.on_reply(region, reply, began_ms);
-                is_right = found.is_some();
-                let mut found = BTreeMap::from_iter(ids.into_iter().zip(found.unwrap_or_default()));
-                let mut events = Vec::new();
-                for (id, table) in &mut self.state.lock().tables {
-                    events.extend(table.on_found(region, found.remove(id)).map(|event| (table.name(), event)));
-                }
-                for (table, event) in events {
-                    self.decide(table, event).await;
-                }
-                self.has_news[region].iter().for_each(|lane| lane.raise());
+                is_verified = found.is_some();
+                self.on_tables_found(region, ids.into_iter().zip(found.unwrap_or_default()).collect()).await;
             }
-            self.around.sleep(self.settings.tick_ms).await;
+            self.surroundings.sleep(self.settings.tick_ms).await;
         }
     }
 
-    fn heartbeat(&self, region: &str, has_tables: bool) -> Option<(Vec<super::FollowedId>, Heartbeat)> {
-        let certificates = self.around.certificates();
+    /// Passes the reply for each table on to that table, and stores the events that follow.
+    async fn on_tables_found(&self, region: &str, mut found: BTreeMap<FollowedId, Found>) {
+        let mut events = Vec::new();
+        for (id, table) in &mut self.state.lock().tables {
+            if let Some(event) = table.on_found(region, found.remove(id)) {
+                events.push((table.name(), event));
+            }
+        }
+        for (table, event) in events {
+            self.decide(table, event).await;
+        }
+        // A flow may have become ready.
+        for lane in &self.has_news[region] {
+            lane.raise();
+        }
+    }
+
+    /// The next heartbeat, and the tables that it names. `None` while this replicator has nothing to say.
+    fn heartbeat(&self, region: &str, has_tables: bool) -> Option<(Vec<FollowedId>, Heartbeat)> {
+        let certificates = self.surroundings.certificates();
         let state = self.state.lock();
         let id = state.id.or(state.probing_as)?;
         // A standby follows no table. Its empty list would tell the other region that none is shared.
         let has_tables = has_tables && state.id.is_some();
         let round_ms = self.round_ms(&state);
-        let shared = state
-            .tables
-            .iter()
-            .filter(|_| has_tables)
-            .filter_map(|(id, followed)| Some((*id, followed.shared_with(region, round_ms)?)));
-        let (ids, tables) = shared.unzip();
+        let mut ids = Vec::new();
+        let mut tables = Vec::new();
+        for (id, followed) in &state.tables {
+            if has_tables && let Some(shared) = followed.shared_with(region, round_ms) {
+                ids.push(*id);
+                tables.push(shared);
+            }
+        }
         let links = self.settings.links.keys().cloned().collect();
         let tables = has_tables.then_some(tables);
         Some((ids, Heartbeat { from: (self.settings.region.clone(), id), links, tables, certificates }))
     }
 
+    /// Updates the link's report. Returns what the region has found for each table, or `None` if the link fails.
     fn on_reply(&self, region: &str, reply: Result<Reply, String>, began_ms: u64) -> Option<Vec<Found>> {
-        let now_ms = self.around.now_ms();
+        let now_ms = self.surroundings.now_ms();
         let state = &mut *self.state.lock();
         let own_id = state.id;
         let cluster_ms = state.cluster_ms(now_ms);
         let link = state.links.get_mut(region)?;
-        let found = reply.and_then(|Reply { from: (name, id), now_us, tables }| match &link.endpoint {
-            endpoint if name == self.settings.region && Some(id) == own_id => {
-                Err(format!("{endpoint} leads to this cluster itself: nothing was sent; give the endpoint of {region}"))
+        let found = reply.and_then(|Reply { from: (name, id), now_us, tables }| {
+            self.check_identity(link, &name, Some(id) == own_id)?;
+            state.clocks_us.insert(region.to_owned(), now_us);
+            link.id = Some(id);
+            link.round_trip_ms = now_ms - began_ms;
+            // The other region has read its clock about half a round trip ago.
+            link.skew_ms = (now_us / 1000 + link.round_trip_ms / 2) as i64 - cluster_ms as i64;
+            if tables.is_ok() {
+                link.heard_ms = cluster_ms;
             }
-            endpoint if name == self.settings.region => Err(format!(
-                "the cluster at {endpoint} calls itself {name} too: nothing was sent; give each cluster its own name"
-            )),
-            endpoint if name != region => Err(format!(
-                "{endpoint} leads to the region {name}, not to {region}: nothing was sent; correct the link"
-            )),
-            _ => {
-                state.clocks_us.insert(region.to_owned(), now_us);
-                link.id = Some(id);
-                link.round_trip_ms = now_ms - began_ms;
-                link.skew_ms = (now_us / 1000 + link.round_trip_ms / 2) as i64 - cluster_ms as i64;
-                tables.inspect(|_| link.heard_ms = cluster_ms)
-            }
+            tables
         });
+
         let problem = found.as_ref().err().cloned();
-        match &problem {
-            _ if problem == link.problem => {}
-            Some(why) => self.around.tell(&format!("The link to {region} fails: {why}")),
-            None => self.around.tell(&format!("The link to {region} works.")),
+        if problem != link.problem {
+            self.surroundings.tell(&match &problem {
+                Some(why) => format!("The link to {region} fails: {why}"),
+                None => format!("The link to {region} works."),
+            });
         }
         link.problem = problem;
         found.ok()
     }
 
+    /// Fails unless the cluster that has replied under `name` is the link's region.
+    fn check_identity(&self, link: &LinkReport, name: &str, is_own_cluster: bool) -> Result<(), String> {
+        let LinkReport { region, endpoint, .. } = link;
+        if name == self.settings.region && is_own_cluster {
+            Err(format!("{endpoint} leads to this cluster itself: nothing was sent; give the endpoint of {region}"))
+        } else if name == self.settings.region {
+            Err(format!(
+                "the cluster at {endpoint} calls itself {name} too: nothing was sent; give each cluster its own name"
+            ))
+        } else if name != region {
+            Err(format!("{endpoint} leads to the region {name}, not to {region}: nothing was sent; correct the link"))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Passes the API's calls on to a region, each at most once.
     pub(super) async fn relay(&self, region: &str) {
         loop {
-            let next =
-                self.state.lock().relays.values_mut().find_map(|its| its.take_if(|relay| relay.region == region));
+            let next = self
+                .state
+                .lock()
+                .relays
+                .values_mut()
+                .find_map(|waiting| waiting.take_if(|relay| relay.region == region));
             let Some(relay) = next else {
                 self.idle().await;
                 continue;
@@ -222,7 +277,7 @@ impl Replicator<'_> {
             let response = self.remote(region, LinkCall::Relay(Json(relay.clone()))).await;
             let failed = |why| Err(("ServiceUnavailable".to_owned(), format!("the link to {region} fails: {why}")));
             let relay = Relay { response: Some(response.unwrap_or_else(failed)), ..relay };
-            // The caller gives up by itself.
+            // If this fails, the caller gives up by itself.
             self.local::<bool>(Route::Any, LocalCall::Response(Json(relay))).await.ok();
         }
     }
@@ -243,8 +298,11 @@ impl State {
                 link.id = link.id.or(id);
                 link.heard_ms = link.heard_ms.max(heard_ms);
             }
-            self.checks
-                .extend(tables.into_iter().filter_map(|report| Some(((region.clone(), report.id), report.check?))));
+            for report in tables {
+                if let Some(check) = report.check {
+                    self.checks.insert((region.clone(), report.id), check);
+                }
+            }
         }
     }
 }

@@ -5,10 +5,7 @@
 use std::sync::Arc;
 
 use dynamo_bucket_requests::Waiter;
-use dynamo_store::{
-    Applied, Busy, Completion, OpOutcome, Store, StoreError,
-    tables::{Detail, TableOutcome},
-};
+use dynamo_store::{Applied, Busy, Completion, OpOutcome, Store, StoreError, tables::TableOutcome};
 use dynamo_wire::v1::ReplicaReply;
 use tokio::sync::{mpsc::OwnedPermit, oneshot};
 
@@ -21,7 +18,7 @@ pub type LocalStore = Store<Done>;
 pub enum Done {
     /// To the request path.
     Request(Arc<LocalNode>, Waiter<OwnedPermit<ReplicaReply>>),
-    /// To the tables, with their permit.
+    /// To the tables, with their I/O id.
     Table(Arc<LocalNode>, u64),
     /// The same for a get of a bucket's item. No listener has reserved memory for its value.
     ItemOfBucket(Arc<LocalNode>, u64),
@@ -65,18 +62,17 @@ impl Completion for Done {
     }
 
     fn table_applied(&mut self, outcome: &TableOutcome) {
-        // Only a client's write goes on before it is durable.
-        if let (Self::Table(node, permit), false) = (self, matches!(outcome.detail, Detail::Done)) {
-            tables::step(node, |machine, now| machine.on_applied(*permit, outcome, now));
+        if let Self::Table(node, io_id) = self {
+            tables::on_applied(node, *io_id, outcome);
         }
     }
 
     fn done(self, result: Result<OpOutcome, StoreError>) {
         match self {
             Self::Request(node, waiter) => waiter.done(result, &mut NodeHost::new(&node)),
-            Self::Table(node, permit) => tables::on_stored(&node, permit, result),
-            Self::ItemOfBucket(node, permit) => {
-                tables::on_stored(&node, permit, result.and_then(|outcome| tables::counted_item(&node, outcome)));
+            Self::Table(node, io_id) => tables::on_stored(&node, io_id, result),
+            Self::ItemOfBucket(node, io_id) => {
+                tables::on_stored(&node, io_id, result.and_then(|outcome| tables::counted_item(&node, outcome)));
             }
             Self::Maintenance(pending) => pending.done(result),
             Self::Task(waiting) => drop(waiting.send(result)),

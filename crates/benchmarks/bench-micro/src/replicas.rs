@@ -1,18 +1,22 @@
 //! Three replicas of all partitions of the tables, in one process. Their messages are encoded and decoded, and take no
 //! time.
 
-use std::sync::Arc;
+use std::{collections::VecDeque, sync::Arc};
 
-use dynamo_item::{Error, Request, Response, codec::Codec};
+use bytes::Bytes;
+use dynamo_item::{Error, Request, Response, codec::Codec, log::Logged};
 use dynamo_maintenance::{Kept, Limits, Maintenance};
 use dynamo_merkle::Shape;
+use dynamo_peer_link::Unsent;
 use dynamo_ring::{NodeId, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
-    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
-    tables::TableOutcome,
+    Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError,
+    engine::MemoryEngine,
+    tables::{TableOp, TableRead},
 };
 use dynamo_table_replication::{
-    ClockReading, Effect, Fitness, Settings, Tables,
+    Attempts, ClockReading, Event, Fitness, Settings, Tables,
+    driver::{Driver, Host},
     message::{ReplicationRequest, ReplicationResponse},
 };
 
@@ -27,13 +31,71 @@ const REPLICAS: u32 = 3;
 struct Replica {
     id: NodeId,
     core: Core,
-    tables: Tables,
+    /// A reply permit is the index of the replica that has asked.
+    driver: Driver<(), usize>,
     maintenance: Maintenance,
+}
+
+/// A message or an operation of a store that waits for its turn.
+enum Work {
+    Request { from: usize, to: NodeId, call: u64, request: Bytes },
+    Response { to: usize, call: u64, response: Bytes },
+    Op { at: usize, io_id: u64, op: Vec<Op> },
+}
+
+/// What the drivers have asked for.
+#[derive(Default)]
+struct Outbox {
+    work: VecDeque<Work>,
+    reply: Option<Result<Response, Error>>,
+}
+
+/// A replica during one call of its driver.
+struct ReplicaHost<'a> {
+    index: usize,
+    now: u64,
+    core: &'a Core,
+    outbox: &'a mut Outbox,
+}
+
+impl Host<(), usize> for ReplicaHost<'_> {
+    fn now_us(&self) -> u64 {
+        self.now
+    }
+
+    fn tick_now(&mut self) {}
+
+    fn send(&mut self, to: NodeId, call: u64, request: ReplicationRequest) -> Result<(), Unsent> {
+        self.outbox.work.push_back(Work::Request { from: self.index, to, call, request: request.encode() });
+        Ok(())
+    }
+
+    fn respond(&mut self, to: usize, call: u64, response: ReplicationResponse) {
+        self.outbox.work.push_back(Work::Response { to, call, response: response.encode() });
+    }
+
+    fn submit(&mut self, io_id: u64, partition: u16, op: TableOp) -> Result<(), StoreError> {
+        self.outbox.work.push_back(Work::Op { at: self.index, io_id, op: vec![Op::Table(partition, op)] });
+        Ok(())
+    }
+
+    fn read(&mut self, _: u64, partition: u16, read: TableRead) -> Option<Result<OpOutcome, StoreError>> {
+        Some(self.core.read(&Read::Table(partition, Box::new(read))))
+    }
+
+    fn reply(&mut self, (): (), result: Result<Response, Error>, _: Option<Attempts>) {
+        self.outbox.reply = Some(result);
+    }
+
+    fn wake_log_sender(&mut self, _: Logged) {}
+
+    fn observe(&mut self, _: u16, _: Event) {}
 }
 
 /// The replicas, and their clock.
 pub struct Replicas {
     replicas: Vec<Replica>,
+    outbox: Outbox,
     /// Microseconds since the start.
     pub now: u64,
     /// The number of requests so far.
@@ -43,11 +105,6 @@ pub struct Replicas {
 /// The default of a cluster.
 pub fn partitions() -> PartitionCount {
     PartitionCount::try_from(256).expect("a power of two")
-}
-
-fn of_table(result: Result<OpOutcome, StoreError>) -> TableOutcome {
-    let Ok(OpOutcome::Table(outcome)) = result else { unreachable!("the store answers {result:?}") };
-    *outcome
 }
 
 impl Replica {
@@ -69,7 +126,7 @@ impl Replica {
         };
         let upkeep = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
         let maintenance = Maintenance::new(id, 0, config, &Kept::default(), upkeep, (0, 0)).expect("a first ring");
-        Replica { id, core, tables: Tables::new(settings, Vec::new(), 0), maintenance }
+        Replica { id, core, driver: Driver::new(Tables::new(settings, Vec::new(), 0)), maintenance }
     }
 }
 
@@ -80,7 +137,7 @@ impl Default for Replicas {
         let ring = Ring::bootstrap(REPLICAS as u8, partitions(), members.clone()).expect("a ring");
         let config = RingConfig::first(ring).with_logs().expect("it has few partitions");
         let replicas = (0..).zip(members).map(|(nonce, member)| Replica::new(member.id, nonce, &config)).collect();
-        let mut replica_nodes = Replicas { replicas, now: 0, requests: 0 };
+        let mut replica_nodes = Replicas { replicas, outbox: Outbox::default(), now: 0, requests: 0 };
         replica_nodes.wait(3_000_000);
         replica_nodes
     }
@@ -93,10 +150,11 @@ impl Replicas {
             self.now += TICK_US;
             let now = self.now;
             let fitness = Fitness { serving: true, writable: true, exhausted: false };
-            for Replica { tables, maintenance, .. } in &mut self.replicas {
-                tables.set_wall_clock(ClockReading { wall_us: START_US + now, uptime_us: now }, now);
-                tables.exchange(maintenance, fitness, now);
-                tables.on_time(now);
+            for (index, Replica { core, driver, maintenance, .. }) in self.replicas.iter_mut().enumerate() {
+                let host = &mut ReplicaHost { index, now, core, outbox: &mut self.outbox };
+                driver.set_wall_clock(ClockReading { wall_us: START_US + now, uptime_us: now }, now);
+                driver.exchange(maintenance, fitness, host);
+                driver.on_time(host);
             }
             self.settle();
         }
@@ -108,46 +166,42 @@ impl Replicas {
     /// Those of the request.
     pub fn request(&mut self, request: Request) -> Result<Response, Error> {
         self.requests += 1;
-        self.replicas[0].tables.begin(0, request, self.now);
-        self.settle().expect("nothing waits")
+        self.drive(0, |driver, host| driver.begin((), request, None, host));
+        self.settle();
+        self.outbox.reply.take().expect("nothing waits")
     }
 
-    /// Carries out all effects. Returns the reply among them.
-    fn settle(&mut self) -> Option<Result<Response, Error>> {
-        let mut reply = None;
-        while let Some((at, effect)) =
-            self.replicas.iter_mut().enumerate().find_map(|(at, replica)| Some((at, replica.tables.next_effect()?)))
-        {
-            reply = self.carry_out(at, effect).or(reply);
+    /// Delivers all messages, and applies all operations.
+    fn settle(&mut self) {
+        while let Some(work) = self.outbox.work.pop_front() {
+            match work {
+                Work::Request { from, to, call, request } => {
+                    let sender = self.replicas[from].id;
+                    let to = self.replicas.iter().position(|replica| replica.id == to).expect("a member");
+                    let request = ReplicationRequest::decode(request);
+                    self.drive(to, |driver, host| driver.on_request(sender, call, request, from, host));
+                }
+                Work::Response { to, call, response } => {
+                    self.drive(to, |driver, host| {
+                        driver.on_response(call, ReplicationResponse::decode(response), host)
+                    });
+                }
+                Work::Op { at, io_id, op } => {
+                    let result = self.replicas[at].core.apply(op).remove(0);
+                    self.drive(at, |driver, host| {
+                        let Ok(OpOutcome::Table(outcome)) = &result else {
+                            unreachable!("the store answers {result:?}")
+                        };
+                        driver.on_applied(io_id, outcome, host);
+                        driver.on_stored(io_id, result, host);
+                    });
+                }
+            }
         }
-        reply
     }
 
-    /// The place of a request names its call and the replica that has asked.
-    fn carry_out(&mut self, at: usize, effect: Effect) -> Option<Result<Response, Error>> {
-        let (Replica { id, core, tables, .. }, now, replicas) = (&mut self.replicas[at], self.now, u64::from(REPLICAS));
-        match effect {
-            Effect::Request { to, call, request } => {
-                let from = *id;
-                let peer_request = ReplicationRequest::decode(request.encode()).expect("just encoded");
-                let asked = self.replicas.iter_mut().find(|replica| replica.id == to).expect("a member");
-                asked.tables.on_request(from, call * replicas + at as u64, peer_request, now);
-            }
-            Effect::Response { reply_id: place, response } => {
-                let asking = &mut self.replicas[(place % replicas) as usize];
-                asking.tables.on_response(place / replicas, ReplicationResponse::decode(response.encode()), now);
-            }
-            Effect::Submit { io_id, partition, op } => {
-                let outcome = of_table(core.apply(vec![Op::Table(partition, op)]).remove(0));
-                tables.on_applied(io_id, &outcome, now);
-                tables.on_stored(io_id, Ok(outcome), now);
-            }
-            Effect::Read { io_id, partition, read } => {
-                tables.on_stored(io_id, Ok(of_table(core.read(&Read::Table(partition, Box::new(read))))), now);
-            }
-            Effect::Reply { result, .. } => return Some(result),
-            Effect::Logged(_) | Effect::Observe(..) => {}
-        }
-        None
+    fn drive(&mut self, index: usize, call: impl FnOnce(&mut Driver<(), usize>, &mut ReplicaHost<'_>)) {
+        let Replica { core, driver, .. } = &mut self.replicas[index];
+        call(driver, &mut ReplicaHost { index, now: self.now, core, outbox: &mut self.outbox });
     }
 }

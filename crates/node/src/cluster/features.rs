@@ -7,6 +7,7 @@ use std::{sync::Arc, time::Duration};
 use dynamo_bucket_requests::Refused;
 use dynamo_gossip::{Founding, Gossip, PeerState};
 use dynamo_maintenance::ChangeError;
+use dynamo_node_drivers::maintenance::FIRST_VERSION;
 use dynamo_ring::{
     Member, NodeId,
     ring_config::{RingConfig, TABLE_PARTITIONS_MAX},
@@ -19,7 +20,6 @@ use tokio::{
 
 use super::membership::Membership;
 use crate::{
-    lifecycle::startup_peers::FIRST_VERSION,
     local_node::LocalNode,
     maintenance::{AdminRequest, MaintenanceEvent, MaintenanceStatus},
 };

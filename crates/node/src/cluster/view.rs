@@ -9,7 +9,8 @@ use std::sync::{
 };
 
 use arc_swap::ArcSwap;
-use dynamo_bucket_requests::{Class, Standing, average_latency_us};
+use dynamo_bucket_requests::{Standing, average_latency_us};
+use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 
 use crate::{cluster::ring_mark::RingMark, net::link::Link};

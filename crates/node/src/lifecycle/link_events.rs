@@ -1,15 +1,21 @@
-//! Passes what the links report to gossip, requests, tables, hinted handoff and maintenance.
+//! Gives [the router of the links](dynamo_node_drivers::links) this node's gossip, requests, tables, hinted handoff and
+//! maintenance.
 
 use std::sync::Arc;
 
-use dynamo_bucket_requests::{Class, Lost, Standing, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Standing, coordinator, hinted_handoff};
+use dynamo_node_drivers::{
+    links::{self, ClientHost},
+    maintenance,
+};
+use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
+use dynamo_wire::v1::{ReplicaReply, TableMessage};
+use tokio::sync::mpsc::OwnedPermit;
 
 use crate::{
     cluster::membership::Membership,
     local_node::LocalNode,
-    maintenance::{MaintenanceEvent, MaintenanceQueue},
     net::link::LinkEvents,
     requests::{self, NodeHost},
     tables,
@@ -22,38 +28,55 @@ pub struct Events {
 
 impl LinkEvents for Events {
     fn up(&self, peer: NodeId, class: Class) {
-        if class == Class::Foreground {
-            return self.membership.heard_from(peer);
-        }
-        // If only the background stream was broken, the peer's state has not changed, and no other event would report
-        // that it is reachable.
-        let view = self.node.cluster.view();
-        if view.peer(peer).is_some_and(|peer| peer.standing() == Standing::Up) {
-            self.node.handoff.send(hinted_handoff::Event::Reachable(peer, true));
-        }
+        links::on_stream_open(peer, class, &mut &*self);
     }
 
     fn reply(&self, peer: NodeId, class: Class, reply: ReplicaReply) {
-        if let Some(Reply::Table(response)) = reply.reply {
-            return tables::on_response(&self.node, response);
-        }
-        match class {
-            Class::Foreground => coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node)),
-            Class::Background if MaintenanceQueue::is_own(&reply) => {
-                self.node.maintenance.send(MaintenanceEvent::Reply(reply))
-            }
-            Class::Background => self.node.handoff.send(hinted_handoff::Event::Reply(reply)),
-        }
+        links::on_reply(peer, class, reply, &mut &*self);
     }
 
     fn down(&self, peer: NodeId, class: Class, lost: Lost) {
-        tables::step(&self.node, |machine, now| machine.on_stream_end(peer, class, lost, now));
-        if class == Class::Foreground {
-            self.membership.failed(peer, lost);
-            requests::peer_lost(&self.node, peer, lost);
-        } else {
-            self.node.handoff.send(hinted_handoff::Event::Reachable(peer, false));
-            self.node.maintenance.send(MaintenanceEvent::Lost(peer));
-        }
+        links::on_stream_end(peer, class, lost, &mut &*self);
+    }
+}
+
+/// The host is a shared reference, because the links of all peers call it at once.
+impl ClientHost for &Events {
+    type ReplyPermit = OwnedPermit<ReplicaReply>;
+
+    fn standing(&self, peer: NodeId) -> Option<Standing> {
+        self.node.cluster.view().peer(peer).map(|peer| peer.standing())
+    }
+
+    fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
+        coordinator::on_reply(peer, reply, &mut NodeHost::new(&self.node));
+    }
+
+    fn bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
+        requests::peer_lost(&self.node, peer, lost);
+    }
+
+    fn table_response(&mut self, _: NodeId, response: TableMessage) {
+        tables::on_response(&self.node, response);
+    }
+
+    fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
+        tables::on_stream_end(&self.node, peer, class, lost);
+    }
+
+    fn peer_heard(&mut self, peer: NodeId) {
+        self.membership.heard_from(peer);
+    }
+
+    fn peer_failed(&mut self, peer: NodeId, lost: Lost) {
+        self.membership.failed(peer, lost);
+    }
+
+    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.handoff.send(event);
+    }
+
+    fn tell_maintenance(&mut self, event: maintenance::Event<Self::ReplyPermit>) {
+        self.node.maintenance.report(event);
     }
 }

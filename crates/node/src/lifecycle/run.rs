@@ -7,7 +7,11 @@ use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
 use dynamo_maintenance::{
     admin::unheard::Unheard,
     compaction::CompactionTurn,
-    driver::{Departure, Start, Verdict},
+    start::{Departure, Start, Verdict},
+};
+use dynamo_node_drivers::{
+    maintenance::FIRST_VERSION,
+    membership::{Driver as MembershipDriver, Settings as MembershipSettings},
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_table_replication::Tables;
@@ -41,7 +45,7 @@ use crate::{
         drain::Drain,
         identity::{self, Identity},
         probes::{self, Readiness},
-        startup_peers::{FIRST_VERSION, StartupPeers},
+        startup_peers::StartupPeers,
     },
     local_node::{LocalNode, Parts},
     losses::{self, NodeLosses},
@@ -253,7 +257,7 @@ impl Assembly {
             store: store.clone(),
             compaction_turn: CompactionTurn::new(id).into(),
             handoff: handoff_events,
-            maintenance: maintenance_events.clone(),
+            maintenance: maintenance_events,
             losses: NodeLosses::new(&config.node.data_dir),
             limits: config.limits.clone(),
             front: Front::new(config, tls.clone(), &memory),
@@ -270,7 +274,8 @@ impl Assembly {
             runtime: tokio::runtime::Handle::current(),
         });
         let maintenance = maintenance::open(&node, config, &first, &start)?;
-        let (version, ring_config, _) = maintenance::known(&maintenance);
+        let version = maintenance.version();
+        let ring_config = maintenance.ring_config().clone();
         let depends_on_config = !start.empty && ring_config.ring() == first.ring();
         super::first_ring::check(&config.node.data_dir, &config.cluster, depends_on_config)?;
         let departure = Departure::of(&ring_config, id, identity.incarnation);
@@ -294,16 +299,22 @@ impl Assembly {
         let settings = GossipSettings { down_after_us: config.gossip.down_after_ms * 1000 };
         let known = config.cluster.members.iter().filter(|member| member.name != me.name);
         let known = known.map(|member| configured_info(config, member)).collect();
-        let mut machine = Gossip::new(info, identity.boot, config.cluster.seeds.clone(), known, settings);
-        machine.restore_buckets(membership::stored_buckets(&store));
-        // `Membership::new` publishes the table.
-        machine.adopt_buckets(&ring_config, &mut Vec::new());
+        let gossip = Gossip::new(info, identity.boot, config.cluster.seeds.clone(), known, settings);
+        let intervals = MembershipSettings {
+            round_us: config.gossip.interval_ms * 1000,
+            silence_us: node.requests.settings.replica_us,
+        };
+        let driver = MembershipDriver::new(gossip, membership::stored_buckets(&store), &ring_config, intervals);
         let unheard = Unheard::new(settings.down_after_us);
-        let membership = Membership::new(machine, unheard, node.clone(), address, connect_timeout, tls.clone());
-        node.cluster.adopt(maintenance::view(&network, &membership, version, &ring_config));
-        let queue = (maintenance_events, maintenance_inbox);
-        let maintenance =
-            MaintenanceTask::new(maintenance, node.clone(), membership.clone(), network.clone(), queue, start);
+        let membership = Membership::new(driver, unheard, node.clone(), address, connect_timeout, tls.clone());
+        let maintenance = MaintenanceTask::new(
+            maintenance,
+            node.clone(),
+            membership.clone(),
+            network.clone(),
+            maintenance_inbox,
+            start,
+        );
         let lacks_ring = version == FIRST_VERSION && (start.empty || config.me().is_none());
         Ok(Self { node, membership, handoff, maintenance, network, tls, signer: None, lacks_ring })
     }
@@ -340,8 +351,7 @@ impl Assembly {
         ));
         tasks.spawn(tables::run_ticker(node.clone(), end.clone()));
         tasks.spawn(handoff::run(node.clone(), handoff, config.handoff.clone(), end.clone()));
-        let interval = Duration::from_millis(config.gossip.interval_ms);
-        tasks.spawn(membership.clone().run(interval, end.clone()));
+        tasks.spawn(membership.clone().run(end.clone()));
         tasks.spawn(membership.clone().run_compactions(end.clone()));
         tasks.spawn(membership.clone().import_for_counters(end.clone()));
         tasks.spawn(upkeep(metrics.clone(), node.clone(), end.clone()));

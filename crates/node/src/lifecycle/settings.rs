@@ -2,7 +2,7 @@
 
 use dynamo_bucket_requests::Durability;
 use dynamo_gossip::NodeInfo;
-use dynamo_maintenance::driver::Start;
+use dynamo_maintenance::start::Start;
 use dynamo_ring::NodeId;
 
 use crate::{

@@ -7,7 +7,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use dynamo_bucket_requests::Standing;
 use dynamo_gossip::PeerState;
-use dynamo_maintenance::driver::Verdict;
+use dynamo_maintenance::start::Verdict;
+use dynamo_node_drivers::maintenance::FIRST_VERSION;
 use dynamo_ring::NodeId;
 use tokio::{
     sync::watch,
@@ -22,8 +23,6 @@ use crate::{
 
 /// How often the node checks which peers are connected.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The version of the ring configuration that `cluster.members` makes.
-pub const FIRST_VERSION: u64 = 1;
 /// How long a member of the first ring waits for gossip, if a node has answered it. Each round tries another seed.
 const GOSSIP: Duration = Duration::from_secs(10);
 /// How often the log says that the node still lacks the ring.

@@ -1,14 +1,13 @@
 //! Requests of administrators for the maintenance task, and the status that they see.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
-use dynamo_maintenance::{
-    BucketChange, BucketResult, ChangeError, CollectStatus, Maintenance, StepProgress, driver::WATCH_US,
-};
+use dynamo_maintenance::{BucketChange, BucketResult, ChangeError, CollectStatus, Maintenance, StepProgress};
+use dynamo_node_drivers::maintenance::{self as driver, Event};
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use tokio::sync::oneshot;
 
-use super::MaintenanceTask;
+use super::ReplyPermit;
 
 /// A request.
 pub enum AdminRequest {
@@ -47,9 +46,6 @@ pub enum AdminRequest {
 /// The result of a quorum read of the register: the newest version, or why it is not known. With the node's status
 /// after it.
 pub type QuorumReadResult = (Result<u64, String>, Arc<MaintenanceStatus>);
-
-/// The sender for such a result.
-pub(super) type QuorumReadSender = oneshot::Sender<QuorumReadResult>;
 
 /// The maintenance's status.
 pub struct MaintenanceStatus {
@@ -95,37 +91,39 @@ pub fn name(ring_config: &RingConfig, id: NodeId) -> String {
     known.map_or_else(|| id.to_string(), |member| member.name.clone())
 }
 
-impl MaintenanceTask {
-    pub(super) fn administer(&mut self, asked: AdminRequest) {
-        match asked {
+/// The administrators that wait for a response, by the numbers of their requests.
+#[derive(Default)]
+pub(super) struct WaitingAdmins {
+    last_number: u64,
+    pub changes: HashMap<u64, oneshot::Sender<Result<u64, ChangeError>>>,
+    pub bucket_changes: HashMap<u64, oneshot::Sender<BucketResult>>,
+    pub quorum_reads: HashMap<u64, oneshot::Sender<QuorumReadResult>>,
+}
+
+impl WaitingAdmins {
+    /// Keeps the request's sender, and returns the event for the driver.
+    pub fn register(&mut self, request: AdminRequest) -> Event<ReplyPermit> {
+        self.last_number += 1;
+        let number = self.last_number;
+        let request = match request {
             AdminRequest::Change { expected, ring_config, reply } => {
-                self.next_change += 1;
-                let request = self.next_change;
-                self.changes.insert(request, reply);
-                self.drive(|maintenance, at, effects| maintenance.change(request, expected, *ring_config, at, effects));
+                self.changes.insert(number, reply);
+                driver::AdminRequest::Change { expected, ring_config }
             }
             AdminRequest::ChangeBuckets { change, reply } => {
-                self.next_change += 1;
-                let request = self.next_change;
-                self.bucket_changes.insert(request, reply);
-                self.drive(|maintenance, at, effects| maintenance.change_buckets(request, change, at, effects));
+                self.bucket_changes.insert(number, reply);
+                driver::AdminRequest::ChangeBuckets(change)
             }
             AdminRequest::QuorumRead { reply } => {
-                self.next_change += 1;
-                let request = self.next_change;
-                self.quorum_reads.insert(request, reply);
-                self.drive(|maintenance, at, effects| maintenance.quorum_read(request, at, effects));
+                self.quorum_reads.insert(number, reply);
+                driver::AdminRequest::QuorumRead
             }
             AdminRequest::AcceptLoss { id, reply } => {
-                self.next_change += 1;
-                let request = self.next_change;
-                self.changes.insert(request, reply);
-                self.drive(|maintenance, _, effects| maintenance.accept_loss(request, &id, effects));
+                self.changes.insert(number, reply);
+                driver::AdminRequest::AcceptLoss(id)
             }
-            AdminRequest::Watch => {
-                let until = self.node.clock.now_us() + WATCH_US;
-                self.maintenance.watch(until);
-            }
-        }
+            AdminRequest::Watch => return Event::Watched,
+        };
+        Event::Admin(number, request)
     }
 }

@@ -8,12 +8,13 @@ use dynamo_maintenance::{
     store::{StoreOperation, Task},
 };
 use dynamo_merkle::Tree;
+use dynamo_node_drivers::maintenance::Event;
 use dynamo_ring::Partition;
 use dynamo_store::{OpOutcome, StoreError};
 use dynamo_version::Mode;
 use parking_lot::Mutex;
 
-use super::{MaintenanceEvent, MaintenanceQueue};
+use super::MaintenanceQueue;
 use crate::{
     local_node::LocalNode,
     store::{Done, LocalStore},
@@ -44,17 +45,17 @@ impl std::fmt::Debug for MaintenanceQueue {
 
 impl Pending {
     /// Starts the request. The maintenance task is told about the end.
-    pub fn begin(node: &Arc<LocalNode>, events: &MaintenanceQueue, io_id: u64, request: StoreRequest) {
+    pub fn begin(node: &Arc<LocalNode>, io_id: u64, request: StoreRequest) {
         let mode_of = |bucket: &str| node.buckets.get(bucket).map_or(Mode::Siblings, |bucket| bucket.mode);
         let may_be_spent = node.store.counters().tombstones() > 0 || node.cluster.view().config.has_types();
-        let (task, asked) = match Task::begin(request, may_be_spent, mode_of) {
+        let (task, operations) = match Task::begin(request, may_be_spent, mode_of) {
             Ok(begun) => begun,
-            Err(done) => return events.send(MaintenanceEvent::Stored(io_id, done)),
+            Err(done) => return node.maintenance.report(Event::Stored(io_id, done)),
         };
-        let pending = Arc::new(Pending { events: events.clone(), io_id, task: Mutex::new(task) });
-        for asked in asked {
+        let pending = Arc::new(Pending { events: node.maintenance.clone(), io_id, task: Mutex::new(task) });
+        for operation in operations {
             let done = Done::Maintenance(pending.clone());
-            let taken = match asked {
+            let taken = match operation {
                 StoreOperation::Op(op) => node.store.submit(op, done),
                 StoreOperation::Read(read) => node.store.read(read, done),
             };
@@ -71,7 +72,7 @@ impl Pending {
         }
         let done = self.task.lock().done(result);
         if let Some(done) = done {
-            self.events.send(MaintenanceEvent::Stored(self.io_id, done));
+            self.events.report(Event::Stored(self.io_id, done));
         }
     }
 }

@@ -9,7 +9,7 @@ use std::{
     io::{self, ErrorKind},
 };
 
-use dynamo_bucket_requests::Lost;
+use dynamo_peer_link::Lost;
 use tonic::{Code, ConnectError, Status};
 
 /// Classifies the error of a call or a connection.

@@ -15,8 +15,9 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use dynamo_bucket_requests::{Class, Lost, Unsent, memory::UNCOUNTED_BYTES};
+use dynamo_bucket_requests::memory::UNCOUNTED_BYTES;
 use dynamo_frames::{Call, Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA, RING_METADATA,

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use dynamo_bucket_requests::Class;
+use dynamo_peer_link::Class;
 use dynamo_ring::NodeId;
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::watch};

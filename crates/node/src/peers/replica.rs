@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-use dynamo_bucket_requests::replica;
 use dynamo_frames::{Exchange, Incoming, Limits, Opened, Queue};
+use dynamo_node_drivers::links;
 use dynamo_ring::NodeId;
 use dynamo_wire::{
     CLUSTER_METADATA, EXCHANGE_PATH, NODE_METADATA, PROTOCOL_LOWEST_METADATA, PROTOCOL_METADATA, RING_METADATA,
@@ -137,7 +137,7 @@ impl Incoming for Requests {
         let _arrived = self.inflow.take();
         let Some(replies) = self.replies.clone() else { return };
         let permit = replies.try_reserve_owned().expect("`poll_ready` has seen one");
-        replica::serve(self.from, request, permit, &mut NodeHost::new(&self.node));
+        links::on_request(self.from, request, permit, &mut NodeHost::new(&self.node));
     }
 
     fn ended(&mut self) -> Result<(), Status> {

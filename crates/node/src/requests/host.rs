@@ -6,13 +6,17 @@ use std::{
 };
 
 use arc_swap::Guard;
-use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Class, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings,
-    Standing, Surroundings, Unsent, Waiter,
+    ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Refused, Request, RequestId, Settings, Standing,
+    Surroundings, Waiter,
     buckets::BucketSettings,
     memory::{BUFFERED_BYTES, Lease},
 };
+use dynamo_node_drivers::{
+    links::ServerHost,
+    maintenance::{Event, PeerRequest},
+};
+use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
@@ -26,10 +30,7 @@ use super::{
     observe::observe,
     reply::{Destination, ReplyTo},
 };
-use crate::{
-    cluster::View, front::Permit, local_node::LocalNode, maintenance::MaintenanceEvent, store::Done,
-    system::clock::Clock, tables,
-};
+use crate::{cluster::View, front::Permit, local_node::LocalNode, store::Done, system::clock::Clock, tables};
 
 /// The node during one call into the request path. It loads the view at most once, so make a new one for each call.
 pub struct NodeHost<'a> {
@@ -124,6 +125,16 @@ impl Surroundings for NodeHost<'_> {
     }
 }
 
+impl ServerHost for NodeHost<'_> {
+    fn table_request(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit) {
+        tables::on_request(self.node, from, request, permit);
+    }
+
+    fn maintenance_request(&mut self, request: PeerRequest<Self::ReplyPermit>) {
+        self.node.maintenance.report(Event::Request(request));
+    }
+}
+
 impl Host for NodeHost<'_> {
     type Caller = ReplyTo;
     type ReplyPermit = OwnedPermit<ReplicaReply>;
@@ -177,14 +188,6 @@ impl Host for NodeHost<'_> {
         ReplyTo::Peer { id, permit }
     }
 
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, permit: Self::ReplyPermit) {
-        self.node.maintenance.send(MaintenanceEvent::Request { from, id, request, permit });
-    }
-
-    fn ask_tables(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit) {
-        tables::on_request(self.node, from, request, permit);
-    }
-
     fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>) {
         if let Op::Merge { key, set, .. } = &op
             && set.len() > BUFFERED_BYTES
@@ -229,9 +232,9 @@ impl Host for NodeHost<'_> {
     fn notify(&mut self, notice: Notice) {
         let maintenance = &self.node.maintenance;
         match notice {
-            Notice::NewerRing(peer) => maintenance.send(MaintenanceEvent::Newer(peer)),
-            Notice::OlderRing(peer) => maintenance.send(MaintenanceEvent::Behind(peer)),
-            Notice::Damaged(record) => maintenance.send(MaintenanceEvent::Damaged(record.as_bytes().clone())),
+            Notice::NewerRing(peer) => maintenance.report(Event::NewerRing(peer)),
+            Notice::OlderRing(peer) => maintenance.report(Event::OlderRing(peer)),
+            Notice::Damaged(record) => maintenance.report(Event::Damaged(record.as_bytes().clone())),
             Notice::ReadOnly => self.view().me().set_standing(Standing::ReadOnly),
             Notice::Latency(peer, us) => {
                 if let Some(peer) = self.view().peer(peer) {

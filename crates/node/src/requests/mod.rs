@@ -19,9 +19,9 @@ use std::{
 };
 
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResult, Host as _, Lost, News, Progress, Refused, Request, Settings, coordinator,
-    types::wrong_mode,
+    ClientRequest, ClientResult, Host as _, News, Progress, Refused, Request, Settings, coordinator, types::wrong_mode,
 };
+use dynamo_peer_link::Lost;
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::{WriteRequest, WriteResponse};
 use tokio::sync::{Notify, oneshot, watch};

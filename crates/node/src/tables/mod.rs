@@ -1,10 +1,10 @@
-//! Runs the tables' state machine, [`Tables`], on this node's threads. Nothing is decided here.
+//! Runs the [driver of tables](dynamo_table_replication::driver) on this node's threads. Nothing is decided here.
 //!
-//! One lock guards the machine. The thread that has news runs the step, and queues its messages and store operations
+//! One lock guards the driver. The thread that has an event runs the step, and queues its messages and store operations
 //! before it releases the lock, which keeps their order.
 
 mod activation;
-mod driver;
+mod host;
 mod observe;
 mod replies;
 mod trip;
@@ -20,39 +20,40 @@ use std::{
 use dynamo_dynamodb_server::Database;
 use dynamo_item::{Ballot, Error, Request, Response, codec::Codec};
 use dynamo_maintenance::Maintenance;
+use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::NodeId;
-use dynamo_store::DiskState;
+use dynamo_store::{OpOutcome, StoreError, tables::TableOutcome};
 use dynamo_table_replication::{
     Fitness, Summary, Tables,
+    driver::is_needed_when_applied,
     message::{ReplicationRequest, ReplicationResponse},
 };
-use dynamo_wire::v1::{ReplicaReply, TableMessage};
+use dynamo_wire::v1::TableMessage;
 use parking_lot::Mutex;
 use tokio::{
-    sync::{Notify, mpsc::OwnedPermit, oneshot, watch},
+    sync::{Notify, oneshot, watch},
     time::{Instant, sleep},
 };
 
 pub use self::{
     activation::{activate, are_active},
-    driver::on_stored,
     replies::counted_item,
     trip::Trip,
 };
 use self::{
-    driver::{Caller, Driver, Reply, drive},
+    host::{Caller, Reply, ReplyPermit, TablesDriver, drive},
     observe::TableMetrics,
 };
 use crate::{local_node::LocalNode, system::clock::Clock};
 
 /// This node's tables.
 pub struct NodeTables {
-    driver: Mutex<Driver>,
+    driver: Mutex<TablesDriver>,
     /// Whether the node has started, and is not about to stop.
     serving: AtomicBool,
     clock_skew_s: AtomicI64,
     /// Wakes the ticker when a request begins to wait.
-    hurry: Notify,
+    tick_now: Notify,
     metrics: TableMetrics,
     /// The layer above the machine. It is here because the machine wakes its sender.
     pub database: Arc<Database>,
@@ -60,13 +61,18 @@ pub struct NodeTables {
 
 impl NodeTables {
     /// The machine does nothing until the ring configuration has tables.
-    pub fn new(mut machine: Tables, clock: Clock) -> Self {
-        let (reading, read_at) = clock.read();
-        machine.set_wall_clock(reading, read_at);
-        let driver = Mutex::new(Driver::new(machine));
-        let metrics = TableMetrics::new();
-        let (serving, clock_skew_s) = Default::default();
-        Self { driver, serving, clock_skew_s, hurry: Notify::new(), metrics, database: Arc::default() }
+    pub fn new(machine: Tables, clock: Clock) -> Self {
+        let mut driver = TablesDriver::new(machine);
+        let (reading, read_at_us) = clock.read();
+        driver.set_wall_clock(reading, read_at_us);
+        Self {
+            driver: Mutex::new(driver),
+            serving: AtomicBool::new(false),
+            clock_skew_s: AtomicI64::new(0),
+            tick_now: Notify::new(),
+            metrics: TableMetrics::new(),
+            database: Arc::default(),
+        }
     }
 
     /// The node is ready to lead from now on.
@@ -93,7 +99,7 @@ impl NodeTables {
 
     /// The number of unfinished requests of clients.
     pub fn in_flight(&self) -> usize {
-        self.driver.lock().machine.in_flight()
+        self.driver.lock().machine().in_flight()
     }
 
     /// This node's part in the tables.
@@ -108,7 +114,7 @@ impl NodeTables {
 
     /// Reads from the machine. That holds up all requests, so it has to be quick.
     pub fn look<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
-        read(&self.driver.lock().machine)
+        read(self.driver.lock().machine())
     }
 }
 
@@ -152,48 +158,59 @@ async fn result_of(node: &Arc<LocalNode>, request: Request, sender: Sender) -> R
 }
 
 fn start(node: &Arc<LocalNode>, request: Request, sender: Sender, reply: Reply) {
-    let write = request.is_write();
+    let is_write = request.is_write();
     let partition = request.partition;
-    let (measured, leader) = if let Sender::Task(leader) = sender { (false, leader) } else { (true, None) };
-    let sampled = (measured && node.sampler.is_on()).then(|| node.sampler.count_request(&request)).flatten();
-    drive(node, |driver, now| {
-        let caller = driver.callers.insert(Caller { reply, write, partition, began_us: now, measured, sampled });
-        driver.machine.begin_as(caller as u64, request, leader, now);
+    let is_measured = matches!(sender, Sender::Client);
+    let leader = match sender {
+        Sender::Client => None,
+        Sender::Task(leader) => leader,
+    };
+    let sampled = if is_measured && node.sampler.is_on() { node.sampler.count_request(&request) } else { None };
+    drive(node, |driver, host| {
+        let caller = Caller { reply, is_write, partition, began_us: host.now_us, is_measured, sampled };
+        driver.begin(caller, request, leader, host);
     });
-}
-
-/// Gives the machine an event and the time.
-pub fn step(node: &Arc<LocalNode>, event: impl FnOnce(&mut Tables, u64)) {
-    drive(node, |driver, now| event(&mut driver.machine, now));
 }
 
 /// A peer has sent a request.
-pub fn on_request(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: OwnedPermit<ReplicaReply>) {
-    let Some(request) = ReplicationRequest::decode(message.body) else {
-        return drop(permit.send(ReplicationResponse::Refused.to_wire(message.call)));
-    };
-    drive(node, |driver, now| {
-        let place = driver.places.insert((message.call, permit));
-        driver.machine.on_request(from, place as u64, request, now);
-    });
+pub fn on_request(node: &Arc<LocalNode>, from: NodeId, message: TableMessage, permit: ReplyPermit) {
+    let request = ReplicationRequest::decode(message.body);
+    drive(node, |driver, host| driver.on_request(from, message.call, request, permit, host));
 }
 
 /// A peer has answered.
 pub fn on_response(node: &Arc<LocalNode>, message: TableMessage) {
     let response = ReplicationResponse::decode(message.body);
-    step(node, |machine, now| machine.on_response(message.call, response, now));
+    drive(node, |driver, host| driver.on_response(message.call, response, host));
 }
 
-/// See [`Tables::exchange`].
+/// A stream to a peer has ended.
+pub fn on_stream_end(node: &Arc<LocalNode>, peer: NodeId, class: Class, lost: Lost) {
+    drive(node, |driver, host| driver.on_stream_end(peer, class, lost, host));
+}
+
+/// The operating system has an operation, which is not durable yet.
+pub fn on_applied(node: &Arc<LocalNode>, io_id: u64, outcome: &TableOutcome) {
+    if is_needed_when_applied(outcome) {
+        drive(node, |driver, host| driver.on_applied(io_id, outcome, host));
+    }
+}
+
+/// The store has finished an operation or a read.
+pub fn on_stored(node: &Arc<LocalNode>, io_id: u64, result: Result<OpOutcome, StoreError>) {
+    drive(node, |driver, host| driver.on_stored(io_id, result, host));
+}
+
+/// Lets the tables and maintenance tell each other their state. Returns this node's part in the tables.
 pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary {
-    let serving = node.tables.is_serving();
     let counters = node.store.counters();
-    let fitness = Fitness { serving, writable: counters.disk() == DiskState::Ok, exhausted: counters.is_exhausted() };
-    let (reading, read_at) = node.clock.read();
-    step(node, |machine, now| {
-        machine.set_wall_clock(reading, read_at);
-        machine.exchange(maintenance, fitness, now);
+    let fitness = Fitness::new(node.tables.is_serving(), counters.disk(), counters.is_exhausted());
+    let (reading, read_at_us) = node.clock.read();
+    drive(node, |driver, host| {
+        driver.set_wall_clock(reading, read_at_us);
+        driver.exchange(maintenance, fitness, host);
     });
+
     let summary = node.tables.summary();
     node.store.keep_history(summary.needs_history);
     node.tables.metrics.sample(&summary, node.store.history_bytes());
@@ -207,11 +224,11 @@ pub fn exchange(node: &Arc<LocalNode>, maintenance: &mut Maintenance) -> Summary
 /// Tells the machine the time, until `stop` turns true.
 pub async fn run_ticker(node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
     loop {
-        step(&node, Tables::on_time);
-        let pause = Duration::from_micros(node.tables.driver.lock().machine.tick_us());
+        drive(&node, |driver, host| driver.on_time(host));
+        let pause = Duration::from_micros(node.tables.driver.lock().machine().tick_us());
         tokio::select! {
             () = sleep(pause) => {}
-            () = node.tables.hurry.notified() => {}
+            () = node.tables.tick_now.notified() => {}
             _ = stop.wait_for(|stop| *stop) => return,
         }
     }

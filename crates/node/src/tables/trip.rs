@@ -40,11 +40,11 @@ impl Trip {
         let _ = TRIPS.try_with(|trips| trips.update(add));
     }
 
-    /// Tells the I/O id, if the request may be the reason why its call is slow.
-    pub fn note_if_slow(&self, io_id: &Permit) {
-        if io_id.is_slow() {
+    /// Tells the permit, if the request may be the reason why its call is slow.
+    pub fn note_if_slow(&self, permit: &Permit) {
+        if permit.is_slow() {
             let late = Vec::from_iter(self.late());
-            io_id.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
+            permit.note_slow(SlowPart { partition: self.partition, took_us: self.took_us, late });
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use dynamo_node_drivers::maintenance::ForegroundLatency;
 use dynamo_transfer::Watch;
 use dynamo_wire::v1;
 
@@ -122,17 +123,6 @@ impl Quantiles {
     }
 }
 
-/// The latency of the foreground in one interval.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fared {
-    /// There were too few requests so far. The interval continues.
-    NotKnown,
-    /// There were hardly any requests.
-    Silent,
-    /// The 99th percentile, in microseconds.
-    P99(u64),
-}
-
 /// Measures the foreground in successive intervals. An interval lasts until there are enough requests. The 99th
 /// percentile of a hundred requests is the slowest one, and depends more on chance than on the node.
 #[derive(Default)]
@@ -171,26 +161,26 @@ impl Foreground {
     }
 
     /// Reports the foreground, if there is enough data for what the caller waits for. A report starts a new interval.
-    pub fn look(&self, watch: Watch, now_us: u64) -> Fared {
+    pub fn look(&self, watch: Watch, now_us: u64) -> ForegroundLatency {
         let lasted = now_us.saturating_sub(self.began_us.load(Ordering::Relaxed));
         let total = self.counts.total();
         let long = lasted >= Self::STRETCH_US;
         // In a full interval, this many requests may be slower than the percentile. If there are more already, the
         // percentile is certain to be above the limit.
         let harmed = |us| self.counts.above(us) > Self::ENOUGH / 100;
-        let fared = match (total, watch) {
-            (0, _) if lasted >= Self::SILENCE_US => Fared::Silent,
-            (Self::ENOUGH.., _) => Fared::P99(self.counts.exceeded_by(total / 100)),
-            (_, Watch::Harm(us)) if harmed(us) => Fared::P99(self.counts.exceeded_by(Self::ENOUGH / 100)),
-            (Self::FEW.., Watch::Traffic) => Fared::P99(self.counts.exceeded_by(0)),
-            (Self::FEW.., _) if long => Fared::P99(self.counts.exceeded_by(Self::slowest_of_few(total))),
-            _ if long => Fared::Silent,
-            _ => return Fared::NotKnown,
+        let latency = match (total, watch) {
+            (0, _) if lasted >= Self::SILENCE_US => ForegroundLatency::Idle,
+            (Self::ENOUGH.., _) => ForegroundLatency::P99(self.counts.exceeded_by(total / 100)),
+            (_, Watch::Harm(us)) if harmed(us) => ForegroundLatency::P99(self.counts.exceeded_by(Self::ENOUGH / 100)),
+            (Self::FEW.., Watch::Traffic) => ForegroundLatency::P99(self.counts.exceeded_by(0)),
+            (Self::FEW.., _) if long => ForegroundLatency::P99(self.counts.exceeded_by(Self::slowest_of_few(total))),
+            _ if long => ForegroundLatency::Idle,
+            _ => return ForegroundLatency::Undecided,
         };
         self.counts.forget(0);
         self.earlier.fetch_add(total, Ordering::Relaxed);
         self.began_us.store(now_us, Ordering::Relaxed);
-        fared
+        latency
     }
 }
 
@@ -236,7 +226,7 @@ mod tests {
     }
 
     /// One second of requests, of which every fiftieth is slow.
-    fn second(foreground: &Foreground, now: &mut u64, requests: u64, slow: u64) -> Fared {
+    fn second(foreground: &Foreground, now: &mut u64, requests: u64, slow: u64) -> ForegroundLatency {
         (0..requests).for_each(|number| foreground.record(if number % 50 == 49 { slow } else { 1_000 }));
         *now += SECOND;
         foreground.look(Watch::Quiet, *now)
@@ -246,12 +236,12 @@ mod tests {
     fn many_requests_are_told_each_second_and_few_once_there_are_enough() {
         let foreground = Foreground::default();
         let mut now = 0;
-        let slow = |fared: Fared, us: u64| matches!(fared, Fared::P99(p99) if p99 >= us && p99 <= us * 17 / 16);
+        let slow = |latency: ForegroundLatency, us: u64| matches!(latency, ForegroundLatency::P99(p99) if p99 >= us && p99 <= us * 17 / 16);
         assert!(slow(second(&foreground, &mut now, 1_000, 8_000), 8_000));
         // A new interval starts after each report.
         assert!(slow(second(&foreground, &mut now, 1_000, 3_000), 3_000));
         for _ in 0..4 {
-            assert_eq!(second(&foreground, &mut now, 100, 5_000), Fared::NotKnown);
+            assert_eq!(second(&foreground, &mut now, 100, 5_000), ForegroundLatency::Undecided);
         }
         assert!(slow(second(&foreground, &mut now, 100, 5_000), 5_000));
     }
@@ -260,11 +250,11 @@ mod tests {
     fn few_requests_still_count_and_next_to_none_do_not() {
         let foreground = Foreground::default();
         let mut now = 0;
-        let told: Vec<Fared> = (0..20).map(|_| second(&foreground, &mut now, 3, 0)).collect();
-        let known = told.iter().filter(|fared| matches!(fared, Fared::P99(_))).count();
-        assert_eq!((known, told.contains(&Fared::Silent)), (2, false), "{told:?}");
-        let told: Vec<Fared> = (0..10).map(|_| second(&foreground, &mut now, 1, 0)).collect();
-        assert_eq!(told.last(), Some(&Fared::Silent));
+        let told: Vec<ForegroundLatency> = (0..20).map(|_| second(&foreground, &mut now, 3, 0)).collect();
+        let known = told.iter().filter(|latency| matches!(latency, ForegroundLatency::P99(_))).count();
+        assert_eq!((known, told.contains(&ForegroundLatency::Idle)), (2, false), "{told:?}");
+        let told: Vec<ForegroundLatency> = (0..10).map(|_| second(&foreground, &mut now, 1, 0)).collect();
+        assert_eq!(told.last(), Some(&ForegroundLatency::Idle));
     }
 
     #[test]
@@ -273,8 +263,8 @@ mod tests {
             let foreground = Foreground::default();
             (0..requests).for_each(|number| foreground.record(if number < slow { 9_000 } else { 1_000 }));
             match foreground.look(Watch::Quiet, 10 * SECOND) {
-                Fared::P99(us) => us >= 9_000,
-                fared => panic!("{fared:?}"),
+                ForegroundLatency::P99(us) => us >= 9_000,
+                latency => panic!("{latency:?}"),
             }
         };
         for (requests, most) in [(20, 2), (40, 4), (300, 5), (499, 5), (500, 5)] {
@@ -286,9 +276,9 @@ mod tests {
     fn silence_is_told_soon() {
         let foreground = Foreground::default();
         let mut now = 0;
-        assert!(matches!(second(&foreground, &mut now, 600, 0), Fared::P99(_)));
-        assert_eq!(second(&foreground, &mut now, 0, 0), Fared::NotKnown);
-        assert_eq!(second(&foreground, &mut now, 0, 0), Fared::Silent);
+        assert!(matches!(second(&foreground, &mut now, 600, 0), ForegroundLatency::P99(_)));
+        assert_eq!(second(&foreground, &mut now, 0, 0), ForegroundLatency::Undecided);
+        assert_eq!(second(&foreground, &mut now, 0, 0), ForegroundLatency::Idle);
     }
 
     #[test]
@@ -301,19 +291,23 @@ mod tests {
             foreground.look(Watch::Harm(5_000), now)
         };
         // Five of five hundred requests may be slow.
-        assert_eq!((tenth(1), tenth(4)), (Fared::NotKnown, Fared::NotKnown));
-        assert!(matches!(tenth(1), Fared::P99(9_000..10_000)));
-        assert_eq!(tenth(0), Fared::NotKnown, "it begins anew");
-        let told: Vec<Fared> = (0..100).map(|_| tenth(0)).filter(|fared| *fared != Fared::NotKnown).collect();
-        assert!(matches!(told[..], [Fared::P99(1_000..1_100), Fared::P99(1_000..1_100)]), "{told:?}");
+        assert_eq!((tenth(1), tenth(4)), (ForegroundLatency::Undecided, ForegroundLatency::Undecided));
+        assert!(matches!(tenth(1), ForegroundLatency::P99(9_000..10_000)));
+        assert_eq!(tenth(0), ForegroundLatency::Undecided, "it begins anew");
+        let told: Vec<ForegroundLatency> =
+            (0..100).map(|_| tenth(0)).filter(|latency| *latency != ForegroundLatency::Undecided).collect();
+        assert!(
+            matches!(told[..], [ForegroundLatency::P99(1_000..1_100), ForegroundLatency::P99(1_000..1_100)]),
+            "{told:?}"
+        );
     }
 
     #[test]
     fn after_a_silence_the_first_requests_are_told() {
         let foreground = Foreground::default();
         (0..19).for_each(|_| foreground.record(700));
-        assert_eq!(foreground.look(Watch::Traffic, SECOND), Fared::NotKnown);
+        assert_eq!(foreground.look(Watch::Traffic, SECOND), ForegroundLatency::Undecided);
         foreground.record(8_000);
-        assert!(matches!(foreground.look(Watch::Traffic, SECOND), Fared::P99(8_000..9_000)));
+        assert!(matches!(foreground.look(Watch::Traffic, SECOND), ForegroundLatency::P99(8_000..9_000)));
     }
 }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use dynamo_node_drivers::maintenance::ForegroundLatency;
 use dynamo_store::{CompactionPhase, CompactionStatus};
 use dynamo_transfer::{Class, Watch};
 use dynamo_wire::v1::ErrorCode;
@@ -13,7 +14,7 @@ use metrics::{
 use crate::{
     cluster::compaction::phase_name,
     store::LocalStore,
-    telemetry::latency::{CallErrorKind, Fared, Foreground, Quantiles, Traffic},
+    telemetry::latency::{CallErrorKind, Foreground, Quantiles, Traffic},
 };
 
 /// The metrics of the node.
@@ -347,7 +348,7 @@ impl NodeMetrics {
     }
 
     /// The latency of requests since the last report, if there is enough data for one.
-    pub fn foreground(&self, watch: Watch, now_us: u64) -> Fared {
+    pub fn foreground(&self, watch: Watch, now_us: u64) -> ForegroundLatency {
         self.foreground.look(watch, now_us)
     }
 

@@ -5,7 +5,8 @@
 
 use std::{collections::BTreeSet, mem::take};
 
-use dynamo_bucket_requests::{Class, Standing, Surroundings};
+use dynamo_bucket_requests::{Standing, Surroundings};
+use dynamo_peer_link::Class;
 use dynamo_ring::{NodeId, Partition};
 
 use crate::{

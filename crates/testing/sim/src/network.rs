@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use dynamo_bucket_requests::Class;
+use dynamo_peer_link::Class;
 use dynamo_wire::v1::ReplicaReply;
 
 use crate::{

@@ -5,13 +5,14 @@ use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Class, ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
-    RequestId, Settings, Standing, Surroundings, Unsent, Waiter,
+    ClientRequest, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
+    RequestId, Settings, Standing, Surroundings, Waiter,
     buckets::{BucketSettings, BucketTable},
     coordinator, forwarded_reply,
     memory::Lease,
     replica,
 };
+use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 use dynamo_store::{
     Core, CoreSettings, Identity, LEAF_NOTES, Op, OpOutcome, OpenFacts, Read, StoreError, engine::MemoryEngine,
@@ -246,13 +247,6 @@ impl Host for Cluster {
     }
     fn forwarded_by(peer: usize, id: u64) -> Caller {
         Caller::Peer(peer, id)
-    }
-    fn ask_tables(&mut self, _: NodeId, _: dynamo_wire::v1::TableMessage, _: Self::ReplyPermit) {
-        unreachable!("these nodes have no tables")
-    }
-
-    fn ask_maintenance(&mut self, _: NodeId, _: u64, _: Bytes, _: usize) {
-        unreachable!("these nodes have no maintenance that could ask");
     }
     fn submit(&mut self, op: Op, waiter: Waiter<usize>) {
         self.queue.push_back((self.at, Work::Op(vec![op], waiter)));

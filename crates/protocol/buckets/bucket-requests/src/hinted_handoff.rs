@@ -9,13 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use dynamo_peer_link::Class;
 use dynamo_ring::NodeId;
 use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_transfer::{Delivery, DeliverySettings, Effect, Effects, HintMeta, Refusal};
 use dynamo_version::Mode;
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, ReplicaWrite, replica_reply::Reply, replica_request::Request};
 
-use crate::{Class, Host, Observation, Surroundings, Waiter, errors::refusal_of_wire};
+use crate::{Host, Observation, Surroundings, Waiter, errors::refusal_of_wire};
 
 /// The longest pause between two calls of [`Handoff::on_time`] while something is due.
 pub const TICK_US: u64 = 200_000;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, Ring, ring_config::RingConfig};
 use dynamo_store::{Op, OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::ContextCodec;
-use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, TimelineEvent};
+use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TimelineEvent};
 
 use crate::{
-    Class, ClientResult, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
+    ClientResult, News, Observation, PeerStatus, Refused, Request, RequestId, Settings, Waiter,
     buckets::BucketSettings, hinted_handoff, memory::Lease,
 };
 
@@ -43,7 +43,7 @@ pub trait Surroundings {
     fn member(&self, index: usize) -> PeerStatus;
     /// Whether a stream to the peer is open. A node has no stream to itself.
     fn is_connected(&self, peer: NodeId, class: Class) -> bool;
-    /// When a foreground stream last ended with [`Lost::Broke`](crate::Lost::Broke).
+    /// When a foreground stream last ended with [`Lost::Broke`](dynamo_peer_link::Lost::Broke).
     fn last_break_us(&self) -> Option<u64>;
     /// The 95th percentile of recent gets, once there were enough of them.
     fn get_p95_us(&self) -> Option<u64>;
@@ -87,10 +87,6 @@ pub trait Host: Surroundings {
     /// The caller of a write that a peer has forwarded. It is answered with
     /// [`forwarded_reply`](crate::forwarded_reply).
     fn forwarded_by(permit: Self::ReplyPermit, id: u64) -> Self::Caller;
-    /// Passes a peer's request to maintenance, which replies to it.
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, permit: Self::ReplyPermit);
-    /// Passes a peer's request to the tables, which reply to it.
-    fn ask_tables(&mut self, from: NodeId, request: TableMessage, permit: Self::ReplyPermit);
 
     /// Queues a change of the store. The waiter gets the result later, even if the queue is full.
     fn submit(&mut self, op: Op, waiter: Waiter<Self::ReplyPermit>);
@@ -132,10 +128,6 @@ pub enum Phase {
     /// It only finishes those in flight.
     Stopping,
 }
-
-/// A request was not sent, because the stream is closed or its queue is full.
-#[derive(Debug)]
-pub struct Unsent;
 
 /// Something that another part of the node has to act on.
 #[derive(Debug)]

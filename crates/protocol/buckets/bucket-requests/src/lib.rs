@@ -40,8 +40,8 @@ pub use client::{ClientRequest, ClientResponse, ClientResult, Refused, forwarded
 pub use coordinator::{News, Progress, Request, RequestId};
 pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;
-pub use host::{Host, Notice, Phase, Surroundings, Unsent};
+pub use host::{Host, Notice, Phase, Surroundings};
 pub use observation::Observation;
-pub use peer::{Class, Lost, PeerStatus, Standing, average_latency_us};
+pub use peer::{PeerStatus, Standing, average_latency_us};
 pub use settings::Settings;
 pub use waiter::Waiter;

@@ -1,10 +1,11 @@
 //! Chooses the nodes that a request may ask: the replicas of its key, and the fallbacks of a sloppy quorum (§4.3, 4.6).
 
+use dynamo_peer_link::Class;
 use dynamo_quorum::{Candidate, NodeState};
 use dynamo_ring::{NodeId, Partition};
 use smallvec::SmallVec;
 
-use crate::{Class, Host, Observation, PeerStatus, Standing};
+use crate::{Host, Observation, PeerStatus, Standing};
 
 /// The nodes for a request: the replicas first, then the fallbacks.
 pub(crate) type Candidates = SmallVec<[Candidate; 8]>;

@@ -11,7 +11,7 @@ use dynamo_wire::v1::{
 use smallvec::SmallVec;
 
 use crate::{
-    ClientRequest, Host, Notice, Observation, Surroundings, Waiter, coordinator,
+    ClientRequest, Host, Observation, Surroundings, Waiter, coordinator,
     errors::{refusal_of_store, wire_refusal},
     waiter::Written,
 };
@@ -37,12 +37,9 @@ pub enum Rejection {
     Incomplete,
 }
 
-/// Serves one request of a peer. The reply goes to `permit`, at once or when the store is done.
+/// Serves a peer's request for buckets. The reply goes to `permit`, at once or when the store is done.
 pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, permit: H::ReplyPermit, host: &mut H) {
     let ReplicaRequest { id, epoch, request } = request;
-    if epoch > host.ring().epoch() {
-        host.notify(Notice::NewerRing(from));
-    }
     let rejection = match request {
         Some(Request::Write(write)) => match check_write(from, epoch, &write, host) {
             Ok((key, hint_for)) => {
@@ -70,9 +67,7 @@ pub fn serve<H: Host>(from: NodeId, request: ReplicaRequest, permit: H::ReplyPer
             let request = ClientRequest::ForwardedUpdate { update: update.unwrap_or_default(), restores };
             return coordinator::begin(request, H::forwarded_by(permit, id), host);
         }
-        Some(Request::Table(request)) => return host.ask_tables(from, request, permit),
-        Some(Request::Keep(keep)) => return host.ask_maintenance(from, id, keep.question, permit),
-        None => Rejection::Invalid("a replica request of a kind that this node does not know".to_owned()),
+        _ => Rejection::Invalid("a replica request of a kind that this node does not know".to_owned()),
     };
     host.observe(Observation::Rejected(&rejection));
     let refusal = rejection.into_wire(epoch, host);

@@ -2,7 +2,7 @@
 //! partitions complete and equal to those of the other replicas (§4.7, 4.9).
 //!
 //! Each node has one [`Maintenance`], a state machine without I/O. Requests, answers, finished disk operations and the
-//! time go in, and [`Effect`]s come out.
+//! time go in, and [`Effect`]s come out. Its driver is in `dynamo_node_drivers`.
 //!
 //! It consists of parts that each own their state. `router` passes events between them.
 //!
@@ -17,7 +17,7 @@
 //!
 //! - [`admin`]: answers to administrators of the ring.
 //! - [`compaction`]: which of the replicas may compact its store. The node drives this machine by itself.
-//! - [`driver`]: the decisions that the node and the simulator share when they drive maintenance.
+//! - [`start`]: opens maintenance from a disk, and says what the node may do with that disk.
 //! - [`store`]: disk operations in the terms of `dynamo_store`.
 //! - [`message`]: what two nodes say to each other for maintenance.
 //!
@@ -32,7 +32,6 @@ mod cluster;
 pub mod compaction;
 pub mod consensus;
 pub mod deadlines;
-pub mod driver;
 mod effect;
 mod input;
 pub mod loss;
@@ -42,6 +41,7 @@ pub mod repair;
 mod router;
 mod settings;
 mod stale_disk;
+pub mod start;
 pub mod store;
 pub mod tombstones;
 pub mod topology;
@@ -52,7 +52,7 @@ pub use input::{DriverContext, Trees, with_tree};
 pub use message::{MaintenanceRequest, MaintenanceResponse};
 pub use repair::completeness::COMPLETE_KEY;
 pub use router::{Kept, Maintenance};
-pub use settings::{Limits, Settings};
+pub use settings::{CALL_TIMEOUT_US, Limits, Settings};
 pub use stale_disk::{
     nonces::NONCES_KEY,
     quarantine::CLEAR_KEY,

@@ -3,7 +3,8 @@
 use dynamo_merkle::Shape;
 use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
 
-use crate::driver::LOST_US;
+/// The driver ends a request without a response after this time, in microseconds.
+pub const CALL_TIMEOUT_US: u64 = 5_000_000;
 
 /// The limits of background work that a node's configuration can set (§6.5).
 #[derive(Debug, Clone, Copy)]
@@ -75,7 +76,7 @@ impl Settings {
             schedule: ScheduleSettings {
                 interval_us: limits.compare_ms * 1000,
                 parallel: 4,
-                reply_timeout_us: LOST_US,
+                reply_timeout_us: CALL_TIMEOUT_US,
                 backoff_min_us: 500_000,
                 backoff_max_us: 60_000_000,
             },

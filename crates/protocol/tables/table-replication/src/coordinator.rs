@@ -12,7 +12,8 @@ use dynamo_item::{Action, Ballot, Error, LogPosition, Request, Response};
 use dynamo_ring::{NodeId, Partition, Ring};
 
 use crate::{
-    Attempts, Effect,
+    Attempts,
+    effect::Effect,
     message::{Health, ReplicationRequest, Served},
     node::{Node, PendingRequest, ReplyTo},
     replica::Replica,

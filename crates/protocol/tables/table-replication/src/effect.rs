@@ -6,58 +6,22 @@ use dynamo_store::tables::{TableOp, TableRead};
 
 use crate::message::{ReplicationRequest, ReplicationResponse};
 
-/// What the driver has to do, in this order.
+/// What the driver has to do, in this order. [`Host`](crate::driver::Host) has the contract of each effect.
 #[derive(Debug)]
-pub enum Effect {
-    /// Send a request on the stream of its [class](Question::class), at most once. Report the result with
-    /// [`on_response`](crate::Tables::on_response), [`on_unsent`](crate::Tables::on_unsent) or
-    /// [`on_stream_end`](crate::Tables::on_stream_end).
-    Request {
-        /// The peer.
-        to: NodeId,
-        /// The request's number.
-        call: u64,
-        /// The request.
-        request: ReplicationRequest,
-    },
-    /// Answer a peer. Each request gets one response.
-    Response {
-        /// The driver's number for the request.
-        reply_id: u64,
-        /// The response.
-        response: ReplicationResponse,
-    },
-    /// Queue an operation. Call [`on_applied`](crate::Tables::on_applied) if the operating system has it, and then
-    /// [`on_stored`](crate::Tables::on_stored) when it is durable or has failed.
-    Submit {
-        /// The operation's number.
-        io_id: u64,
-        /// The partition.
-        partition: u16,
-        /// The operation.
-        op: TableOp,
-    },
-    /// Read the store. Report the result with [`on_stored`](crate::Tables::on_stored).
-    Read {
-        /// The read's number.
-        io_id: u64,
-        /// The partition.
-        partition: u16,
-        /// The request.
-        read: TableRead,
-    },
-    /// Answer a client. Each request gets one reply.
-    Reply {
-        /// The driver's number for the request.
-        caller: u64,
-        /// The result.
-        result: Result<Response, Error>,
-        /// `None` if the request went to no replica, or is that of a leader's task.
-        attempts: Option<Attempts>,
-    },
-    /// Wake the sender of a log.
+pub(crate) enum Effect {
+    /// Send a request to a peer.
+    Request { to: NodeId, call: u64, request: ReplicationRequest },
+    /// Answer a peer. `reply_id` is the driver's number for the request.
+    Response { reply_id: u64, response: ReplicationResponse },
+    /// Queue an operation of the store.
+    Submit { io_id: u64, partition: u16, op: TableOp },
+    /// Read the store.
+    Read { io_id: u64, partition: u16, read: TableRead },
+    /// Answer a client. `caller` is the driver's number for the request.
+    Reply { caller: u64, result: Result<Response, Error>, attempts: Option<Attempts> },
+    /// Wake the sender of a change log.
     Logged(Logged),
-    /// Something has happened in a partition. It is only for logs, metrics and traces.
+    /// Report what has happened in a partition.
     Observe(u16, Event),
 }
 

@@ -11,8 +11,8 @@ use dynamo_ring::{NodeId, Partition, Ring};
 use dynamo_store::tables::TableRead;
 
 use crate::{
-    Effect,
     coordinator::{Coordinator, replica_for_reads},
+    effect::Effect,
     message::{ReplicaView, ReplicationRequest},
     node::{Node, PendingRequest, ReplyTo, Waiter},
 };

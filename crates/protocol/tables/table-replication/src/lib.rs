@@ -4,10 +4,12 @@
 //! in that order. There is no log: a replica that has missed writes compares hash trees with the leader.
 //! docs/internals/TABLES.md has the rules and their reasons.
 //!
-//! Each node has one [`Tables`], a state machine without I/O. The node and the simulator drive the same one.
+//! Each node has one [`Tables`], a state machine without I/O. The node and the simulator run it with the same
+//! [`driver`].
 //!
 //! | module | what it does |
 //! | --- | --- |
+//! | [`driver`] | has a host carry out the machine's effects |
 //! | `router` | [`Tables`]: takes the driver's events, and passes them to the parts below |
 //! | `coordinator` | takes a client's request to the partition's leader, and retries it while that is safe |
 //! | `emptiness` | asks each node once in which partitions a table is empty |
@@ -26,6 +28,7 @@
 mod background;
 mod clocks;
 mod coordinator;
+pub mod driver;
 mod effect;
 mod emptiness;
 pub mod idempotency;
@@ -40,6 +43,6 @@ mod scrubber;
 pub mod trace;
 
 pub use clocks::ClockReading;
-pub use effect::{Attempts, Effect, Event};
+pub use effect::{Attempts, Event};
 pub use node::{Fitness, Settings};
 pub use router::{Summary, Tables};

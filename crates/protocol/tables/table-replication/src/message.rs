@@ -1,10 +1,10 @@
 //! What nodes say to each other about tables. [`Codec`] encodes it.
 
 use bytes::Bytes;
-use dynamo_bucket_requests::Class;
 use dynamo_item::{
     Ballot, Error, LogPosition, PartitionRun, Request, Response, TableId, codec::Codec, enum_codec, struct_codec,
 };
+use dynamo_peer_link::Class;
 use dynamo_ring::NodeId;
 use dynamo_store::tables::{Change, Chunk, Difference, Extent, HistoryCursor, HistoryPage};
 use dynamo_wire::v1::{ReplicaReply, ReplicaRequest, TableMessage, replica_reply, replica_request};

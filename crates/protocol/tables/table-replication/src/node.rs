@@ -5,16 +5,20 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_bucket_requests::Class;
 use dynamo_item::{Ballot, Evaluate, IsDeletion, PartitionRun};
 use dynamo_maintenance::loss::PossibleLoss;
+use dynamo_peer_link::Class;
 use dynamo_ring::NodeId;
-use dynamo_store::tables::{Change, TableOp, TableRead};
+use dynamo_store::{
+    DiskState,
+    tables::{Change, TableOp, TableRead},
+};
 
 use crate::{
-    Effect, Event,
+    Event,
     background::CopyQueue,
     clocks::Clocks,
+    effect::Effect,
     idempotency::IdempotencyRecords,
     message::{Health, Moment, PartitionRequest, ReplicationRequest, ReplicationResponse, Served},
     peers::{Peers, SILENCE_US},
@@ -56,6 +60,13 @@ pub struct Fitness {
     pub writable: bool,
     /// Its disk takes not even deletions.
     pub exhausted: bool,
+}
+
+impl Fitness {
+    /// The fitness of a node with a disk in this state.
+    pub fn new(serving: bool, disk: DiskState, exhausted: bool) -> Self {
+        Self { serving, writable: disk == DiskState::Ok, exhausted }
+    }
 }
 
 /// Where the result of a client's request goes.

@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use dynamo_bucket_requests::{Class, Lost};
 use dynamo_item::{Action, Ballot, Error, Leadership, PartitionRun, Request, WallClock};
 use dynamo_maintenance::{Maintenance, TableReport};
+use dynamo_peer_link::{Class, Lost};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_store::{
     StoreError,
@@ -15,9 +15,10 @@ use dynamo_store::{
 };
 
 use crate::{
-    ClockReading, Effect, Event, Fitness, Settings,
+    ClockReading, Event, Fitness, Settings,
     background::{Budget, DelayedRead},
     coordinator::Coordinator,
+    effect::Effect,
     emptiness::Searches,
     message::{Health, ReplicationRequest, ReplicationResponse, Served},
     node::{Call, Node, PendingIo, PendingRequest, ReplyTo, Waiter},
@@ -37,7 +38,7 @@ const HISTORY_US: u64 = 60_000_000;
 /// What one step of [`Replica::tidy`] counts for in the rate of background work.
 const TIDY_BYTES: usize = 64 << 10;
 
-/// The tables of one node. After each call, the driver carries out [`Tables::next_effect`] until there is none.
+/// The tables of one node. Only the [`Driver`](crate::driver::Driver) gives them events.
 ///
 /// `now` is a monotonic clock in microseconds.
 pub struct Tables {
@@ -88,7 +89,7 @@ pub struct Summary {
 }
 
 impl Tables {
-    /// Tables with what the disk has. They do nothing before [`Tables::exchange`].
+    /// Tables with what the disk has. They do nothing before their first exchange with maintenance.
     pub fn new(settings: Settings, on_disk: Vec<(u16, ReplicaState)>, now: u64) -> Tables {
         let replicas =
             on_disk.into_iter().map(|(partition, state)| (partition, Replica::new(partition, state))).collect();
@@ -107,7 +108,7 @@ impl Tables {
     }
 
     /// The next thing to do.
-    pub fn next_effect(&mut self) -> Option<Effect> {
+    pub(crate) fn next_effect(&mut self) -> Option<Effect> {
         let Tables { node, config, replicas, coordinator, .. } = self;
         while node.effects.is_empty() {
             if let Some((request, served)) = node.served.pop_front() {
@@ -123,7 +124,7 @@ impl Tables {
 
     /// Takes the ring configuration and the verdict on the disk from maintenance, and tells it how far a ring change
     /// is. Call this after each [`Maintenance::on_time`], and when maintenance has adopted a configuration.
-    pub fn exchange(&mut self, maintenance: &mut Maintenance, fitness: Fitness, now: u64) {
+    pub(crate) fn exchange(&mut self, maintenance: &mut Maintenance, fitness: Fitness, now: u64) {
         let config = maintenance.ring_config().clone();
         if !config.has_tables() {
             return;
@@ -190,14 +191,8 @@ impl Tables {
         true
     }
 
-    /// A client's request. [`Effect::Reply`] returns `caller`.
-    pub fn begin(&mut self, caller: u64, request: Request, now: u64) {
-        self.begin_as(caller, request, None, now);
-    }
-
-    /// The same, or with a ballot the request of a background task. This node serves that one itself, and it fails with
-    /// [`Error::NotReady`] unless the node leads the partition under that ballot.
-    pub fn begin_as(&mut self, caller: u64, request: Request, leader: Option<Ballot>, now: u64) {
+    /// A client's request, or with a ballot that of a leader's task. [`Effect::Reply`] returns `caller`.
+    pub(crate) fn begin(&mut self, caller: u64, request: Request, leader: Option<Ballot>, now: u64) {
         self.set_time(now);
         let exists = |config: &RingConfig| config.ring().partitions().contains(Partition(request.partition));
         let error = match &self.config {
@@ -215,7 +210,7 @@ impl Tables {
     }
 
     /// A peer's request. [`Effect::Response`] returns `reply_id`.
-    pub fn on_request(&mut self, from: NodeId, reply_id: u64, request: ReplicationRequest, now: u64) {
+    pub(crate) fn on_request(&mut self, from: NodeId, reply_id: u64, request: ReplicationRequest, now: u64) {
         self.set_time(now);
         let node = &mut self.node;
         node.peers.on_request(from, node.now);
@@ -260,7 +255,7 @@ impl Tables {
     }
 
     /// The response to an [`Effect::Request`]. `None` if it can't be read.
-    pub fn on_response(&mut self, call: u64, response: Option<ReplicationResponse>, now: u64) {
+    pub(crate) fn on_response(&mut self, call: u64, response: Option<ReplicationResponse>, now: u64) {
         self.set_time(now);
         let Some(call) = self.node.close_call(call) else { return };
         if call.class == Class::Foreground {
@@ -270,7 +265,7 @@ impl Tables {
     }
 
     /// The request of an [`Effect::Request`] was not sent, because the stream is closed or its queue is full.
-    pub fn on_unsent(&mut self, call: u64, now: u64) {
+    pub(crate) fn on_unsent(&mut self, call: u64, now: u64) {
         self.set_time(now);
         let Some(call) = self.node.close_call(call) else { return };
         if call.class == Class::Foreground {
@@ -280,7 +275,7 @@ impl Tables {
     }
 
     /// A stream to a peer has ended. No response will come to what was sent on it.
-    pub fn on_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost, now: u64) {
+    pub(crate) fn on_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost, now: u64) {
         self.set_time(now);
         self.node.disconnected.insert(peer);
         self.node.doubted.insert(peer);
@@ -339,7 +334,7 @@ impl Tables {
     }
 
     /// The operating system has an [`Effect::Submit`]. The calls must come in the order of the operations.
-    pub fn on_applied(&mut self, io_id: u64, outcome: &TableOutcome, now: u64) {
+    pub(crate) fn on_applied(&mut self, io_id: u64, outcome: &TableOutcome, now: u64) {
         self.set_time(now);
         if let Some(PendingIo { partition, waiter: Waiter::Write { ballot, unapplied }, .. }) =
             self.node.pending_io.get_mut(&io_id)
@@ -350,7 +345,7 @@ impl Tables {
     }
 
     /// An [`Effect::Submit`] or an [`Effect::Read`] is over.
-    pub fn on_stored(&mut self, number: u64, result: Result<TableOutcome, StoreError>, now: u64) {
+    pub(crate) fn on_stored(&mut self, number: u64, result: Result<TableOutcome, StoreError>, now: u64) {
         self.set_time(now);
         let Some(pending) = self.node.end_io(number) else { return };
         let detail = result.as_ref().ok().map(|outcome| &outcome.detail);
@@ -390,7 +385,7 @@ impl Tables {
     }
 
     /// Time has passed. Call this every [`Tables::tick_us`].
-    pub fn on_time(&mut self, now: u64) {
+    pub(crate) fn on_time(&mut self, now: u64) {
         self.set_time(now);
         let now = self.node.now;
         let Some(config) = &self.config else { return };
@@ -429,7 +424,7 @@ impl Tables {
         }
     }
 
-    /// The time until the next [`Tables::on_time`].
+    /// The time until the next [`Driver::on_time`](crate::driver::Driver::on_time).
     pub fn tick_us(&self) -> u64 {
         if self.coordinator.is_waiting() { TICK_WAITING_US } else { TICK_US }
     }
@@ -479,7 +474,7 @@ impl Tables {
     }
 
     /// Tells the machine the time since 1970. Call this at the start, and before each [`Tables::exchange`].
-    pub fn set_wall_clock(&mut self, reading: ClockReading, now: u64) {
+    pub(crate) fn set_wall_clock(&mut self, reading: ClockReading, now: u64) {
         self.node.clocks.on_reading(reading, now);
         self.node.clocks.settle(self.node.peers.neighbours());
     }

@@ -9,7 +9,7 @@ use dynamo_maintenance::admin::{
     edits::{self, Edit, EditError, Edits, Known, Next},
     view::View,
 };
-use dynamo_maintenance::driver::WATCH_US;
+use dynamo_node_drivers::maintenance::{AdminRequest, Event};
 use dynamo_operator_planner::{ChangeView, LossView, NodeView, ProofView, RingView};
 use dynamo_ring::NodeId;
 
@@ -25,8 +25,8 @@ const TOKENS_AT_ONCE: usize = 3;
 impl Node {
     /// Asks for a change of the ring for an operator. The kernel gets the result.
     pub fn operator_changes(&mut self, request: u64, change: &Change, kernel: &mut Kernel) {
-        let version = self.maintenance.machine.version();
-        let ring_config = self.maintenance.machine.ring_config().clone();
+        let version = self.maintenance.machine().version();
+        let ring_config = self.maintenance.machine().ring_config().clone();
         let next = match change {
             Change::Cancel { id } => edits::cancelled(&ring_config, *id).map(|(ring_config, _)| Some(ring_config)),
             Change::Edits { version: planned, .. } if *planned != version => {
@@ -52,9 +52,7 @@ impl Node {
         };
         match next {
             Ok(Some(next)) => {
-                self.drive_maintenance(kernel, |maintenance, at, effects| {
-                    maintenance.change(request, version, next, at, effects)
-                });
+                self.change_ring(request, version, next, kernel);
             }
             Ok(None) => kernel.news.push(News::Changed { request, made: true }),
             Err(why) => {
@@ -66,8 +64,8 @@ impl Node {
 
     /// Tells an operator the ring, after a quorum read has shown whether it is the newest.
     pub fn operator_looks(&mut self, request: u64, kernel: &mut Kernel) {
-        self.maintenance.machine.watch(kernel.clock_us() + WATCH_US);
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.quorum_read(request, at, effects));
+        self.tell_maintenance(Event::Watched, kernel);
+        self.administer(request, AdminRequest::QuorumRead, kernel);
     }
 
     /// The quorum read has ended.
@@ -80,8 +78,11 @@ impl Node {
     /// What this node still has to hand over.
     pub fn proof(&self) -> Option<ProofView> {
         let known = self.known_nodes().into_iter().find(|known| known.info.id == self.id())?;
-        let proof =
-            DecommissionProof::of(self.maintenance.machine.ring_config(), self.maintenance.machine.version(), &known);
+        let proof = DecommissionProof::of(
+            self.maintenance.machine().ring_config(),
+            self.maintenance.machine().version(),
+            &known,
+        );
         let complete = proof.is_complete();
         let incarnation = proof.incarnation;
         Some(ProofView { complete, incarnation, missing: proof.missing })
@@ -90,7 +91,7 @@ impl Node {
     fn known_nodes(&self) -> Vec<Known> {
         let me = self.id();
         let mut known: Vec<Known> = self
-            .gossip
+            .gossip()
             .members()
             .filter(|(info, _)| !info.name.is_empty())
             .map(|(info, detector)| {
@@ -106,7 +107,7 @@ impl Node {
     }
 
     fn ring_view(&self, confirmed: bool, shape: &Shape) -> RingView {
-        let maintenance = &self.maintenance.machine;
+        let maintenance = self.maintenance.machine();
         let ring_config = maintenance.ring_config();
         let known = self.known_nodes();
         let view = View { version: maintenance.version(), ring_config, known: &known };
@@ -152,7 +153,7 @@ impl Node {
                 .map(pod)
                 .collect(),
             nodes,
-            quorum: self.buckets.quorum(self.view.ring().n(), self.gossip.knows_buckets()) as u32,
+            quorum: self.buckets.quorum(self.view.ring().n(), self.are_buckets_complete) as u32,
             sources: self.needed() as u32,
         }
     }

@@ -3,6 +3,7 @@
 
 use dynamo_gossip::{Bucket, BucketMode, BucketState};
 use dynamo_maintenance::{BucketChange, BucketError, BucketResult};
+use dynamo_node_drivers::maintenance::AdminRequest;
 
 use super::Node;
 use crate::{
@@ -27,9 +28,9 @@ impl Node {
         last_write_wins: bool,
         kernel: &mut Kernel,
     ) -> Result<(), String> {
-        if !self.gossip.are_buckets_agreed() {
+        if !self.gossip().are_buckets_agreed() {
             // All disks began with the same table, so a whole one is the merge of all.
-            let table = self.gossip.buckets().clone();
+            let table = self.gossip().buckets().clone();
             if table.iter().count() < self.shape.buckets.len() {
                 return Err("it has not heard of the buckets".to_owned());
             }
@@ -57,7 +58,7 @@ impl Node {
     /// Takes the next step.
     pub(super) fn delete_bucket(&mut self, request: u64, name: u8, kernel: &mut Kernel) -> Result<(), String> {
         let name = name_of(name);
-        let Bucket { generation, state, .. } = *self.gossip.buckets().get(&name).ok_or("there is no such bucket")?;
+        let Bucket { generation, state, .. } = *self.gossip().buckets().get(&name).ok_or("there is no such bucket")?;
         if state == BucketState::Live {
             self.change_buckets(request | BEGIN, BucketChange::BeginDeletion { name, generation }, kernel);
         } else {
@@ -67,9 +68,7 @@ impl Node {
     }
 
     fn change_buckets(&mut self, request: u64, change: BucketChange, kernel: &mut Kernel) {
-        self.drive_maintenance(kernel, |maintenance, at, effects| {
-            maintenance.change_buckets(request, change, at, effects)
-        });
+        self.administer(request, AdminRequest::ChangeBuckets(change), kernel);
     }
 
     pub(super) fn buckets_changed(&self, request: u64, result: &BucketResult, kernel: &mut Kernel) {

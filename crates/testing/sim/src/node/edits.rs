@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use dynamo_gossip::{NodeInfo, PeerState};
+use dynamo_node_drivers::maintenance::AdminRequest;
 use dynamo_ring::{
     Member, NodeId, Ring, planner,
     ring_config::{Gone, Move, Proposed, RingConfig},
@@ -24,8 +25,8 @@ const TOKENS_AT_ONCE: usize = 3;
 impl Node {
     /// Asks for a change of the ring as this node knows it. The kernel gets the result.
     pub fn edit(&mut self, request: u64, edit: Edit, kernel: &mut Kernel) -> Result<(), String> {
-        let version = self.maintenance.machine.version();
-        let ring_config = self.maintenance.machine.ring_config().clone();
+        let version = self.maintenance.machine().version();
+        let ring_config = self.maintenance.machine().ring_config().clone();
         let next = match edit {
             Edit::CreateBucket { name, last_write_wins } => {
                 return self.create_bucket(request, name, last_write_wins, kernel);
@@ -43,15 +44,13 @@ impl Node {
                 begun
             }
         };
-        self.drive_maintenance(kernel, |maintenance, at, effects| {
-            maintenance.change(request, version, next, at, effects)
-        });
+        self.change_ring(request, version, next, kernel);
         Ok(())
     }
 
     /// Starts a quorum read, to find out whether this node's ring is the newest. The kernel gets the result.
     pub fn look_at_the_register(&mut self, number: u64, kernel: &mut Kernel) {
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.quorum_read(number, at, effects));
+        self.administer(number, AdminRequest::QuorumRead, kernel);
     }
 
     fn proposed(&self, edit: Edit, ring_config: &RingConfig) -> Result<Proposed, String> {
@@ -103,7 +102,7 @@ impl Node {
     }
 
     fn known(&self, node: u8) -> Result<(NodeInfo, PeerState), String> {
-        let mut members = self.gossip.members();
+        let mut members = self.gossip().members();
         let (info, detector) =
             members.find(|(info, _)| info.id == id_of(node)).ok_or_else(|| format!("node-{node} is not known"))?;
         let state = if node == self.me { PeerState::Up } else { detector.state() };

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use dynamo_bucket_requests::Class;
 use dynamo_maintenance::loss::{DiskReport, Provenance};
+use dynamo_peer_link::Class;
 use dynamo_ring::Partition;
 
 use super::Node;
@@ -61,10 +61,10 @@ impl Node {
         }
     }
 
-    /// A peer reports about its disk.
+    /// A peer reports about its disk, while this node reports a possible loss.
     pub(super) fn count_missed_join(&self, report: &DiskReport, kernel: &Kernel) {
         let is_behind = report.provenance == Provenance::Original && report.version < self.view.version;
-        if !is_behind || self.possible_loss().is_none() || !self.view.is_member(self.me) {
+        if !is_behind || !self.view.is_member(self.me) {
             return;
         }
         if kernel.views().any(|view| view.version == report.version && !view.ring_config.takes_from(self.id())) {
@@ -75,7 +75,8 @@ impl Node {
     /// The node has adopted the ring configuration that follows `before`.
     pub(super) fn count_moved_loss(&self, before: &View) {
         let Some(loss) = self.possible_loss().filter(|loss| loss.nodes.contains(&self.id())) else { return };
-        let is_replaced = matches!(self.maintenance.machine.provenance(), Provenance::Refilling | Provenance::Refilled);
+        let is_replaced =
+            matches!(self.maintenance.machine().provenance(), Provenance::Refilling | Provenance::Refilled);
         let incarnation = self.maintenance.start.started.incarnation;
         let had_vote = before.ring_config.voter(self.id()).is_some_and(|voter| voter.incarnation == incarnation);
         if !is_replaced || had_vote || !before.ring_config.has_tables() {

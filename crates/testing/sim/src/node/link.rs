@@ -1,15 +1,19 @@
-//! A node's streams to its peers, as `node/src/net/link.rs` in a real node.
+//! A node's streams to its peers, as `node/src/net/link.rs` in a real node. What arrives on them goes through the
+//! [router](dynamo_node_drivers::links).
 
-use std::collections::BTreeSet;
-
-use dynamo_bucket_requests::{Class, Lost, Standing, Unsent, coordinator, hinted_handoff};
+use dynamo_bucket_requests::{Standing, coordinator, hinted_handoff};
+use dynamo_node_drivers::{
+    links::{self as router, ClientHost},
+    maintenance,
+    membership::StreamActivity,
+};
+use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::NodeId;
-use dynamo_wire::v1::{ReplicaReply, replica_reply::Reply};
+use dynamo_wire::v1::{ReplicaReply, TableMessage};
 
-use super::{Node, SimHost, maintenance};
+use super::{Node, SimHost};
 use crate::{
-    known_bad::KnownBad,
-    message::PeerRequest,
+    message::{PeerRequest, ReplyStream},
     world::{Kernel, NodeEvent, Shape, id_of, index_of},
 };
 
@@ -65,13 +69,7 @@ impl Node {
     /// A stream is open.
     pub fn link_up(&mut self, peer: u8, class: Class, kernel: &mut Kernel) {
         self.link(peer, class).up = true;
-        if class == Class::Foreground {
-            return self.gossip_heard(peer, kernel);
-        }
-        // Perhaps only the background stream was broken. Then no change of the peer's state will follow.
-        if self.peers[usize::from(peer)].standing == Standing::Up {
-            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(peer), true), kernel);
-        }
+        router::on_stream_open(id_of(peer), class, &mut LinkHost { node: self, kernel });
     }
 
     /// A stream was closed, or could not be opened. There will be no reply to what was sent before.
@@ -84,14 +82,7 @@ impl Node {
         let pause_us = link.pause_us;
         let number = class as u8;
         kernel.node_after(pause_us, self.me, self.boot, NodeEvent::Connect { peer, class: number });
-        self.tables_lost(peer, class, lost, kernel);
-        if class == Class::Foreground {
-            self.gossip_failed(peer, lost, kernel);
-            self.peer_lost(peer, lost, kernel);
-        } else {
-            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(peer), false), kernel);
-            self.maintenance_lost(peer, kernel);
-        }
+        router::on_stream_end(id_of(peer), class, lost, &mut LinkHost { node: self, kernel });
     }
 
     /// A reply has arrived on a stream.
@@ -100,26 +91,7 @@ impl Node {
         let link = self.link(peer, class);
         link.heard_us = now;
         link.waiting_since_us = 0;
-        if let Some(Reply::Table(response)) = reply.reply {
-            return self.tables_answered(peer, response, kernel);
-        }
-        match class {
-            Class::Foreground => coordinator::on_reply(id_of(peer), reply, &mut SimHost::new(self, kernel)),
-            Class::Background if reply.id & maintenance::MARK != 0 => self.maintenance_replied(reply, kernel),
-            Class::Background => self.tell_handoff(hinted_handoff::Event::Reply(reply), kernel),
-        }
-    }
-
-    /// A simulated node keeps streams to all nodes. Maintenance may use only those that a real node would have.
-    pub(super) fn linked(&self, kernel: &Kernel) -> BTreeSet<NodeId> {
-        let machine = &self.maintenance.machine;
-        let version = if kernel.known_bad == Some(KnownBad::LinksOnlyInOwnRing) { u64::MAX } else { machine.version() };
-        self.gossip.peers_for(version, machine.ring_config()).collect()
-    }
-
-    /// Those of them whose background stream is open.
-    pub(super) fn background_open(&self, kernel: &Kernel) -> BTreeSet<NodeId> {
-        self.linked(kernel).into_iter().filter(|peer| self.is_open(index_of(*peer), Class::Background)).collect()
+        router::on_reply(id_of(peer), class, reply, &mut LinkHost { node: self, kernel });
     }
 
     /// Whether a stream to a peer is open.
@@ -133,11 +105,56 @@ impl Node {
         others.flat_map(|node| &self.links[usize::from(*node) * 2..][..2]).filter(|link| !link.up).count()
     }
 
-    /// How long requests have waited on a stream without a single reply (0 if none wait), and when it last had a
-    /// reply.
-    pub(super) fn silence(&self, peer: u8, class: Class, now: u64) -> (u64, u64) {
-        let link = &self.links[usize::from(peer) * 2 + class as usize];
-        let silent = if link.waiting_since_us == 0 { 0 } else { now.saturating_sub(link.waiting_since_us) };
-        (silent, link.heard_us)
+    /// What the foreground stream to a peer has seen.
+    pub(super) fn stream_activity(&self, peer: u8, now: u64) -> StreamActivity {
+        let link = &self.links[usize::from(peer) * 2 + Class::Foreground as usize];
+        let silent_us = if link.waiting_since_us == 0 { 0 } else { now.saturating_sub(link.waiting_since_us) };
+        StreamActivity { peer: id_of(peer), silent_us, heard_us: link.heard_us }
+    }
+}
+
+/// A node during one call of the router.
+struct LinkHost<'a> {
+    node: &'a mut Node,
+    kernel: &'a mut Kernel,
+}
+
+impl ClientHost for LinkHost<'_> {
+    type ReplyPermit = ReplyStream;
+
+    fn standing(&self, peer: NodeId) -> Option<Standing> {
+        Some(self.node.peers[usize::from(index_of(peer))].standing)
+    }
+
+    fn bucket_reply(&mut self, peer: NodeId, reply: ReplicaReply) {
+        coordinator::on_reply(peer, reply, &mut SimHost::new(self.node, self.kernel));
+    }
+
+    fn bucket_stream_end(&mut self, peer: NodeId, lost: Lost) {
+        self.node.peer_lost(index_of(peer), lost, self.kernel);
+    }
+
+    fn table_response(&mut self, peer: NodeId, response: TableMessage) {
+        self.node.on_table_response(index_of(peer), response, self.kernel);
+    }
+
+    fn table_stream_end(&mut self, peer: NodeId, class: Class, lost: Lost) {
+        self.node.on_table_stream_end(peer, class, lost, self.kernel);
+    }
+
+    fn peer_heard(&mut self, peer: NodeId) {
+        self.node.on_peer_heard(peer, self.kernel);
+    }
+
+    fn peer_failed(&mut self, peer: NodeId, lost: Lost) {
+        self.node.on_peer_failed(peer, lost, self.kernel);
+    }
+
+    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.tell_handoff(event, self.kernel);
+    }
+
+    fn tell_maintenance(&mut self, event: maintenance::Event<ReplyStream>) {
+        self.node.tell_maintenance(event, self.kernel);
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use dynamo_maintenance::loss::{PossibleLoss, Provenance};
+use dynamo_node_drivers::maintenance::AdminRequest;
 use dynamo_store::{OpOutcome, Read};
 
 use super::Node;
@@ -21,7 +22,7 @@ const REFILL_US: u64 = 10_000_000;
 
 impl Node {
     pub fn possible_loss(&self) -> Option<&Arc<PossibleLoss>> {
-        self.maintenance.machine.possible_loss()
+        self.maintenance.machine().possible_loss()
     }
 
     /// Accepts the loss that this node reports. Returns whether there is one.
@@ -33,15 +34,13 @@ impl Node {
         cover!("loss.accepted");
         say!(kernel, "an administrator accepts at node-{}: {loss:?}", self.me);
         kernel.losses.accepted(&loss);
-        self.drive_maintenance(kernel, |maintenance, _, effects| {
-            maintenance.accept_loss(ACCEPT_REQUEST, &loss.id, effects)
-        });
+        self.administer(ACCEPT_REQUEST, AdminRequest::AcceptLoss(loss.id.clone()), kernel);
         true
     }
 
     /// Tells the checker what this node's disk does and reports.
     pub(super) fn show_losses(&mut self, kernel: &mut Kernel) {
-        let machine = &self.maintenance.machine;
+        let machine = self.maintenance.machine();
         if machine.is_verified() {
             kernel.losses.serves(self.me, self.maintenance.start.started.incarnation);
         }
@@ -56,6 +55,7 @@ impl Node {
         let is_silent = kernel.known_bad == Some(KnownBad::LossUnreported);
         if !is_silent && self.maintenance.shown.as_ref() != machine.possible_loss() {
             self.maintenance.shown = machine.possible_loss().cloned();
+            let machine = self.maintenance.machine();
             say!(kernel, "node-{} reports {:?}", self.me, self.maintenance.shown);
             let is_extended = machine.possible_loss().is_some_and(|loss| kernel.losses.extends_accepted(loss));
             if is_extended && machine.accepted_losses() > 0 {

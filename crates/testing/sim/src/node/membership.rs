@@ -1,15 +1,22 @@
-//! Drives gossip (§4.8), as `node/src/cluster/membership.rs` does in a real node.
+//! Runs the [driver of gossip](dynamo_node_drivers::membership) under virtual time, and gives it a simulated node's
+//! addresses, streams and store. Nothing is decided here.
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Class, Lost, Standing,
+    Standing,
     buckets::{BucketSettings, BucketTable},
     hinted_handoff,
 };
 use dynamo_gossip::{
-    Bucket as GossipBucket, BucketState, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase,
-    Settings, Target,
+    Bucket as GossipBucket, BucketState, BucketTable as GossipBuckets, Gossip, Load, Message, NodeInfo, PeerState,
+    Phase, Settings,
 };
+use dynamo_node_drivers::{
+    maintenance,
+    membership::{self, Driver, Host, StreamActivity},
+};
+use dynamo_peer_link::Lost;
+use dynamo_ring::NodeId;
 use dynamo_store::{
     DiskState, Op, OpOutcome, Read,
     engine::{Batch, Space},
@@ -22,7 +29,8 @@ use crate::{
     world::{EPOCH_MS, Kernel, Shape, View, id_of, index_of, say},
 };
 
-const POLL_US: u64 = 100_000;
+/// The defaults of a real node.
+const ROUND_US: u64 = 1_000_000;
 const DOWN_AFTER_US: u64 = 5_000_000;
 const BUCKETS_KEY: &[u8] = b"buckets";
 
@@ -75,14 +83,15 @@ pub fn stored_table(shape: &Shape) -> Batch {
     batch
 }
 
-/// The gossip machine of a node that starts, and which buckets the node knows from its disk.
-pub fn machine(
+/// The driver of a node that starts, with the buckets that its disk has.
+pub fn driver(
     (me, place): (u8, u8),
     identity: &Identity,
     shape: &Shape,
     store: &Store,
     view: &View,
-) -> (Gossip, BucketTable) {
+    silence_us: u64,
+) -> Driver {
     let info = NodeInfo {
         peer_addr: address(place),
         incarnation: identity.incarnation,
@@ -97,7 +106,7 @@ pub fn machine(
     // A headless Service leads to any running pod.
     let may_lose_founders = shape.plan.cluster.spares >= founders;
     let seed = if moves || may_lose_founders || shape.plan.kubernetes.is_some() { SEED.to_owned() } else { address(0) };
-    let mut gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
+    let gossip = Gossip::new(info, identity.boot, vec![seed], known, settings);
     let read = Read::Meta { key: Bytes::from_static(BUCKETS_KEY) };
     let names = match store.read(&read) {
         Ok(OpOutcome::Meta(Some(names))) => names,
@@ -106,183 +115,166 @@ pub fn machine(
     let stored = |name: &str| names.split(|byte| *byte == b'\n').any(|known| known == name.as_bytes());
     let buckets: Vec<bool> = shape.buckets.iter().map(|bucket| stored(&bucket.name)).collect();
     let restored = (0..buckets.len()).filter(|at| buckets[*at]).map(|at| as_gossip(at, shape)).collect();
-    gossip.restore_buckets(restored);
-    gossip.adopt_buckets(&view.ring_config, &mut Effects::new());
-    let table = table(&gossip);
-    (gossip, table)
-}
-
-fn table(gossip: &Gossip) -> BucketTable {
-    BucketTable::new(gossip.buckets().iter().map(Into::into))
+    Driver::new(gossip, restored, &view.ring_config, membership::Settings { round_us: ROUND_US, silence_us })
 }
 
 impl Node {
+    pub(super) fn gossip(&self) -> &Gossip {
+        self.membership.as_ref().expect("gossip is in no step").machine()
+    }
+
     /// Takes a gossip message from a peer. The caller sends the receipt.
     pub fn on_gossip(&mut self, from: u8, message: Message, kernel: &mut Kernel) {
-        self.step(kernel, |machine, now, effects| machine.on_message(id_of(from), message, now, effects));
+        self.drive_membership(kernel, |driver, host| driver.on_message(id_of(from), message, host));
     }
 
-    pub(super) fn gossip_heard(&mut self, peer: u8, kernel: &mut Kernel) {
-        self.step(kernel, |machine, now, effects| machine.heard_from(id_of(peer), now, effects));
+    pub(super) fn on_peer_heard(&mut self, peer: NodeId, kernel: &mut Kernel) {
+        self.drive_membership(kernel, |driver, host| driver.on_heard(peer, host));
     }
 
-    pub(super) fn gossip_failed(&mut self, peer: u8, lost: Lost, kernel: &mut Kernel) {
-        let Some(failure) = lost.failure() else { return };
-        self.step(kernel, |machine, now, effects| machine.failed(id_of(peer), failure, now, effects));
+    pub(super) fn on_peer_failed(&mut self, peer: NodeId, lost: Lost, kernel: &mut Kernel) {
+        self.drive_membership(kernel, |driver, host| driver.on_failure(peer, lost, host));
     }
 
-    pub(super) fn announce_serving(&mut self, kernel: &mut Kernel) {
-        self.announce(Phase::Serving, kernel);
+    pub(super) fn announce(&mut self, phase: Phase, kernel: &mut Kernel) {
+        if phase == Phase::Draining {
+            cover!("gossip.draining");
+        }
+        self.drive_membership(kernel, |driver, host| driver.announce(phase, host));
     }
 
-    pub(super) fn announce_draining(&mut self, kernel: &mut Kernel) {
-        cover!("gossip.draining");
-        self.announce(Phase::Draining, kernel);
-    }
-
-    fn announce(&mut self, phase: Phase, kernel: &mut Kernel) {
-        self.update_self(kernel, |info| info.phase = phase);
-        self.step(kernel, |machine, _, effects| machine.spread_now(effects));
-    }
-
-    /// Runs every second: updates this node's own facts and the hedging time, and makes a round of gossip.
-    pub(super) fn round_of_gossip(&mut self, kernel: &mut Kernel) {
-        self.update_self(kernel, |_| {});
-        self.requests.adapt_hedging();
-        let random = self.chance.next();
-        self.step(kernel, |machine, now, effects| machine.on_tick(now, random, effects));
-    }
-
-    /// Passes on what the links have seen since the last check: answers, or silence while requests wait.
-    pub(super) fn look_at_links(&mut self, kernel: &mut Kernel) {
-        let now = kernel.clock_us();
-        let me = self.me;
-        for peer in (0..self.shape.nodes()).filter(|peer| *peer != me) {
-            let (silent, heard) = self.silence(peer, Class::Foreground, now);
-            if silent > self.requests.settings.replica_us {
-                self.gossip_failed(peer, Lost::Timeout, kernel);
-            } else if now.saturating_sub(heard) < POLL_US {
-                self.gossip_heard(peer, kernel);
-            }
+    /// Makes one call of the driver, and then lets maintenance handle the events that the call has queued.
+    pub(super) fn drive_membership(
+        &mut self,
+        kernel: &mut Kernel,
+        call: impl FnOnce(&mut Driver, &mut MembershipHost<'_>),
+    ) {
+        let mut driver = self.membership.take().expect("no host calls the driver of gossip");
+        call(&mut driver, &mut MembershipHost { node: self, kernel });
+        self.membership = Some(driver);
+        if self.maintenance.has_events() {
+            self.run_maintenance(kernel);
         }
     }
 
-    fn step(&mut self, kernel: &mut Kernel, step: impl FnOnce(&mut Gossip, u64, &mut Effects)) {
-        let mut effects = Effects::new();
-        step(&mut self.gossip, kernel.clock_us(), &mut effects);
-        let mut changed = false;
-        for effect in effects {
-            match effect {
-                Effect::Send { to, message } => self.tell(&to, message, kernel),
-                Effect::StateChanged { id, from, to } => {
-                    changed = true;
-                    self.note_change(index_of(id), from, to, kernel);
-                }
-                Effect::MembersChanged => changed = true,
-                Effect::BucketsChanged => self.take_buckets(kernel),
-            }
+    /// The address at which this node looks for a peer.
+    pub(super) fn place_of(&self, peer: u8) -> u8 {
+        self.gossip().info(id_of(peer)).and_then(|info| place_at(&info.peer_addr)).unwrap_or(peer)
+    }
+}
+
+/// A node during one call of the driver.
+pub(super) struct MembershipHost<'a> {
+    node: &'a mut Node,
+    kernel: &'a mut Kernel,
+}
+
+impl MembershipHost<'_> {
+    /// The place to which a seed's address leads. `None` if there is no other node.
+    fn resolve_seed(&self, address: &str) -> Option<u8> {
+        let me = self.node.me;
+        let places = &self.kernel.places;
+        if address == SEED {
+            let running = (0..self.node.shape.nodes()).find(|node| *node != me && self.kernel.is_on(*node))?;
+            return Some(places[usize::from(running)]);
         }
-        if changed {
-            self.publish_states(kernel);
+        place_at(address).filter(|place| *place != places[usize::from(me)])
+    }
+}
+
+impl Host for MembershipHost<'_> {
+    fn now_us(&self) -> u64 {
+        self.kernel.clock_us()
+    }
+
+    fn random(&mut self) -> u64 {
+        self.node.chance.next()
+    }
+
+    fn disk_state(&self) -> DiskState {
+        self.node.store.disk_state()
+    }
+
+    fn load(&self) -> Load {
+        let (keys, tombstones, bytes) = self.node.store.load();
+        let hints_held = self.node.store.hints_held();
+        Load { keys: keys.saturating_sub(tombstones), tombstones, bytes, hints_held, disk_free: 0, clock_skew_s: 0 }
+    }
+
+    /// A simulated node keeps streams to all nodes.
+    fn has_links(&self, peer: NodeId) -> bool {
+        peer != self.node.id()
+    }
+
+    fn stream_activity(&self) -> Vec<StreamActivity> {
+        let peers = (0..self.node.shape.nodes()).filter(|peer| *peer != self.node.me);
+        peers.map(|peer| self.node.stream_activity(peer, self.now_us())).collect()
+    }
+
+    fn send(&mut self, address: String, id: Option<NodeId>, message: Message) {
+        let peer = id.map(index_of);
+        let place = match peer {
+            Some(peer) => Some(place_at(&address).unwrap_or(peer)),
+            None => self.resolve_seed(&address),
+        };
+        if let Some(place) = place {
+            self.kernel.send_gossip(self.node.me, self.node.boot, (place, peer), message);
         }
     }
 
-    fn note_change(&self, peer: u8, from: PeerState, to: PeerState, kernel: &mut Kernel) {
+    fn save_buckets(&mut self, table: &GossipBuckets) {
+        let known = self.node.shape.buckets.iter().filter(|bucket| table.get(&bucket.name).is_some());
+        let names: Vec<&str> = known.map(|bucket| bucket.name.as_str()).collect();
+        let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(names.join("\n").into()) };
+        self.node.submit(op, Done::Nobody, self.kernel);
+    }
+
+    fn set_own_standing(&mut self, standing: Standing) {
+        self.node.peers[usize::from(self.node.me)].standing = standing;
+    }
+
+    fn set_peer(&mut self, peer: &NodeInfo, standing: Standing) {
+        self.node.peers[usize::from(index_of(peer.id))].standing = standing;
+    }
+
+    fn set_buckets(&mut self, table: &GossipBuckets) {
+        let before = std::mem::replace(&mut self.node.buckets, BucketTable::new(table.iter().map(Into::into)));
+        let is_from_disk = self.kernel.now == self.node.started_us;
+        if !is_from_disk && self.node.buckets.list().len() > before.list().len() {
+            cover!("gossip.buckets_learnt");
+        }
+        if let Some(what) = self.kernel.buckets.served(table) {
+            self.kernel.broken("buckets", what);
+        }
+    }
+
+    fn set_buckets_complete(&mut self, is_complete: bool) {
+        self.node.are_buckets_complete = is_complete;
+    }
+
+    fn set_behind(&mut self, is_behind: bool) {
+        self.node.is_behind = is_behind;
+    }
+
+    fn tell_maintenance(&mut self, node: NodeId, version: u64) {
+        self.node.maintenance.queue(maintenance::Event::Version(node, version));
+    }
+
+    fn tell_handoff(&mut self, event: hinted_handoff::Event) {
+        self.node.tell_handoff(event, self.kernel);
+    }
+
+    fn round_ended(&mut self, _: &Gossip) {
+        self.node.requests.adapt_hedging();
+    }
+
+    fn observe_state_change(&mut self, peer: NodeId, from: PeerState, to: PeerState, _: &Gossip) {
         match (from, to) {
             (_, PeerState::Suspect) => cover!("gossip.suspect"),
             (_, PeerState::Down) => cover!("gossip.down"),
             (PeerState::Down, PeerState::Up) => cover!("gossip.up_again"),
             _ => {}
         }
-        say!(kernel, "node-{} thinks node-{peer} {to:?}, no longer {from:?}", self.me);
-    }
-
-    fn tell(&self, to: &Target, message: Message, kernel: &mut Kernel) {
-        let (place, meant) = match to {
-            Target::Node(id) => (self.place_of(index_of(*id)), Some(index_of(*id))),
-            Target::Address(address) if address == SEED => {
-                let found = (0..self.shape.nodes()).find(|node| *node != self.me && kernel.is_on(*node));
-                let Some(found) = found else { return };
-                (kernel.places[usize::from(found)], None)
-            }
-            Target::Address(address) => match place_at(address) {
-                Some(place) if place != kernel.places[usize::from(self.me)] => (place, None),
-                _ => return,
-            },
-        };
-        kernel.send_gossip(self.me, self.boot, (place, meant), message);
-    }
-
-    /// The address at which this node looks for a peer.
-    pub(super) fn place_of(&self, peer: u8) -> u8 {
-        self.gossip.info(id_of(peer)).and_then(|info| place_at(&info.peer_addr)).unwrap_or(peer)
-    }
-
-    fn update_self(&mut self, kernel: &Kernel, change: impl FnOnce(&mut NodeInfo)) {
-        let disk = match self.store.disk_state() {
-            DiskState::Ok => Disk::Ok,
-            DiskState::Full => Disk::Full,
-            DiskState::Failing => Disk::Failing,
-        };
-        let standing = if disk == Disk::Ok { Standing::Up } else { Standing::ReadOnly };
-        self.peers[usize::from(self.me)].standing = standing;
-        let (keys, tombstones, bytes) = self.store.load();
-        let load = Load {
-            keys: keys.saturating_sub(tombstones),
-            tombstones,
-            bytes,
-            hints_held: self.store.hints_held(),
-            disk_free: 0,
-            clock_skew_s: 0,
-        };
-        self.gossip.set_load(load, kernel.clock_us());
-        self.gossip.set_self(|info| {
-            info.disk = disk;
-            change(info);
-        });
-    }
-
-    /// Updates what requests know about the peers.
-    fn publish_states(&mut self, kernel: &mut Kernel) {
-        let mut standings: smallvec::SmallVec<[(u8, Standing); 16]> = smallvec::SmallVec::new();
-        for (info, detector) in self.gossip.members() {
-            let node = index_of(info.id);
-            self.maintenance.machine.on_version(info.id, info.ring_version);
-            if node == self.me {
-                continue;
-            }
-            standings.push((node, Standing::of(detector.state(), info)));
-        }
-        for (node, standing) in standings {
-            self.peers[usize::from(node)].standing = standing;
-            self.tell_handoff(hinted_handoff::Event::Reachable(id_of(node), standing == Standing::Up), kernel);
-        }
-    }
-
-    /// The ring has changed.
-    pub(super) fn ring_changed(&mut self, epoch: u64, version: u64, kernel: &mut Kernel) {
-        let ring_config = self.view.ring_config.clone();
-        self.step(kernel, |machine, _, effects| machine.adopt_buckets(&ring_config, effects));
-        self.update_self(kernel, |info| (info.ring_epoch, info.ring_version) = (epoch, version));
-        self.publish_states(kernel);
-        self.tell_handoff(hinted_handoff::Event::RingChanged, kernel);
-    }
-
-    fn take_buckets(&mut self, kernel: &mut Kernel) {
-        let shape = self.shape.clone();
-        let before = std::mem::replace(&mut self.buckets, table(&self.gossip));
-        if self.buckets.list().len() > before.list().len() {
-            cover!("gossip.buckets_learnt");
-        }
-        if let Some(what) = kernel.buckets.served(self.gossip.buckets()) {
-            kernel.broken("buckets", what);
-        }
-        if self.gossip.are_buckets_agreed() {
-            return;
-        }
-        let known = shape.buckets.iter().filter(|bucket| self.gossip.buckets().get(&bucket.name).is_some());
-        let names: Vec<&str> = known.map(|bucket| bucket.name.as_str()).collect();
-        let op = Op::PutMeta { key: Bytes::from_static(BUCKETS_KEY), value: Some(names.join("\n").into()) };
-        self.submit(op, Done::Nobody, kernel);
+        say!(self.kernel, "node-{} thinks node-{} {to:?}, no longer {from:?}", self.node.me, index_of(peer));
     }
 }

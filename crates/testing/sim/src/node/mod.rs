@@ -1,4 +1,4 @@
-//! One simulated node. It runs the same protocol crates as `dynamo-node`, driven by events instead of threads.
+//! One simulated node. It runs the same state machines and drivers as `dynamo-node`, driven by events instead of threads.
 //!
 //! | module | what it drives |
 //! | --- | --- |
@@ -8,7 +8,7 @@
 //! | `api` | the DynamoDB API, and the background tasks of leaders |
 //! | `scans` | the scans of backups |
 //! | `membership` | gossip |
-//! | `maintenance`, `maintenance_store` | ring changes, repair and the collection of tombstones |
+//! | `maintenance` | ring changes, repair and the collection of tombstones |
 //! | `edits`, `administered` | the calls of administrators and of operators |
 //! | `store` | the store, on a simulated disk |
 //! | `link` | the streams to peers |
@@ -23,7 +23,6 @@ mod link;
 mod listener;
 mod losses;
 mod maintenance;
-mod maintenance_store;
 mod membership;
 mod requests;
 mod scans;
@@ -33,12 +32,14 @@ mod tamper;
 
 use std::{rc::Rc, sync::Arc};
 
-use dynamo_bucket_requests::{Class, PeerStatus, Standing, Waiter, buckets::BucketTable};
-use dynamo_gossip::Gossip;
+use dynamo_bucket_requests::{PeerStatus, Standing, Waiter, buckets::BucketTable};
+use dynamo_gossip::Phase;
 use dynamo_maintenance::{
     Started, Superseded,
-    driver::{Departure, Start},
+    start::{Departure, Start},
 };
+use dynamo_node_drivers::membership::{Driver as MembershipDriver, POLL_US};
+use dynamo_peer_link::Class;
 use dynamo_scan::Surveys;
 use dynamo_store::{HighWater, Op, OpOutcome, Opened, Read, StoreError};
 use dynamo_version::ContextCodec;
@@ -57,6 +58,7 @@ pub use self::{
     listener::{ListenerEvent, Visit},
     membership::stored_table,
     requests::SimHost,
+    tables::TableCaller,
 };
 use crate::{
     chance::{Chance, For},
@@ -67,8 +69,6 @@ use crate::{
     world::{BackupEvent, Event, Kernel, NodeEvent, RESTORE_CLIENT, Shape, View, id_of, say},
 };
 
-/// How often links and disk are checked, microseconds.
-const POLL_US: u64 = 100_000;
 /// How long the store waits before it begins a batch.
 const APPLY_US: u64 = 30;
 /// The shortest and longest time of a read.
@@ -144,8 +144,12 @@ pub struct Node {
     peers: Vec<PeerStatus>,
     /// By peer and class.
     links: Vec<Link>,
-    gossip: Gossip,
+    /// Taken out during its step.
+    membership: Option<Box<MembershipDriver>>,
+    /// The buckets that requests use, whether they are all, and whether a peer has a newer ring configuration.
     buckets: BucketTable,
+    are_buckets_complete: bool,
+    is_behind: bool,
     maintenance: MaintenanceTask,
     tables: TableTask,
     api: ApiTask,
@@ -154,6 +158,8 @@ pub struct Node {
     view: Rc<View>,
     /// For each partition, whether this node is complete: it has every write that it ever acknowledged as a replica.
     complete: Arc<Vec<bool>>,
+    /// Whether the disk's records may be older than the last collection of tombstones.
+    is_quarantined: bool,
     /// This is the first start on a disk that was emptied.
     emptied: bool,
     started_us: u64,
@@ -196,28 +202,32 @@ impl Node {
         let is_member = kernel.views().last().is_some_and(|view| view.walk(dynamo_ring::Partition(0)).contains(&me));
         kernel.losses.started(me, incarnation, is_member);
         let maintenance = MaintenanceTask::open(me, start, &shape, &store, now, kernel.known_bad)?;
-        let version = maintenance.machine.version();
-        let ring_config = maintenance.machine.ring_config().clone();
+        let version = maintenance.machine().version();
+        let ring_config = maintenance.machine().ring_config().clone();
         if Departure::of(&ring_config, id_of(me), incarnation) == Some(Departure::Final) {
             return Err(NotStarted::Gone);
         }
         let view = kernel.view_of(version, &ring_config);
         let place = kernel.places[usize::from(me)];
-        let (gossip, buckets) = membership::machine((me, place), identity, &shape, &store, &view);
+        let requests = Requests::new(plan.cluster.durability);
+        let membership = membership::driver((me, place), identity, &shape, &store, &view, requests.settings.replica_us);
         let mut node = Self {
             me,
             boot: life,
             contexts: ContextCodec::new(b"the key of a run", "sim"),
             listener: Listener::new(),
-            requests: Requests::new(plan.cluster.durability),
+            requests,
             tables: TableTask::new(me, &started, &store, kernel),
             api: ApiTask::new(&shape, stream),
             store,
             peers,
             links,
-            gossip,
-            buckets,
-            complete: Arc::new(maintenance.machine.complete().to_vec()),
+            membership: Some(Box::new(membership)),
+            buckets: BucketTable::new([]),
+            are_buckets_complete: false,
+            is_behind: false,
+            complete: Arc::default(),
+            is_quarantined: true,
             maintenance,
             view,
             emptied: opened.new && kernel.now > 0,
@@ -241,13 +251,12 @@ impl Node {
                 kernel.connect(self.me, peer, self.place_of(peer), class);
             }
         }
-        self.start_handoff(kernel);
-        self.announce_serving(kernel);
-        self.apply_verdict(kernel);
-        self.exchange_with_tables(kernel);
         let offset = self.chance.below(POLL_US);
+        self.drive_membership(kernel, |driver, host| driver.start(host));
+        self.start_maintenance(offset / 2, kernel);
+        self.start_handoff(kernel);
+        self.announce(Phase::Serving, kernel);
         kernel.node_after(offset, self.me, self.boot, NodeEvent::Look);
-        kernel.node_after(offset / 2, self.me, self.boot, NodeEvent::MaintenanceTick);
         if !self.shape.plan.calls.is_empty() || self.shape.plan.has_indexes() {
             kernel.node_after(offset, self.me, self.boot, NodeEvent::ApiWork);
         }
@@ -259,20 +268,20 @@ impl Node {
             NodeEvent::Connect { peer, class } => {
                 kernel.connect(self.me, peer, self.place_of(peer), link::class(class))
             }
-            NodeEvent::GossipReceipt { peer } => self.gossip_heard(peer, kernel),
-            NodeEvent::GossipFailed { peer, lost } => self.gossip_failed(peer, lost, kernel),
+            NodeEvent::GossipReceipt { peer } => self.on_peer_heard(id_of(peer), kernel),
+            NodeEvent::GossipFailed { peer, lost } => self.on_peer_failed(id_of(peer), lost, kernel),
             NodeEvent::Listener(event) => self.on_listener(*event, kernel),
             NodeEvent::Look => self.look(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
             NodeEvent::Read { done, result } => self.done(done, *result, kernel),
-            NodeEvent::TableTick => self.tables_time(kernel),
-            NodeEvent::TableRead { io_id, read } => self.tables_read(io_id, &read, kernel),
+            NodeEvent::TableTick => self.on_table_tick(kernel),
+            NodeEvent::TableRead { io_id, read } => self.begin_table_read(io_id, &read, kernel),
             NodeEvent::ApiPoll(owner) => self.poll_api(owner, kernel),
             NodeEvent::ApiTimer(number) => self.api_timer(number, kernel),
             NodeEvent::ApiWork => self.api_work(kernel),
             NodeEvent::Tick => self.tick(kernel),
-            NodeEvent::MaintenanceTick => self.maintenance_time(kernel),
+            NodeEvent::MaintenanceTick => self.on_maintenance_tick(kernel),
             NodeEvent::HandoffTick => self.handoff_time(kernel),
             NodeEvent::Notice(notice) => self.on_notice(*notice, kernel),
             NodeEvent::Drained | NodeEvent::Outlived => {}
@@ -282,11 +291,8 @@ impl Node {
     fn look(&mut self, kernel: &mut Kernel) {
         kernel.node_after(POLL_US, self.me, self.boot, NodeEvent::Look);
         self.store.look_after_disk(kernel.now);
-        self.look_at_links(kernel);
+        self.drive_membership(kernel, |driver, host| driver.on_time(host));
         self.count_wait_for_peers(kernel);
-        if self.looks.is_multiple_of(10) {
-            self.round_of_gossip(kernel);
-        }
         self.looks += 1;
         if self.store.wants_background_sync(self.looks) {
             self.begin_sync(kernel);
@@ -348,9 +354,7 @@ impl Node {
         for one in news {
             match one {
                 StoreNews::Applied { waiter, write, applied } => self.minted(&waiter, write, &applied, kernel),
-                StoreNews::TableApplied { io_id, outcome } => {
-                    self.drive_tables(kernel, |tables, now| tables.on_applied(io_id, &outcome, now));
-                }
+                StoreNews::TableApplied { io_id, outcome } => self.on_table_applied(io_id, &outcome, kernel),
                 StoreNews::Done { done, result } => self.done(done, result, kernel),
             }
         }
@@ -359,9 +363,9 @@ impl Node {
     fn done(&mut self, done: Done, result: Result<OpOutcome, StoreError>, kernel: &mut Kernel) {
         match done {
             Done::Request { waiter, .. } => waiter.done(result, &mut SimHost::new(self, kernel)),
-            Done::Table { io_id } => self.tables_stored(io_id, result, kernel),
+            Done::Table { io_id } => self.on_table_stored(io_id, result, kernel),
             Done::Nobody => {}
-            Done::Maintenance { io_id } => self.maintenance_engine_done(io_id, result, kernel),
+            Done::Maintenance { io_id } => self.on_maintenance_stored(io_id, result, kernel),
         }
     }
 
@@ -372,7 +376,7 @@ impl Node {
 
     /// Begins an orderly stop: the node takes no new requests, and finishes the open ones.
     pub fn stop(&mut self, kernel: &mut Kernel) {
-        self.announce_draining(kernel);
+        self.announce(Phase::Draining, kernel);
         self.stopping = true;
     }
 
@@ -424,7 +428,7 @@ fn is_born(identity: &mut Identity, opened: &Opened, store: &mut Store, kernel: 
 /// What the checks of a run read from outside.
 impl Node {
     pub fn requests_in_flight(&self) -> usize {
-        self.requests.len() + self.tables.machine.in_flight()
+        self.requests.len() + self.tables.machine().in_flight()
     }
 
     pub fn hints_held(&self) -> u64 {
@@ -448,7 +452,7 @@ impl Node {
     /// node a partition, and the node has not learnt of that ring yet, it is complete there: the ring was made only
     /// because it is.
     pub fn whole_in(&self, newest: &View) -> Vec<bool> {
-        let complete = self.maintenance.machine.complete_if_newest();
+        let complete = self.maintenance.machine().complete_if_newest();
         let given = |partition| newest.is_replica(partition, self.me) && !self.view.is_replica(partition, self.me);
         let given = |partition| newest.version > self.view.version && given(partition);
         let partitions = newest.ring().partitions().iter();
@@ -467,19 +471,19 @@ impl Node {
 
     /// Whether the node is in quarantine: its disk may be older than what was collected since.
     pub fn in_doubt(&self) -> bool {
-        self.maintenance.machine.is_quarantined()
+        self.is_quarantined
     }
 
     /// Whether the node has a vote on the ring.
     pub fn votes(&self) -> bool {
-        self.maintenance.machine.votes()
+        self.maintenance.machine().votes()
     }
 
     /// What the node reports about the step under way.
     pub fn part_in_step(&self) -> Option<String> {
-        let report = self.maintenance.machine.report();
+        let report = self.maintenance.machine().report();
         self.view.ring_config.change()?;
-        let progress = self.maintenance.machine.progress(|id| format!("node-{}", crate::world::index_of(id)));
+        let progress = self.maintenance.machine().progress(|id| format!("node-{}", crate::world::index_of(id)));
         let blocked = progress.map(|progress| progress.blocked_by);
         let fills: Vec<_> = report
             .fills
@@ -494,21 +498,21 @@ impl Node {
 
     /// How many partitions the node has handed off but still stores, and how many it is being filled with.
     pub fn upkeep(&self) -> (usize, usize) {
-        let lagging = self.tables.machine.summary().lagging;
-        (self.maintenance.machine.handed_off(), self.maintenance.machine.refilling().max(lagging))
+        let lagging = self.tables.machine().summary().lagging;
+        (self.maintenance.machine().handed_off(), self.maintenance.machine().refilling().max(lagging))
     }
 
     /// The partitions for whose tables this replica knows no leader.
     pub fn leaderless(&self) -> usize {
-        self.tables.machine.summary().leaderless
+        self.tables.machine().summary().leaderless
     }
 
     /// Tables hear of the disks of peers by their own pings, which may come later than gossip.
     pub fn short_of_disks(&self) -> usize {
-        self.tables.machine.summary().short_of_disks
+        self.tables.machine().summary().short_of_disks
     }
 
     pub fn buckets_digest(&self) -> u64 {
-        self.gossip.buckets().digest()
+        self.gossip().buckets().digest()
     }
 }

@@ -15,8 +15,9 @@ use dynamo_store::{
     Opened, Read, RecordKey, Room, StoreError,
     engine::{Engine, Reading, Space},
     record::Record,
-    tables::{Detail, ReplicaState, TableOutcome},
+    tables::{ReplicaState, TableOutcome},
 };
+use dynamo_table_replication::driver::is_needed_when_applied;
 use dynamo_version::SiblingSet;
 
 use super::Done;
@@ -225,7 +226,7 @@ impl Store {
             news.push(StoreNews::Applied { waiter: waiter.clone(), write: *write, applied: applied.clone() });
         }
         if let (Ok(OpOutcome::Table(outcome)), Done::Table { io_id }) = (&result, &done)
-            && !matches!(outcome.detail, Detail::Done)
+            && is_needed_when_applied(outcome)
         {
             news.push(StoreNews::TableApplied { io_id: *io_id, outcome: outcome.clone() });
         }

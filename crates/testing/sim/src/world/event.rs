@@ -1,7 +1,7 @@
 //! The events of a run.
 
-use dynamo_bucket_requests::Lost;
 use dynamo_gossip::Message;
+use dynamo_peer_link::Lost;
 use dynamo_store::{OpOutcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 

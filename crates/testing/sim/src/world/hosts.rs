@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dynamo_bucket_requests::{Class, Lost};
+use dynamo_peer_link::{Class, Lost};
 use dynamo_store::{
     HighWater,
     engine::{Engine, Reading, Space},

@@ -17,12 +17,12 @@ mod view;
 
 use std::rc::Rc;
 
-use dynamo_bucket_requests::Lost;
+use dynamo_peer_link::Lost;
 
 pub(crate) use self::kernel::say;
 use self::{backups::Backups, hosts::Host, kubernetes::Kubernetes};
 pub use self::{
-    backups::{BACKUP_CALLER, BackupEvent, RESTORE_CLIENT},
+    backups::{BackupEvent, RESTORE_CLIENT},
     event::{Event, NodeEvent},
     kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
     view::View,

@@ -1,7 +1,7 @@
 //! Moves messages along streams, and as datagrams.
 
-use dynamo_bucket_requests::{Class, Lost};
 use dynamo_gossip::Message;
+use dynamo_peer_link::{Class, Lost};
 use dynamo_wire::v1::{ReplicaEnd, ReplicaReply, replica_reply::Reply};
 
 use super::{

@@ -6,6 +6,7 @@ use dynamo_store::engine::{Reading, Scan, Space};
 use super::{Event, World};
 use crate::{
     history::Violation,
+    node::TableCaller,
     table_client::DEADLINE_US,
     table_plan::{RequestKind, TableRequest},
 };
@@ -53,7 +54,7 @@ impl World {
         if let Some(((node, request), kernel)) = self.awake(via, Event::TableRequest, TableRequest { via, ..request })
             && let Some((caller, request)) = kernel.table_request(request)
         {
-            node.drive_tables(kernel, |tables, now| tables.begin(caller, request, now));
+            node.begin_table_request(TableCaller::Client(caller), request, None, kernel);
         }
     }
 
@@ -62,7 +63,7 @@ impl World {
         if let Some(((node, attempt), kernel)) = self.awake(via, Event::TableRetry, attempt)
             && let Some((caller, request)) = kernel.table_retry(attempt)
         {
-            node.drive_tables(kernel, |tables, now| tables.begin(caller, request, now));
+            node.begin_table_request(TableCaller::Client(caller), request, None, kernel);
         }
     }
 

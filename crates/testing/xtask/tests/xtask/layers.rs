@@ -24,10 +24,23 @@ fn only_the_request_path_counts_quorums() {
 }
 
 #[test]
+fn the_crates_of_tables_do_not_depend_on_those_of_buckets() {
+    let package = |manifest: &Path| format!("dynamo-{}", manifest.parent().unwrap().file_name().unwrap().display());
+    let of_buckets = Vec::from_iter(files("crates/protocol/buckets/*/Cargo.toml").iter().map(|path| package(path)));
+    let of_tables = files("crates/protocol/tables/*/Cargo.toml");
+    assert!(of_buckets.contains(&"dynamo-bucket-requests".to_owned()) && !of_tables.is_empty());
+    for manifest in of_tables {
+        for name in dependencies(&manifest) {
+            assert!(!of_buckets.contains(&name), "{manifest:?} depends on {name}");
+        }
+    }
+}
+
+#[test]
 fn only_the_protocol_crates_that_answer_requests_know_the_messages() {
     let mut users = files("crates/protocol/*/Cargo.toml");
     users.retain(|manifest| dependencies(manifest).iter().any(|name| name == "dynamo-wire"));
-    let expected = ["buckets/bucket-requests", "scan", "tables/table-replication"]
+    let expected = ["buckets/bucket-requests", "node-drivers", "scan", "tables/table-replication"]
         .map(|name| Path::new("crates/protocol").join(name).join("Cargo.toml"));
     assert_eq!(users, expected);
 }

@@ -3,12 +3,13 @@
 //! [`dynamo_quorum::Get`] finds the stale replicas. The coordinator does not wait for their replies, because the next
 //! read repeats a lost repair.
 
+use dynamo_peer_link::Class;
 use dynamo_quorum::Found;
 use dynamo_ring::NodeId;
 use dynamo_wire::v1::ReplicaRequest;
 
 use super::target::Target;
-use crate::{Class, Host, Observation, Waiter};
+use crate::{Host, Observation, Waiter};
 
 /// Sends `state` to a stale replica, under the epoch in which it was read.
 pub(super) fn send(target: &Target, to: NodeId, state: Found, epoch: u64, host: &mut impl Host) {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use dynamo_peer_link::{Class, Lost};
 use dynamo_quorum::Refusal;
 use dynamo_ring::{NodeId, Position};
 use dynamo_store::{Applied, StoreError};
@@ -13,7 +14,7 @@ use super::{
     timeline::{Deed, Timeline},
     write::{Write, WriteRequest},
 };
-use crate::{Class, ClientRequest, ClientResult, Host, Lost, Observation, Refused, memory::Claim};
+use crate::{ClientRequest, ClientResult, Host, Observation, Refused, memory::Claim};
 
 /// The host's number for a request, below 2^[`RequestId::BITS`]. The host does not use it again while a reply to the
 /// earlier request can still arrive.

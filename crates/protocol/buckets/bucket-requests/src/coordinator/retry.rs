@@ -6,10 +6,11 @@
 //!
 //! A request also waits for [memory](crate::memory), at this node and at its replicas.
 
+use dynamo_peer_link::Class;
 use dynamo_quorum::{NotEnough, Refusal};
 
 use super::{request::Call, timeline::Deed};
-use crate::{Class, Host, Observation, Standing, Surroundings};
+use crate::{Host, Observation, Standing, Surroundings};
 
 /// The shortest pause before the next attempt. Later pauses last a quarter of the time that has passed.
 const PAUSE_US: u64 = 10_000;

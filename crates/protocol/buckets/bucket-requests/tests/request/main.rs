@@ -11,9 +11,10 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use dynamo_bucket_requests::{
-    ClientRequest, ClientResponse, ClientResult, Host as _, Lost, News, Surroundings as _,
+    ClientRequest, ClientResponse, ClientResult, Host as _, News, Surroundings as _,
     buckets::{BucketSettings, BucketTable},
 };
+use dynamo_peer_link::Lost;
 use dynamo_ring::{Member, NodeId, PartitionCount, Position, Ring};
 use dynamo_store::{Op, OpOutcome, Read, RecordKey};
 use dynamo_test_hosts::request as host;

@@ -6,11 +6,11 @@ use dynamo_ring::NodeId;
 
 use super::{Maintenance, wiring::OWN_REQUEST};
 use crate::{
-    driver::Verdict,
     effect::{Effect, Effects},
     input::DriverContext,
     loss::{DiskReport, PossibleLoss, Provenance, Witnesses},
     message::MaintenanceResponse,
+    start::Verdict,
 };
 
 impl Maintenance {

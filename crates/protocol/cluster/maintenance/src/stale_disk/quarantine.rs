@@ -5,7 +5,7 @@
 //! Such a disk is harmless as long as no *barrier* was passed since it was written, because everything that was
 //! collected before was collected at this disk as well. So the node adopts no ring configuration whose last barrier
 //! differs from the one that the disk knows.
-//! - If there is such a configuration, the disk has to be emptied first ([`crate::driver::Verdict::Outlived`]).
+//! - If there is such a configuration, the disk has to be emptied first ([`crate::start::Verdict::Outlived`]).
 //! - If there is none, the disk is cleared from then on, and the node stores that. The proof is that a majority of
 //!   the register, or every other member, knows no newer configuration. No round of collection can pass meanwhile,
 //!   because this node makes no promise.

@@ -15,7 +15,8 @@ use dynamo_store::{
 
 use super::{Replica, Role, leader::Leader, retries::OtherAttempt};
 use crate::{
-    Effect, Event,
+    Event,
+    effect::Effect,
     idempotency::IdempotencyRecord,
     lineage::Lineage,
     message::{Health, ReplicaView, Served},

@@ -23,7 +23,7 @@ pub fn miss(cluster: &mut Cluster, writes: impl IntoIterator<Item = Action>) {
 
 #[test]
 fn a_follower_lags_after_its_start_and_when_catching_up_lasts() {
-    let summary = |cluster: &Cluster| cluster.nodes[2].tables.summary();
+    let summary = |cluster: &Cluster| cluster.nodes[2].tables().summary();
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].lacks_history = true;
     cluster.run(500);

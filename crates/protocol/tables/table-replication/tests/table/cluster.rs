@@ -8,21 +8,22 @@ use std::{
 };
 
 use bytes::Bytes;
-use dynamo_bucket_requests::{Class, Lost};
 use dynamo_item::{
     Action, Ballot, Condition, Decision, Error, Evaluated, Key, Mutation, PartitionRun, Request, Response, TableId,
-    codec::Codec,
+    codec::Codec, log::Logged,
 };
 use dynamo_maintenance::{DriverContext, Kept, Limits, Maintenance, Trees};
 use dynamo_merkle::{Shape, Tree};
+use dynamo_peer_link::{Class, Lost, Unsent};
 use dynamo_ring::{Member, NodeId, Partition, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_store::{
     Core, CoreSettings, Identity, Op, OpOutcome, OpenFacts, Read, Room, StoreError,
     engine::{Engine, MemoryEngine, Scan, Space},
-    tables::{HistoryInMemory, TableOutcome},
+    tables::{HistoryInMemory, TableOp, TableRead},
 };
 use dynamo_table_replication::{
-    Effect, Event, Fitness, Settings, Tables,
+    Attempts, Event, Fitness, Settings, Tables,
+    driver::{Driver, Host},
     message::{PartitionRequest, ReplicationRequest, ReplicationResponse},
 };
 
@@ -60,13 +61,72 @@ pub struct Node {
     pub events: Vec<Event>,
     pub engine: Arc<dyn Engine>,
     pub core: Core,
-    pub tables: Tables,
     pub maintenance: Maintenance,
 
+    driver: TablesDriver,
     incarnation: u64,
     operations: Vec<(u64, Op)>,
     reads: Vec<(u64, Read)>,
-    results: Vec<(u64, TableOutcome)>,
+    results: Vec<(u64, OpOutcome)>,
+}
+
+/// A caller is a number. A peer's request keeps its message until the response takes it back.
+type TablesDriver = Driver<u64, Message>;
+
+/// A node during one call of its driver.
+struct ScriptedHost<'a> {
+    me: usize,
+    now: u64,
+    network: &'a mut VecDeque<Message>,
+    replies: &'a mut BTreeMap<u64, Result<Response, Error>>,
+    operations: &'a mut Vec<(u64, Op)>,
+    reads: &'a mut Vec<(u64, Read)>,
+    events: &'a mut Vec<Event>,
+    maintenance: Option<&'a mut Maintenance>,
+}
+
+impl Host<u64, Message> for ScriptedHost<'_> {
+    fn now_us(&self) -> u64 {
+        self.now
+    }
+
+    /// The script ticks in each of its steps.
+    fn tick_now(&mut self) {}
+
+    fn send(&mut self, to: NodeId, call: u64, request: ReplicationRequest) -> Result<(), Unsent> {
+        if !matches!(request, ReplicationRequest::Replica { partition: 1.., .. }) {
+            self.network.push_back(Message { between: (self.me, to.0 as usize - 1), response: None, request, call });
+        }
+        Ok(())
+    }
+
+    fn respond(&mut self, message: Message, _: u64, response: ReplicationResponse) {
+        self.network.push_back(Message { response: Some(response), ..message });
+    }
+
+    fn submit(&mut self, io_id: u64, partition: u16, op: TableOp) -> Result<(), StoreError> {
+        self.operations.push((io_id, Op::Table(partition, op)));
+        Ok(())
+    }
+
+    fn read(&mut self, io_id: u64, partition: u16, read: TableRead) -> Option<Result<OpOutcome, StoreError>> {
+        self.reads.push((io_id, Read::Table(partition, Box::new(read))));
+        None
+    }
+
+    fn reply(&mut self, caller: u64, result: Result<Response, Error>, _: Option<Attempts>) {
+        self.replies.insert(caller, result);
+    }
+
+    fn wake_log_sender(&mut self, _: Logged) {
+        unreachable!("a bucket has no log")
+    }
+
+    fn observe(&mut self, partition: u16, event: Event) {
+        if partition == 0 {
+            self.events.push(event);
+        }
+    }
 }
 
 pub struct Cluster {
@@ -76,7 +136,6 @@ pub struct Cluster {
     pub hold: fn(&Message) -> bool,
     pub replies: BTreeMap<u64, Result<Response, Error>>,
     network: VecDeque<Message>,
-    places: BTreeMap<u64, Message>,
     counter: u64,
     pub now: u64,
 }
@@ -112,11 +171,6 @@ pub fn delete(name: &str) -> Action {
 fn maintenance(node: usize, config: &RingConfig) -> Maintenance {
     let settings = dynamo_maintenance::Settings::new(SHAPE, Limits::default(), 0);
     Maintenance::new(id(node), 0, config, &Kept::default(), settings, (0, 0)).unwrap()
-}
-
-fn table_outcome(result: Result<OpOutcome, StoreError>) -> TableOutcome {
-    let Ok(OpOutcome::Table(outcome)) = result else { panic!("the store answers {result:?}") };
-    *outcome
 }
 
 impl Node {
@@ -158,7 +212,7 @@ impl Node {
             results_late: false,
             room: Room::Everything,
             events: Vec::new(),
-            tables: Tables::new(settings, core.table_states(), now),
+            driver: Driver::new(Tables::new(settings, core.table_states(), now)),
             maintenance: maintenance(node, config),
             core,
             engine,
@@ -176,23 +230,8 @@ impl Node {
         self.engine.scan(all).unwrap().entries
     }
 
-    fn next_effect(&mut self, now: u64) -> Option<Effect> {
-        for (io_id, read) in self.reads.extract_if(.., |_| !self.reader_busy) {
-            self.results.push((io_id, table_outcome(self.core.read(&read))));
-        }
-        for (io_id, outcome) in self.results.extract_if(.., |_| !self.results_late) {
-            self.tables.on_stored(io_id, Ok(outcome), now);
-        }
-        for (io_id, op) in self.operations.extract_if(.., |_| !self.disk_busy) {
-            if op.needs() > self.room {
-                self.tables.on_stored(io_id, Err(StoreError::DiskFull), now);
-                continue;
-            }
-            let outcome = table_outcome(self.core.apply(vec![op]).remove(0));
-            self.tables.on_applied(io_id, &outcome, now);
-            self.tables.on_stored(io_id, Ok(outcome), now);
-        }
-        self.tables.next_effect()
+    pub fn tables(&self) -> &Tables {
+        self.driver.machine()
     }
 }
 
@@ -210,11 +249,18 @@ impl Cluster {
         assert!(ring.preference_list(Partition(0)).into_iter().eq((0..n).map(id)));
         let first = RingConfig::first(ring).with_tables().unwrap();
         let nodes = (0..=n).map(|node| Node::empty(node, &first, 0)).collect();
-        let (replies, network, places, counter, now) = Default::default();
-        let mut cluster = Cluster { nodes, first, hold: |_| false, replies, network, places, counter, now };
+        let mut cluster = Cluster {
+            nodes,
+            first,
+            hold: |_| false,
+            replies: BTreeMap::new(),
+            network: VecDeque::new(),
+            counter: 0,
+            now: 0,
+        };
         cluster.run(1_000);
         cluster.request(0, put("x", "old")).unwrap();
-        assert!(cluster.nodes[0].tables.summary().led.contains(&0));
+        assert!(cluster.nodes[0].tables().summary().led.contains(&0));
         cluster.nodes.iter_mut().for_each(|node| node.events.clear());
         cluster
     }
@@ -224,8 +270,8 @@ impl Cluster {
         self.network.retain(|message| message.between.0 != node && message.between.1 != node);
         for peer in (0..self.nodes.len()).filter(|peer| *peer != node) {
             for class in [Class::Foreground, Class::Background] {
-                self.nodes[peer].tables.on_stream_end(id(node), class, Lost::Broke, self.now);
-                self.nodes[node].tables.on_stream_end(id(peer), class, Lost::Broke, self.now);
+                self.drive(peer, |driver, host| driver.on_stream_end(id(node), class, Lost::Broke, host));
+                self.drive(node, |driver, host| driver.on_stream_end(id(peer), class, Lost::Broke, host));
             }
         }
     }
@@ -271,8 +317,9 @@ impl Cluster {
     pub fn begin(&mut self, via: usize, action: Action) -> u64 {
         self.counter += 1;
         let request = Request { partition: 0, table: TableId::of_bucket("table"), consistent: true, action };
-        self.nodes[via].tables.begin(self.counter, request, self.now);
-        self.counter
+        let caller = self.counter;
+        self.drive(via, |driver, host| driver.begin(caller, request, None, host));
+        caller
     }
 
     pub fn request(&mut self, via: usize, action: Action) -> Result<Response, Error> {
@@ -284,7 +331,7 @@ impl Cluster {
     /// The request of a background task.
     pub fn request_as_leader(&mut self, node: usize, ballot: Ballot, action: Action) -> Result<Response, Error> {
         let request = Request { partition: 0, table: TableId::of_bucket("table"), consistent: false, action };
-        self.nodes[node].tables.begin_as(0, request, Some(ballot), self.now);
+        self.drive(node, |driver, host| driver.begin(0, request, Some(ballot), host));
         self.run_until(|cluster| cluster.replies.contains_key(&0));
         self.replies.remove(&0).unwrap()
     }
@@ -304,7 +351,8 @@ impl Cluster {
         self.counter += 1;
         let caller = self.counter;
         let table = TableId::of_bucket("table");
-        self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent: false, action }, self.now);
+        let request = Request { partition: 0, table, consistent: false, action };
+        self.drive(via, |driver, host| driver.begin(caller, request, None, host));
         self.run_until(|cluster| cluster.replies.contains_key(&caller));
         self.replies.remove(&caller).unwrap()
     }
@@ -320,7 +368,8 @@ impl Cluster {
         let caller = self.counter;
         let table = TableId::of_bucket("table");
         let action = Action::FindEmpty(PartitionRun { first: 0, count: 1 });
-        self.nodes[via].tables.begin(caller, Request { partition: 0, table, consistent, action }, self.now);
+        let request = Request { partition: 0, table, consistent, action };
+        self.drive(via, |driver, host| driver.begin(caller, request, None, host));
         caller
     }
 
@@ -346,11 +395,10 @@ impl Cluster {
                 return;
             }
             self.now += STEP_MS * 1000;
-            for node in self.nodes.iter_mut().filter(|node| !node.paused) {
-                let writable = node.room == Room::Everything;
-                let exhausted = node.room == Room::BookKeeping;
-                node.tables.exchange(&mut node.maintenance, Fitness { serving: true, writable, exhausted }, self.now);
-                node.tables.on_time(self.now);
+            for node in 0..self.nodes.len() {
+                if !self.nodes[node].paused {
+                    self.tick(node);
+                }
             }
         }
         panic!("the cluster did not get there in 30 virtual seconds");
@@ -359,9 +407,7 @@ impl Cluster {
     fn settle(&mut self) {
         loop {
             for node in 0..self.nodes.len() {
-                while let Some(effect) = self.nodes[node].next_effect(self.now) {
-                    self.carry_out(node, effect);
-                }
+                while self.run_store(node) {}
             }
             let runs = |(one, other): (usize, usize)| !self.nodes[one].paused && !self.nodes[other].paused;
             let next = self.network.iter().position(|message| runs(message.between) && !(self.hold)(message));
@@ -378,36 +424,62 @@ impl Cluster {
             {
                 extent.history_since = *at;
             }
-            return self.nodes[from].tables.on_response(
-                message.call,
-                ReplicationResponse::decode(response.encode()),
-                self.now,
-            );
+            let response = ReplicationResponse::decode(response.encode());
+            return self.drive(from, |driver, host| driver.on_response(message.call, response, host));
         }
-        self.counter += 1;
-        let request = ReplicationRequest::decode(message.request.encode()).unwrap();
-        self.places.insert(self.counter, message);
-        self.nodes[to].tables.on_request(id(from), self.counter, request, self.now);
+        let request = ReplicationRequest::decode(message.request.encode());
+        self.drive(to, |driver, host| driver.on_request(id(from), message.call, request, message, host));
     }
 
-    fn carry_out(&mut self, at: usize, effect: Effect) {
+    fn tick(&mut self, node: usize) {
+        let room = self.nodes[node].room;
+        let fitness =
+            Fitness { serving: true, writable: room == Room::Everything, exhausted: room == Room::BookKeeping };
+        self.drive(node, |driver, host| {
+            let maintenance = host.maintenance.take().expect("each host begins with it");
+            driver.exchange(maintenance, fitness, host);
+            driver.on_time(host);
+        });
+    }
+
+    /// Does the reads and operations that the script does not hold back. Returns whether any has ended.
+    fn run_store(&mut self, at: usize) -> bool {
         let node = &mut self.nodes[at];
-        match effect {
-            Effect::Request { request: ReplicationRequest::Replica { partition: 1.., .. }, .. }
-            | Effect::Observe(1.., _) => {}
-            Effect::Request { to, call, request } => {
-                self.network.push_back(Message { between: (at, to.0 as usize - 1), response: None, request, call });
-            }
-            Effect::Response { reply_id: place, response } => {
-                self.network.push_back(Message { response: Some(response), ..self.places.remove(&place).unwrap() });
-            }
-            Effect::Submit { io_id, partition, op } => node.operations.push((io_id, Op::Table(partition, op))),
-            Effect::Read { io_id, partition, read } => {
-                node.reads.push((io_id, Read::Table(partition, Box::new(read))));
-            }
-            Effect::Reply { caller, result, .. } => drop(self.replies.insert(caller, result)),
-            Effect::Logged(_) => unreachable!("a bucket has no log"),
-            Effect::Observe(0, event) => node.events.push(event),
+        for (io_id, read) in node.reads.extract_if(.., |_| !node.reader_busy) {
+            node.results.push((io_id, node.core.read(&read).unwrap()));
         }
+        let results = Vec::from_iter(node.results.extract_if(.., |_| !node.results_late));
+        let operations = Vec::from_iter(node.operations.extract_if(.., |_| !node.disk_busy));
+        let has_work = !results.is_empty() || !operations.is_empty();
+
+        for (io_id, outcome) in results {
+            self.drive(at, |driver, host| driver.on_stored(io_id, Ok(outcome), host));
+        }
+        for (io_id, op) in operations {
+            let node = &mut self.nodes[at];
+            let fits = op.needs() <= node.room;
+            let result =
+                if fits { Ok(node.core.apply(vec![op]).remove(0).unwrap()) } else { Err(StoreError::DiskFull) };
+            if let Ok(OpOutcome::Table(outcome)) = &result {
+                self.drive(at, |driver, host| driver.on_applied(io_id, outcome, host));
+            }
+            self.drive(at, |driver, host| driver.on_stored(io_id, result, host));
+        }
+        has_work
+    }
+
+    fn drive(&mut self, me: usize, call: impl FnOnce(&mut TablesDriver, &mut ScriptedHost<'_>)) {
+        let Node { driver, operations, reads, events, maintenance, .. } = &mut self.nodes[me];
+        let mut host = ScriptedHost {
+            me,
+            now: self.now,
+            network: &mut self.network,
+            replies: &mut self.replies,
+            operations,
+            reads,
+            events,
+            maintenance: Some(maintenance),
+        };
+        call(driver, &mut host);
     }
 }

@@ -127,16 +127,16 @@ fn a_read_that_waits_for_a_busy_leader_times_out_and_blames_no_missing_majority(
 #[test]
 fn the_request_of_a_task_is_served_only_under_its_ballot() {
     let mut cluster = Cluster::new(3);
-    let first = cluster.nodes[0].tables.leadership(0).unwrap().chosen;
+    let first = cluster.nodes[0].tables().leadership(0).unwrap().chosen;
     cluster.request_as_leader(0, first.ballot, put("x", "first")).unwrap();
-    assert_eq!(cluster.nodes[0].tables.leadership(0).unwrap().chosen, first.next());
+    assert_eq!(cluster.nodes[0].tables().leadership(0).unwrap().chosen, first.next());
     assert_eq!(cluster.request_as_leader(1, first.ballot, put("x", "follower")), Err(Error::NotReady));
 
     cluster.nodes[0].paused = true;
-    cluster.run_until(|cluster| cluster.nodes[1].tables.leadership(0).is_some());
+    cluster.run_until(|cluster| cluster.nodes[1].tables().leadership(0).is_some());
     cluster.nodes[0].paused = false;
     cluster.run_until(|cluster| {
-        cluster.nodes[0].tables.leadership(0).is_some_and(|leadership| leadership.chosen.ballot > first.ballot)
+        cluster.nodes[0].tables().leadership(0).is_some_and(|leadership| leadership.chosen.ballot > first.ballot)
     });
     assert_eq!(cluster.request_as_leader(0, first.ballot, put("x", "late")), Err(Error::NotReady));
     assert_eq!(cluster.get(0).unwrap(), "first");
@@ -150,6 +150,6 @@ fn a_replica_reports_its_slow_store_although_the_others_have_chosen_the_write() 
     for (is_busy, ms, is_slow) in [(true, 200, false), (true, 500, true), (false, 100, false)] {
         cluster.nodes[2].disk_busy = is_busy;
         cluster.run(ms);
-        assert_eq!(cluster.nodes[2].tables.summary().is_store_slow, is_slow);
+        assert_eq!(cluster.nodes[2].tables().summary().is_store_slow, is_slow);
     }
 }

@@ -32,7 +32,7 @@ fn a_replaced_leader_is_not_believed() {
     cluster.hold = |message| message.ask().is_some();
     cluster.nodes[0].paused = false;
     assert!(!cluster.finds_empty(0, true));
-    assert!(cluster.nodes[0].tables.summary().led.contains(&0), "it has not heard of its successor");
+    assert!(cluster.nodes[0].tables().summary().led.contains(&0), "it has not heard of its successor");
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn stored(cluster: &mut Cluster) -> u32 {
 }
 
 fn lead(cluster: &mut Cluster, node: usize) {
-    cluster.run_until(|cluster| cluster.nodes[node].tables.leadership(0).is_some());
+    cluster.run_until(|cluster| cluster.nodes[node].tables().leadership(0).is_some());
 }
 
 #[test]
@@ -184,11 +184,11 @@ fn the_retry_of_a_write_with_a_long_answer_fails_and_writes_nothing() {
 fn idempotency_records_go_when_the_memory_is_full_and_after_a_minute() {
     let cluster = &mut Cluster::new(3);
     (1..=200).for_each(|id| _ = count(cluster, 0, first(id)));
-    assert!(cluster.nodes[1].tables.summary().retry_window_us < 1_000_000);
+    assert!(cluster.nodes[1].tables().summary().retry_window_us < 1_000_000);
     assert_eq!(count(cluster, 0, retry(1)), 201);
     (0..2).for_each(|_| cluster.run(29_000));
     assert_eq!(count(cluster, 0, retry(200)), 200);
     cluster.run(3_000);
     assert_eq!(count(cluster, 0, retry(200)), 202);
-    assert_eq!(cluster.nodes[1].tables.summary().retry_window_us, 60_000_000);
+    assert_eq!(cluster.nodes[1].tables().summary().retry_window_us, 60_000_000);
 }

@@ -38,10 +38,10 @@ fn a_future_replica_reports_what_it_still_copies_and_is_not_behind() {
     cluster.hold = |message| matches!((message.between, message.ask()), ((3, _), Some(_)));
     let change = replacing(&cluster.first, Vec::new());
     cluster.adopt(0..=3, &change);
-    cluster.run_until(|cluster| cluster.nodes[3].tables.summary().arriving > 0);
-    assert_eq!(cluster.nodes[3].tables.summary().behind, 0);
+    cluster.run_until(|cluster| cluster.nodes[3].tables().summary().arriving > 0);
+    assert_eq!(cluster.nodes[3].tables().summary().behind, 0);
     cluster.hold = |_| false;
-    cluster.run_until(|cluster| cluster.nodes[3].tables.summary().arriving == 0);
+    cluster.run_until(|cluster| cluster.nodes[3].tables().summary().arriving == 0);
     assert_eq!(cluster.nodes[3].items(), cluster.nodes[0].items());
 }
 

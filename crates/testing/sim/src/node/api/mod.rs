@@ -28,7 +28,7 @@ use dynamo_table_layer::{
 use parking_lot::Mutex;
 
 use self::{backend::SimBackend, tamper::Tamper};
-use super::{Guest, Node, Visit};
+use super::{Guest, Node, TableCaller, Visit};
 use crate::{
     api_plan::{ApiCall, CallKind},
     archive_client::ArchiveResponse,
@@ -40,8 +40,6 @@ use crate::{
     world::{Kernel, NodeEvent, Shape, say},
 };
 
-/// Marks the callers of the requests that the API makes.
-pub const API_CALLER: u64 = 1 << 59;
 /// The longest times for which a woken future may wait for a thread.
 const DELAYS_US: &[u64] = &[50, 50, 50, 50, 50, 50, 2_000, 30_000];
 /// How often the background tasks check whether the node serves tables.
@@ -196,11 +194,11 @@ impl Node {
         self.poll_woken_later(kernel);
     }
 
-    pub(super) fn api_replied(&mut self, caller: u64, mut result: Result<Response, Error>, kernel: &mut Kernel) {
-        self.api.tamper.result(kernel.known_bad, caller & !API_CALLER, &mut result);
+    pub(super) fn api_replied(&mut self, number: u64, mut result: Result<Response, Error>, kernel: &mut Kernel) {
+        self.api.tamper.result(kernel.known_bad, number, &mut result);
         let extra = self.api.tamper.extra.drain(..).map(|(number, request)| (number, request, None));
         self.api.backend.0.lock().sent.extend(extra);
-        self.api.backend.answer(caller & !API_CALLER, result);
+        self.api.backend.answer(number, result);
         self.poll_woken_later(kernel);
     }
 
@@ -217,16 +215,16 @@ impl Node {
         let Some(future) = self.api.futures.get_mut(&owner) else { return };
         let mut mailbox = self.api.backend.0.lock();
         mailbox.now_ms = kernel.clock_us() / 1000;
-        mailbox.leaderships = self.tables.machine.leaderships();
+        mailbox.leaderships = self.tables.machine().leaderships();
         let heeds_losses =
             !matches!(kernel.known_bad, Some(KnownBad::Table(BadTable::IndexNotRebuilt | BadTable::StreamNotReplaced)));
-        mailbox.losses = if heeds_losses { self.maintenance.machine.extent_of_losses() } else { 0 };
+        mailbox.losses = if heeds_losses { self.maintenance.machine().extent_of_losses() } else { 0 };
         mailbox.wall_clock = match kernel.known_bad {
             Some(KnownBad::Table(BadTable::ExpiryByOwnClock)) => WallClock::certain(kernel.wall_us(self.me)),
-            _ => self.tables.machine.wall_clock(kernel.clock_us()),
+            _ => self.tables.machine().wall_clock(kernel.clock_us()),
         };
         mailbox.awaits_acceptance = awaits_acceptance;
-        mailbox.full = self.tables.machine.full_partitions();
+        mailbox.full = self.tables.machine().full_partitions();
         mailbox.is_strained = self.slow_disk > 1;
         drop(mailbox);
         let waker = Waker::from(Arc::new(OwnerWaker(owner, self.api.woken.clone())));
@@ -257,7 +255,7 @@ impl Node {
                 continue;
             }
             self.api.tamper.request(kernel.known_bad, number, &mut request, kernel.now);
-            self.drive_tables(kernel, |tables, now| tables.begin_as(API_CALLER | number, request, leader, now));
+            self.begin_table_request(TableCaller::Api(number), request, leader, kernel);
         }
         self.poll_woken_later(kernel);
         let Poll::Ready(output) = polled else { return };
@@ -290,7 +288,7 @@ impl Node {
             match report.kind {
                 TaskKind::Deletion => cover!("task.deletion"),
                 TaskKind::Purge => cover!("task.purge"),
-                TaskKind::Upkeep if self.maintenance.machine.extent_of_losses() > 0 => cover!("index.rebuilt"),
+                TaskKind::Upkeep if self.maintenance.machine().extent_of_losses() > 0 => cover!("index.rebuilt"),
                 TaskKind::StreamSwitch => cover!("stream.switched_by_task"),
                 _ => {}
             }

@@ -2,11 +2,12 @@
 
 use std::{rc::Rc, sync::Arc};
 
-use bytes::Bytes;
 use dynamo_bucket_requests::{
-    Class, ClientResponse, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused,
-    Request, RequestId, Settings, Surroundings, Unsent, Waiter, buckets::BucketSettings, forwarded_reply,
+    ClientResponse, ClientResult, Host, News, Notice, Observation, PeerStatus, Phase, Progress, Refused, Request,
+    RequestId, Settings, Surroundings, Waiter, buckets::BucketSettings, forwarded_reply,
 };
+use dynamo_node_drivers::{links::ServerHost, maintenance};
+use dynamo_peer_link::{Class, Unsent};
 use dynamo_ring::{NodeId, Partition, ring_config::RingConfig};
 use dynamo_store::{Core, Op, OpOutcome, Read, StoreError};
 use dynamo_version::ContextCodec;
@@ -119,7 +120,7 @@ impl Surroundings for SimHost<'_> {
     }
 
     fn bucket(&self, name: &str) -> Result<Arc<BucketSettings>, Refused> {
-        self.node.buckets.get(name, self.node.gossip.knows_buckets())
+        self.node.buckets.get(name, self.node.are_buckets_complete && !self.node.is_behind)
     }
 
     fn is_complete(&self, partition: Partition) -> bool {
@@ -132,6 +133,16 @@ impl Surroundings for SimHost<'_> {
 
     fn is_quarantined(&self) -> bool {
         self.node.in_doubt()
+    }
+}
+
+impl ServerHost for SimHost<'_> {
+    fn table_request(&mut self, from: NodeId, request: TableMessage, stream: ReplyStream) {
+        self.node.on_table_request(from, request, stream, self.kernel);
+    }
+
+    fn maintenance_request(&mut self, request: maintenance::PeerRequest<ReplyStream>) {
+        self.node.tell_maintenance(maintenance::Event::Request(request), self.kernel);
     }
 }
 
@@ -197,14 +208,6 @@ impl Host for SimHost<'_> {
 
     fn forwarded_by(place: ReplyStream, id: u64) -> Caller {
         Caller::Peer { place, id }
-    }
-
-    fn ask_maintenance(&mut self, from: NodeId, id: u64, request: Bytes, place: ReplyStream) {
-        self.node.maintenance_asked(index_of(from), (place, id), &request, self.kernel);
-    }
-
-    fn ask_tables(&mut self, from: NodeId, request: TableMessage, place: ReplyStream) {
-        self.node.tables_asked(from, request, place, self.kernel);
     }
 
     fn submit(&mut self, op: Op, waiter: Waiter<ReplyStream>) {

@@ -9,9 +9,10 @@ mod observe;
 use std::collections::{BTreeMap, VecDeque};
 
 use dynamo_bucket_requests::{
-    Durability, Handoff, Host as _, Lost, News, Notice, Request, RequestId, Settings, Waiter, coordinator,
-    hinted_handoff, replica,
+    Durability, Handoff, Host as _, News, Notice, Request, RequestId, Settings, Waiter, coordinator, hinted_handoff,
 };
+use dynamo_node_drivers::{links, maintenance};
+use dynamo_peer_link::Lost;
 use dynamo_store::Applied;
 
 pub use self::host::SimHost;
@@ -106,7 +107,7 @@ impl Node {
         {
             host.view = old;
         }
-        replica::serve(id_of(from), request, place, host);
+        links::on_request(id_of(from), request, place, host);
     }
 
     /// The store has created the version of a write.
@@ -152,12 +153,16 @@ impl Node {
     /// Acts on a notice of the request path.
     pub(super) fn on_notice(&mut self, notice: Notice, kernel: &mut Kernel) {
         match notice {
-            Notice::NewerRing(peer) => self.pull_ring_from(index_of(peer), kernel),
-            Notice::OlderRing(peer) => self.tell_ring_to(index_of(peer), kernel),
+            Notice::NewerRing(peer) => {
+                cover!("ring.heard_of_newer");
+                self.tell_maintenance(maintenance::Event::NewerRing(peer), kernel);
+            }
+            Notice::OlderRing(peer) => {
+                cover!("ring.told_who_is_behind");
+                self.tell_maintenance(maintenance::Event::OlderRing(peer), kernel);
+            }
             Notice::Damaged(record) => {
-                cover!("maintenance.damage_met");
-                let key = record.as_bytes().clone();
-                self.drive_maintenance(kernel, |maintenance, _, effects| maintenance.damaged(key, effects));
+                self.tell_maintenance(maintenance::Event::Damaged(record.as_bytes().clone()), kernel);
             }
             Notice::ReadOnly => self.peers[usize::from(self.me)].standing = dynamo_bucket_requests::Standing::ReadOnly,
             Notice::Latency(peer, us) => {

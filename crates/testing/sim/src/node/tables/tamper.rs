@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use dynamo_bucket_requests::Lost;
 use dynamo_item::{Error, Item, LogPosition, Response};
 use dynamo_maintenance::{Maintenance, TableReport};
+use dynamo_peer_link::Lost;
+use dynamo_ring::ring_config::RingConfig;
 use dynamo_store::{
     OpOutcome, Read,
     tables::{Change, Detail, TableOp, TableRead},
 };
-use dynamo_table_replication::{
-    Effect,
-    message::{PartitionRequest, ReplicationRequest, ReplicationResponse, Status},
-};
+use dynamo_table_replication::message::{PartitionRequest, ReplicationRequest, ReplicationResponse, Status};
 
 use crate::{
     known_bad::{BadTable, KnownBad},
@@ -23,7 +21,7 @@ use crate::{
 pub struct Tamper {
     variant: Option<BadTable>,
     /// The open requests to replicas, by call.
-    asked: BTreeMap<u64, PartitionRequest>,
+    open_requests: BTreeMap<u64, PartitionRequest>,
     /// Whether a ring change is under way.
     changing: bool,
 }
@@ -31,7 +29,7 @@ pub struct Tamper {
 impl Tamper {
     pub fn new(known_bad: Option<KnownBad>) -> Self {
         let variant = if let Some(KnownBad::Table(variant)) = known_bad { Some(variant) } else { None };
-        Self { variant, asked: BTreeMap::new(), changing: false }
+        Self { variant, open_requests: BTreeMap::new(), changing: false }
     }
 
     pub fn incarnation(&self, incarnation: u64) -> u64 {
@@ -42,9 +40,12 @@ impl Tamper {
         if self.variant == Some(BadTable::UnknownRetried) { Lost::Ended } else { lost }
     }
 
-    pub fn report(&mut self, maintenance: &mut Maintenance) {
+    pub fn note_ring(&mut self, ring_config: &RingConfig) {
+        self.changing = ring_config.change().is_some();
+    }
+
+    pub fn report(&self, maintenance: &mut Maintenance) {
         if self.variant == Some(BadTable::NoHandover) {
-            self.changing = maintenance.ring_config().change().is_some();
             let all: Vec<u16> =
                 maintenance.ring_config().ring().partitions().iter().map(|partition| partition.0).collect();
             let report = TableReport { caught_up: all.clone(), handed_over: all.clone(), sealed: false };
@@ -52,44 +53,41 @@ impl Tamper {
         }
     }
 
-    pub fn effect(&mut self, effect: &mut Effect, store: &Store) {
+    pub fn request(&mut self, call: u64, request: &mut ReplicationRequest) {
         let Some(variant) = self.variant else { return };
-        if let Effect::Request { call, request: ReplicationRequest::Replica { request: body, .. }, .. } = effect {
-            self.asked.insert(*call, body.clone());
+        if let ReplicationRequest::Replica { request, .. } = request {
+            self.open_requests.insert(call, request.clone());
+            if let PartitionRequest::Follow { vouched, .. } = request
+                && variant == BadTable::NoHandover
+                && self.changing
+            {
+                *vouched = None;
+            }
         }
-        match (variant, effect) {
-            (
-                BadTable::NotSetAside,
-                Effect::Submit { op: TableOp::Copy { quarantine, .. } | TableOp::Append { quarantine, .. }, .. },
-            ) => *quarantine = false,
-            (
-                BadTable::NoHandover,
-                Effect::Request {
-                    request: ReplicationRequest::Replica { request: PartitionRequest::Follow { vouched, .. }, .. },
-                    ..
-                },
-            ) if self.changing => *vouched = None,
-            (_, Effect::Request { request, .. }) => falsify_request(variant, request),
-            (BadTable::CopyKeepsDeleted, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
+        falsify_request(variant, request);
+    }
+
+    pub fn op(&self, op: &mut TableOp, store: &Store) {
+        let Some(variant) = self.variant else { return };
+        match (variant, &mut *op) {
+            (BadTable::NotSetAside, TableOp::Copy { quarantine, .. } | TableOp::Append { quarantine, .. }) => {
+                *quarantine = false;
+            }
+            (BadTable::CopyKeepsDeleted, TableOp::Copy { changes, .. }) => {
                 changes.retain(|change| change.record.is_some());
             }
-            (BadTable::HigherStampWins, Effect::Submit { op: TableOp::Copy { changes, .. }, .. }) => {
+            (BadTable::HigherStampWins, TableOp::Copy { changes, .. }) => {
                 changes.retain(|change| !is_older(change, store));
             }
-            (BadTable::MinorityHasNoTime, Effect::Submit { op: TableOp::Write { clock, .. }, .. })
-                if !clock.is_confirmed =>
-            {
-                clock.us = 0;
-            }
-            (BadTable::NoUndo, Effect::Submit { op, .. }) => {
-                if let TableOp::Revert { ballot, .. } = op {
-                    *op = TableOp::Promise(*ballot);
-                }
-            }
-            (BadTable::UnknownCalledRefused, Effect::Reply { result: Err(error @ Error::MayBeWritten), .. }) => {
-                *error = Error::NoMajority;
-            }
+            (BadTable::MinorityHasNoTime, TableOp::Write { clock, .. }) if !clock.is_confirmed => clock.us = 0,
+            (BadTable::NoUndo, TableOp::Revert { ballot, .. }) => *op = TableOp::Promise(*ballot),
             _ => {}
+        }
+    }
+
+    pub fn result(&self, result: &mut Result<Response, Error>) {
+        if self.variant == Some(BadTable::UnknownCalledRefused) && matches!(result, Err(Error::MayBeWritten)) {
+            *result = Err(Error::NoMajority);
         }
     }
 
@@ -97,8 +95,8 @@ impl Tamper {
         if self.variant == Some(BadTable::JumpBelievedAtOnce) { 0 } else { right_us }
     }
 
-    pub fn answer(&mut self, call: u64, response: &mut ReplicationResponse) {
-        match (self.variant, self.asked.remove(&call), response) {
+    pub fn response(&mut self, call: u64, response: &mut ReplicationResponse) {
+        match (self.variant, self.open_requests.remove(&call), response) {
             (Some(variant), Some(body), ReplicationResponse::Status(status)) => falsify_status(variant, &body, status),
             (
                 Some(BadTable::AnyReceiptCounts),

@@ -35,8 +35,6 @@ use crate::{
 
 /// The client's number in the requests of a restore.
 pub const RESTORE_CLIENT: u8 = u8::MAX;
-/// Marks the caller of a backup's request to the table.
-pub const BACKUP_CALLER: u64 = 1 << 63;
 /// More would make the search of the table's checker slow.
 const JOBS_MAX: usize = 4;
 /// The pause after a failed call.

@@ -7,12 +7,13 @@ use dynamo_ring::NodeId;
 use dynamo_scan::{BucketScan, Limits, NodeScanRequest, NodeScanResponse, Served, Step, TableScan, Wanted};
 use dynamo_wire::v1::ScanResponse;
 
-use super::{BACKUP_CALLER, BackupEvent, Job, TIMEOUT_US, Work, tamper::Tamper};
+use super::{BackupEvent, Job, TIMEOUT_US, Work, tamper::Tamper};
 use crate::{
     coverage::cover,
     known_bad::{BadBackup, KnownBad},
     network::Fate,
     node::SimHost,
+    node::TableCaller,
     table_client::TABLE,
     world::{Power, World, id_of, index_of, say},
 };
@@ -130,7 +131,7 @@ impl World {
         }
         let mut request = scan.request();
         request.consistent &= kernel.known_bad != Some(KnownBad::Backup(BadBackup::EventualTable));
-        node.drive_tables(kernel, |tables, now| tables.begin(BACKUP_CALLER | u64::from(job.call), request, now));
+        node.begin_table_request(TableCaller::Backup(job.call), request, None, kernel);
         job.work = Some(Work::Table(scan));
     }
 

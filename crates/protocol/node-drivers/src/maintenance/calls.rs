@@ -1,13 +1,9 @@
-//! The requests that a driver has sent. Maintenance gets exactly one result for each: the response, or none.
+//! The requests that the driver has sent. Maintenance gets exactly one result for each: the response, or none.
 
 use std::collections::BTreeMap;
 
+use dynamo_maintenance::CALL_TIMEOUT_US;
 use dynamo_ring::NodeId;
-
-/// A request without a response for this long counts as lost, in microseconds.
-pub const LOST_US: u64 = 5_000_000;
-/// This bit marks the numbers of maintenance's requests. The background links also carry those of hinted handoff.
-pub const MARK: u64 = 1 << 63;
 
 /// This node's requests that have no result yet.
 #[derive(Debug, Default)]
@@ -46,7 +42,11 @@ impl OpenCalls {
 
     /// The requests that have waited too long.
     pub fn late(&self, now: u64) -> Vec<u64> {
-        self.open.iter().filter(|(_, (_, since))| now.saturating_sub(*since) > LOST_US).map(|(call, _)| *call).collect()
+        self.open
+            .iter()
+            .filter(|(_, (_, since))| now.saturating_sub(*since) > CALL_TIMEOUT_US)
+            .map(|(call, _)| *call)
+            .collect()
     }
 
     /// The requests that are lost when the link to this peer breaks.
@@ -63,7 +63,7 @@ mod tests {
     fn a_call_closes_once_whether_it_is_late_lost_or_unsent() {
         let mut calls = OpenCalls::default();
         (1..=3).for_each(|call| calls.open(call, NodeId(call.into()), call));
-        assert_eq!((calls.late(LOST_US + 2), calls.to(NodeId(3))), (vec![1], vec![3]));
+        assert_eq!((calls.late(CALL_TIMEOUT_US + 2), calls.to(NodeId(3))), (vec![1], vec![3]));
         calls.not_sent(2);
         calls.not_sent(3);
         assert!(calls.close(3));

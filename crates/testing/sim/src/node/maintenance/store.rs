@@ -1,39 +1,40 @@
-//! Carries out what maintenance asks of the store, as `node/src/maintenance/store.rs` does in a real node.
+//! Carries out what maintenance asks of the store, and tells the checkers and the trace about it.
 
 use dynamo_maintenance::store::{StoreOperation, Task};
 use dynamo_maintenance::{StoreDone, StoreRequest, consensus::registry, tombstones::Item};
+use dynamo_node_drivers::maintenance::Event;
 use dynamo_store::{OpOutcome, Read, RecordKey, StoreError};
 use dynamo_version::{Mode, Sibling, SiblingSet};
 use smallvec::SmallVec;
 
-use super::{Done, Node};
 use crate::{
     coverage::cover,
     history::Collected,
     known_bad::KnownBad,
+    node::{Done, Node},
     world::{Kernel, say},
 };
 
 impl Node {
     /// Lets the store do it. Maintenance gets the result.
-    pub(super) fn maintenance_stores(&mut self, io_id: u64, mut request: StoreRequest, kernel: &mut Kernel) {
-        self.tell_of(&mut request, kernel);
+    pub(super) fn store_for_maintenance(&mut self, io_id: u64, mut request: StoreRequest, kernel: &mut Kernel) {
+        self.note_store_request(&mut request, kernel);
         let (_, tombstones, _) = self.store.load();
         let may_be_spent = tombstones > 0 || self.shape.plan.typed;
-        let (task, pending) = match Task::begin(request, may_be_spent, |bucket| self.mode_of(bucket)) {
+        let (task, operations) = match Task::begin(request, may_be_spent, |bucket| self.mode_of(bucket)) {
             Ok(begun) => begun,
-            Err(done) => return self.maintenance_stored(io_id, done, kernel),
+            Err(done) => return self.maintenance.queue(Event::Stored(io_id, done)),
         };
         self.maintenance.tasks.insert(io_id, task);
-        for pending_request in pending {
-            match pending_request {
+        for operation in operations {
+            match operation {
                 StoreOperation::Op(op) => self.submit(op, Done::Maintenance { io_id }, kernel),
                 StoreOperation::Read(read) => self.read(&read, Done::Maintenance { io_id }, kernel),
             }
         }
     }
 
-    fn tell_of(&mut self, request: &mut StoreRequest, kernel: &mut Kernel) {
+    fn note_store_request(&mut self, request: &mut StoreRequest, kernel: &mut Kernel) {
         match request {
             // The value begins with the attested incarnation, if there is one.
             StoreRequest::Put { key: registry::INCARNATIONS_KEY, value }
@@ -41,7 +42,10 @@ impl Node {
             {
                 cover!("ring.life_attested");
             }
-            StoreRequest::Put { key: dynamo_maintenance::CLEAR_KEY, .. } => self.note_clear(kernel),
+            StoreRequest::Put { key: dynamo_maintenance::CLEAR_KEY, .. } if !self.maintenance.start.empty => {
+                cover!("quarantine.over");
+                say!(kernel, "node-{}'s disk is out of quarantine", self.me);
+            }
             StoreRequest::Fence { partitions, epoch, .. } => {
                 say!(kernel, "node-{} seals {partitions:?} for requests before epoch {epoch}", self.me);
                 cover!("ring.fenced");
@@ -92,12 +96,7 @@ impl Node {
     }
 
     /// The store has finished one of the operations.
-    pub(super) fn maintenance_engine_done(
-        &mut self,
-        io_id: u64,
-        result: Result<OpOutcome, StoreError>,
-        kernel: &mut Kernel,
-    ) {
+    pub fn on_maintenance_stored(&mut self, io_id: u64, result: Result<OpOutcome, StoreError>, kernel: &mut Kernel) {
         let Some(task) = self.maintenance.tasks.get_mut(&io_id) else { return };
         let failed = result.as_ref().err().map(ToString::to_string);
         let Some(done) = task.done(result) else { return };
@@ -119,10 +118,6 @@ impl Node {
             }
             _ => {}
         }
-        self.maintenance_stored(io_id, done, kernel);
-    }
-
-    pub(super) fn maintenance_stored(&mut self, io_id: u64, done: StoreDone, kernel: &mut Kernel) {
-        self.drive_maintenance(kernel, |maintenance, at, effects| maintenance.on_stored(io_id, done, at, effects));
+        self.tell_maintenance(Event::Stored(io_id, done), kernel);
     }
 }

@@ -1,0 +1,270 @@
+//! The driver of [`Gossip`] (§4.8). It runs the rounds, reports what the links observe, and updates what requests know
+//! about each peer and about the buckets.
+//!
+//! The driver does not encode messages, and does not know how they travel.
+
+use dynamo_bucket_requests::{Standing, hinted_handoff};
+use dynamo_gossip::{
+    Bucket, BucketTable, Disk, Effect, Effects, Gossip, Load, Message, NodeInfo, PeerState, Phase, Target,
+};
+use dynamo_peer_link::Lost;
+use dynamo_ring::{NodeId, ring_config::RingConfig};
+use dynamo_store::DiskState;
+
+/// How often the host calls [`Driver::on_time`].
+pub const POLL_US: u64 = 100_000;
+/// The free space that gossip spreads is a multiple of this. Otherwise each write to the disk would be news, even those
+/// of other programs.
+const DISK_FREE_STEP_BYTES: u64 = 64 << 20;
+
+/// What gossip needs from its node.
+///
+/// No method waits, and none calls the [`Driver`]. So a host with threads holds a lock on the driver during each call.
+/// That lock also keeps an older standing or table from replacing a newer one.
+pub trait Host {
+    /// A monotonic clock, in microseconds.
+    fn now_us(&self) -> u64;
+    /// A random number.
+    fn random(&mut self) -> u64;
+    /// Whether the disk takes writes.
+    fn disk_state(&self) -> DiskState;
+    /// What the node stores.
+    fn load(&self) -> Load;
+    /// Whether the node has links to this peer. It has none to itself.
+    fn has_links(&self, peer: NodeId) -> bool;
+    /// What the foreground stream to each of these peers has seen.
+    fn stream_activity(&self) -> Vec<StreamActivity>;
+
+    /// Sends a message to an address, which is empty if it is not known. With an id, only that node may take it. The
+    /// host may drop the message, because the next round repeats it. It later calls [`Driver::on_heard`] for the node
+    /// that has taken the message, or [`Driver::on_failure`] for the one with the id.
+    fn send(&mut self, address: String, id: Option<NodeId>, message: Message);
+    /// Stores the table of buckets. A failure does no harm, because the node learns the table again from its peers.
+    fn save_buckets(&mut self, table: &BucketTable);
+
+    /// Sets the state of this node, as requests use it.
+    fn set_own_standing(&mut self, standing: Standing);
+    /// Sets the state of a peer with links, and the address of those links.
+    fn set_peer(&mut self, peer: &NodeInfo, standing: Standing);
+    /// Replaces the table of buckets that requests use.
+    fn set_buckets(&mut self, table: &BucketTable);
+    /// Sets whether that table is complete: a bucket that is not in it does not exist.
+    fn set_buckets_complete(&mut self, is_complete: bool);
+    /// Sets whether a peer has a newer ring configuration, and so perhaps a new bucket.
+    fn set_behind(&mut self, is_behind: bool);
+    /// Queues an [`Event::Version`](crate::maintenance::Event::Version) for maintenance.
+    fn tell_maintenance(&mut self, node: NodeId, version: u64);
+    /// Queues an event for hinted handoff.
+    fn tell_handoff(&mut self, event: hinted_handoff::Event);
+
+    /// A round of gossip is over. The host does its own periodic work then.
+    fn round_ended(&mut self, gossip: &Gossip);
+    /// Reports that the failure detector has changed its mind, for logs and traces.
+    fn observe_state_change(&mut self, peer: NodeId, from: PeerState, to: PeerState, gossip: &Gossip);
+}
+
+/// What the foreground stream to a peer has seen.
+#[derive(Debug, Clone, Copy)]
+pub struct StreamActivity {
+    /// The peer.
+    pub peer: NodeId,
+    /// How long requests have waited without any reply. 0 if none waits.
+    pub silent_us: u64,
+    /// When the peer last replied. 0 if it never has.
+    pub heard_us: u64,
+}
+
+/// The background work that a node has left. Gossip spreads it.
+#[derive(Debug, Clone, Copy)]
+pub struct Upkeep {
+    /// The partitions that the node still stores, and is no replica of any more.
+    pub handed_off: u32,
+    /// The partitions that it is being filled with.
+    pub refilling: u32,
+    /// Whether its store falls behind its writes.
+    pub is_strained: bool,
+}
+
+/// The intervals of the driver.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// The time between two rounds of gossip.
+    pub round_us: u64,
+    /// A peer counts as failed if requests have waited this long without any reply.
+    pub silence_us: u64,
+}
+
+/// A node's [`Gossip`], and the time of its next round.
+pub struct Driver {
+    machine: Gossip,
+    settings: Settings,
+    next_round_us: u64,
+}
+
+impl Driver {
+    /// `stored_buckets` is the table that [`Host::save_buckets`] has stored. It counts until `ring_config` has the
+    /// buckets. Call [`Driver::start`] before anything else.
+    pub fn new(mut machine: Gossip, stored_buckets: Vec<Bucket>, ring_config: &RingConfig, settings: Settings) -> Self {
+        machine.restore_buckets(stored_buckets);
+        // The only effect is that the table has changed, and `start` publishes it anyway.
+        machine.adopt_buckets(ring_config, &mut Effects::new());
+        Self { machine, settings, next_round_us: 0 }
+    }
+
+    /// The machine, to read its state.
+    pub fn machine(&self) -> &Gossip {
+        &self.machine
+    }
+
+    /// Gives requests the buckets that the disk has.
+    pub fn start(&mut self, host: &mut impl Host) {
+        host.set_buckets(self.machine.buckets());
+        host.set_buckets_complete(self.machine.knows_buckets());
+    }
+
+    /// Time has passed. Call this every [`POLL_US`].
+    pub fn on_time(&mut self, host: &mut impl Host) {
+        let now = host.now_us();
+        // Requests show much sooner than gossip whether a peer answers (§4.8.3).
+        for StreamActivity { peer, silent_us, heard_us } in host.stream_activity() {
+            if silent_us > self.settings.silence_us {
+                self.on_failure(peer, Lost::Timeout, host);
+            } else if now.saturating_sub(heard_us) < POLL_US {
+                self.on_heard(peer, host);
+            }
+        }
+
+        if now >= self.next_round_us {
+            self.next_round_us = now + self.settings.round_us;
+            self.update_self(host, |_| {});
+            let random = host.random();
+            self.step(host, |machine, now, effects| machine.on_tick(now, random, effects));
+            host.round_ended(&self.machine);
+        }
+    }
+
+    /// A message from a peer has arrived.
+    pub fn on_message(&mut self, from: NodeId, message: Message, host: &mut impl Host) {
+        self.step(host, |machine, now, effects| machine.on_message(from, message, now, effects));
+    }
+
+    /// A peer has answered.
+    pub fn on_heard(&mut self, peer: NodeId, host: &mut impl Host) {
+        self.step(host, |machine, now, effects| machine.heard_from(peer, now, effects));
+    }
+
+    /// A peer could not be reached.
+    pub fn on_failure(&mut self, peer: NodeId, lost: Lost, host: &mut impl Host) {
+        if let Some(failure) = lost.failure() {
+            self.step(host, |machine, now, effects| machine.failed(peer, failure, now, effects));
+        }
+    }
+
+    /// The node has adopted another ring configuration, and has links to its members.
+    pub fn on_ring_changed(&mut self, version: u64, ring_config: &RingConfig, host: &mut impl Host) {
+        self.step(host, |machine, _, effects| machine.adopt_buckets(ring_config, effects));
+        self.update_self(host, |info| {
+            info.ring_epoch = ring_config.ring().epoch();
+            info.ring_version = version;
+        });
+        host.set_behind(self.machine.is_behind());
+        // A peer with new links counts as down until it gets its standing here.
+        self.publish_peers(host);
+    }
+
+    /// Merges a peer's table of buckets, unless the members have agreed on the buckets.
+    pub fn merge_buckets(&mut self, buckets: Vec<Bucket>, host: &mut impl Host) {
+        self.step(host, |machine, _, effects| machine.merge_buckets(buckets, effects));
+    }
+
+    /// Changes this node's phase, and tells all peers at once.
+    pub fn announce(&mut self, phase: Phase, host: &mut impl Host) {
+        self.update_self(host, |info| info.phase = phase);
+        self.spread(host);
+    }
+
+    /// Tells all peers at once what this node says about itself and the buckets, instead of in the next rounds.
+    pub fn spread(&mut self, host: &mut impl Host) {
+        self.step(host, |machine, _, effects| machine.spread_now(effects));
+    }
+
+    /// Sets the background work that this node has left. The next round spreads it.
+    pub fn set_upkeep(&mut self, upkeep: Upkeep) {
+        self.set_self(|info| {
+            info.handed_off = upkeep.handed_off;
+            info.refilling = upkeep.refilling;
+            info.is_strained = upkeep.is_strained;
+        });
+    }
+
+    /// Changes what this node says about itself. The next round spreads it.
+    pub fn set_self(&mut self, change: impl FnOnce(&mut NodeInfo)) {
+        self.machine.set_self(change);
+    }
+
+    /// Like [`Driver::set_self`], and also brings the disk's state and the load up to date.
+    fn update_self(&mut self, host: &mut impl Host, change: impl FnOnce(&mut NodeInfo)) {
+        let disk = match host.disk_state() {
+            DiskState::Ok => Disk::Ok,
+            DiskState::Full => Disk::Full,
+            DiskState::Failing => Disk::Failing,
+        };
+        host.set_own_standing(if disk == Disk::Ok { Standing::Up } else { Standing::ReadOnly });
+
+        let mut load = host.load();
+        load.disk_free -= load.disk_free % DISK_FREE_STEP_BYTES;
+        self.machine.set_load(load, host.now_us());
+        self.machine.set_self(|info| {
+            info.disk = disk;
+            change(info);
+        });
+    }
+
+    /// Gives the machine an event, and carries out its effects.
+    fn step(&mut self, host: &mut impl Host, event: impl FnOnce(&mut Gossip, u64, &mut Effects)) {
+        let mut effects = Effects::new();
+        event(&mut self.machine, host.now_us(), &mut effects);
+        host.set_behind(self.machine.is_behind());
+
+        let mut have_peers_changed = false;
+        for effect in effects {
+            match effect {
+                Effect::Send { to: Target::Address(address), message } => host.send(address, None, message),
+                Effect::Send { to: Target::Node(id), message } => {
+                    let address = self.machine.info(id).map(|info| info.peer_addr.clone());
+                    host.send(address.unwrap_or_default(), Some(id), message);
+                }
+                Effect::StateChanged { id, from, to } => {
+                    have_peers_changed = true;
+                    host.observe_state_change(id, from, to, &self.machine);
+                }
+                Effect::MembersChanged => have_peers_changed = true,
+                Effect::BucketsChanged => {
+                    host.set_buckets(self.machine.buckets());
+                    // Agreed buckets are on the disk already, in the ring configuration.
+                    if !self.machine.are_buckets_agreed() {
+                        host.save_buckets(self.machine.buckets());
+                    }
+                }
+            }
+        }
+        if have_peers_changed {
+            self.publish_peers(host);
+        }
+
+        // The flag follows the table that it describes, so that an older table never passes for complete.
+        host.set_buckets_complete(self.machine.knows_buckets());
+    }
+
+    /// Tells requests, hinted handoff and maintenance what gossip knows about each node.
+    fn publish_peers(&self, host: &mut impl Host) {
+        for (info, detector) in self.machine.members() {
+            host.tell_maintenance(info.id, info.ring_version);
+            if host.has_links(info.id) {
+                let standing = Standing::of(detector.state(), info);
+                host.set_peer(info, standing);
+                host.tell_handoff(hinted_handoff::Event::Reachable(info.id, standing == Standing::Up));
+            }
+        }
+    }
+}

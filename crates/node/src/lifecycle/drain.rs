@@ -1,8 +1,4 @@
-//! Drains the node before its process is told to stop. Kubernetes asks for this with a `preStop` hook. Peers and load
-//! balancers turn to other nodes, and this node delivers the hints that it keeps for nodes that are up.
-//!
-//! The node keeps answering requests, so clients that have not noticed yet see no failure. A node that is stopped
-//! without this loses nothing: it keeps its hints, and delivers them after its next start.
+//! Runs the [drain and the shutdown of a node](dynamo_node_drivers::stop), and says which callers may ask for a drain.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -12,21 +8,21 @@ use std::{
 
 use dynamo_bucket_requests::Standing;
 use dynamo_gossip::Phase;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use dynamo_node_drivers::stop::{self, Action, Host, Sequence, Shutdown};
+use dynamo_ring::NodeId;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 use super::probes::Readiness;
 use crate::{cluster::membership::Membership, front::dynamodb::Port, local_node::LocalNode};
 
-/// How often the node checks whether it is done.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The time limit for telling all peers.
-const TELL: Duration = Duration::from_secs(1);
-/// The node must have no requests for this long. A short pause between requests does not count.
-const QUIET: Duration = Duration::from_millis(200);
 /// The longest time that a caller may allow.
 pub const TIMEOUT_MAX_S: u64 = 3600;
 
-/// The parts of the node that draining needs.
+/// The parts of the node that a drain and a shutdown need.
+#[derive(Clone)]
 pub struct Drain {
     /// For hints and requests.
     pub node: Arc<LocalNode>,
@@ -41,25 +37,12 @@ pub struct Drain {
 impl Drain {
     /// Drains the node, for at most `time_limit`. Returns the result as a message for users.
     pub async fn run(&self, time_limit: Duration) -> String {
-        let until = Instant::now() + time_limit;
         tracing::info!(target: "dynamo_node::handover", seconds = time_limit.as_secs(), "handing over before a stop");
-        self.readiness.draining().await;
-        let _ = timeout(TELL.min(time_limit), self.membership.announce(Phase::Draining)).await;
-        self.node.tables.hand_over(until).await;
-        while self.deliverable() > 0 && Instant::now() < until {
-            sleep(POLL_INTERVAL).await;
+        let mut drain = stop::Drain::new(time_limit.as_micros() as u64, self.now_us());
+        while let Some(action) = drain.next_action(self) {
+            self.carry_out(action).await;
         }
-        // SDKs know only a load balancer, which goes on to send them here for a while.
-        if let Some(port) = &self.dynamodb {
-            let _ = timeout_at(until, port.until_quiet()).await;
-        }
-        let mut quiet_since = Instant::now();
-        while quiet_since.elapsed() < QUIET && Instant::now() < until {
-            sleep(POLL_INTERVAL).await;
-            if self.node.in_flight() > 0 {
-                quiet_since = Instant::now();
-            }
-        }
+
         let hints = self.node.store.counters().hints();
         let requests = self.node.in_flight();
         tracing::info!(target: "dynamo_node::handover", hints, requests, "handed over: waiting to be told to stop");
@@ -69,14 +52,68 @@ impl Drain {
         )
     }
 
-    /// The number of hints that can be delivered: those for nodes that are up, and for nodes that have left the ring,
-    /// whose keys have other replicas now.
-    fn deliverable(&self) -> u64 {
-        let view = self.node.cluster.view();
+    /// Hands over, refuses new requests, and finishes those in flight. `close_sessions` runs beside that last step.
+    pub async fn shut_down(&self, time_limit: Duration, close_sessions: impl Future<Output = ()> + Send + 'static) {
+        let mut shutdown = Shutdown::new(time_limit.as_micros() as u64);
+        let mut close_sessions = Some(close_sessions);
+        let mut closing = JoinSet::new();
+        while let Some(action) = shutdown.next_action(self) {
+            self.carry_out(action).await;
+            if action == Action::RefuseRequests {
+                closing.spawn(close_sessions.take().expect("a shutdown begins to refuse requests once"));
+                if let Some(port) = self.dynamodb.clone() {
+                    closing.spawn(async move { port.close(time_limit).await });
+                }
+            }
+        }
+        closing.join_all().await;
+    }
+
+    async fn carry_out(&self, action: Action) {
+        match action {
+            Action::Sleep(us) => sleep(Duration::from_micros(us)).await,
+            Action::Announce { timeout_us } => {
+                self.readiness.draining().await;
+                let _ = timeout(Duration::from_micros(timeout_us), self.membership.announce(Phase::Draining)).await;
+            }
+            Action::StopLeading => self.node.tables.stop_leading(),
+            Action::AwaitQuietPort { timeout_us } => {
+                if let Some(port) = &self.dynamodb {
+                    let _ = timeout(Duration::from_micros(timeout_us), port.until_quiet()).await;
+                }
+            }
+            Action::RefuseRequests => self.node.requests.stop(),
+            Action::ReportUnfinished => tracing::warn!(
+                target: "dynamo_node::server",
+                requests = self.node.in_flight(),
+                "requests were not finished in time; their clients see the connection close"
+            ),
+        }
+    }
+}
+
+impl Host for Drain {
+    fn now_us(&self) -> u64 {
+        self.node.clock.now_us()
+    }
+
+    fn transferable_partitions(&self) -> usize {
+        self.node.tables.summary().transferable
+    }
+
+    fn requests_in_flight(&self) -> usize {
+        self.node.in_flight()
+    }
+
+    fn hint_targets(&self) -> Vec<NodeId> {
         let held = self.node.store.counters().hints_by_target();
-        let up =
-            |id| view.ring().member(id).is_none() || view.peer(id).is_some_and(|peer| peer.standing() == Standing::Up);
-        held.iter().filter(|(target, _)| up(**target)).map(|(_, held)| held.count).sum()
+        held.iter().filter(|(_, hints)| hints.count > 0).map(|(target, _)| *target).collect()
+    }
+
+    fn standing_of_member(&self, node: NodeId) -> Option<Standing> {
+        let view = self.node.cluster.view();
+        view.ring().member(node)?;
+        view.peer(node).map(|peer| peer.standing())
     }
 }
 

@@ -3,20 +3,19 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, anyhow};
-use dynamo_gossip::{Gossip, Phase, Settings as GossipSettings};
+use dynamo_gossip::{Gossip, Settings as GossipSettings};
 use dynamo_maintenance::{
     admin::unheard::Unheard,
     compaction::CompactionTurn,
     start::{Departure, Start, Verdict},
 };
 use dynamo_node_drivers::{
-    maintenance::FIRST_VERSION,
     membership::{Driver as MembershipDriver, Settings as MembershipSettings},
+    startup::{self, Startup},
 };
 use dynamo_ring::{NodeId, ring_config::RingConfig};
 use dynamo_table_replication::Tables;
 use dynamo_version::ContextCodec;
-use futures_util::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
 use super::{
@@ -45,7 +44,7 @@ use crate::{
         drain::Drain,
         identity::{self, Identity},
         probes::{self, Readiness},
-        startup_peers::StartupPeers,
+        startup_peers::StartingNode,
     },
     local_node::{LocalNode, Parts},
     losses::{self, NodeLosses},
@@ -315,7 +314,7 @@ impl Assembly {
             maintenance_inbox,
             start,
         );
-        let lacks_ring = version == FIRST_VERSION && (start.empty || config.me().is_none());
+        let lacks_ring = startup::lacks_ring(version, &start, config.me().is_some());
         Ok(Self { node, membership, handoff, maintenance, network, tls, signer: None, lacks_ring })
     }
 
@@ -412,13 +411,13 @@ impl Assembly {
         ));
         // Served from the first moment, because kubelet checks at once whether the process answers.
         let metrics = tls.is_none().then_some(metrics);
-        let drain_hook = Drain {
+        let drain = Drain {
             node: node.clone(),
             membership: membership.clone(),
             readiness: readiness.clone(),
             dynamodb: dynamodb.clone(),
         };
-        let http = probes::serve(listeners.http, metrics, drain_hook, end.clone());
+        let http = probes::serve(listeners.http, metrics, drain.clone(), end.clone());
         tasks.spawn(async move {
             http.await
                 .unwrap_or_else(|error| tracing::error!(target: "dynamo_node::server", %error, "the HTTP port failed"))
@@ -426,26 +425,16 @@ impl Assembly {
         // The other nodes are introducing themselves to this one as well.
         let answered = membership.introduce(others(config)).await?;
         network.start(events);
-        // Peers that are up soon report what they remember about this disk. The node does not wait for the others.
-        let timeout = Duration::from_millis(config.timeouts.connect_ms);
-        let peers = StartupPeers { node: &node, membership: &membership, answered: &answered, timeout };
-        let met = async {
-            peers.wait(&mut verdict).await;
-            if lacks_ring {
-                peers.learn_ring(&status, &verdict).await;
-            }
+        let starting = StartingNode {
+            node: &node,
+            membership: &membership,
+            readiness: &readiness,
+            dynamodb: dynamodb.as_deref(),
+            status: &status,
+            verdict: &verdict,
+            stop: &stop,
         };
-        tokio::select! {
-            () = met => {}
-            _ = stop.wait_for(|stop| *stop) => {}
-        }
-        node.requests.open();
-        dynamodb.iter().for_each(|port| port.open());
-        if readiness.is_starting().await {
-            node.tables.open();
-            membership.announce(Phase::Serving).await;
-            readiness.ready().await;
-        }
+        starting.run(Startup::new(answered, lacks_ring, config.timeouts.connect_ms * 1000, node.clock.now_us())).await;
         tracing::info!(
             target: "dynamo_node::server",
             node = config.node.name,
@@ -465,14 +454,8 @@ impl Assembly {
             },
         };
         tracing::info!(target: "dynamo_node::server", "stopping: finishing requests in flight");
-        readiness.draining().await;
-        let announced = membership.announce(Phase::Draining);
-        let _ = tokio::time::timeout(Duration::from_secs(1), announced).await;
-        node.tables.hand_over(tokio::time::Instant::now() + Duration::from_millis(config.timeouts.drain_ms)).await;
-        node.requests.stop();
-        let timeout = Duration::from_millis(config.timeouts.drain_ms);
-        let calls = OptionFuture::from(dynamodb.as_ref().map(|port| port.close(timeout)));
-        tokio::join!(drain(&node, timeout), calls, sessions.end(CLOSE_WAIT));
+        let close_sessions = async move { sessions.end(CLOSE_WAIT).await };
+        drain.shut_down(Duration::from_millis(config.timeouts.drain_ms), close_sessions).await;
         // Only now: clients' requests may have needed peers, and the requests of peers are answered by now.
         links.end(CLOSE_WAIT).await;
         servers.shutdown().await;
@@ -487,20 +470,6 @@ impl Assembly {
 
 /// A client or peer that reads its responses closes its connection at once. Others are not waited for.
 const CLOSE_WAIT: Duration = Duration::from_secs(1);
-
-async fn drain(node: &LocalNode, timeout: Duration) {
-    let until = tokio::time::Instant::now() + timeout;
-    while node.in_flight() > 0 && tokio::time::Instant::now() < until {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    if node.in_flight() > 0 {
-        tracing::warn!(
-            target: "dynamo_node::server",
-            requests = node.in_flight(),
-            "requests were not finished in time; their clients see the connection close"
-        );
-    }
-}
 
 async fn upkeep(metrics: Metrics, node: Arc<LocalNode>, mut stop: watch::Receiver<bool>) {
     loop {

@@ -32,7 +32,7 @@ use dynamo_wire::v1::TableMessage;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot, watch},
-    time::{Instant, sleep},
+    time::sleep,
 };
 
 pub use self::{
@@ -85,16 +85,9 @@ impl NodeTables {
         self.serving.load(Ordering::Relaxed)
     }
 
-    /// Passes this node's partitions to other leaders, as far as there are any, until the deadline.
-    pub async fn hand_over(&self, until: Instant) {
+    /// The node passes its partitions to other leaders from now on, as far as there are any.
+    pub fn stop_leading(&self) {
         self.serving.store(false, Ordering::Relaxed);
-        self.wait_for(|summary| summary.transferable == 0, until).await;
-    }
-
-    async fn wait_for(&self, holds: fn(&Summary) -> bool, until: Instant) {
-        while !holds(&self.summary()) && Instant::now() < until {
-            sleep(Duration::from_millis(10)).await;
-        }
     }
 
     /// The number of unfinished requests of clients.

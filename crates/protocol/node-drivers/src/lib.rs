@@ -8,6 +8,8 @@
 //! | [`links`] | passes what arrives from a peer to buckets, tables, maintenance or gossip |
 //! | [`maintenance`] | ring changes, repair and the collection of tombstones |
 //! | [`membership`] | gossip, and what requests know about the peers and the buckets |
+//! | [`startup`] | the wait for peers and for the ring, before a node takes requests |
+//! | [`stop`] | the drain before a stop, and the orderly stop |
 //!
 //! Two drivers need no other machine, and are in the crate of their own: `dynamo_bucket_requests` and
 //! `dynamo_table_replication::driver`.
@@ -18,3 +20,5 @@
 pub mod links;
 pub mod maintenance;
 pub mod membership;
+pub mod startup;
+pub mod stop;

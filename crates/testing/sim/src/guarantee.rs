@@ -19,6 +19,10 @@ pub fn guarantee_of(kernel: &Kernel, client: u8, node: u8, key: u16) -> Guarante
     if !kernel.calm_for(CALM_US) || !kernel.is_on(node) || !kernel.network.connected(endpoint, node) {
         return Guarantee::None;
     }
+    // A later node with an empty disk takes no requests for as long as it is cut off from the members.
+    if kernel.starting.contains(&node) {
+        return Guarantee::None;
+    }
     let Some(clique) = clique_of(kernel, node) else { return Guarantee::None };
     let bucket = shape.bucket_of(key);
     let view = kernel.newest();

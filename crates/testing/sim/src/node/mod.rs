@@ -2,6 +2,7 @@
 //!
 //! | module | what it drives |
 //! | --- | --- |
+//! | `lifecycle` | the start, the drain and the shutdown |
 //! | `listener` | the turns of clients' calls |
 //! | `requests` | the request path and hinted handoff |
 //! | `tables` | the replication of tables |
@@ -19,6 +20,7 @@ mod api;
 mod buckets;
 mod edits;
 mod fault_branches;
+mod lifecycle;
 mod link;
 mod listener;
 mod losses;
@@ -33,7 +35,6 @@ mod tamper;
 use std::{rc::Rc, sync::Arc};
 
 use dynamo_bucket_requests::{PeerStatus, Standing, Waiter, buckets::BucketTable};
-use dynamo_gossip::Phase;
 use dynamo_maintenance::{
     Started, Superseded,
     start::{Departure, Start},
@@ -46,6 +47,7 @@ use dynamo_version::ContextCodec;
 
 use self::{
     api::ApiTask,
+    lifecycle::Lifecycle,
     link::Link,
     listener::{Guest, Listener},
     maintenance::MaintenanceTask,
@@ -55,6 +57,7 @@ use self::{
 };
 pub use self::{
     api::Owner,
+    lifecycle::StopOrder,
     listener::{ListenerEvent, Visit},
     membership::stored_table,
     requests::SimHost,
@@ -164,7 +167,9 @@ pub struct Node {
     emptied: bool,
     started_us: u64,
     looks: u32,
-    stopping: bool,
+    lifecycle: Lifecycle,
+    /// The version of the ring configuration that the disk had.
+    version_at_start: u64,
     slow_disk: u64,
     chance: Chance,
     disk_chance: Chance,
@@ -234,7 +239,8 @@ impl Node {
             surveys: Surveys::default(),
             started_us: kernel.now,
             looks: 0,
-            stopping: false,
+            lifecycle: Lifecycle::new(),
+            version_at_start: version,
             slow_disk: 1,
             chance,
             disk_chance: Chance::new(plan.seed, For::Disk, stream),
@@ -245,17 +251,21 @@ impl Node {
         Ok(node)
     }
 
-    fn begin(&mut self, kernel: &mut Kernel) {
+    fn connect_to_peers(&self, kernel: &mut Kernel) {
         for peer in (0..self.shape.nodes()).filter(|peer| *peer != self.me) {
             for class in [Class::Foreground, Class::Background] {
                 kernel.connect(self.me, peer, self.place_of(peer), class);
             }
         }
+    }
+
+    fn begin(&mut self, kernel: &mut Kernel) {
         let offset = self.chance.below(POLL_US);
         self.drive_membership(kernel, |driver, host| driver.start(host));
         self.start_maintenance(offset / 2, kernel);
         self.start_handoff(kernel);
-        self.announce(Phase::Serving, kernel);
+        kernel.starting.insert(self.me);
+        self.greet(kernel);
         kernel.node_after(offset, self.me, self.boot, NodeEvent::Look);
         if !self.shape.plan.calls.is_empty() || self.shape.plan.has_indexes() {
             kernel.node_after(offset, self.me, self.boot, NodeEvent::ApiWork);
@@ -271,6 +281,7 @@ impl Node {
             NodeEvent::GossipReceipt { peer } => self.on_peer_heard(id_of(peer), kernel),
             NodeEvent::GossipFailed { peer, lost } => self.on_peer_failed(id_of(peer), lost, kernel),
             NodeEvent::Listener(event) => self.on_listener(*event, kernel),
+            NodeEvent::Lifecycle => self.advance_lifecycle(kernel),
             NodeEvent::Look => self.look(kernel),
             NodeEvent::Apply => self.apply(kernel),
             NodeEvent::Synced => self.synced(kernel),
@@ -374,12 +385,6 @@ impl Node {
         self.slow_disk = u64::from(times.max(1));
     }
 
-    /// Begins an orderly stop: the node takes no new requests, and finishes the open ones.
-    pub fn stop(&mut self, kernel: &mut Kernel) {
-        self.announce(Phase::Draining, kernel);
-        self.stopping = true;
-    }
-
     /// Ends an orderly stop.
     pub fn close(self) -> HighWater {
         self.store.close()
@@ -441,11 +446,6 @@ impl Node {
 
     pub fn store_waits(&self) -> usize {
         self.store.waiting()
-    }
-
-    /// Whether the node has stopped taking new requests.
-    pub fn is_stopping(&self) -> bool {
-        self.stopping
     }
 
     /// For each partition, whether the disk is complete, provided that it is no old copy. If a newer ring gives the

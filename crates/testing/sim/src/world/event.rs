@@ -111,7 +111,9 @@ pub enum NodeEvent {
     MaintenanceTick,
     /// Another part of the node acts on a notice of the request path.
     Notice(Box<dynamo_bucket_requests::Notice>),
-    /// The time is over that a stopping node has to finish.
+    /// A wait of the start, the drain or the shutdown is over.
+    Lifecycle,
+    /// A stopping node has finished.
     Drained,
     /// The node's disk turned out to be old.
     Outlived,

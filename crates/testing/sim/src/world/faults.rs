@@ -3,7 +3,7 @@
 use dynamo_store::engine::Space;
 
 use super::{World, event::Event, kernel::say};
-use crate::{fault::Fault, network::Badness};
+use crate::{fault::Fault, network::Badness, node::StopOrder};
 
 /// How long a node keeps another node's disk, microseconds.
 const WRONG_DISK_US: u64 = 2_000_000;
@@ -21,7 +21,7 @@ impl World {
             Fault::Crash { node, power } => self.hold_down(*node, *power),
             Fault::Restart { node } => {
                 self.hosts[usize::from(*node)].held_down += 1;
-                self.stop(*node);
+                self.stop(*node, StopOrder::Shutdown);
             }
             Fault::Pause { node } => {
                 self.hosts[usize::from(*node)].paused_until = ends.min(shape.plan.run_us());

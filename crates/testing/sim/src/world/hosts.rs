@@ -23,14 +23,10 @@ use crate::{
     history::WriteId,
     known_bad::KnownBad,
     message::{PeerRequest, ReplyStream},
-    node::{Identity, Node, NotStarted, Outlived, stored_table},
+    node::{Identity, Node, NotStarted, Outlived, StopOrder, stored_table},
     plan::DurabilityPlan,
 };
 
-/// How long a stopping node waits for its requests, microseconds.
-const DRAIN_US: u64 = 1_000_000;
-/// With tables, a stopping node ends as soon as it may. It checks that this often.
-const DRAIN_CHECK_US: u64 = 5_000;
 /// A failed start is tried again after this time, microseconds, as Kubernetes does with a pod.
 const RESTART_US: u64 = 1_000_000;
 
@@ -253,25 +249,16 @@ impl World {
     }
 
     /// Begins the orderly stop of a node.
-    pub(super) fn stop(&mut self, node: u8) {
+    pub(super) fn stop(&mut self, node: u8, order: StopOrder) {
         if let Some(stopping) = &mut self.hosts[usize::from(node)].node {
             say!(self.kernel, "node-{node} is stopped");
-            stopping.stop(&mut self.kernel);
-            let boot = self.kernel.boots[usize::from(node)];
-            let after = if self.kernel.shape.plan.table.is_some() { DRAIN_CHECK_US } else { DRAIN_US };
-            self.kernel.node_after(after, node, boot, NodeEvent::Drained);
+            stopping.stop(order, &mut self.kernel);
         }
     }
 
-    /// The stopping node's time is over. Or a start failed a while ago, and is tried again.
+    /// A stopping node has finished. Or a start failed a while ago, and is tried again.
     pub(super) fn drained(&mut self, node: u8) {
         let host = &mut self.hosts[usize::from(node)];
-        if let Some(stopping) = &mut host.node
-            && self.kernel.shape.plan.table.is_some()
-            && !stopping.drain_tables(self.kernel.now)
-        {
-            return self.kernel.node_after(DRAIN_CHECK_US, node, stopping.boot, NodeEvent::Drained);
-        }
         let Some(ended) = host.node.take() else { return self.start(node) };
         let outlived = ended.outlived();
         host.beside.high_water = Some(ended.close());

@@ -188,6 +188,8 @@ pub struct Kernel {
     /// Whether each node runs, and how often its process has started or ended.
     pub powers: Vec<Power>,
     pub boots: Vec<u32>,
+    /// The nodes that have not taken requests since their last start.
+    pub starting: BTreeSet<u8>,
     /// The number of each node's address.
     pub places: Vec<u8>,
     /// How many faults are under way that make answers uncertain.
@@ -234,6 +236,7 @@ impl Kernel {
             has_wrong_start: false,
             powers: vec![Power::Off; nodes],
             boots: vec![0; nodes],
+            starting: BTreeSet::new(),
             places: (0..nodes as u8).collect(),
             disturbances: 0,
             views: BTreeMap::from([(1, Rc::new(first))]),

@@ -18,6 +18,7 @@ use crate::{
     history::Violation,
     known_bad::KnownBad,
     kubernetes::Deed,
+    node::StopOrder,
     operator::{AdminRequest, MARK, News, Nodes},
     world::Shape,
 };
@@ -268,7 +269,7 @@ impl World {
             }
             AdminRequest::Start { pod, disk, retired } => self.start_pod(kubernetes, &pod, &disk, retired),
             AdminRequest::Stop(pod) => {
-                self.stop(shape.node_of(&pod));
+                self.stop(shape.node_of(&pod), StopOrder::DrainFirst);
                 self.kernel.changed();
             }
             AdminRequest::Look { operator } => {

@@ -25,13 +25,14 @@ pub use self::{
     backups::{BackupEvent, RESTORE_CLIENT},
     event::{Event, NodeEvent},
     kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
+    streams::CONNECT_TIMEOUT_US,
     view::View,
 };
 use crate::{
     chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
-    node::Visit,
+    node::{StopOrder, Visit},
     plan::Plan,
     trace::Trace,
 };
@@ -177,7 +178,7 @@ impl World {
             return self.drained(node);
         }
         if matches!(what, NodeEvent::Outlived) {
-            return self.stop(node);
+            return self.stop(node, StopOrder::Shutdown);
         }
         if let Some(((host, what), kernel)) = self.awake(node, |what| Event::Node { node, boot, what }, what) {
             host.on_event(what, kernel);

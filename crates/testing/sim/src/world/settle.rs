@@ -68,6 +68,9 @@ impl World {
         }
         for (number, host) in self.hosts.iter().enumerate().filter(|(_, host)| !host.retired && !host.absent) {
             let Some(node) = &host.node else { return Some(format!("node-{number} is not running")) };
+            if node.is_starting() {
+                return Some(format!("node-{number} takes no requests yet"));
+            }
             let (leftovers, refilling) = node.upkeep();
             // No node accepts data from a node that was removed for good.
             let heard = newest.ring_config.takes_from(id_of(number as u8));

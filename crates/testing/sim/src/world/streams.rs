@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// How long connecting may take, microseconds.
-const CONNECT_TIMEOUT_US: u64 = 1_000_000;
+pub const CONNECT_TIMEOUT_US: u64 = 1_000_000;
 /// The shortest and longest time after which a stream without replies is closed.
 const SILENCE_US: (u64, u64) = (5_000_000, 10_000_000);
 /// When messages are sent again that waited for the end of a cut.

@@ -163,7 +163,7 @@ impl Node {
 
     /// Begins the next step of the background tasks.
     pub(super) fn api_work(&mut self, kernel: &mut Kernel) {
-        if self.stopping || !self.serves_tables() {
+        if !self.lifecycle.is_serving || !self.view.ring_config.has_tables() {
             return kernel.node_after(IDLE_US, self.me, self.boot, NodeEvent::ApiWork);
         }
         let api = self.api.api.clone();

@@ -45,7 +45,7 @@ pub struct MaintenanceTask {
     /// No tick comes before this time, so that the nodes of a run do not tick in step.
     first_tick_us: u64,
     /// A simulated node keeps streams to all nodes. Maintenance may use only these, which a real node would have.
-    peers: BTreeSet<NodeId>,
+    pub(super) peers: BTreeSet<NodeId>,
     forged_votes: ForgedVotes,
     /// The requests that the store works on, by I/O id.
     tasks: BTreeMap<u64, Task>,

@@ -84,7 +84,7 @@ impl Surroundings for SimHost<'_> {
     }
 
     fn phase(&self) -> Phase {
-        if self.node.stopping { Phase::Stopping } else { Phase::Serving }
+        self.node.lifecycle.phase
     }
 
     fn in_flight(&self) -> usize {

@@ -8,6 +8,7 @@ mod tamper;
 
 use std::collections::BTreeMap;
 
+use dynamo_bucket_requests::Phase;
 use dynamo_item::{Action, Ballot, Request, Response, TableId, codec::Codec};
 use dynamo_maintenance::{Maintenance, Started};
 use dynamo_peer_link::{Class, Lost};
@@ -36,8 +37,6 @@ use crate::{
 
 /// Maintenance reports the result of switching tables on under this number.
 pub const SWITCH_REQUEST: u64 = 1 << 61;
-/// How long a stopping node waits for its handover, and then for its requests.
-const DRAIN_US: u64 = 5_000_000;
 /// No wrong clock of a scenario with tables lasts as long.
 const CLOCK_JUMP_US: u64 = 20_000_000;
 
@@ -49,8 +48,6 @@ pub struct TableTask {
     driver: Option<Box<TablesDriver>>,
     /// When the next tick is scheduled.
     tick_at: Option<u64>,
-    /// Since when the node stops, and whether it has handed over.
-    stop: Option<(u64, bool)>,
     tamper: Tamper,
 }
 
@@ -71,11 +68,15 @@ impl TableTask {
         };
         let mut driver = Driver::new(Tables::new(settings, store.table_states(), kernel.clock_us()));
         driver.set_wall_clock(clock_reading(me, kernel), kernel.clock_us());
-        Self { driver: Some(Box::new(driver)), tick_at: None, stop: None, tamper }
+        Self { driver: Some(Box::new(driver)), tick_at: None, tamper }
     }
 
     fn driver(&self) -> &TablesDriver {
         self.driver.as_ref().expect("the tables are in no step")
+    }
+
+    pub fn open_peer_requests(&self) -> usize {
+        self.driver().open_peer_requests()
     }
 
     pub fn machine(&self) -> &Tables {
@@ -98,17 +99,7 @@ impl Node {
 
     /// Whether the node takes requests. If not, a real one tells its clients to ask another.
     pub fn serves_tables(&self) -> bool {
-        self.view.ring_config.has_tables() && !matches!(self.tables.stop, Some((_, true)))
-    }
-
-    /// Advances an orderly stop: the node hands over, refuses new requests, and finishes the open ones. Returns whether
-    /// it may end.
-    pub fn drain_tables(&mut self, now: u64) -> bool {
-        let idle = self.requests_in_flight() + self.tables.driver().open_peer_requests() + self.store_waits() == 0;
-        let transferable = self.tables.machine().summary().transferable;
-        let (since, handed_over) = self.tables.stop.get_or_insert((now, false));
-        *handed_over |= transferable == 0 || now >= *since + DRAIN_US;
-        *handed_over && (idle || now >= *since + 2 * DRAIN_US)
+        self.view.ring_config.has_tables() && self.lifecycle.phase == Phase::Serving
     }
 
     /// Begins a request. See [`Driver::begin`].
@@ -124,7 +115,7 @@ impl Node {
 
     /// See [`Driver::exchange`].
     pub(super) fn exchange_with_tables(&mut self, maintenance: &mut Maintenance, kernel: &mut Kernel) {
-        let fitness = Fitness::new(!self.stopping, self.store.disk_state(), self.store.is_exhausted());
+        let fitness = Fitness::new(self.lifecycle.is_serving, self.store.disk_state(), self.store.is_exhausted());
         let reading = clock_reading(self.me, kernel);
         self.drive_tables(kernel, |driver, host| {
             driver.set_wall_clock(reading, host.kernel.clock_us());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use dynamo_maintenance::{Maintenance, consensus::registry};
+use dynamo_node_drivers::maintenance::{AdminRequest, Event};
 use dynamo_ring::ring_config::{Move, Proposed, RingConfig};
 use dynamo_ring::{Member, NodeId};
 
@@ -20,7 +21,7 @@ impl World {
     }
 
     pub fn maintenance(&self, number: u128) -> Option<&Maintenance> {
-        self.nodes[&id(number)].maintenance.as_ref()
+        self.nodes[&id(number)].maintenance()
     }
 
     /// Asks a node whether its ring is the newest. The version that it then confirms must be at least the newest by
@@ -29,7 +30,7 @@ impl World {
         if self.maintenance(number).is_some() {
             let newest = self.nodes.values().map(|node| node.version).max().expect("there are nodes");
             self.quorum_reads.insert(request, newest);
-            self.drive(id(number), |maintenance, at, effects| maintenance.quorum_read(request, at, effects));
+            self.tell(id(number), Event::Admin(request, AdminRequest::QuorumRead));
         }
     }
 
@@ -45,9 +46,8 @@ impl World {
         let ring_config = node.ring_config.clone();
         let version = node.version;
         if let Some(ring_config) = change(&ring_config, version + 1) {
-            self.drive(id(number), |maintenance, at, effects| {
-                maintenance.change(request, version, ring_config, at, effects)
-            });
+            let change = AdminRequest::Change { expected: version, ring_config: Box::new(ring_config) };
+            self.tell(id(number), Event::Admin(request, change));
         }
     }
 
@@ -97,7 +97,7 @@ impl World {
         self.newest().change().is_none()
             && members.iter().all(|id| {
                 let node = &self.nodes[id];
-                node.maintenance.as_ref().is_some_and(|maintenance| {
+                node.maintenance().is_some_and(|maintenance| {
                     Some(node.version) == newest && maintenance.handed_off() == 0 && maintenance.refilling() == 0
                 })
             })
@@ -109,7 +109,7 @@ impl World {
 
     pub fn describe(&self) -> String {
         let node = |(id, node): (&NodeId, &Node)| {
-            let maintenance = node.maintenance.as_ref().map(|maintenance| {
+            let maintenance = node.maintenance().map(|maintenance| {
                 format!(
                     "votes {} surrendered {} refilling {} progress {:?} report {:?}",
                     maintenance.votes(),

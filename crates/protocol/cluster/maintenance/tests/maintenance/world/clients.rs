@@ -34,7 +34,7 @@ impl World {
             return;
         }
         let running: Vec<NodeId> =
-            self.nodes.iter().filter(|(_, node)| node.maintenance.is_some()).map(|(id, _)| *id).collect();
+            self.nodes.iter().filter(|(_, node)| node.driver.is_some()).map(|(id, _)| *id).collect();
         if running.is_empty() {
             return;
         }
@@ -74,7 +74,7 @@ impl World {
 
     pub(super) fn serves(&self, node: NodeId, epoch: u64, partition: u16) -> bool {
         let entry = &self.nodes[&node];
-        entry.maintenance.is_some()
+        entry.driver.is_some()
             && epoch <= entry.ring_config.ring().epoch()
             && epoch >= entry.disk.fence(partition)
             && entry.ring_config.ring().is_replica(Partition(partition), node)
@@ -103,8 +103,7 @@ impl World {
     pub(super) fn serve_read(&mut self, to: NodeId, read: usize) {
         let Read { epoch, partition, ref key, .. } = self.reads[read];
         let node = &self.nodes[&to];
-        let complete =
-            node.maintenance.as_ref().is_some_and(|maintenance| maintenance.complete()[usize::from(partition)]);
+        let complete = node.maintenance().is_some_and(|maintenance| maintenance.complete()[usize::from(partition)]);
         let bits = (complete && self.serves(to, epoch, partition)).then(|| node.disk.of(partition, key).seen);
         let delay = 100 + self.chance.below(self.weather.slow_us);
         self.at(delay, Event::ReadAnswer { from: to, read, bits });

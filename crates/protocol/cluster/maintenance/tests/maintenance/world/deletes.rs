@@ -176,7 +176,7 @@ impl World {
 
     /// Whether a message arrives at all. A link that is cut delivers nothing.
     fn send(&mut self, sent: Sent) -> bool {
-        let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].maintenance.is_some();
+        let open = !self.cut.contains(&(sent.from, sent.to)) && self.nodes[&sent.to].driver.is_some();
         if !open || self.chance.percent(self.weather.lost_percent) {
             return false;
         }
@@ -194,7 +194,7 @@ impl World {
         let running: Vec<NodeId> = self
             .nodes
             .iter()
-            .filter(|(id, node)| node.maintenance.is_some() && node.ring_config.ring().member(**id).is_some())
+            .filter(|(id, node)| node.driver.is_some() && node.ring_config.ring().member(**id).is_some())
             .map(|(id, _)| *id)
             .collect();
         if running.is_empty() {
@@ -249,7 +249,7 @@ impl World {
 
     fn write_by(&mut self, by: NodeId, partition: u16, key: Vec<u8>) {
         let node = &self.nodes[&by];
-        let Some(ring) = node.maintenance.as_ref().map(|_| node.ring_config.ring().clone()) else { return };
+        let Some(ring) = node.maintenance().map(|_| node.ring_config.ring().clone()) else { return };
         let next = self.deletes.next_dot.entry(key.clone()).or_default();
         if *next == 64 {
             return;
@@ -311,7 +311,7 @@ impl World {
             None => self.serves(to, epoch, partition),
             Some(_) => {
                 let newer = epoch > entry.ring_config.ring().epoch();
-                entry.maintenance.is_some() && epoch >= entry.disk.watermark && !(newer && self.is_quarantined(to))
+                entry.driver.is_some() && epoch >= entry.disk.watermark && !(newer && self.is_quarantined(to))
             }
         };
         if !known || !taken {

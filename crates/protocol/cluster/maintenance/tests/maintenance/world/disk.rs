@@ -54,7 +54,7 @@ pub struct Disk {
     pub(super) minted: u64,
 }
 
-impl Trees for Disk {
+impl Trees for &Disk {
     fn with(&self, partition: u16, read: &mut dyn FnMut(&Tree)) {
         match self.trees.get(&partition) {
             Some(tree) => read(tree),

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use dynamo_maintenance::{Maintenance, Superseded};
+use dynamo_node_drivers::maintenance;
 use dynamo_ring::NodeId;
 
 use super::{Disk, Event, MS, Q, World, id};
@@ -10,8 +11,8 @@ impl World {
     pub fn crash(&mut self, number: u128, down_us: u64) {
         self.log.push(format!("{} node {number} crashes", self.now));
         let node = self.nodes.get_mut(&id(number)).unwrap();
-        if node.maintenance.take().is_some() {
-            node.process += 1;
+        if node.driver.is_some() {
+            node.end_process();
             self.at(down_us, Event::Restart(id(number)));
         }
     }
@@ -23,9 +24,7 @@ impl World {
 
     /// Crashes the node for good.
     pub fn kill(&mut self, number: u128) {
-        let node = self.nodes.get_mut(&id(number)).unwrap();
-        node.maintenance = None;
-        node.process += 1;
+        self.nodes.get_mut(&id(number)).unwrap().end_process();
     }
 
     /// A node that was killed for good comes back nevertheless.
@@ -66,15 +65,14 @@ impl World {
         let disk = &mut entry.disk;
         disk.incarnation = self.now.max(disk.incarnation + 1).max(superseded.newest_incarnation + 1);
         disk.boot = disk.boot.max(superseded.mark.boot);
-        entry.maintenance = None;
-        entry.process += 1;
+        entry.end_process();
         self.at(10 * MS, Event::Restart(node));
     }
 
     /// A coordinator names a write. No name may ever be given twice.
     pub(super) fn mint(&mut self, node: NodeId) {
         let entry = self.nodes.get_mut(&node).unwrap();
-        let known = entry.maintenance.as_ref().is_some_and(Maintenance::mints);
+        let known = entry.maintenance().is_some_and(Maintenance::mints);
         let actor = if known { entry.disk.incarnation } else { entry.nonce };
         entry.disk.minted += 1;
         entry.disk.commits += 1;
@@ -88,7 +86,7 @@ impl World {
         let mut keys = records.flat_map(|(partition, records)| records.keys().map(move |key| (*partition, key)));
         let Some((partition, key)) = keys.next() else { return false };
         let key = Bytes::from([&partition.to_be_bytes()[..], key].concat());
-        self.drive(id(number), |maintenance, _, effects| maintenance.damaged(key, effects));
+        self.tell(id(number), maintenance::Event::Damaged(key));
         true
     }
 }

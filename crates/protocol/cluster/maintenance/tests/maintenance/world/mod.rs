@@ -1,5 +1,7 @@
 //! A cluster of nodes in one thread, with delayed, lost and reordered messages, crashes and strict clients.
 //!
+//! Each node runs the driver that ships. Unlike in the simulator, a test scripts the faults and the disks step by step.
+//!
 //! A record is a set of writes that were seen and a set of those that no other replaced, with one bit for each write.
 //! Records join as siblings do. So it is plain what was acknowledged, and what a read must see.
 
@@ -8,6 +10,7 @@ mod clients;
 pub mod deletes;
 mod disk;
 mod faults;
+mod host;
 mod watch;
 
 use std::{
@@ -18,14 +21,19 @@ use std::{
 use bytes::Bytes;
 use clients::{Read, Write};
 use disk::digest;
+use dynamo_gossip::{Gossip, NodeInfo, Settings as GossipSettings};
 use dynamo_maintenance::{
-    DriverContext, Effect, Effects, Found, Kept, Maintenance, MaintenanceRequest, Settings, Started, StoreDone,
-    Superseded, consensus::registry,
+    Found, Kept, Maintenance, Settings, Started, StoreDone, Superseded,
+    consensus::registry,
+    start::{Start, Verdict},
 };
 use dynamo_merkle::Shape;
+use dynamo_node_drivers::maintenance::{Driver, Event as DriverEvent, PeerRequest};
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring, ring_config::RingConfig};
 use dynamo_test_support::chance::Chance;
 use dynamo_transfer::{ComparisonSettings, ResponderSettings, ScheduleSettings, SliceSettings};
+use dynamo_wire::v1::replica_reply::Reply;
+use host::{Asker, WorldHost};
 
 pub use disk::{Disk, State};
 pub use watch::Watch;
@@ -65,7 +73,10 @@ pub fn member(number: u128) -> Member {
 
 struct Node {
     disk: Disk,
-    maintenance: Option<Maintenance>,
+    /// `None` while the node is down, and during its step.
+    driver: Option<Driver<Asker>>,
+    /// As of the last step. A node that is down counts as quarantined.
+    is_quarantined: bool,
     ring_config: Arc<RingConfig>,
     version: u64,
     /// Counts starts. What was under way before a crash is lost.
@@ -76,9 +87,21 @@ struct Node {
     kept: BTreeMap<u16, u64>,
 }
 
+impl Node {
+    fn maintenance(&self) -> Option<&Maintenance> {
+        self.driver.as_ref().map(Driver::machine)
+    }
+
+    fn end_process(&mut self) {
+        self.driver = None;
+        self.is_quarantined = true;
+        self.process += 1;
+    }
+}
+
 enum Event {
-    Request { to: NodeId, from: NodeId, call: u64, bytes: Bytes },
-    Response { to: NodeId, process: u64, call: u64, response: Option<Bytes> },
+    Request { to: NodeId, from: Asker, call: u64, body: Bytes },
+    Reply { to: Asker, call: u64, reply: Option<Reply> },
     Stored { node: NodeId, process: u64, io_id: u64, done: StoreDone },
     Tick(NodeId),
     Gossip,
@@ -110,8 +133,8 @@ pub struct World {
     pub chance: Chance,
     pub weather: Weather,
     pub cut: BTreeSet<(NodeId, NodeId)>,
-    calls: BTreeMap<u64, (NodeId, NodeId, u64, u64)>,
-    next_call: u64,
+    /// What the drivers read of gossip: it knows no peer.
+    lone_gossip: Gossip,
     writes: Vec<Write>,
     reads: Vec<Read>,
     acked: BTreeMap<(u16, Vec<u8>), u64>,
@@ -161,8 +184,13 @@ impl World {
             chance: Chance(seed),
             weather: Weather { lost_percent: 0, slow_us: 2 * MS },
             cut: BTreeSet::new(),
-            calls: BTreeMap::new(),
-            next_call: 0,
+            lone_gossip: Gossip::new(
+                NodeInfo::default(),
+                1,
+                Vec::new(),
+                Vec::new(),
+                GossipSettings { down_after_us: 0 },
+            ),
             writes: Vec::new(),
             reads: Vec::new(),
             acked: BTreeMap::new(),
@@ -199,7 +227,8 @@ impl World {
         let disk = Disk { fences: vec![0; usize::from(Q)], incarnation: self.now + number as u64, ..Disk::default() };
         let ring_config = Arc::new(self.first.clone());
         let kept = BTreeMap::new();
-        let node = Node { disk, maintenance: None, ring_config, version: 1, process: 0, nonce: 0, kept };
+        let node =
+            Node { disk, driver: None, is_quarantined: true, ring_config, version: 1, process: 0, nonce: 0, kept };
         self.nodes.insert(id(number), node);
         self.start(id(number));
     }
@@ -281,9 +310,18 @@ impl World {
             ..Found::default()
         };
         maintenance.started(started, found, self.now).unwrap();
-        entry.ring_config = maintenance.ring_config().clone();
-        entry.version = maintenance.version();
-        entry.maintenance = Some(maintenance);
+        let start = Start {
+            started,
+            temporary_incarnation: entry.nonce,
+            born: first,
+            empty: first,
+            replaces: false,
+            wall_ms: 0,
+        };
+        // The disk may have an older version than the last process had.
+        entry.version = 0;
+        entry.driver = Some(Driver::new(maintenance, start));
+        self.drive(node, |driver, host| driver.start(host));
         self.at(MS, Event::Tick(node));
     }
 
@@ -316,127 +354,58 @@ impl World {
         Some(100 + self.chance.below(self.weather.slow_us))
     }
 
-    fn drive(&mut self, node: NodeId, step: impl FnOnce(&mut Maintenance, &DriverContext<'_>, &mut Effects)) {
-        let now = self.now;
-        let random = self.chance.draw();
-        let entry = self.nodes.get_mut(&node).unwrap();
-        let Some(maintenance) = &mut entry.maintenance else { return };
-        let mut effects = Effects::new();
-        step(maintenance, &DriverContext { now, random, trees: &entry.disk }, &mut effects);
-        let superseded = maintenance.superseded().copied();
-        let empty = maintenance.is_to_be_emptied();
-        self.watch.asked(node, &effects);
-        for effect in effects {
-            self.carry_out(node, effect);
-        }
-        if let Some(superseded) = superseded {
-            self.begin_incarnation(node, superseded);
-        } else if empty {
-            self.log.push(format!("{} node {} empties its disk", self.now, node.0));
-            self.emptied.push(node.0);
-            self.wipe(node.0, 10 * MS);
+    fn tell(&mut self, node: NodeId, event: DriverEvent<Asker>) {
+        self.drive(node, |driver, host| driver.on_event(event, host));
+    }
+
+    /// Makes one call of a node's driver, unless the node is down.
+    fn drive(&mut self, node: NodeId, call: impl FnOnce(&mut Driver<Asker>, &mut WorldHost<'_>)) {
+        let Some(mut driver) = self.nodes.get_mut(&node).unwrap().driver.take() else { return };
+        let mut host = WorldHost { world: self, node, verdict: Verdict::Pending, comparisons: BTreeSet::new() };
+        call(&mut driver, &mut host);
+        let WorldHost { verdict, comparisons, .. } = host;
+        self.nodes.get_mut(&node).unwrap().driver = Some(driver);
+
+        let most = self.watch.begun_at_once.entry(node).or_default();
+        *most = comparisons.len().max(*most);
+        match verdict {
+            Verdict::Superseded(superseded) => self.begin_incarnation(node, superseded),
+            Verdict::Outlived | Verdict::Forgotten => {
+                self.log.push(format!("{} node {} empties its disk", self.now, node.0));
+                self.emptied.push(node.0);
+                self.wipe(node.0, 10 * MS);
+            }
+            Verdict::Pending | Verdict::Verified => {}
         }
     }
 
     /// Whether the node's disk may be older than what was collected since. Then it serves nothing that is newer than
     /// its ring.
     fn is_quarantined(&self, node: NodeId) -> bool {
-        self.nodes[&node].maintenance.as_ref().is_none_or(Maintenance::is_quarantined)
-    }
-
-    fn carry_out(&mut self, node: NodeId, effect: Effect) {
-        let process = self.nodes[&node].process;
-        match effect {
-            Effect::Request { to, call, request } => {
-                assert_ne!(to, node, "no node has a link to itself: {request:?}");
-                let bytes = Bytes::from(request.encode());
-                assert_eq!(MaintenanceRequest::decode(&bytes).unwrap(), request);
-                self.next_call += 1;
-                self.calls.insert(self.next_call, (node, to, process, call));
-                let call = self.next_call;
-                match self.link(node, to).filter(|_| self.nodes.contains_key(&to)) {
-                    Some(delay) => self.at(delay, Event::Request { to, from: node, call, bytes }),
-                    None => self.at(500 * MS, Event::Response { to: node, process, call, response: None }),
-                }
-            }
-            Effect::Response { call, response } => {
-                let Some(&(to, _, process, _)) = self.calls.get(&call) else { panic!("an answer to nothing") };
-                self.watch.answered(self.now, node, &response);
-                let bytes = Bytes::from(response.encode());
-                assert_eq!(dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap(), response);
-                match self.link(node, to) {
-                    Some(delay) => self.at(delay, Event::Response { to, process, call, response: Some(bytes) }),
-                    None => self.at(500 * MS, Event::Response { to, process, call, response: None }),
-                }
-            }
-            Effect::Store { io_id, what } => {
-                let done = self.store(node, what);
-                let delay = 50 + self.chance.below(2 * MS);
-                self.at(delay, Event::Stored { node, process, io_id, done });
-            }
-            Effect::Adopt { version, ring_config } => {
-                let why = format!(
-                    "{} node {} adopts v{version} epoch {} fills {:?}",
-                    self.now,
-                    node.0,
-                    ring_config.ring().epoch(),
-                    ring_config.change().map(|c| (c.steps.len(), c.cancelled))
-                );
-                self.log.push(why);
-                let entry = self.nodes.get_mut(&node).unwrap();
-                assert!(version > entry.version);
-                entry.version = version;
-                entry.ring_config = ring_config.clone();
-                let ring = ring_config.ring();
-                let known = self.rings.entry(ring.epoch()).or_insert_with(|| ring.clone());
-                assert_eq!(known, ring, "two rings at epoch {}", ring.epoch());
-            }
-            Effect::Complete(_) | Effect::BucketsChanged { .. } => {}
-            Effect::QuorumRead { request, result } => {
-                let least = self.quorum_reads.remove(&request).expect("each look ends once");
-                if let Ok(version) = result {
-                    assert_eq!(version, self.nodes[&node].version, "a node says what it goes by");
-                    assert!(version >= least, "{version} is told as the newest, after {least}\n{:?}", self.log);
-                }
-                self.read_results.push((request, result));
-            }
-            Effect::Done { request, result } => self.done.push((request, result.map_err(|error| error.to_string()))),
-        }
+        self.nodes[&node].is_quarantined
     }
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Request { to, from, call, bytes } => {
-                if self.nodes[&to].maintenance.is_none() {
-                    let (_, _, process, _) = self.calls[&call];
-                    return self.at(MS, Event::Response { to: from, process, call, response: None });
+            Event::Request { to, from, call, body } => {
+                if self.nodes[&to].driver.is_none() {
+                    return self.at(MS, Event::Reply { to: from, call, reply: None });
                 }
-                let request = MaintenanceRequest::decode(&bytes).unwrap();
-                self.drive(to, |maintenance, at, effects| maintenance.on_request(from, call, request, at, effects));
+                self.tell(to, DriverEvent::Request(PeerRequest { from: from.node, id: call, body, permit: from }));
             }
-            Event::Response { to, process, call, response } => {
-                let Some((_, _, _, own)) = self.calls.get(&call).copied() else { return };
-                if self.nodes[&to].process == process {
-                    let reply = response.map(|bytes| dynamo_maintenance::MaintenanceResponse::decode(&bytes).unwrap());
-                    self.drive(to, |maintenance, at, effects| maintenance.on_response(own, reply, at, effects));
+            Event::Reply { to, call, reply } => {
+                if self.nodes[&to.node].process == to.process {
+                    self.tell(to.node, DriverEvent::Reply { call, reply });
                 }
             }
             Event::Stored { node, process, io_id, done } => {
                 if self.nodes[&node].process == process {
-                    self.drive(node, |maintenance, at, effects| maintenance.on_stored(io_id, done, at, effects));
+                    self.tell(node, DriverEvent::Stored(io_id, done));
                 }
             }
             Event::Tick(node) => {
-                if self.nodes[&node].maintenance.is_some() {
-                    let reachable = self.reachable(node);
-                    let durable = self.nodes[&node].disk.commits;
-                    let p99_us = self.foreground_us.get(&node).copied();
-                    self.drive(node, |maintenance, at, effects| {
-                        maintenance.on_foreground(p99_us, at.now);
-                        maintenance.on_durable(durable);
-                        maintenance.on_reachable(reachable, 2, at, effects);
-                        maintenance.on_time(at, effects);
-                    });
+                if self.nodes[&node].driver.is_some() {
+                    self.drive(node, |driver, host| driver.on_time(host));
                     self.at(20 * MS, Event::Tick(node));
                 }
             }
@@ -446,7 +415,7 @@ impl World {
                     let others: Vec<NodeId> = self.nodes.keys().copied().filter(|other| *other != id).collect();
                     for other in others {
                         if self.chance.percent(40) && !self.cut.contains(&(id, other)) {
-                            self.drive(other, |maintenance, _, _| maintenance.on_version(id, version));
+                            self.tell(other, DriverEvent::Version(id, version));
                         }
                     }
                 }
@@ -469,7 +438,7 @@ impl World {
     fn reachable(&self, node: NodeId) -> BTreeSet<NodeId> {
         let up = |(id, other): (&NodeId, &Node)| {
             let open = !self.cut.contains(&(node, *id)) && !self.cut.contains(&(*id, node));
-            (*id != node && other.maintenance.is_some() && open).then_some(*id)
+            (*id != node && other.driver.is_some() && open).then_some(*id)
         };
         self.nodes.iter().filter_map(up).collect()
     }

@@ -1,8 +1,8 @@
 //! Observations of background work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use dynamo_maintenance::{Effect, Effects, MaintenanceRequest};
+use dynamo_maintenance::MaintenanceResponse;
 use dynamo_ring::NodeId;
 use dynamo_transfer::{Record, Stored, SyncResponseBody};
 
@@ -18,25 +18,13 @@ pub struct Watch {
 }
 
 impl Watch {
-    pub(super) fn answered(&mut self, now: u64, node: NodeId, response: &dynamo_maintenance::MaintenanceResponse) {
-        let dynamo_maintenance::MaintenanceResponse::Compare(compared) = response else { return };
+    pub(super) fn answered(&mut self, now: u64, node: NodeId, response: &MaintenanceResponse) {
+        let MaintenanceResponse::Compare(compared) = response else { return };
         let bytes: u64 = match &compared.body {
             SyncResponseBody::Fetched(found) => found.iter().map(Stored::set_bytes).sum(),
             SyncResponseBody::Page(page) => page.records.iter().map(Record::bytes).sum(),
             SyncResponseBody::Tree(_) | SyncResponseBody::Pushed { .. } | SyncResponseBody::Refused(_) => return,
         };
         self.given.push((now, node, bytes, compared.sealed));
-    }
-
-    pub(super) fn asked(&mut self, node: NodeId, effects: &Effects) {
-        let begun: BTreeSet<u32> = effects
-            .iter()
-            .filter_map(|effect| match effect {
-                Effect::Request { request: MaintenanceRequest::Compare(request), .. } => Some(request.call.exchange),
-                _ => None,
-            })
-            .collect();
-        let most = self.begun_at_once.entry(node).or_default();
-        *most = begun.len().max(*most);
     }
 }

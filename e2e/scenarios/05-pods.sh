@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # Pods are deleted, killed and frozen, one by one and all at once. One loses its volume claim.
 # subject: crates/kubernetes/operator/src/act/claims.rs crates/node/src/lifecycle/prestop.rs crates/client/src/session.rs
-# subject: crates/node/src/lifecycle/startup_peers.rs crates/kubernetes/operator/src/render/services.rs
+# subject: crates/protocol/node-drivers/src/startup.rs crates/kubernetes/operator/src/render/services.rs
 addresses() { k get pods -l dynamo-k8s.io/cluster=shop -o jsonpath='{.items[*].status.podIP}'; }
 
 begins "three nodes, and a test client"

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154
 # Two zones are cut off from each other while both take writes, and the cut heals.
-# subject: crates/node/src/net/link.rs crates/node/src/lifecycle/link_events.rs
+# subject: crates/node/src/net/link.rs crates/protocol/node-drivers/src/links.rs
 
 begins "six nodes, and a test client"
 cluster_begins shop 6 <<<'storage: {size: 1Gi}'

@@ -11,7 +11,7 @@
 //! | [`startup`] | the wait for peers and for the ring, before a node takes requests |
 //! | [`stop`] | the drain before a stop, and the orderly stop |
 //!
-//! Two drivers need no other machine, and are in the crate of their own: `dynamo_bucket_requests` and
+//! The drivers of buckets and of tables are in their machines' crates: `dynamo_bucket_requests` and
 //! `dynamo_table_replication::driver`.
 
 #![forbid(unsafe_code)]

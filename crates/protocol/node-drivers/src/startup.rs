@@ -268,3 +268,120 @@ fn has_heard_member(host: &impl Host) -> bool {
         others.any(|id| gossip.state(id) == PeerState::Up && gossip.info(id).is_some_and(|info| info.ring_version > 0))
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use dynamo_gossip::{Effects, NodeInfo, Settings};
+
+    use super::*;
+
+    const ME: NodeId = NodeId(1);
+    const PEER: NodeId = NodeId(2);
+    const SECOND: u64 = 1_000_000;
+    const DOWN_AFTER_US: u64 = 5 * SECOND;
+
+    /// A node with one peer, which does not answer at first.
+    struct Node {
+        now_us: u64,
+        gossip: Gossip,
+        peer: PeerLink,
+        ring_members: Vec<NodeId>,
+        is_told_to_stop: bool,
+    }
+
+    impl Node {
+        fn in_ring_of(ring_members: &[NodeId]) -> Self {
+            let info = |id| NodeInfo { id, ..NodeInfo::default() };
+            let settings = Settings { down_after_us: DOWN_AFTER_US };
+            let mut gossip = Gossip::new(info(ME), 1, Vec::new(), vec![info(PEER)], settings);
+            gossip.on_tick(0, 0, &mut Effects::new());
+            let peer = PeerLink { id: PEER, standing: Standing::Down, is_open: false };
+            Self { now_us: 0, gossip, peer, ring_members: ring_members.to_vec(), is_told_to_stop: false }
+        }
+
+        fn connect(&mut self) {
+            self.gossip.heard_from(PEER, self.now_us, &mut Effects::new());
+            self.peer = PeerLink { id: PEER, standing: Standing::Up, is_open: true };
+        }
+
+        /// Runs until the node has started, or for `limit_us`. Returns the actions other than sleeps.
+        fn run(&mut self, startup: &mut Startup, limit_us: u64) -> Vec<Action> {
+            let until_us = self.now_us + limit_us;
+            let mut actions = Vec::new();
+            while self.now_us < until_us {
+                match startup.next_action(self) {
+                    Some(Action::Sleep(us)) => self.now_us += us,
+                    Some(action) => actions.push(action),
+                    None => break,
+                }
+            }
+            actions
+        }
+    }
+
+    impl Host for Node {
+        fn me(&self) -> NodeId {
+            ME
+        }
+
+        fn now_us(&self) -> u64 {
+            self.now_us
+        }
+
+        fn with_gossip<T>(&self, read: impl FnOnce(&Gossip) -> T) -> T {
+            read(&self.gossip)
+        }
+
+        fn verdict(&self) -> Verdict {
+            Verdict::Verified
+        }
+
+        fn ring_version(&self) -> u64 {
+            FIRST_VERSION
+        }
+
+        fn ring_members(&self) -> Vec<NodeId> {
+            self.ring_members.clone()
+        }
+
+        fn peers(&self) -> Vec<PeerLink> {
+            vec![self.peer]
+        }
+
+        fn is_told_to_stop(&self) -> bool {
+            self.is_told_to_stop
+        }
+    }
+
+    #[test]
+    fn a_node_takes_requests_once_the_greeted_peer_is_connected() {
+        let mut node = Node::in_ring_of(&[ME, PEER]);
+        let mut startup = Startup::new(vec![PEER], false, SECOND, 0);
+        assert_eq!(node.run(&mut startup, SECOND / 2), []);
+
+        node.connect();
+        assert_eq!(node.run(&mut startup, SECOND), [Action::TakeRequests, Action::BecomeReady]);
+        assert_eq!(node.now_us, SECOND / 2);
+    }
+
+    #[test]
+    fn a_founder_that_no_peer_answers_starts_alone_after_a_short_wait() {
+        let mut node = Node::in_ring_of(&[ME, PEER]);
+        let actions = node.run(&mut Startup::new(Vec::new(), true, SECOND, 0), 60 * SECOND);
+        assert_eq!(actions, [Action::ReportAlone, Action::TakeRequests, Action::BecomeReady]);
+        assert_eq!(node.now_us, DOWN_AFTER_US + SECOND);
+    }
+
+    #[test]
+    fn a_later_node_without_the_ring_waits_until_it_is_told_to_stop() {
+        let mut node = Node::in_ring_of(&[PEER]);
+        let mut startup = Startup::new(Vec::new(), true, SECOND, 0);
+        assert_eq!(
+            node.run(&mut startup, 60 * SECOND),
+            [Action::ReportAlone, Action::ReportNoRing, Action::ReportNoRing]
+        );
+
+        node.is_told_to_stop = true;
+        assert_eq!(node.run(&mut startup, SECOND), [Action::TakeRequests, Action::BecomeReady]);
+    }
+}

@@ -6,7 +6,7 @@
 //! | what happens | what the host calls |
 //! | --- | --- |
 //! | a client sends a request | [`coordinator::begin`] |
-//! | a peer sends a request | [`replica::serve`] |
+//! | a peer sends a request for buckets | [`replica::serve`] |
 //! | a peer replies | [`coordinator::on_reply`], or [`Handoff::on_event`] on the background stream |
 //! | the store has applied or finished an operation | [`Waiter::applied`], [`Waiter::done`] |
 //! | a stream ends, or time passes | [`Request::step`] for each request, and [`Handoff`] |

@@ -208,10 +208,8 @@ impl<Caller, ReplyPermit> Driver<Caller, ReplyPermit> {
             }
             Effect::Response { reply_id, response } => {
                 let open = self.peer_requests.try_remove(reply_id as usize);
-                debug_assert!(open.is_some(), "each request of a peer gets one response");
-                if let Some(PeerRequest { call, permit }) = open {
-                    host.respond(permit, call, response);
-                }
+                let PeerRequest { call, permit } = open.expect("each request of a peer gets one response");
+                host.respond(permit, call, response);
             }
             Effect::Submit { io_id, partition, op } => {
                 if let Err(error) = host.submit(io_id, partition, op) {
@@ -224,11 +222,8 @@ impl<Caller, ReplyPermit> Driver<Caller, ReplyPermit> {
                 }
             }
             Effect::Reply { caller, result, attempts } => {
-                let waiting = self.callers.try_remove(caller as usize);
-                debug_assert!(waiting.is_some(), "each request of a client gets one reply");
-                if let Some(caller) = waiting {
-                    host.reply(caller, result, attempts);
-                }
+                let caller = self.callers.try_remove(caller as usize).expect("each request of a client gets one reply");
+                host.reply(caller, result, attempts);
             }
             Effect::Logged(logged) => host.wake_log_sender(logged),
             Effect::Observe(partition, event) => host.observe(partition, event),

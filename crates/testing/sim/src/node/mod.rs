@@ -1,4 +1,4 @@
-//! One simulated node. It runs the same state machines and drivers as `dynamo-node`, driven by events instead of threads.
+//! One simulated node. It runs the same state machines and drivers as `dynamo-node`, with events instead of threads.
 //!
 //! | module | what it drives |
 //! | --- | --- |

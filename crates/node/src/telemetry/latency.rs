@@ -236,7 +236,8 @@ mod tests {
     fn many_requests_are_told_each_second_and_few_once_there_are_enough() {
         let foreground = Foreground::default();
         let mut now = 0;
-        let slow = |latency: ForegroundLatency, us: u64| matches!(latency, ForegroundLatency::P99(p99) if p99 >= us && p99 <= us * 17 / 16);
+        let slow =
+            |latency, us: u64| matches!(latency, ForegroundLatency::P99(p99) if (us..=us * 17 / 16).contains(&p99));
         assert!(slow(second(&foreground, &mut now, 1_000, 8_000), 8_000));
         // A new interval starts after each report.
         assert!(slow(second(&foreground, &mut now, 1_000, 3_000), 3_000));

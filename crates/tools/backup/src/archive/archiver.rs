@@ -51,14 +51,13 @@ impl Default for ArchiveOptions {
     fn default() -> Self {
         let day = Duration::from_secs(24 * 3600);
         let every = Duration::from_secs(10);
-        let (all_tables, new_cluster, is_fallback) = Default::default();
         Self {
-            all_tables,
+            all_tables: false,
             keep: 35 * day,
             every,
             base_every: day,
-            new_cluster,
-            is_fallback,
+            new_cluster: false,
+            is_fallback: false,
             s3: location::Options::default(),
             tell: Arc::new(drop),
         }
@@ -79,7 +78,8 @@ pub struct Archiver {
 
 /// Ends the cluster's archive if it is in `location`, or if that is empty. What is stored stays, and can be restored.
 pub async fn end_archive(cluster: &Records, location: String) -> Result<()> {
-    call(cluster, Call::Release(location)).await.map(drop)
+    call(cluster, Call::Release(location)).await?;
+    Ok(())
 }
 
 async fn call(cluster: &Records, call: Call) -> Result<Bytes> {

@@ -1,8 +1,8 @@
-scenario: table-operator
+scenario: table-crashes
 seed: 5035
 cluster:
-  nodes: 9
-  spares: 4
+  nodes: 5
+  spares: 0
   zones: 3
   replication: 3
   partitions: 16
@@ -29,20 +29,29 @@ buckets:
   strict: false
 keys: 6
 value_bytes: 16
-run_ms: 65103
+run_ms: 15000
 settle_ms: 1500000
 clients: []
-faults: []
-tending:
-  operators: 1
-  deeds:
-  - at_ms: 16000
-    deed: !roll
-      template: two
+faults:
+- at_ms: 10000
+  for_ms: 1000
+  what: !crash
+    node: 4
+    power: false
+- at_ms: 10500
+  for_ms: 2800
+  what: !crash
+    node: 1
+    power: false
+- at_ms: 10500
+  for_ms: 2800
+  what: !crash
+    node: 2
+    power: false
 table:
   items: 16
   requests:
-  - at_ms: 63001
+  - at_ms: 12100
     item: 0
     what: get
     via: 4

@@ -1,5 +1,5 @@
 scenario: stream-losses
-seed: 0
+seed: 1
 cluster:
   nodes: 3
   spares: 0

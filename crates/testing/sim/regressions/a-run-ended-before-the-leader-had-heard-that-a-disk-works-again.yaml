@@ -1,5 +1,5 @@
 scenario: table-disks
-seed: 1
+seed: 3
 cluster:
   nodes: 2
   spares: 0

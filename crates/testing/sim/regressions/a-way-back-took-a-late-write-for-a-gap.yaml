@@ -1,5 +1,5 @@
 scenario: copy
-seed: 2
+seed: 13
 cluster:
   nodes: 2
   spares: 0

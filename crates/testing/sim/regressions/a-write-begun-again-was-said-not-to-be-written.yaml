@@ -1,5 +1,5 @@
 scenario: ring-full-disks
-seed: 1795281862103
+seed: 1795281862104
 cluster:
   nodes: 7
   spares: 2

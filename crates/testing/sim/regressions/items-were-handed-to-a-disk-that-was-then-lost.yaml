@@ -1,5 +1,5 @@
 scenario: loss-most-disks
-seed: 221
+seed: 224
 cluster:
   nodes: 4
   spares: 1

@@ -52,7 +52,7 @@ const CAUGHT_FROM_SEED: &[(&str, &str, u64, &str)] = &[
     ("table-late-writes-taken", "table-network", 2, "late-write"),
     ("table-unknown-called-refused", "table-crashes", 4, "refused"),
     ("table-unknown-retried", "table-crashes", 4, "linearizable"),
-    ("table-candidates-duel", "table-failover", 183, "availability"),
+    ("table-candidates-duel", "table-failover", 448, "availability"),
     ("table-no-undo", "table-transfers", 6, "atomic"),
     ("table-history-unchecked", "table-transfers", 2, "atomic"),
     ("table-copies-from-the-future", "table-transfers", 158, "atomic"),

@@ -40,8 +40,8 @@ const FILES: &[(&str, &[&str])] = &[
 
 /// The runs whose plans are too long to be saved: the scenario, the seeds, and the branches that each seed must take.
 const SEEDS: &[(&str, &[u64], &[&str])] = &[
-    ("archive-faults", &[7_000_198], &["archive.commit_without_time", "archive.first_base_locked"]),
-    ("archive-faults", &[7_000_530], &["archive.commit_without_time"]),
+    ("archive-faults", &[7_000_200], &["archive.commit_without_time", "archive.first_base_locked"]),
+    ("archive-faults", &[7_000_534], &["archive.commit_without_time"]),
     ("copy", &[217], &["loss.accepted", "copy.by_watermark", "copy.late_writes"]),
     ("index-faults", &[289_426_156_695_149], &["door.refused_after_pause"]),
     ("index-losses", &[15], &["door.refused_after_pause"]),
@@ -55,7 +55,7 @@ const SEEDS: &[(&str, &[u64], &[&str])] = &[
     ("loss-most-disks", &[790, 1478, 1650, 4906], &["loss.only_replica_emptied", "loss.write_lost"]),
     ("loss-most-disks", &[3880], &["loss.found_after_acceptance"]),
     ("loss-most-disks", &[7971], &["loss.version_forgotten"]),
-    ("loss-old-copy", &[10, 110, 260, 310, 416, 524, 926, 1182, 1224, 1278], &["loss.old_copy", "loss.set_aside"]),
+    ("loss-old-copy", &[10, 110, 260, 312, 416, 524, 926, 1185, 1225, 1278], &["loss.old_copy", "loss.set_aside"]),
     ("one-fsync", &[703_369_716_672_614], &["get.missed_lost_copy"]),
     ("operator-scale", &[1_033_347_001_502_568], &["loss.rejoins_excuse_nothing"]),
     ("overload-transactions", &[397_042_242_220_188], &["transaction.too_old_after_turn"]),

@@ -6,7 +6,7 @@
 //! | what happens | what the host calls |
 //! | --- | --- |
 //! | a client sends a request | [`coordinator::begin`] |
-//! | a peer sends a request | [`replica::serve`] |
+//! | a peer sends a request for buckets | [`replica::serve`] |
 //! | a peer replies | [`coordinator::on_reply`], or [`Handoff::on_event`] on the background stream |
 //! | the store has applied or finished an operation | [`Waiter::applied`], [`Waiter::done`] |
 //! | a stream ends, or time passes | [`Request::step`] for each request, and [`Handoff`] |
@@ -40,8 +40,8 @@ pub use client::{ClientRequest, ClientResponse, ClientResult, Refused, forwarded
 pub use coordinator::{News, Progress, Request, RequestId};
 pub use dynamo_quorum::Durability;
 pub use hinted_handoff::Handoff;
-pub use host::{Host, Notice, Phase, Surroundings, Unsent};
+pub use host::{Host, Notice, Phase, Surroundings};
 pub use observation::Observation;
-pub use peer::{Class, Lost, PeerStatus, Standing, average_latency_us};
+pub use peer::{PeerStatus, Standing, average_latency_us};
 pub use settings::Settings;
 pub use waiter::Waiter;

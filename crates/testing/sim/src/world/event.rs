@@ -1,7 +1,7 @@
 //! The events of a run.
 
-use dynamo_bucket_requests::Lost;
 use dynamo_gossip::Message;
+use dynamo_peer_link::Lost;
 use dynamo_store::{OpOutcome, Read, StoreError};
 use dynamo_wire::v1::ReplicaReply;
 
@@ -111,7 +111,9 @@ pub enum NodeEvent {
     MaintenanceTick,
     /// Another part of the node acts on a notice of the request path.
     Notice(Box<dynamo_bucket_requests::Notice>),
-    /// The time is over that a stopping node has to finish.
+    /// A wait of the start, the drain or the shutdown is over.
+    Lifecycle,
+    /// A stopping node has finished.
     Drained,
     /// The node's disk turned out to be old.
     Outlived,

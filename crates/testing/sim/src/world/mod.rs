@@ -17,21 +17,22 @@ mod view;
 
 use std::rc::Rc;
 
-use dynamo_bucket_requests::Lost;
+use dynamo_peer_link::Lost;
 
 pub(crate) use self::kernel::say;
 use self::{backups::Backups, hosts::Host, kubernetes::Kubernetes};
 pub use self::{
-    backups::{BACKUP_CALLER, BackupEvent, RESTORE_CLIENT},
+    backups::{BackupEvent, RESTORE_CLIENT},
     event::{Event, NodeEvent},
     kernel::{EPOCH_MS, Kernel, Power, Shape, id_of, index_of},
+    streams::CONNECT_TIMEOUT_US,
     view::View,
 };
 use crate::{
     chance::{Chance, For},
     client::Client,
     known_bad::KnownBad,
-    node::Visit,
+    node::{StopOrder, Visit},
     plan::Plan,
     trace::Trace,
 };
@@ -177,7 +178,7 @@ impl World {
             return self.drained(node);
         }
         if matches!(what, NodeEvent::Outlived) {
-            return self.stop(node);
+            return self.stop(node, StopOrder::Shutdown);
         }
         if let Some(((host, what), kernel)) = self.awake(node, |what| Event::Node { node, boot, what }, what) {
             host.on_event(what, kernel);

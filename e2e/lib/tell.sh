@@ -23,7 +23,7 @@ wait_for() {
   told "$what (after $((SECONDS - began)) s)"
 }
 
-# figure NAME VALUE: records a measurement for docs/BENCHMARKS.md#larger-clusters.
+# figure NAME VALUE: records a measurement.
 figure() { printf 'figure %s.%s %s\n' "${namespace#e2e-}" "$1" "$2"; }
 
 # is ACTUAL EXPECTED WHAT

@@ -66,12 +66,6 @@ fn backup_restores_a_full_backup_and_an_increment() {
 }
 
 #[test]
-fn changes_reads_a_stream_and_replays_every_write() {
-    let rows = like_published("changes", &mut bench("changes --rounds 1 --seconds 1 --archive-seconds 1"));
-    assert!(rows.iter().all(|row| positive(&row["items"])), "{rows:?}");
-}
-
-#[test]
 fn features_writes_to_etcd_and_to_tables() {
     for host in 1..=3 {
         TcpListener::bind(format!("127.0.0.{host}:2379")).expect("no other etcd runs");
@@ -85,38 +79,6 @@ fn features_writes_to_etcd_and_to_tables() {
 }
 
 #[test]
-fn failover_writes_through_each_fault() {
-    let rows = like_published("failover", &mut bench("failover --rounds 1 --seconds 1"));
-    assert!(rows.len() == 4 && rows.iter().all(|row| positive(&row["pause_s"])), "{rows:?}");
-}
-
-#[test]
-fn join_hands_keys_over_with_and_without_requests() {
-    for (subject, rate) in [("join", 20), ("quick-join", 0)] {
-        let rows =
-            like_published(subject, &mut bench(&format!("join --keys 300 --before 1 --seconds 1 --rate {rate}")));
-        assert!(positive(&rows[0]["keys_got"]), "{rows:?}");
-    }
-}
-
-#[test]
-fn space_removes_a_table_in_three_ways_and_keeps_another() {
-    like_published("space", &mut bench("space --space-mib 3"));
-}
-
-#[test]
-fn text_measures_the_disks() {
-    let rows = like_published("text", &mut bench("text --text docs/BENCHMARKS.md --text-mib 1"));
-    assert!(positive(&rows[0]["overwritten"]["with_journals"][2]), "{rows:?}");
-}
-
-#[test]
-fn threads_names_the_busiest_thread() {
-    let rows = like_published("threads", &mut bench("threads --keys 300 --seconds 1"));
-    assert!(rows.iter().all(|row| positive(&row["busiest_percent"]) && row["errors"] == 0), "{rows:?}");
-}
-
-#[test]
 fn neighbours_serves_a_quiet_table_beside_each_load() {
     let rows =
         like_published("neighbours", &mut bench("neighbours --rounds 1 --seconds 1 --clients 6 --scanned-mib 1"));
@@ -124,31 +86,9 @@ fn neighbours_serves_a_quiet_table_beside_each_load() {
 }
 
 #[test]
-fn moves_copies_two_tables_and_calls_a_handler() {
-    let rows = like_published("moves", &mut bench("moves --items 100 --seconds 1"));
-    assert!(positive(&rows[2]["rate"]) && positive(&rows[4]["cut_s"]), "{rows:?}");
-}
-
-#[test]
-fn regions_measures_the_cost_the_lag_and_a_backlog() {
-    let rows = like_published("regions", &mut bench("regions --rounds 1 --seconds 1"));
-    assert!(positive(&rows[5]["drained_s"]), "{rows:?}");
-}
-
-#[test]
 fn writes_measures_each_kind() {
     let rows = like_published("writes", &mut bench("writes --rounds 1 --seconds 1"));
     assert!(rows.iter().all(|row| positive(&row["us_per_call"])), "{rows:?}");
-}
-
-#[test]
-fn absence_reads_what_was_missed_although_the_peers_have_restarted() {
-    let rows = like_published("absence", &mut bench("absence --items 5000 --keys 100 --writes 500"));
-    assert_eq!(rows.len(), 4);
-    for pair in rows.chunks(2) {
-        let changed = 100 + pair[1]["acknowledged"].as_u64().unwrap();
-        assert!((100.0..3.0 * changed as f64).contains(&pair[0]["items_read"].as_f64().unwrap()), "{pair:?}");
-    }
 }
 
 #[test]
@@ -168,24 +108,6 @@ fn deep_goes_on_with_the_cluster_that_it_has_kept() {
     take("fill,import,join,backup");
     assert_eq!(take("compare")[0]["what"], "compare");
     fs::remove_dir_all(kept).unwrap();
-}
-
-#[test]
-fn expiry_counts_its_backlog_between_restarts() {
-    let rows = like_published("expiry", &mut bench("expiry --seconds 1"));
-    assert!(rows.len() == 4 && rows.iter().all(|row| row["items"].is_u64()), "{rows:?}");
-}
-
-#[test]
-fn wide_grows_the_ring_and_loses_no_write() {
-    let rows = like_published("wide", &mut bench("wide --nodes 4 --items 200"));
-    assert!(rows[0]["nodes"] == 4 && rows[1]["lost"] == 0, "{rows:?}");
-}
-
-#[test]
-fn many_tables_are_archived_before_their_idle_cost_is_measured() {
-    let rows = like_published("many-tables", &mut bench("many-tables --tables 10 --seconds 1"));
-    assert!(rows[1]["tables"] == 10 && positive(&rows[1]["archiver_mib"]), "{rows:?}");
 }
 
 #[test]

@@ -10,8 +10,6 @@
 //! | `usage`, `costs` | the CPU and memory that they use, and where their time goes |
 //! | `rows`, `medians`, `show`, `plots` | the results |
 //! | `paper` | models for the paper's experiments |
-//! | `trouble` | faults |
-//! | `scale` | what a node knows about many others |
 
 mod cell;
 mod commands;
@@ -21,10 +19,8 @@ mod medians;
 mod paper;
 mod plots;
 mod rows;
-mod scale;
 mod show;
 mod stores;
-mod trouble;
 mod usage;
 mod workload;
 
@@ -52,9 +48,7 @@ enum Command {
     Items(commands::items::Command),
     Latency(commands::latency::Command),
     Paper(commands::paper::Command),
-    Scale(commands::scale::Command),
     Table(commands::table::Command),
-    Trouble(commands::trouble::Command),
     #[command(flatten)]
     Subject(commands::subjects::Command),
 }
@@ -93,10 +87,8 @@ impl Cli {
                 Command::Items(command) => command.run().await,
                 Command::Latency(command) => command.run().await,
                 Command::Paper(command) => command.run().await,
-                Command::Scale(command) => command.run().await,
                 Command::Subject(command) => Box::pin(command.run()).await,
                 Command::Table(command) => command.run(),
-                Command::Trouble(command) => command.run().await,
             }
         };
         tokio::select! {

@@ -1,4 +1,4 @@
-//! Draws SVG plots: throughput and latency, latency by quantile, and latency over time with the failed requests below.
+//! Draws SVG plots: throughput and latency, latency by quantile, and latency over time.
 
 use std::{fs, ops::Range, path::Path};
 
@@ -149,24 +149,6 @@ pub fn linear(
 ) -> Result<()> {
     let (axis, up): (RangedCoordf64, RangedCoordf64) = ((0.0..across).into(), (0.0..up).into());
     draw(path, frame, (axis, up), curves, (name, |number| format!("{number}")))
-}
-
-/// Draws two plots, one below the other. The vertical axis of the upper one is logarithmic. That of the lower one is
-/// linear, and begins at 0. The horizontal axis goes from 0 to `across`.
-///
-/// # Errors
-/// The file can't be written.
-pub fn stacked(path: &Path, across: f64, upper: (Frame<'_>, &[Curve]), lower: (Frame<'_>, &[Curve])) -> Result<()> {
-    let axis = || -> RangedCoordf64 { (0.0..across).into() };
-    let logarithmic = latencies_of(upper.1);
-    let most = lower.1.iter().flat_map(|curve| &curve.points).map(|point| point.1).fold(1.0, f64::max);
-    let linear: RangedCoordf64 = (0.0..most).into();
-    let number = |number: f64| format!("{number}");
-    save(path, upper.0.title, (SIZE.0, SIZE.1 * 3 / 2), |area| {
-        let (above, below) = area.split_vertically(SIZE.1);
-        chart(&above, upper.0.clone(), (axis(), logarithmic), upper.1, (number, number))?;
-        chart(&below, lower.0, (axis(), linear), lower.1, (number, number))
-    })
 }
 
 /// The highest horizontal value of all curves.

@@ -125,11 +125,6 @@ impl Stopwatch {
     }
 }
 
-/// The anonymous memory of the server that has most, in whole MiB.
-pub fn anonymous_mib(servers: &[u32]) -> u64 {
-    servers.iter().map(|pid| status_mib(&read(&format!("/proc/{pid}/status")), "RssAnon:") as u64).max().unwrap_or(0)
-}
-
 fn read(path: &str) -> String {
     read_to_string(path).unwrap_or_default()
 }

@@ -78,15 +78,13 @@ fn ours_are_measured_with_and_without_tls_crashed_looked_through_and_kept() {
 }
 
 #[test]
-fn signed_calls_fill_a_table_read_all_its_pages_and_find_it_after_a_crash() {
+fn signed_calls_fill_a_table_query_it_and_find_it_after_a_crash() {
     let out = tempfile::tempdir().unwrap();
-    let output = bench("items", out.path(), &["memory"]);
+    let output = bench("items", out.path(), &["query", "--slices", "1", "--clients", "4"]);
     let rows = rows(&output);
-    let phases: Vec<_> =
-        rows.iter().map(|row| (row["during"].as_str().unwrap(), row["items"].as_u64().unwrap())).collect();
-    assert_eq!(phases, [("writes", 1000), ("writes", 2000), ("Query", 2000), ("Scan", 2000)]);
-    assert!(rows.iter().all(|row| row["peak_rss_mib"].as_f64().unwrap() > 5.0), "{rows:?}");
-    assert_eq!(kept(&out.path().join("items-memory.jsonl")), rows);
+    let stores: Vec<&str> = rows.iter().map(|row| row["store"].as_str().unwrap()).collect();
+    assert_eq!(stores, ["dynamo-api", "dynamo-api-query"]);
+    assert_eq!(kept(&out.path().join("items.jsonl")), rows);
     assert!(stderr(&output).contains("1500 keys have what was acknowledged"), "{}", stderr(&output));
 }
 

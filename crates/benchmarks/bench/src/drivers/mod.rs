@@ -38,8 +38,8 @@ impl Interface {
         match self {
             Self::Client(Bucket::Default | Bucket::LastWriteWins) => "dynamo",
             Self::Client(Bucket::Strict) => "dynamo-strict",
-            Self::Client(Bucket::Table | Bucket::PlainTable) => "dynamo-table",
-            Self::Api(Calls::Plain | Calls::OneKey) => "dynamo-api",
+            Self::Client(Bucket::Table) => "dynamo-table",
+            Self::Api(Calls::Plain) => "dynamo-api",
             Self::Api(Calls::Conditional) => "dynamo-api-conditional",
             Self::Api(Calls::Query) => "dynamo-api-query",
         }

@@ -31,8 +31,6 @@ pub enum Bucket {
     Strict,
     /// A table. Each write has the condition that the item is unchanged.
     Table,
-    /// A table whose writes have no condition.
-    PlainTable,
     /// Of concurrent writes, the latest stays.
     LastWriteWins,
 }
@@ -108,7 +106,7 @@ impl Ours {
             Bucket::Default => return Ok(()),
             Bucket::Strict => v1::Bucket { mode: v1::BucketMode::Siblings.into(), strict: true, ..table },
             Bucket::LastWriteWins => v1::Bucket { mode: v1::BucketMode::LastWriteWins.into(), strict: false, ..table },
-            Bucket::Table | Bucket::PlainTable => table,
+            Bucket::Table => table,
         };
         self.client().create_bucket(bucket).await?;
         Ok(())
@@ -185,9 +183,7 @@ impl Driver for Ours {
         if self.bucket == Bucket::Table {
             return self.put_if_unchanged(number, value).await;
         }
-        // In a table, a context is a condition.
-        let context = if self.bucket == Bucket::PlainTable { Bytes::new() } else { self.contexts.of(number) };
-        let written = self.put_after(number, value, context).await?;
+        let written = self.put_after(number, value, self.contexts.of(number)).await?;
         self.contexts.remember(number, written.context);
         Ok(())
     }

@@ -6,12 +6,16 @@ use std::{
     fs::{self, read_to_string},
     path::{Path, PathBuf},
     sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
+use backon::{BlockingRetryable, ConstantBuilder};
 use tokio::process::Command;
 
-use crate::trouble::disk::remove_group;
+/// A group may be busy for a moment after its process has left.
+const REMOVAL_RETRIES: ConstantBuilder =
+    ConstantBuilder::new().with_delay(Duration::from_millis(20)).with_max_times(50);
 
 /// One control group for each node of a store. Dropping it removes the groups, so the nodes must end first.
 #[derive(Debug)]
@@ -76,7 +80,11 @@ impl MemoryLimit {
 
 impl Drop for MemoryLimit {
     fn drop(&mut self) {
-        self.groups.iter().for_each(|group| remove_group(group));
+        for group in &self.groups {
+            if (|| fs::remove_dir(group)).retry(REMOVAL_RETRIES).sleep(std::thread::sleep).call().is_err() {
+                dynamo_output::errln!("{} is left: remove it with rmdir", group.display());
+            }
+        }
     }
 }
 

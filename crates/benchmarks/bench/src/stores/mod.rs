@@ -4,7 +4,7 @@
 //! - [`peers`]: other stores, through their own scripts
 //! - [`check`]: whether acknowledged writes have survived a crash
 //! - [`memory`]: a limit for each node's memory
-//! - [`victim`]: faults of a single node
+//! - [`paused`]: stops a store's processes between its slices
 //!
 //! Only one store gets requests at a time. Between two of its slices, a store is paused. Between two runs, our nodes
 //! are stopped. A peer is only paused, because its JVM would have to warm up again after each start.
@@ -12,8 +12,8 @@
 pub mod check;
 pub mod memory;
 pub mod ours;
+mod paused;
 pub mod peers;
-mod victim;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -153,11 +153,11 @@ impl Store {
         Ok(heat)
     }
 
-    /// Like [`Store::load`], but the caller writes the keys.
+    /// Starts the store without keys. Returns how long it has to warm up.
     ///
     /// # Errors
     /// The store can't be started.
-    pub async fn start_empty(&mut self, load: Load) -> Result<Duration> {
+    async fn start_empty(&mut self, load: Load) -> Result<Duration> {
         let ledger = Arc::new(Ledger::new(load.keys));
         self.driver = None;
         let size = load.value_bytes;

@@ -27,26 +27,21 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::memory::MemoryLimit;
-use crate::{
-    drivers::{
-        Connected, Interface,
-        dynamodb::{
-            DynamoDb,
-            api::Api,
-            http::{Endpoint, key_file},
-        },
-        ours::{Contexts, Ours},
+use super::{memory::MemoryLimit, paused::Paused};
+use crate::drivers::{
+    Connected, Interface,
+    dynamodb::{
+        DynamoDb,
+        api::Api,
+        http::{Endpoint, key_file},
     },
-    trouble::process::Paused,
+    ours::{Contexts, Ours},
 };
 
 const CLUSTER: &str = "bench";
 /// N
 pub const REPLICATION: usize = 3;
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
-/// The victim's address when connections to it take a detour.
-const DETOUR: &str = "127.0.1.1";
 /// Peer ports are this much higher than client ports, and HTTP ports twice as much.
 const PORTS_APART: u16 = 1000;
 const READY_WITHIN: Duration = Duration::from_secs(120);
@@ -56,9 +51,6 @@ const PROBE_WITHIN: Duration = Duration::from_secs(2);
 const STOP_WITHIN: Duration = Duration::from_secs(20);
 /// The type that statfs reports for a file system in memory.
 const TMPFS: rustix::fs::FsWord = 0x0102_1994;
-
-/// The node that gets all faults: the last one of those that every cluster has.
-pub const VICTIM: usize = REPLICATION - 1;
 
 /// What an acknowledgement promises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -117,8 +109,6 @@ pub struct Cluster {
     nodes: Vec<Child>,
     /// The number of nodes that joined later.
     joined: usize,
-    /// Connections to the victim take a detour.
-    detoured: bool,
     /// All processes, paused while other stores are measured.
     resting: Vec<Paused>,
 }
@@ -164,8 +154,7 @@ impl Cluster {
         );
         let authority = settings.tls.then(|| Authority::new(CLUSTER));
         let (nodes, resting) = Default::default();
-        let mut cluster =
-            Self { settings, folder, _temporary: temporary, authority, nodes, joined: 0, detoured: false, resting };
+        let mut cluster = Self { settings, folder, _temporary: temporary, authority, nodes, joined: 0, resting };
         while cluster.dir(cluster.count()).exists() {
             cluster.joined += 1;
         }
@@ -175,7 +164,7 @@ impl Cluster {
 
     /// The addresses for clients.
     pub fn endpoints(&self) -> Vec<String> {
-        (0..self.count()).map(|node| self.advertised(node, 0)).collect()
+        (0..self.count()).map(|node| self.address(node, 0)).collect()
     }
 
     /// Connects to nodes that are ready.
@@ -324,14 +313,6 @@ impl Cluster {
         format!("127.0.2.{}:{}", node + 1, self.settings.port)
     }
 
-    /// The address to which clients and other nodes connect.
-    fn advertised(&self, node: usize, ports_above: u16) -> String {
-        match self.detoured && node == VICTIM {
-            true => format!("{DETOUR}:{}", self.settings.port + ports_above * PORTS_APART),
-            false => self.address(node, ports_above),
-        }
-    }
-
     /// The folder of a node's configuration, its log and its `data`.
     pub fn dir(&self, node: usize) -> PathBuf {
         self.folder.join(format!("node-{}", node + 1))
@@ -343,16 +324,16 @@ impl Cluster {
             .map(|member| {
                 json!({
                     "name": format!("node-{}", member + 1), "zone": ZONES[member % ZONES.len()], "weight": 1,
-                    "address": self.advertised(member, 1), "client_address": self.advertised(member, 0),
+                    "address": self.address(member, 1), "client_address": self.address(member, 0),
                 })
             })
             .collect();
         // A node that is not among the first members asks these.
         let seeds: Vec<String> = match node < self.settings.nodes {
             true => Vec::new(),
-            false => (0..self.settings.nodes).map(|member| self.advertised(member, 1)).collect(),
+            false => (0..self.settings.nodes).map(|member| self.address(member, 1)).collect(),
         };
-        let tls = match self.certify(Role::Node, &format!("node-{}", node + 1), &self.advertised(node, 0))? {
+        let tls = match self.certify(Role::Node, &format!("node-{}", node + 1), &self.address(node, 0))? {
             None => json!({ "mode": "plaintext" }),
             Some((trust, own)) => {
                 json!({ "mode": "tls", "trust_file": trust, "certificate_file": own, "key_file": own })
@@ -378,7 +359,7 @@ impl Cluster {
             fs::create_dir_all(&keys)?;
             fs::write(keys.join(CLUSTER), key_file())?;
             document["dynamodb"] = json!({ "listen": self.api_address(node), "auth": "keys", "keys_dir": keys });
-            // The benchmarks of backups, exports and regions use the clients' port.
+            // The benchmarks of backups and imports use the clients' port.
             document["dynamodb"]["open_client_port"] = true.into();
         }
         fs::write(self.dir(node).join("node.yaml"), format!("{document:#}")).context("a node can't be configured")

@@ -7,7 +7,7 @@
 use std::{
     env,
     path::PathBuf,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
     time::Duration,
 };
@@ -15,14 +15,13 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 
-use super::memory::MemoryLimit;
+use super::{memory::MemoryLimit, paused::Paused};
 use crate::{
     drivers::{
         Connected,
         cassandra::Cassandra,
         etcd::{Etcd, Reads},
     },
-    trouble::process::{self, Paused, Started},
     workload::ledger::Ledger,
 };
 
@@ -110,27 +109,7 @@ pub struct Cluster {
     pids: Vec<u32>,
     /// All processes, paused while other stores are measured. Idle JVMs would use a tenth of the machine.
     resting: Vec<Paused>,
-    /// Its last node, after it was killed here.
-    victim: Option<Victim>,
     memory: Option<MemoryLimit>,
-}
-
-/// The scripts can only start or stop all nodes together. So a single node is started here, in the same way as the
-/// script had started it.
-struct Victim {
-    started: Started,
-    again: Option<Child>,
-    /// Its JVM has compiled nothing yet.
-    is_cold: bool,
-}
-
-impl Drop for Victim {
-    fn drop(&mut self) {
-        if let Some(again) = &mut self.again {
-            // It is fine if the process has ended already.
-            let _ = again.kill().and_then(|()| again.wait());
-        }
-    }
 }
 
 impl Cluster {
@@ -153,7 +132,7 @@ impl Cluster {
         let folder = std::path::absolute(folder)?;
         let script = folder.join(peer.folder()).join("cluster.sh");
         ensure!(script.is_file(), "{VARIABLE} is {}, and {} is not there", folder.display(), script.display());
-        Ok(Self { peer, script, started: false, pids: Vec::new(), resting: Vec::new(), victim: None, memory: None })
+        Ok(Self { peer, script, started: false, pids: Vec::new(), resting: Vec::new(), memory: None })
     }
 
     /// Tells the script to start the nodes within this limit.
@@ -169,7 +148,11 @@ impl Cluster {
     /// Asks plain Cassandra with lightweight transactions from now on. Returns how long it has to warm up for these,
     /// or None for another peer.
     pub fn begin_transactions(&mut self) -> Option<Duration> {
-        (self.peer == Peer::Cassandra).then(|| self.peer = Peer::CassandraLwt).map(|()| JIT)
+        if self.peer != Peer::Cassandra {
+            return None;
+        }
+        self.peer = Peer::CassandraLwt;
+        Some(JIT)
     }
 
     /// The running processes.
@@ -188,7 +171,6 @@ impl Cluster {
         if self.started && self.peer.folder() == "cassandra" {
             return Ok(Duration::ZERO);
         }
-        self.victim = None;
         self.call("wipe").await?;
         // Set before the start, so that a cluster that has started only in part is stopped, too.
         self.started = true;
@@ -213,39 +195,6 @@ impl Cluster {
         self.resting.clear();
     }
 
-    /// Kills the last node with `kill -9`, and waits until it is gone.
-    ///
-    /// # Errors
-    /// The node can't be killed, or could not be started again in the same way.
-    pub async fn kill_victim(&mut self) -> Result<()> {
-        let pid = *self.pids.last().context("it does not run")?;
-        let started = Started::of(pid)?;
-        process::kill(pid).await?;
-        self.pids.pop();
-        // An earlier restarted process has ended. Dropping its entry removes it from the process table.
-        self.victim = Some(Victim { started, again: None, is_cold: false });
-        Ok(())
-    }
-
-    /// Starts the killed node again, and does not wait until it answers.
-    ///
-    /// # Errors
-    /// The node can't be started.
-    pub fn start_victim(&mut self) -> Result<()> {
-        let victim = self.victim.as_mut().context("nothing was killed")?;
-        let again = victim.started.again()?;
-        self.pids.push(again.id());
-        victim.again = Some(again);
-        victim.is_cold = true;
-        Ok(())
-    }
-
-    /// How long the cluster has to warm up again before it is measured. Reported only once.
-    pub fn cools(&mut self) -> Duration {
-        let is_cold = self.victim.as_mut().is_some_and(|victim| std::mem::take(&mut victim.is_cold));
-        if is_cold && self.peer.folder() == "cassandra" { JIT } else { Duration::ZERO }
-    }
-
     /// Connects to the cluster.
     ///
     /// # Errors
@@ -268,7 +217,7 @@ impl Cluster {
     async fn call(&self, what: &'static str) -> Result<String> {
         let command = self.command(what);
         let script = self.script.display().to_string();
-        tokio::task::spawn_blocking(move || said(command, &script, what)).await?
+        tokio::task::spawn_blocking(move || output_of(command, &script, what)).await?
     }
 
     fn command(&self, what: &str) -> Command {
@@ -284,7 +233,7 @@ impl Cluster {
     }
 }
 
-fn said(mut command: Command, script: &str, what: &str) -> Result<String> {
+fn output_of(mut command: Command, script: &str, what: &str) -> Result<String> {
     let output = command.output().with_context(|| format!("{script} can't be run"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{script} {what} failed ({}): {}", output.status, errors.trim_end());
@@ -299,9 +248,8 @@ fn parse_pids(text: &str) -> Result<Vec<u32>> {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.wake();
-        self.victim = None;
         if self.started
-            && let Err(error) = said(self.command("stop"), &self.script.display().to_string(), "stop")
+            && let Err(error) = output_of(self.command("stop"), &self.script.display().to_string(), "stop")
         {
             dynamo_output::errln!("{error:#}");
         }
@@ -310,7 +258,7 @@ impl Drop for Cluster {
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, os::unix::fs::PermissionsExt};
+    use std::{fs, os::unix::fs::PermissionsExt, process::Child};
 
     use super::*;
 

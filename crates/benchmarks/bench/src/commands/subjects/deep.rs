@@ -11,13 +11,15 @@ use serde_json::json;
 use super::items::{import, prepare_import, small_item};
 use super::testbed::{Builds, Testbed, finish, pause, until};
 use super::{Lab, at_least, witness::Witness};
-use crate::stores::{memory::MemoryLimit, ours::Cluster, ours::Settings, ours::VICTIM};
+use crate::stores::{memory::MemoryLimit, ours::Cluster, ours::Settings};
 use crate::{rows::thousandths, usage::Stopwatch, usage::take_peak_mib};
 
 /// The nodes have finished their merges when they take at most this much more than for the light load alone.
 const CALM_CORES: f64 = 0.15;
 /// A compaction begins when the deletions have paused for five seconds.
 const COMPACTION_DELAY_S: f64 = 6.0;
+/// The node that loses its disk.
+const REFILLED_NODE: usize = 2;
 const RESTORE: &str = "backup restore --from ./backups --winner backup --yes -o json";
 
 #[derive(Debug, clap::Args)]
@@ -129,9 +131,9 @@ impl Run<'_> {
                 }
             }
             Step::Refill => {
-                self.bed.cluster.kill_one(VICTIM).await?;
-                fs::remove_dir_all(self.bed.cluster.dir(VICTIM).join("data"))?;
-                self.bring_back("refill", VICTIM).await?;
+                self.bed.cluster.kill_one(REFILLED_NODE).await?;
+                fs::remove_dir_all(self.bed.cluster.dir(REFILLED_NODE).join("data"))?;
+                self.bring_back("refill", REFILLED_NODE).await?;
             }
             Step::Join => self.join().await?,
             Step::Backup => _ = self.command("backup", "backup create --to ./backups --table deep").await?,

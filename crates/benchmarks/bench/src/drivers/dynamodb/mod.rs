@@ -6,11 +6,11 @@
 pub mod api;
 pub mod http;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::api::Api;
 use crate::workload::{Driver, draw::key};
@@ -29,8 +29,6 @@ pub enum Calls {
     Conditional,
     /// [`QUERY_ITEMS`] items share a partition key, and a read is a Query of them all.
     Query,
-    /// GetItem and PutItem. All items share one partition key.
-    OneKey,
 }
 
 /// A client of all nodes.
@@ -40,21 +38,12 @@ pub struct DynamoDb {
     calls: Calls,
 }
 
-/// A part of the result of a Query or a Scan.
-pub struct Page {
-    /// The values of its items.
-    pub values: Vec<Bytes>,
-    /// The key after which the next page begins. None on the last page.
-    pub last: Option<Value>,
-}
-
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct ApiResponse<'a> {
     #[serde(borrow)]
     item: Option<Item<'a>>,
     items: Vec<Item<'a>>,
-    last_evaluated_key: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -84,44 +73,28 @@ impl DynamoDb {
 
     /// The item's value, if it exists.
     pub async fn get_item(&self, client: usize, number: u64) -> Result<Vec<Bytes>> {
-        Ok(self.read(client, "GetItem", &format!(r#","Key":{{{}}}"#, self.key(number)), None).await?.values)
+        self.read(client, "GetItem", &format!(r#","Key":{{{}}}"#, self.key(number))).await
     }
 
-    /// A page of the items that have the same partition key as this one.
-    pub async fn query(&self, client: usize, number: u64, after: Option<&Value>) -> Result<Page> {
+    /// The values of the items that have the same partition key as this one.
+    async fn query(&self, client: usize, number: u64) -> Result<Vec<Bytes>> {
         let key = self.partition_key(number);
         let fields = format!(r#","KeyConditionExpression":"p = :p","ExpressionAttributeValues":{{":p":{key}}}"#);
-        self.read(client, "Query", &fields, after).await
+        self.read(client, "Query", &fields).await
     }
 
-    /// A page of the table.
-    pub async fn scan(&self, client: usize, after: Option<&Value>) -> Result<Page> {
-        self.read(client, "Scan", "", after).await
-    }
-
-    /// Writes up to 25 items with one call. It fails unless all are written.
-    pub async fn put_batch(&self, client: usize, items: &[(u64, Bytes)]) -> Result<()> {
-        let puts = items.iter().map(|(number, value)| format!(r#"{{"PutRequest":{{{}}}}}"#, self.item(*number, value)));
-        let body = format!(r#"{{"RequestItems":{{"bench":[{}]}}}}"#, puts.collect::<Vec<_>>().join(","));
-        let response: Value = serde_json::from_slice(&self.api.node(client).call("BatchWriteItem", &body).await?)?;
-        ensure!(response["UnprocessedItems"]["bench"].is_null(), "BatchWriteItem has not written all items");
-        Ok(())
-    }
-
-    async fn read(&self, client: usize, operation: &str, fields: &str, after: Option<&Value>) -> Result<Page> {
-        let after = after.map(|key| format!(r#","ExclusiveStartKey":{key}"#)).unwrap_or_default();
-        let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}{after}}}"#);
+    async fn read(&self, client: usize, operation: &str, fields: &str) -> Result<Vec<Bytes>> {
+        let body = format!(r#"{{"TableName":"bench","ConsistentRead":true{fields}}}"#);
         let response = self.api.node(client).call(operation, &body).await?;
-        let ApiResponse { item, items, last_evaluated_key: last } = serde_json::from_slice(&response)?;
+        let ApiResponse { item, items } = serde_json::from_slice(&response)?;
         let decode = |Item { v: Attribute::B(text) }| STANDARD.decode(text).map(Bytes::from);
-        Ok(Page { values: item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?, last })
+        Ok(item.into_iter().chain(items).map(decode).collect::<Result<_, _>>()?)
     }
 
     fn partition_key(&self, number: u64) -> String {
         let group = match self.calls {
             Calls::Plain | Calls::Conditional => number,
             Calls::Query => number / QUERY_ITEMS,
-            Calls::OneKey => 0,
         };
         format!(r#"{{"S":"{}"}}"#, String::from_utf8_lossy(&key(group)))
     }
@@ -138,7 +111,7 @@ impl DynamoDb {
 impl Driver for DynamoDb {
     async fn get(&self, client: usize, number: u64) -> Result<Option<usize>> {
         let (values, expected) = match self.calls {
-            Calls::Query => (self.query(client, number, None).await?.values, QUERY_ITEMS as usize),
+            Calls::Query => (self.query(client, number).await?, QUERY_ITEMS as usize),
             _ => (self.get_item(client, number).await?, 1),
         };
         Ok(values.iter().map(Bytes::len).min().filter(|_| values.len() == expected))

@@ -1,5 +1,4 @@
-//! Faults of one of our nodes while the others go on: the node stops, restarts, or is reached through a proxy. Another
-//! node can also join the ring.
+//! Stops or starts one of our nodes while the others go on, and lets a new node join the ring.
 
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use dynamo_client::{Client, Code, Config, Error};
 use dynamo_wire::v1::{ApplyRequest, JoinEdit, PlanRequest, RingEdit, ring_edit::Edit};
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, VICTIM, tell_to_stop, until_stopped};
+use super::{Cluster, tell_to_stop, until_stopped};
 
 /// The members hear of a new node through gossip, and other events also change the ring's version.
 const AGREED_WITHIN: Duration = Duration::from_secs(60);
@@ -17,11 +16,6 @@ const JOINED_WITHIN: Duration = Duration::from_secs(4 * 3600);
 const EVERY: Duration = Duration::from_millis(100);
 
 impl Cluster {
-    /// The process of the node that gets the faults. None while it is down.
-    pub fn victim(&self) -> Option<u32> {
-        self.nodes.get(VICTIM)?.id()
-    }
-
     /// Kills one node with `kill -9`, and waits until it is gone.
     ///
     /// # Errors
@@ -57,17 +51,6 @@ impl Cluster {
         self.start_one(node)?;
         self.until_ready(node).await?;
         Ok(began.elapsed())
-    }
-
-    /// Sets whether connections to the victim take a detour. Call it before a start. Returns the detour's pairs of
-    /// addresses, each from where to where.
-    ///
-    /// # Errors
-    /// A node can't be configured.
-    pub fn detour(&mut self, detoured: bool) -> Result<Vec<(String, String)>> {
-        self.detoured = detoured;
-        (0..self.count()).try_for_each(|node| self.configure(node))?;
-        Ok([0, 1].map(|ports| (self.advertised(VICTIM, ports), self.address(VICTIM, ports))).to_vec())
     }
 
     /// Starts one more node, lets it join the ring, and waits until it has its share.

@@ -2,8 +2,6 @@
 //!
 //! Each kind of request has a cluster of its own, so none pays for the compactions of another.
 
-mod memory;
-
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use dynamo_client::Routing;
@@ -27,11 +25,11 @@ use crate::{
 const EXAMPLES: &str = "\
 Examples:
   dynamo-bench items writes
-  dynamo-bench items memory --keys 1000000 --memory-mib 512
+  dynamo-bench items query --keys 10000
 
-Appends its rows to OUT/items.jsonl, or to OUT/items-memory.jsonl.";
+Appends its rows to OUT/items.jsonl.";
 
-/// Speed and memory of table buckets and of the DynamoDB API
+/// Speed of table buckets and of the DynamoDB API
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Command {
@@ -44,10 +42,6 @@ pub struct Command {
     /// Parts of a run. The stores take turns in each
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     slices: u32,
-    /// Memory of each node, with its page cache; needs root [default: no limit]
-    #[arg(long, value_name = "MIB")]
-    #[arg(value_parser = clap::value_parser!(u64).range(64..=1 << 24))]
-    memory_mib: Option<u64>,
     #[command(flatten)]
     keys: Keys,
     #[command(flatten)]
@@ -62,8 +56,6 @@ enum Subject {
     Writes,
     /// GetItem, and a Query of 100 items, which counts as one operation
     Query,
-    /// Peak memory while one partition key gets all items, and while a Query and a Scan read them
-    Memory,
 }
 
 impl Subject {
@@ -78,13 +70,12 @@ impl Subject {
                 api(Calls::Conditional),
             ],
             Self::Query => vec![api(Calls::Plain), api(Calls::Query)],
-            Self::Memory => vec![api(Calls::OneKey)],
         }
     }
 
     fn read_percent(self) -> u32 {
         match self {
-            Self::Writes | Self::Memory => 0,
+            Self::Writes => 0,
             Self::Query => 100,
         }
     }
@@ -97,12 +88,9 @@ impl Command {
     /// A store failed, or lost acknowledged writes. The rows until then are kept.
     pub async fn run(self) -> Result<()> {
         ensure!(self.keys.count.is_multiple_of(QUERY_ITEMS), "--keys: give a multiple of {QUERY_ITEMS}");
-        let mut session = Session::new(self.loading.clone(), self.keys.count, None, self.stores()?);
+        let mut session = Session::new(self.loading.clone(), self.keys.count, None, self.stores());
         let cell = Cell { value_bytes: 1024, read_percent: self.subject.read_percent(), clients: self.clients.into() };
-        let report = match self.subject {
-            Subject::Memory => self.memory(&mut session, cell).await?,
-            _ => self.speed(&mut session, cell).await?,
-        };
+        let report = self.speed(&mut session, cell).await?;
         for store in 0..session.stores.len() {
             session.crash(store, session.load(cell)).await?;
         }
@@ -110,14 +98,12 @@ impl Command {
         show::print(&report)
     }
 
-    fn stores(&self) -> Result<Vec<Store>> {
+    fn stores(&self) -> Vec<Store> {
         let mut stores = Vec::new();
         for (port, (interface, routing)) in (self.loading.launch.port..).zip(self.subject.clusters()) {
-            let mut store = Store::ours(Settings { port, interface, routing, ..self.loading.launch.settings() });
-            self.memory_mib.map_or(Ok(()), |mib| store.limit_memory(mib))?;
-            stores.push(store);
+            stores.push(Store::ours(Settings { port, interface, routing, ..self.loading.launch.settings() }));
         }
-        Ok(stores)
+        stores
     }
 
     async fn speed(&self, session: &mut Session, cell: Cell) -> Result<String> {

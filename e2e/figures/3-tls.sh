@@ -17,8 +17,8 @@ with='' without=''
 asks sealed "${as_node[@]}" --duration 5s >/dev/null
 asks plain --duration 5s >/dev/null
 for round in $(seq $rounds); do
-  with+=$(asks sealed "${as_node[@]}" --no-preload --duration 15s)$'\n'
-  without+=$(asks plain --no-preload --duration 15s)$'\n'
+  with+=$(asks sealed "${as_node[@]}" --duration 15s)$'\n'
+  without+=$(asks plain --duration 15s)$'\n'
   told "round $round: $(tail -n 2 <<<"$with" | head -n 1) with, $(tail -n 2 <<<"$without" | head -n 1) without"
 done
 with=$(middle "${with%$'\n'}") without=$(middle "${without%$'\n'}")

@@ -4,6 +4,7 @@
 
 mod aws_settings;
 mod bad_input;
+mod bench;
 mod export;
 mod limits;
 mod listing;

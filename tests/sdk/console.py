@@ -145,7 +145,9 @@ def buckets(tab):
     tab.submit("Save")
     assert values("lines") == ["a\r\nb"]
 
-    dynamo("bench", "--keys=300", "--duration=1s", "--warmup=0s", "--value-size=1")
+    records = FILES / "numbered.jsonl"
+    records.write_text("".join(json.dumps({"id": f"{number:016}"}) + "\n" for number in range(300)))
+    dynamo("load", records, "--key-field=id")
     tab.open("buckets/default?prefix=0")
     tab.button("List keys").click()
     tab.says(re.compile(r"\d keys"))

@@ -184,8 +184,8 @@ def timelines():
 
 
 def staleness():
-    def totals(*flags):
-        quorums = document("bench", "--staleness", "--duration=2s", *flags)["quorums"]
+    def totals(*flags, seconds=2):
+        quorums = document("bench", "--staleness", f"--duration={seconds}s", *flags)["quorums"]
         names = ["stale", "trials"]
         return {(its["r"], its["w"]): [sum(at[name] for at in its["delays"]) for name in names] for its in quorums}
 
@@ -194,8 +194,14 @@ def staleness():
     assert len(found) == 9 and all(trials > 0 for _, trials in found.values()), found
     assert not any(stale for (r, w), (stale, _) in found.items() if r + w > 3), found
     assert dynamo("list", "--bucket=exact") == ""
-    # A node of another cluster never has the write.
+    # A node of another cluster never has the write. It gets a bucket with the name that the benchmark has chosen.
     stranger = json.loads((FILES / "other.json").read_text())["nodes"][0]
-    stale, trials = totals("-r1", "-w1", *through({"endpoint": f"{NODES[0]['endpoint']},{stranger['endpoint']}"}))[1, 1]
+    both = through({"endpoint": f"{NODES[0]['endpoint']},{stranger['endpoint']}"})
+    with ThreadPoolExecutor(1) as pool:
+        run = pool.submit(totals, "-r1", "-w1", *both, seconds=10)
+        until("the benchmark has its bucket", lambda: "bench-" in dynamo("bucket", "list"))
+        [name] = re.findall(r"bench-\w+", dynamo("bucket", "list"))
+        dynamo("bucket", "create", name, *through(stranger))
+    stale, trials = run.result()[1, 1]
     assert stale == trials > 0
     dynamo("bench", "--staleness", *through(NODES[0]), code=3, says="two nodes")

@@ -143,7 +143,8 @@ fn replicas_take_turns_under_tls_to_give_back_the_space_of_a_deleted_bucket() {
     let nodes = Nodes::start_for(3, &settings, Some(pki.caller("boss")));
     let run = |line: &str| nodes.until(line, || nodes.run(&line.split(' ').collect::<Vec<_>>()).status.success());
     run("bucket create large --mode last-write-wins");
-    run("bench --bucket large --keys 200 --value-size 320000 --concurrency 2 --warmup 0s --duration 1s");
+    let records = crate::large_values::file_of(200);
+    run(&format!("load {} --key-field id --bucket large --concurrency 2", records.path().display()));
     until_in_files(&nodes, &ALL);
     run("bucket delete large --yes");
     until_compacted(&nodes, &ALL);

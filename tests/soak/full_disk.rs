@@ -132,8 +132,11 @@ fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
 #[test]
 fn a_node_without_room_to_compact_says_so() {
     let cluster = Cluster::start_prepared(1, &["--set", "storage.reserve_mib=32"], on_a_small_disk);
-    let line = "bench --keys 40 --value-size 320000 --concurrency 2 --warmup 0s --duration 1s";
-    cluster.ok(&line.split(' ').collect::<Vec<_>>());
+    // Replaced values leave something to compact.
+    for _ in 0..3 {
+        let records = crate::large_values::file_of(40);
+        cluster.ok(&["load", records.path().to_str().unwrap(), "--key-field", "id", "--replace", "--concurrency", "2"]);
+    }
     cluster.until("the engine's room is reserved, too", || total(&cluster, "dynamo_disk_reserved_bytes") > 36 * MIB);
     // Otherwise it would compact while the disk fills.
     signal(cluster.pid("node-1"), Signal::STOP);

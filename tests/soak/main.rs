@@ -5,6 +5,7 @@
 
 mod compaction;
 mod full_disk;
+mod large_values;
 mod memory;
 mod packages;
 mod power_cut;

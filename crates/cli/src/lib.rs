@@ -2,7 +2,6 @@
 //! `commands`.
 
 mod args;
-mod bench;
 mod bulk;
 mod change;
 mod commands;

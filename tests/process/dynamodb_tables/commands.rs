@@ -45,7 +45,7 @@ fn a_table_is_created_used_changed_restored_and_deleted() {
         ("get ann 1", 2, "needs --table"),
         ("watch --table Orders", 2, "table update Orders --stream"),
         ("table delete Orders --yes", 2, "--no-protect"),
-        ("bench --table Orders", 2, "not of strings"),
+        ("bench --bucket Orders", 2, "bench --table"),
     ] {
         user.start(line).ends(code, says);
     }
@@ -134,16 +134,18 @@ fn a_table_is_created_as_it_was_asked_for_or_the_command_fails() {
 fn hot_counts_only_the_table_that_it_is_asked_for() {
     let sandbox = Sandbox::start(&user(), "--seed template.yaml");
     let user = &sandbox.user;
-    let flags = "--keys 2 --concurrency 1 --warmup 0";
-    let _loads =
-        ["Users", "orders-dev"].map(|table| user.start(&format!("bench --table {table} {flags} --duration 10m")));
-    until("both tables are busy", || items(user, "Users").len() + items(user, "orders-dev").len() == 4);
+    let _loads = [(); 2].map(|()| user.start("bench --table --keys 2 --concurrency 1 --warmup 0 --duration 10m"));
+    let busy_tables = || {
+        let names = user.ok("table list --names");
+        Vec::from_iter(names.lines().filter(|name| name.starts_with("bench-")).map(str::to_owned))
+    };
+    until("both tables are busy", || busy_tables().iter().filter(|table| items(user, table).len() == 2).count() == 2);
+    let table = busy_tables().remove(0);
     until("a write is counted", || {
-        let keys = user.json("hot --table Users --duration 300ms")["writes"]["keys"].take();
-        assert!(keys.as_array().unwrap().iter().all(|key| key["dataset"] == "Users"), "{keys}");
-        keys[0]["key"].as_str().is_some_and(|key| key.starts_with("bench-"))
+        let keys = user.json(&format!("hot --table {table} --duration 300ms"))["writes"]["keys"].take();
+        assert!(keys.as_array().unwrap().iter().all(|key| key["dataset"] == table), "{keys}");
+        keys[0]["key"].as_str().is_some_and(|key| key.starts_with("0000"))
     });
-    assert_eq!(user.json(&format!("bench --table Users {flags} --duration 1s"))["errors"], 0);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::{fs, ops::Range, path::Path};
 
 use anyhow::{Context, Result, anyhow};
+use dynamo_load_generator::quantile_ms;
 use hdrhistogram::Histogram;
 use plotters::{
     coord::{
@@ -14,7 +15,7 @@ use plotters::{
     prelude::*,
 };
 
-use crate::{medians::medians, rows::Row, workload::tally::quantile_ms};
+use crate::{medians::medians, rows::Row};
 
 const SIZE: (u32, u32) = (900, 560);
 /// The size of one plot among several.
@@ -273,8 +274,10 @@ where
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::latencies;
+
     use super::*;
-    use crate::{medians::tests::rows, workload::tally::latencies};
+    use crate::medians::tests::rows;
 
     #[test]
     fn plots_are_drawn_and_name_what_is_in_them() {

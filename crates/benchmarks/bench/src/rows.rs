@@ -7,12 +7,13 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use dynamo_load_generator::quantile_ms;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
     cell::Cell,
     stores::Label,
-    workload::{closed::RunResult, open::Arrived, tally::quantile_ms},
+    workload::measure::{OpenResult, RunResult},
 };
 
 /// The result of a run in a closed loop.
@@ -129,9 +130,9 @@ impl OpenRow {
         cell: Cell,
         offered_per_s: f64,
         percent_of_maximum: Option<u32>,
-        arrived: &Arrived,
+        result: &OpenResult,
     ) -> Self {
-        let latencies = arrived.tally.all();
+        let latencies = result.tally.all();
         Self {
             store: label.store.clone(),
             durability: label.durability.clone(),
@@ -139,16 +140,16 @@ impl OpenRow {
             read_percent: cell.read_percent,
             offered_per_s: rounded(offered_per_s),
             percent_of_maximum,
-            due: arrived.due,
+            due: result.due,
             p50_ms: quantile_ms(&latencies, 0.5),
             p99_ms: quantile_ms(&latencies, 0.99),
             p999_ms: quantile_ms(&latencies, 0.999),
             p9999_ms: quantile_ms(&latencies, 0.9999),
             max_ms: latencies.max() as f64 / 1000.0,
-            server_us_per_op: rounded(arrived.usage.server_us_per_op),
-            rss_mib: rounded(arrived.usage.rss_mib),
-            errors: arrived.tally.errors(),
-            unanswered: arrived.unanswered,
+            server_us_per_op: rounded(result.usage.server_us_per_op),
+            rss_mib: rounded(result.usage.rss_mib),
+            errors: result.tally.errors(),
+            unanswered: result.unanswered,
         }
     }
 
@@ -198,12 +199,10 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>> {
 mod tests {
     use std::time::Duration;
 
+    use dynamo_load_generator::{Completion, Tally};
+
     use super::*;
-    use crate::{
-        costs::Costs,
-        usage::Usage,
-        workload::{Completion, tally::Tally},
-    };
+    use crate::{costs::Costs, usage::Usage};
 
     fn label() -> Label {
         Label { store: "dynamo".to_owned(), durability: "fsync".to_owned() }
@@ -254,9 +253,9 @@ mod tests {
 
     #[test]
     fn a_row_of_an_open_loop_says_what_was_due_and_what_was_never_answered() {
-        let arrived = Arrived { tally: tally(), due: 2004, unanswered: 3, slices: Vec::new(), usage: usage() };
+        let result = OpenResult { tally: tally(), due: 2004, unanswered: 3, slices: Vec::new(), usage: usage() };
         let cell = Cell { value_bytes: 100, read_percent: 95, clients: 128 };
-        let row = OpenRow::of(&label(), cell, 5000.04, Some(80), &arrived);
+        let row = OpenRow::of(&label(), cell, 5000.04, Some(80), &result);
         assert_eq!((row.offered_per_s, row.due, row.unanswered, row.errors), (5000.0, 2004, 3, 1));
         assert!((row.p9999_ms / 1000.0 - 1.0).abs() < 0.002 && row.max_ms >= 999.0, "{row:?}");
     }

@@ -65,6 +65,13 @@ impl Command {
     }
 }
 
+/// Deletes a bucket that the calling command has created for itself.
+pub async fn delete_unasked(client: &Client, name: &str, timeout: Timeout) -> Result<u64, Error> {
+    let progress = Progress::default();
+    let state = timeout.repeat(&progress, || client.plan_bucket_deletion(name)).await?;
+    Deletion { name, state, client: client.clone(), timeout, progress }.run().await
+}
+
 /// The deletion of one generation. However long it takes, it can't reach a later bucket of the same name.
 struct Deletion<'a> {
     name: &'a str,

@@ -1,6 +1,7 @@
 //! `dynamo-bench compare`: measures all stores in a closed loop, in each combination. They take turns in short slices.
 
 use anyhow::Result;
+use dynamo_load_generator::latencies;
 use hdrhistogram::Histogram;
 
 use super::{
@@ -14,7 +15,7 @@ use crate::{
     rows::{Row, append},
     show::{self, Format},
     stores::Label,
-    workload::{closed::RunResult, tally::latencies},
+    workload::measure::RunResult,
 };
 
 const EXAMPLES: &str = "\

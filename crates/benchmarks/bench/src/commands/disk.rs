@@ -21,7 +21,7 @@ use crate::{
     show::{self, Format},
     stores::peers::Peer,
     usage::until_settled,
-    workload::closed::RunResult,
+    workload::measure::RunResult,
 };
 
 const EXAMPLES: &str = "\

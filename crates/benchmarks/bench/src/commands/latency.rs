@@ -109,9 +109,9 @@ async fn run(
     cell: Cell,
     (round, offered, percent): (u32, f64, Option<u32>),
 ) -> Result<(OpenRow, Histogram<u64>)> {
-    let arrived = session.open(store, cell, round, offered, 1).await?;
+    let result = session.open(store, cell, round, offered, 1).await?;
     let label = session.stores[store].label().clone();
-    let row = OpenRow::of(&label, cell, offered, percent, &arrived);
+    let row = OpenRow::of(&label, cell, offered, percent, &result);
     append(&output.out.join("latency.jsonl"), &row)?;
     session.say(format!(
         "round {}: {label}, {offered:.0} requests/s: p50 {:.2}, p99 {:.2}, p99.9 {:.2}, p99.99 {:.2} ms, {} errors",
@@ -122,7 +122,7 @@ async fn run(
         row.p9999_ms,
         row.errors
     ));
-    Ok((row, arrived.tally.all()))
+    Ok((row, result.tally.all()))
 }
 
 /// Adds a run to the curve of its load. All rounds of one load make one curve.

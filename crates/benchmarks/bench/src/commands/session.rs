@@ -18,8 +18,7 @@ use crate::{
     usage::until_quiet,
     workload::{
         Load, SharedLoad,
-        closed::{self, Run, RunResult},
-        open::{self, Arrived, Offer},
+        measure::{OpenResult, Run, RunResult},
     },
 };
 
@@ -43,8 +42,6 @@ const WARMUP_SLICE: Duration = Duration::from_secs(1);
 
 /// The most requests of an open loop that may be under way at once. A store that keeps up has far fewer.
 const IN_FLIGHT: usize = 1024;
-/// After the last request of an open loop was due, requests without a response are given up after this time.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The stores, and how they are measured.
 pub struct Session {
@@ -132,7 +129,7 @@ impl Session {
             let measured = HEAT_STEP.min(heat.saturating_sub(done));
             // No measurement has these seeds, so none finds its keys in a cache because of this.
             let run = Run { warmup: Duration::ZERO, measured, servers: servers.clone(), seed: !done.as_secs() };
-            let outcome = closed::run(store.asking(load).await?, &run).await?;
+            let outcome = run.closed(store.connect(load).await?).await;
             done += measured;
             let rate = outcome.rate();
             let jit = outcome.costs.jit_percent().unwrap_or_default();
@@ -158,7 +155,7 @@ impl Session {
         let mut done = 0;
         while done < count {
             let run = Run { warmup: Duration::ZERO, measured: OVERWRITE_STEP, servers: store.pids(), seed: !done << 8 };
-            let written = closed::run(store.asking(load).await?, &run).await?.tally.operations();
+            let written = run.closed(store.connect(load).await?).await.tally.operations();
             ensure!(written > 0, "{} has taken no write in {OVERWRITE_STEP:?}", store.label());
             done += written;
             self.bar.set_position(done);
@@ -175,14 +172,14 @@ impl Session {
         let load = self.load(cell);
         let mut tries = 1;
         loop {
-            let asking = self.ready(store, load, round, self.loading.seconds, &cell.to_string()).await?;
+            let shared = self.ready(store, load, round, self.loading.seconds, &cell.to_string()).await?;
             let run = Run {
                 warmup: self.warmup(round),
                 measured: Duration::from_secs(self.loading.seconds),
                 servers: self.stores[store].pids(),
                 seed: u64::from(round) + 1,
             };
-            let outcome = closed::run(asking, &run).await?;
+            let outcome = run.closed(shared).await;
             self.tell_errors(store, outcome.tally.example.as_deref());
             self.crash(store, load).await?;
             if !self.disturbed_again(store, outcome.usage.other_percent, &mut tries) {
@@ -238,7 +235,7 @@ impl Session {
     async fn slice(&mut self, store: usize, load: Load, round: u32, (slice, of): (u32, u32)) -> Result<RunResult> {
         let label = self.stores[store].label();
         self.bar.set_message(format!("round {}: slice {} of {of}, {label}", round + 1, slice + 1));
-        let asking = self.stores[store].asking(load).await?;
+        let shared = self.stores[store].connect(load).await?;
         // After a pause, nodes may elect their leaders again.
         let is_cold = slice == 0 || self.stores[store].has_tables();
         let run = Run {
@@ -248,7 +245,7 @@ impl Session {
             // Each share of reads has its own keys, which the run before it has not brought into a cache.
             seed: (u64::from(load.read_percent) << 32) + u64::from(round * of + slice) + 1,
         };
-        let outcome = closed::run(asking, &run).await?;
+        let outcome = run.closed(shared).await;
         self.stores[store].pause()?;
         Ok(outcome)
     }
@@ -258,26 +255,23 @@ impl Session {
     ///
     /// # Errors
     /// As for [`Session::closed`].
-    pub async fn open(&mut self, store: usize, cell: Cell, round: u32, rate: f64, slices: u32) -> Result<Arrived> {
+    pub async fn open(&mut self, store: usize, cell: Cell, round: u32, rate: f64, slices: u32) -> Result<OpenResult> {
         let load = self.load(Cell { clients: IN_FLIGHT, ..cell });
         let mut tries = 1;
         loop {
             let what = format!("{rate:.0} requests/s");
-            let asking = self.ready(store, load, round, self.loading.seconds, &what).await?;
-            let offer = Offer {
-                rate,
+            let shared = self.ready(store, load, round, self.loading.seconds, &what).await?;
+            let run = Run {
                 warmup: self.warmup(round),
                 measured: Duration::from_secs(self.loading.seconds),
-                slices,
-                timeout: TIMEOUT,
                 servers: self.stores[store].pids(),
                 seed: u64::from(round) + 1,
             };
-            let arrived = open::run(asking, &offer).await?;
-            self.tell_errors(store, arrived.tally.example.as_deref());
+            let result = run.open(shared, rate, slices).await?;
+            self.tell_errors(store, result.tally.example.as_deref());
             self.crash(store, load).await?;
-            if !self.disturbed_again(store, arrived.usage.other_percent, &mut tries) {
-                return Ok(arrived);
+            if !self.disturbed_again(store, result.usage.other_percent, &mut tries) {
+                return Ok(result);
             }
         }
     }
@@ -296,18 +290,18 @@ impl Session {
         }
         let seconds = self.warmup(round).as_secs() + seconds;
         let store = &mut self.stores[store];
-        let asking = store.asking(load).await?;
+        let shared = store.connect(load).await?;
         let turn = format!("round {}: {}, {what}", round + 1, store.label());
         self.bar.reset();
         self.bar.set_length(seconds);
         self.bar.set_message(format!("{turn}; reading each key once"));
-        store.warm(&asking).await?;
+        store.warm(&shared).await?;
         if !self.loading.busy {
             until_quiet(&store.pids(), QUIET_PERCENT, |waits| self.bar.set_message(format!("{turn}; {waits}"))).await;
         }
         self.bar.set_message(turn);
         self.ticking = Some(tokio::spawn(tick(self.bar.clone())).abort_handle());
-        Ok(asking)
+        Ok(shared)
     }
 
     /// Kills our nodes, starts them again, checks their data, and stops them.

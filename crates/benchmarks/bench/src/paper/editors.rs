@@ -9,15 +9,12 @@ use std::{
 
 use anyhow::Result;
 use bytes::Bytes;
+use dynamo_load_generator::{Popularity, Random};
 use tokio::task::JoinSet;
 
-use super::popularity::Popularity;
 use crate::{
     drivers::ours::Ours,
-    workload::{
-        draw::{Draws, Values},
-        ledger::Ledger,
-    },
+    workload::{draw::Values, ledger::Ledger},
 };
 
 /// The numbers of versions that are counted separately. Higher numbers count as the last one.
@@ -115,8 +112,8 @@ pub async fn run<V: Versions>(editing: Arc<Editing<V>>, editors: usize, time: Du
     let mut all = JoinSet::new();
     for number in 0..editors as u64 {
         let editing = editing.clone();
-        let draws = Draws::new((seed << 32) + number);
-        all.spawn(async move { editing.edit(draws, until).await });
+        let random = Random::new((seed << 32) + number);
+        all.spawn(async move { editing.edit(random, until).await });
     }
     let mut counts = Counts::default();
     while let Some(ended) = all.join_next().await {
@@ -126,10 +123,10 @@ pub async fn run<V: Versions>(editing: Arc<Editing<V>>, editors: usize, time: Du
 }
 
 impl<V: Versions> Editing<V> {
-    async fn edit(&self, mut draws: Draws, until: Instant) -> Counts {
+    async fn edit(&self, mut random: Random, until: Instant) -> Counts {
         let mut counts = Counts::default();
         while Instant::now() < until {
-            if let Err(error) = self.turn(&mut draws, &mut counts).await {
+            if let Err(error) = self.turn(&mut random, &mut counts).await {
                 counts.fail(&error);
                 tokio::time::sleep(PAUSE).await;
             }
@@ -137,9 +134,9 @@ impl<V: Versions> Editing<V> {
         counts
     }
 
-    async fn turn(&self, draws: &mut Draws, counts: &mut Counts) -> Result<()> {
-        let key = self.popularity.next(draws);
-        let only_reads = draws.below(100) < u64::from(self.read_percent);
+    async fn turn(&self, random: &mut Random, counts: &mut Counts) -> Result<()> {
+        let key = self.popularity.next(random);
+        let only_reads = random.below(100) < u64::from(self.read_percent);
         let (versions, context) = self.store.read(key).await?;
         counts.count(versions, |counts| &mut counts.reads);
         if only_reads {
@@ -148,7 +145,7 @@ impl<V: Versions> Editing<V> {
         tokio::time::sleep(self.think).await;
         // The write begins after its read. So everything that the context covers had begun before it.
         let write = self.ledger.begin(key);
-        let value = self.values.stamped(draws, key, write.stamp());
+        let value = self.values.stamped(random, key, write.stamp());
         let versions = self.store.write(key, value, context).await?;
         self.ledger.acknowledged(write);
         counts.count(versions, |counts| &mut counts.writes);
@@ -189,7 +186,7 @@ mod tests {
             store: Memory(Arc::new(Mutex::new((0, versions)))),
             ledger: Arc::new(Ledger::new(keys)),
             values: Values::new(16),
-            popularity: Popularity::new(keys, 0.0),
+            popularity: Popularity::zipf(keys, 0.0),
             read_percent,
             think: Duration::from_millis(2),
         };

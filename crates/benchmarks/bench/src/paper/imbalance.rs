@@ -1,10 +1,11 @@
 //! Computes how many nodes are out of balance for a number of requests (§6.2, figure 6). Requests are drawn by the
 //! popularity of keys. Each counts once at each replica of its key. The ring is one of the crate `ring`.
 
+use dynamo_load_generator::{Popularity, Random};
 use dynamo_ring::{Position, Ring};
 
-use super::{popularity::Popularity, published::OUT_OF_BALANCE};
-use crate::workload::draw::{Draws, key};
+use super::published::OUT_OF_BALANCE;
+use crate::workload::draw::key;
 
 /// A ring and the requests that it gets.
 pub struct RingLoad<'a> {
@@ -26,10 +27,10 @@ impl<'a> RingLoad<'a> {
     }
 
     /// How many of these requests each node gets.
-    pub fn loads(&self, draws: &mut Draws, requests: u64) -> Vec<u64> {
+    pub fn loads(&self, random: &mut Random, requests: u64) -> Vec<u64> {
         let mut loads = vec![0; self.ring.members().len()];
         for _ in 0..requests {
-            let partition = self.partitions[self.popularity.next(draws) as usize];
+            let partition = self.partitions[self.popularity.next(random) as usize];
             let walk = self.ring.walk_ids(dynamo_ring::Partition(partition));
             walk[..self.ring.replicas()].iter().for_each(|node| loads[usize::from(*node)] += 1);
         }
@@ -52,21 +53,21 @@ mod tests {
     #[test]
     fn each_request_is_one_at_each_of_its_replicas() {
         let ring = ring(10, 64, 3).unwrap();
-        let popularity = Popularity::new(500, 0.8);
+        let popularity = Popularity::zipf(500, 0.8);
         let partitions = partitions(&ring, 500);
-        let loads = RingLoad::new(&ring, &popularity, &partitions).loads(&mut Draws::new(1), 1000);
+        let loads = RingLoad::new(&ring, &popularity, &partitions).loads(&mut Random::new(1), 1000);
         assert_eq!((loads.len(), loads.iter().sum::<u64>()), (10, 3000));
-        let of_one = RingLoad::new(&ring, &Popularity::new(1, 0.0), &partitions).loads(&mut Draws::new(1), 100);
+        let of_one = RingLoad::new(&ring, &Popularity::zipf(1, 0.0), &partitions).loads(&mut Random::new(1), 100);
         assert_eq!(of_one.iter().filter(|load| **load == 100).count(), 3, "{of_one:?}");
     }
 
     #[test]
     fn one_seed_gives_the_same_loads_again() {
         let ring = ring(10, 64, 3).unwrap();
-        let popularity = Popularity::new(500, 0.8);
+        let popularity = Popularity::zipf(500, 0.8);
         let partitions = partitions(&ring, 500);
         let asked = RingLoad::new(&ring, &popularity, &partitions);
-        let loads = |seed| asked.loads(&mut Draws::new(seed), 1000);
+        let loads = |seed| asked.loads(&mut Random::new(seed), 1000);
         assert_eq!(loads(1), loads(1));
         assert_ne!(loads(1), loads(2));
     }
@@ -82,10 +83,10 @@ mod tests {
     #[test]
     fn more_requests_are_spread_better() {
         let ring = ring(30, 256, 3).unwrap();
-        let popularity = Popularity::new(20_000, 0.5);
+        let popularity = Popularity::zipf(20_000, 0.5);
         let partitions = partitions(&ring, 20_000);
         let asked = RingLoad::new(&ring, &popularity, &partitions);
-        let out = |requests| out_of_balance(&asked.loads(&mut Draws::new(4), requests));
+        let out = |requests| out_of_balance(&asked.loads(&mut Random::new(4), requests));
         assert!(out(300) > out(30_000), "{} {}", out(300), out(30_000));
     }
 }

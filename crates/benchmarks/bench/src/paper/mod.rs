@@ -1,15 +1,13 @@
 //! What the paper's experiments need besides the load. `commands::paper` runs them.
 //!
-//! Three modules are pure models, which start nothing and have no clock:
+//! Two modules are pure models, which start nothing and have no clock:
 //!
 //! - [`strategies`]: the three ways to partition the ring (§6.2)
 //! - [`imbalance`]: how many nodes are out of balance (§6.2)
-//! - [`popularity`]: keys that are requested unevenly
 //!
 //! [`editors`] are clients that make versions (§6.3), and [`published`] has the paper's numbers.
 
 pub mod editors;
 pub mod imbalance;
-pub mod popularity;
 pub mod published;
 pub mod strategies;

@@ -9,9 +9,8 @@
 //! Keys are spread evenly over the ring.
 
 use anyhow::Result;
+use dynamo_load_generator::Random;
 use dynamo_ring::{Member, NodeId, PartitionCount, Ring};
-
-use crate::workload::draw::Draws;
 
 /// The number of positions in the models. The 128 bits of real keys would change nothing.
 pub const RING: u128 = 1 << 64;
@@ -54,8 +53,8 @@ impl Layout {
 type Token = (u64, u16);
 
 /// Strategy 1: a range ends at a token, and the first N nodes from that token on store it.
-pub fn by_token(draws: &mut Draws, nodes: u16, tokens: u32, n: usize) -> Layout {
-    let ring = random_tokens(draws, nodes, tokens);
+pub fn by_token(random: &mut Random, nodes: u16, tokens: u32, n: usize) -> Layout {
+    let ring = random_tokens(random, nodes, tokens);
     let before = |at: usize| ring[(at + ring.len() - 1) % ring.len()].0;
     let width = |at: usize| match ring.len() {
         1 => RING,
@@ -66,8 +65,8 @@ pub fn by_token(draws: &mut Draws, nodes: u16, tokens: u32, n: usize) -> Layout 
 }
 
 /// Strategy 2: the first N nodes from the end of an equal partition on store it.
-pub fn by_token_equal_parts(draws: &mut Draws, nodes: u16, tokens: u32, partitions: u32, n: usize) -> Layout {
-    let ring = random_tokens(draws, nodes, tokens);
+pub fn by_token_equal_parts(random: &mut Random, nodes: u16, tokens: u32, partitions: u32, n: usize) -> Layout {
+    let ring = random_tokens(random, nodes, tokens);
     let replicas = |partition: u32| {
         let end = (boundary(partition + 1, partitions) % RING) as u64;
         met(&ring, ring.partition_point(|token| token.0 < end) % ring.len(), n)
@@ -76,10 +75,10 @@ pub fn by_token_equal_parts(draws: &mut Draws, nodes: u16, tokens: u32, partitio
 }
 
 /// Strategy 3 as in the paper: each node has Q/S tokens at random places.
-pub fn shuffled(draws: &mut Draws, nodes: u16, partitions: u32, n: usize) -> Layout {
+pub fn shuffled(random: &mut Random, nodes: u16, partitions: u32, n: usize) -> Layout {
     let mut ring: Vec<Token> = (0..partitions).map(|at| (u64::from(at), (at % u32::from(nodes)) as u16)).collect();
     for place in (1..ring.len()).rev() {
-        ring.swap(place, draws.below(place as u64 + 1) as usize);
+        ring.swap(place, random.below(place as u64 + 1) as usize);
     }
     Layout { nodes, ranges: equal(partitions, |partition| met(&ring, partition as usize, n)) }
 }
@@ -110,10 +109,10 @@ pub fn ring(nodes: u16, partitions: u32, n: u8) -> Result<Ring> {
     Ok(Ring::bootstrap(n, PartitionCount::try_from(partitions)?, (0..nodes).map(member).collect())?)
 }
 
-fn random_tokens(draws: &mut Draws, nodes: u16, tokens: u32) -> Vec<Token> {
+fn random_tokens(random: &mut Random, nodes: u16, tokens: u32) -> Vec<Token> {
     let mut ring = Vec::with_capacity(usize::from(nodes) * tokens as usize);
     for node in 0..nodes {
-        ring.extend((0..tokens).map(|_| (draws.below(u64::MAX), node)));
+        ring.extend((0..tokens).map(|_| (random.below(u64::MAX), node)));
     }
     ring.sort_unstable();
     ring
@@ -153,11 +152,11 @@ mod tests {
     fn layouts(seed: u64) -> Vec<Layout> {
         let mut all = Vec::new();
         for (nodes, tokens, partitions) in [(3, 1, 4), (4, 7, 64), (30, 2, 64), (30, 64, 1024), (97, 11, 512)] {
-            let mut draws = Draws::new(seed);
-            all.push(by_token(&mut draws, nodes, tokens, N));
-            all.push(by_token_equal_parts(&mut draws, nodes, tokens, partitions, N));
-            all.push(shuffled(&mut draws, nodes, partitions, N));
-            all.push(shuffled(&mut draws, nodes, 10 * u32::from(nodes), N));
+            let mut random = Random::new(seed);
+            all.push(by_token(&mut random, nodes, tokens, N));
+            all.push(by_token_equal_parts(&mut random, nodes, tokens, partitions, N));
+            all.push(shuffled(&mut random, nodes, partitions, N));
+            all.push(shuffled(&mut random, nodes, 10 * u32::from(nodes), N));
             all.push(ours(nodes, partitions, N as u8).unwrap());
         }
         all
@@ -198,8 +197,8 @@ mod tests {
 
     #[test]
     fn in_strategy_three_each_node_owns_as_many_tokens_as_any_other() {
-        let mut draws = Draws::new(9);
-        for layout in [shuffled(&mut draws, 30, 480, N), ours(30, 1024, N as u8).unwrap()] {
+        let mut random = Random::new(9);
+        for layout in [shuffled(&mut random, 30, 480, N), ours(30, 1024, N as u8).unwrap()] {
             let mut owned = vec![0; 30];
             layout.ranges.iter().for_each(|range| owned[usize::from(range.replicas[0])] += 1);
             let least = owned.iter().min().unwrap();
@@ -210,9 +209,9 @@ mod tests {
 
     #[test]
     fn one_token_is_the_whole_ring_and_fewer_nodes_than_n_store_all_of_it() {
-        let layout = by_token(&mut Draws::new(1), 1, 1, N);
+        let layout = by_token(&mut Random::new(1), 1, 1, N);
         assert_eq!(layout.ranges, [Range { width: RING, replicas: vec![0] }]);
-        let layout = by_token(&mut Draws::new(1), 2, 5, N);
+        let layout = by_token(&mut Random::new(1), 2, 5, N);
         assert!(layout.ranges.iter().all(|range| range.replicas.len() == 2));
         assert_eq!(layout.efficiency(), 1.0);
     }

@@ -4,6 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
+use backon::{ConstantBuilder, Retryable};
+use dynamo_load_generator::workload::for_each_key;
 use tokio::task::JoinSet;
 
 use crate::{
@@ -17,8 +19,9 @@ use crate::{
 /// How many keys are read at once.
 const CLIENTS: u64 = 32;
 /// Nodes that have just started may refuse at first.
-const TRIES: u32 = 50;
-const PAUSE: Duration = Duration::from_millis(200);
+const TRIES: usize = 50;
+const RETRIES: ConstantBuilder =
+    ConstantBuilder::new().with_delay(Duration::from_millis(200)).with_max_times(TRIES - 1);
 
 /// The result of a check.
 #[derive(Debug, Default)]
@@ -70,20 +73,12 @@ fn chosen(ledger: &Ledger, sample: u64) -> Vec<u64> {
 /// # Errors
 /// As for [`check`].
 pub async fn have_all_read(driver: &Ours, keys: u64) -> Result<()> {
-    let mut clients = JoinSet::new();
-    for client in 0..CLIENTS {
+    let driver = driver.clone();
+    for_each_key(keys, CLIENTS as usize, move |_client, key| {
         let driver = driver.clone();
-        clients.spawn(async move {
-            for key in (client..keys).step_by(CLIENTS as usize) {
-                with_retries(|| driver.all_replicas(key)).await.with_context(|| unreadable(key))?;
-            }
-            anyhow::Ok(())
-        });
-    }
-    while let Some(ended) = clients.join_next().await {
-        ended??;
-    }
-    Ok(())
+        async move { with_retries(|| driver.all_replicas(key)).await.with_context(|| unreadable(key)) }
+    })
+    .await
 }
 
 fn unreadable(key: u64) -> String {
@@ -95,17 +90,7 @@ fn unreadable(key: u64) -> String {
 /// # Errors
 /// That of the last try.
 pub async fn with_retries<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
-    let mut tries = 1;
-    loop {
-        match request().await {
-            Ok(found) => return Ok(found),
-            Err(error) if tries == TRIES => {
-                return Err(error).with_context(|| format!("{TRIES} tries have failed"));
-            }
-            Err(_) => tokio::time::sleep(PAUSE).await,
-        }
-        tries += 1;
-    }
+    request.retry(RETRIES).await.with_context(|| format!("{TRIES} tries have failed"))
 }
 
 #[cfg(test)]

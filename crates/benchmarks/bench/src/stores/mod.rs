@@ -28,7 +28,7 @@ use crate::{
         Connected, Interface,
         ours::{Bucket, Contexts},
     },
-    workload::{Load, SharedLoad, draw::Values, ledger::Ledger, preload::preload},
+    workload::{Load, SharedLoad, draw::Values, ledger::Ledger},
 };
 
 /// A store's name and promise, as in the rows.
@@ -149,7 +149,7 @@ impl Store {
     pub async fn load(&mut self, load: Load, done: impl Fn() + Clone + Send + 'static) -> Result<Duration> {
         let heat = self.start_empty(load).await?;
         let _compilers = CompilersFirst::of(&self.pids());
-        preload(self.asking(load).await?, done).await?;
+        self.connect(load).await?.preload(done).await?;
         Ok(heat)
     }
 
@@ -172,8 +172,8 @@ impl Store {
             }
             Kind::Peer(cluster) => cluster.renew().await?,
         };
-        let asking = self.asking(load).await?;
-        check::with_retries(|| asking.driver.create()).await?;
+        let shared = self.connect(load).await?;
+        check::with_retries(|| shared.driver.create()).await?;
         Ok(heat)
     }
 
@@ -181,7 +181,7 @@ impl Store {
     ///
     /// # Errors
     /// The store can't be started.
-    pub async fn asking(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
+    pub async fn connect(&mut self, load: Load) -> Result<Arc<SharedLoad<Connected>>> {
         let loaded = self.loaded.as_ref().expect("it is loaded before it is asked");
         match &mut self.kind {
             Kind::Ours { cluster, .. } => cluster.iter_mut().for_each(|cluster| cluster.wake()),
@@ -213,10 +213,10 @@ impl Store {
     ///
     /// # Errors
     /// A key can't be read.
-    pub async fn warm(&mut self, asking: &SharedLoad<Connected>) -> Result<()> {
-        match &asking.driver {
+    pub async fn warm(&mut self, shared: &SharedLoad<Connected>) -> Result<()> {
+        match &shared.driver {
             Connected::Ours(driver) if std::mem::take(&mut self.is_cold) => {
-                check::have_all_read(driver, asking.load.keys).await
+                check::have_all_read(driver, shared.load.keys).await
             }
             _ => Ok(()),
         }
@@ -231,8 +231,8 @@ impl Store {
         let Kind::Ours { cluster: Some(cluster), .. } = &mut self.kind else { return Ok(None) };
         ensure!(cluster.is_running(), "{} has ended by itself", self.label);
         cluster.kill().await?;
-        let asking = self.asking(load).await?;
-        let checked = check::check(&asking.driver, &asking.ledger, sample).await?;
+        let shared = self.connect(load).await?;
+        let checked = check::check(&shared.driver, &shared.ledger, sample).await?;
         self.loaded = None;
         Ok(Some(checked))
     }

@@ -109,11 +109,13 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::Random;
+
     use super::*;
-    use crate::workload::draw::{Draws, Values};
+    use crate::workload::draw::Values;
 
     fn value(key: u64, write: &Write) -> bytes::Bytes {
-        Values::new(100).stamped(&mut Draws::new(1), key, write.stamp())
+        Values::new(100).stamped(&mut Random::new(1), key, write.stamp())
     }
 
     #[test]

@@ -1,30 +1,29 @@
 //! The load, which is the same for every store. It knows no store: each implements [`Driver`].
 //!
-//! - [`draw`]: which key comes next, and what is written
+//! - [`draw`]: the keys, and what is written
 //! - [`ledger`]: which writes were acknowledged
-//! - [`preload`]: writes all keys once
 //! - [`repeated`]: any other request as a load
-//! - [`closed`]: a number of clients with one request each
-//! - [`open`]: a constant rate of requests
-//! - [`tally`]: the results
+//! - [`measure`]: runs a load, and samples what the servers use
 
-pub mod closed;
 pub mod draw;
 pub mod ledger;
-pub mod open;
-pub mod preload;
+pub mod measure;
 pub mod repeated;
-pub mod tally;
 
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
-
-use self::{
-    draw::{Draws, NextRequest, Values},
-    ledger::Ledger,
+use dynamo_load_generator::{
+    Completion, Popularity, Random, RequestError, Requests,
+    workload::{Mix, Operation, for_each_key},
 };
+
+use self::{draw::Values, ledger::Ledger};
+use crate::stores::check::with_retries;
+
+/// How many keys are written at once before a run.
+const PRELOAD_CLIENTS: usize = 64;
 
 /// The operations that a store needs for the load. All clients share one value.
 pub trait Driver: Send + Sync + 'static {
@@ -32,14 +31,6 @@ pub trait Driver: Send + Sync + 'static {
     fn get(&self, client: usize, key: u64) -> impl Future<Output = Result<Option<usize>>> + Send;
     /// Replaces whatever the key has.
     fn put(&self, client: usize, key: u64, value: Bytes) -> impl Future<Output = Result<()>> + Send;
-}
-
-/// What a closed or an open loop sends. To measure loads side by side, await several loops at once.
-pub trait Requests: Send + Sync + 'static {
-    /// How many requests may be under way at once.
-    fn clients(&self) -> usize;
-    /// Sends the next request of a client.
-    fn send(&self, client: usize, draws: &mut Draws) -> impl Future<Output = Result<Completion>> + Send;
 }
 
 /// The size and kind of the load.
@@ -55,17 +46,6 @@ pub struct Load {
     pub clients: usize,
 }
 
-/// How a request ended, if not with an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Completion {
-    /// A read found a value of the right length.
-    Read,
-    /// A read found no value, or one of another length. All keys were written before.
-    Missing,
-    /// The write was acknowledged.
-    Written,
-}
-
 /// Shared by all clients of a run.
 pub struct SharedLoad<D> {
     /// The store.
@@ -79,20 +59,36 @@ pub struct SharedLoad<D> {
 }
 
 impl<D: Driver> SharedLoad<D> {
-    /// Sends one request. A write that fails stays in doubt, because it may become visible later.
-    async fn ask(&self, client: usize, request: NextRequest, draws: &mut Draws) -> Result<Completion> {
-        match request {
-            NextRequest::Read(key) => match self.driver.get(client, key).await? {
-                Some(length) if length == self.load.value_bytes => Ok(Completion::Read),
-                _ => Ok(Completion::Missing),
-            },
-            NextRequest::Write(key) => {
-                let write = self.ledger.begin(key);
-                self.driver.put(client, key, self.values.stamped(draws, key, write.stamp())).await?;
-                self.ledger.acknowledged(write);
-                Ok(Completion::Written)
+    /// Writes every key once, and calls `done` after each.
+    ///
+    /// # Errors
+    /// A key could not be written after all tries.
+    pub async fn preload(self: Arc<Self>, done: impl Fn() + Clone + Send + 'static) -> Result<()> {
+        for_each_key(self.load.keys, PRELOAD_CLIENTS, move |client, key| {
+            let shared = self.clone();
+            let done = done.clone();
+            async move {
+                let write = || async { shared.write(client, key, &mut Random::new(key)).await };
+                let written = with_retries(write).await;
+                written.with_context(|| format!("key {key} could not be written, before anything was measured"))?;
+                done();
+                Ok(())
             }
-        }
+        })
+        .await
+    }
+
+    async fn read(&self, client: usize, key: u64) -> Result<Completion> {
+        let length = self.driver.get(client, key).await?;
+        Ok(if length == Some(self.load.value_bytes) { Completion::Read } else { Completion::Missing })
+    }
+
+    /// A write that fails stays under way in the ledger, because it may become visible later.
+    async fn write(&self, client: usize, key: u64, random: &mut Random) -> Result<Completion> {
+        let write = self.ledger.begin(key);
+        self.driver.put(client, key, self.values.stamped(random, key, write.stamp())).await?;
+        self.ledger.acknowledged(write);
+        Ok(Completion::Written)
     }
 }
 
@@ -101,7 +97,12 @@ impl<D: Driver> Requests for SharedLoad<D> {
         self.load.clients
     }
 
-    async fn send(&self, client: usize, draws: &mut Draws) -> Result<Completion> {
-        self.ask(client, draws.request(self.load.keys, self.load.read_percent), draws).await
+    async fn send(&self, client: usize, random: &mut Random) -> Result<Completion, RequestError> {
+        let mix = Mix { popularity: Popularity::uniform(self.load.keys), read_percent: self.load.read_percent };
+        let result = match mix.next(random) {
+            Operation::Read(key) => self.read(client, key).await,
+            Operation::Write(key) => self.write(client, key, random).await,
+        };
+        result.map_err(RequestError::other)
     }
 }

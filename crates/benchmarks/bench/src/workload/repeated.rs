@@ -6,8 +6,7 @@ use std::sync::{
 };
 
 use anyhow::Result;
-
-use super::{Completion, Requests, draw::Draws};
+use dynamo_load_generator::{Completion, Random, RequestError, Requests};
 
 /// A load that counts its requests.
 pub trait Counted: Requests {
@@ -38,8 +37,8 @@ impl<F: Fn(usize) -> R + Send + Sync + 'static, R: Future<Output = Result<Comple
         self.clients
     }
 
-    async fn send(&self, client: usize, _: &mut Draws) -> Result<Completion> {
-        let response = (self.request)(client).await?;
+    async fn send(&self, client: usize, _: &mut Random) -> Result<Completion, RequestError> {
+        let response = (self.request)(client).await.map_err(RequestError::other)?;
         self.done.fetch_add(1, Ordering::Relaxed);
         Ok(response)
     }

@@ -5,6 +5,7 @@
 //! together.
 
 use anyhow::Result;
+use dynamo_load_generator::{Popularity, Random};
 use plotters::prelude::SeriesLabelPosition;
 use serde::{Deserialize, Serialize};
 
@@ -12,13 +13,11 @@ use super::{Output, Results};
 use crate::{
     paper::{
         imbalance::{RingLoad, out_of_balance, partitions},
-        popularity::Popularity,
         published::FIG6_PERCENT,
         strategies::ring,
     },
     plots::{self, Curve, Frame},
     show,
-    workload::draw::Draws,
 };
 
 const N: u8 = 3;
@@ -106,14 +105,14 @@ impl Command {
         let partitions = partitions(&ring, self.keys);
         let mut rows = Vec::new();
         for &skew in &self.skew {
-            let popularity = Popularity::new(self.keys, skew);
+            let popularity = Popularity::zipf(self.keys, skew);
             let asked = RingLoad::new(&ring, &popularity, &partitions);
             for requests_per_node in RATES.map(|doubled| LEAST << doubled) {
                 // Each request counts once at each replica of its key.
                 let requests = requests_per_node * u64::from(self.nodes) / ring.replicas() as u64;
                 let sample = |number: u32| {
-                    let mut draws = Draws::new((self.seed << 32) + u64::from(number));
-                    out_of_balance(&asked.loads(&mut draws, requests))
+                    let mut random = Random::new((self.seed << 32) + u64::from(number));
+                    out_of_balance(&asked.loads(&mut random, requests))
                 };
                 let mean = (0..self.samples).map(sample).sum::<f64>() / f64::from(self.samples);
                 rows.push(Row {
@@ -123,7 +122,7 @@ impl Command {
                     n: N,
                     keys: self.keys,
                     skew,
-                    most_popular_percent: (popularity.most() * 1e6).round() / 1e4,
+                    most_popular_percent: (popularity.top_share() * 1e6).round() / 1e4,
                     requests_per_node,
                     out_of_balance_percent: (mean * 1000.0).round() / 10.0,
                     samples: self.samples,

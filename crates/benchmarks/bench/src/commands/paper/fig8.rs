@@ -2,6 +2,7 @@
 //! each node keeps.
 
 use anyhow::Result;
+use dynamo_load_generator::Random;
 use plotters::prelude::SeriesLabelPosition;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use crate::{
     },
     plots::{self, Curve, Frame},
     show,
-    workload::draw::Draws,
 };
 
 /// S and N, as in the paper.
@@ -77,13 +77,13 @@ impl Command {
         for (units, paper) in published::FIG8 {
             let tokens = units / u32::from(NODES);
             let n = usize::from(N);
-            let row = |strategy: usize, partitions, make: &dyn Fn(&mut Draws) -> Layout| Row {
+            let row = |strategy: usize, partitions, make: &dyn Fn(&mut Random) -> Layout| Row {
                 paper: Some(paper[strategy - 1]),
                 ..self.row(strategy.to_string(), units, partitions, self.samples, make)
             };
-            rows.push(row(1, None, &|draws| by_token(draws, NODES, tokens, n)));
-            rows.push(row(2, Some(PARTITIONS), &|draws| by_token_equal_parts(draws, NODES, tokens, PARTITIONS, n)));
-            rows.push(row(3, Some(units), &|draws| shuffled(draws, NODES, units, n)));
+            rows.push(row(1, None, &|random| by_token(random, NODES, tokens, n)));
+            rows.push(row(2, Some(PARTITIONS), &|random| by_token_equal_parts(random, NODES, tokens, PARTITIONS, n)));
+            rows.push(row(3, Some(units), &|random| shuffled(random, NODES, units, n)));
             // Our rings have a power of two partitions, and their layout is not random.
             let partitions = units.next_power_of_two();
             let layout = ours(NODES, partitions, N)?;
@@ -98,9 +98,9 @@ impl Command {
         metadata_units: u32,
         partitions: Option<u32>,
         samples: u32,
-        make: &dyn Fn(&mut Draws) -> Layout,
+        make: &dyn Fn(&mut Random) -> Layout,
     ) -> Row {
-        let sample = |number: u32| make(&mut Draws::new((self.seed << 32) + u64::from(number))).efficiency();
+        let sample = |number: u32| make(&mut Random::new((self.seed << 32) + u64::from(number))).efficiency();
         let found: Vec<f64> = (0..samples).map(sample).collect();
         Row {
             figure: "fig8".to_owned(),

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use dynamo_load_generator::{Tally, quantile_ms};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -11,7 +12,6 @@ use crate::{
         session::Session,
     },
     stores::{Store, ours::Settings},
-    workload::tally::{Tally, quantile_ms},
 };
 
 /// Flags of all that load real nodes.
@@ -97,8 +97,9 @@ pub const COLUMNS: &str = "READ MEAN MS|READ P99.9 MS|WRITE MEAN MS|WRITE P99.9 
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::Completion;
+
     use super::*;
-    use crate::workload::Completion;
 
     #[test]
     fn means_and_percentiles_are_of_reads_and_writes_apart() {

@@ -5,6 +5,7 @@
 //! causes all changes in the latencies.
 
 use anyhow::Result;
+use dynamo_load_generator::{Tally, open::Slice};
 use plotters::prelude::SeriesLabelPosition;
 use serde::{Deserialize, Serialize};
 
@@ -18,10 +19,7 @@ use crate::{
     plots::{self, Curve, Frame},
     show,
     stores::ours::{Durability, Settings},
-    workload::{
-        open::{Arrived, Slice},
-        tally::Tally,
-    },
+    workload::measure::OpenResult,
 };
 
 /// One of the two figures.
@@ -123,14 +121,14 @@ impl Command {
     ) -> Result<()> {
         let slices = self.measured.loading.seconds.div_ceil(self.every) as u32;
         let rate = f64::from(self.rate.per_s);
-        let arrived = session.open(store, self.measured.cell(1), round, rate, slices).await?;
-        series.rows.extend(self.rows(figure, series.durability, round, &arrived));
-        series.whole.add(&arrived.tally);
+        let result = session.open(store, self.measured.cell(1), round, rate, slices).await?;
+        series.rows.extend(self.rows(figure, series.durability, round, &result));
+        series.whole.add(&result.tally);
         Ok(())
     }
 
-    fn rows(&self, figure: Figure, durability: &str, round: u32, arrived: &Arrived) -> Vec<Row> {
-        let each = self.measured.loading.seconds as f64 / arrived.slices.len() as f64;
+    fn rows(&self, figure: Figure, durability: &str, round: u32, result: &OpenResult) -> Vec<Row> {
+        let each = self.measured.loading.seconds as f64 / result.slices.len() as f64;
         let row = |(number, slice): (usize, &Slice)| Row {
             figure: figure.name().to_owned(),
             durability: durability.to_owned(),
@@ -147,7 +145,7 @@ impl Command {
             errors: slice.tally.errors(),
             unanswered: slice.unanswered,
         };
-        arrived.slices.iter().enumerate().map(row).collect()
+        result.slices.iter().enumerate().map(row).collect()
     }
 
     /// Draws the plot. The rounds follow each other from left to right.
@@ -234,8 +232,9 @@ fn text(figure: Figure, all: &[Series]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::Completion;
+
     use super::*;
-    use crate::workload::Completion;
 
     fn series(durability: &'static str, write_us: u64) -> Series {
         let mut whole = Tally::default();

@@ -4,6 +4,7 @@
 
 use anyhow::Result;
 use dynamo_client::Routing;
+use dynamo_load_generator::Tally;
 use plotters::prelude::SeriesLabelPosition;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,6 @@ use crate::{
     plots::{self, Curve, Frame},
     show,
     stores::ours::Settings,
-    workload::tally::Tally,
 };
 
 /// Client- against server-driven coordination, at a constant rate of requests (loads real nodes)
@@ -80,8 +80,8 @@ impl Command {
             for turn in 0..KINDS.len() {
                 let store = (turn + round as usize) % KINDS.len();
                 let rate = f64::from(self.rate.per_s);
-                let arrived = session.open(store, self.measured.cell(1), round, rate, 1).await?;
-                wholes[store].add(&arrived.tally);
+                let result = session.open(store, self.measured.cell(1), round, rate, 1).await?;
+                wholes[store].add(&result.tally);
                 rows.push(Row {
                     figure: "table2".to_owned(),
                     coordination: KINDS[store].0.to_owned(),
@@ -92,11 +92,11 @@ impl Command {
                     keys: self.measured.keys.count,
                     offered_per_s: self.rate.per_s,
                     round: round + 1,
-                    due: arrived.due,
-                    latencies: Latencies::of(&arrived.tally),
-                    server_us_per_op: (arrived.usage.server_us_per_op * 10.0).round() / 10.0,
-                    errors: arrived.tally.errors(),
-                    unanswered: arrived.unanswered,
+                    due: result.due,
+                    latencies: Latencies::of(&result.tally),
+                    server_us_per_op: (result.usage.server_us_per_op * 10.0).round() / 10.0,
+                    errors: result.tally.errors(),
+                    unanswered: result.unanswered,
                 });
             }
         }
@@ -165,8 +165,9 @@ fn draw(output: &Output, wholes: &[Tally; 2]) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use dynamo_load_generator::Completion;
+
     use super::*;
-    use crate::workload::Completion;
 
     fn tally(read_us: u64, write_us: u64) -> Tally {
         let mut tally = Tally::default();

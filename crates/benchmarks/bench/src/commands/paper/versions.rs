@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
+use dynamo_load_generator::Popularity;
 use plotters::prelude::SeriesLabelPosition;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +16,6 @@ use crate::{
     drivers::Connected,
     paper::{
         editors::{self, Counts, Editing, VERSIONS},
-        popularity::Popularity,
         published::VERSIONS_PERCENT,
     },
     plots::{self, Curve, Frame},
@@ -96,13 +96,13 @@ impl Command {
         let mut tries = 1;
         loop {
             let what = format!("{} editors, skew {skew}", self.editors);
-            let asking = session.ready(0, load, round, self.measured.loading.seconds, &what).await?;
-            let Connected::Ours(store) = &asking.driver else { unreachable!("its cluster is ours") };
+            let shared = session.ready(0, load, round, self.measured.loading.seconds, &what).await?;
+            let Connected::Ours(store) = &shared.driver else { unreachable!("its cluster is ours") };
             let editing = Arc::new(Editing {
                 store: store.clone(),
-                ledger: asking.ledger.clone(),
-                values: asking.values.clone(),
-                popularity: Popularity::new(self.measured.keys.count, skew),
+                ledger: shared.ledger.clone(),
+                values: shared.values.clone(),
+                popularity: Popularity::zipf(self.measured.keys.count, skew),
                 read_percent: self.measured.reads,
                 think: Duration::from_millis(self.think_ms),
             });

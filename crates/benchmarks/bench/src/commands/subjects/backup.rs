@@ -6,13 +6,14 @@
 use std::{fs, path::PathBuf, process::Stdio};
 
 use anyhow::{Context, Result, ensure};
+use dynamo_load_generator::quantile_ms;
 use serde_json::{Value, json};
 
 use super::testbed::{Testbed, at_rate, beside, finish, tool, until};
 use super::{Lab, at_least, items::write_lines};
 use crate::drivers::{dynamodb::api::merged, ours::Bucket};
 use crate::usage::Stopwatch;
-use crate::workload::{Load, draw, tally::quantile_ms};
+use crate::workload::{Load, draw};
 
 const KEY: &str = "bench";
 const SECRET: &str = "bench-secret";

@@ -3,13 +3,13 @@
 use std::{fs::File, io::BufWriter, io::Write, path::Path, sync::Arc, time::Duration, time::Instant};
 
 use anyhow::Result;
+use dynamo_load_generator::Completion;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 
 use super::testbed::{Testbed, at_rate, finish, flat_out, flawless, pause};
 use crate::drivers::dynamodb::api::{Api, merged, put, sorted_key};
 use crate::medians::quantile;
-use crate::workload::Completion;
 use crate::workload::draw::{base64_text, fresh, hex_text};
 use crate::workload::repeated::{Counted, repeated};
 
@@ -66,7 +66,7 @@ pub fn writers(api: &Api, table: &'static str, together: u64) -> Arc<impl Counte
 
 /// Runs a new load flat out, and returns the number of its requests. None may fail.
 pub async fn count(load: Arc<impl Counted>, seconds: u64) -> Result<u64> {
-    flawless(&flat_out(&load, seconds).await?.tally)?;
+    flawless(&flat_out(&load, seconds).await.tally)?;
     Ok(load.done())
 }
 

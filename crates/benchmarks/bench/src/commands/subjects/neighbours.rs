@@ -7,6 +7,7 @@
 use std::{iter, sync::Arc, thread};
 
 use anyhow::{Result, anyhow};
+use dynamo_load_generator::{Completion, Tally, quantile_ms};
 use serde_json::{Value, json};
 
 use super::items::{TEXT_BYTES, filling, numbered_key};
@@ -19,7 +20,6 @@ use crate::drivers::{
 use crate::stores::peers;
 use crate::workload::draw::{base64_text, fresh};
 use crate::workload::repeated::{Counted, repeated};
-use crate::workload::{Completion, tally::Tally, tally::quantile_ms};
 
 const QUIET_RATE: f64 = 200.0;
 const QUIET_KEYS: u64 = 1000;
@@ -90,7 +90,8 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
     let cassandra = Neighbours::fill(flags.scanned_mib).await?;
     for load in &flags.loads {
         let busy = cassandra.busy(*load, flags)?;
-        tokio::try_join!(flat_out(&busy, heat_s), apart(cassandra.quiet(), heat_s))?;
+        let (_, quiet) = tokio::join!(flat_out(&busy, heat_s), apart(cassandra.quiet(), heat_s));
+        quiet?;
     }
     for _ in 0..flags.rounds {
         round(lab, flags, "cassandra", &cassandra).await?;
@@ -112,20 +113,20 @@ async fn round(lab: &Lab, flags: &Flags, store: &str, tables: &impl Tables) -> R
     for load in &flags.loads {
         let busy = tables.busy(*load, flags)?;
         tokio::join!(tables.settle(), pause(FORGET_S as f64)).0?;
-        let alone = flat_out(&busy, flags.seconds).await?;
+        let alone = flat_out(&busy, flags.seconds).await;
         tables.settle().await?;
         // The quiet table is in use already when the busy one begins.
         apart(tables.quiet(), 1).await?;
-        let (beside, quiet) = tokio::try_join!(flat_out(&busy, flags.seconds), apart(tables.quiet(), flags.seconds))?;
+        let (beside, quiet) = tokio::join!(flat_out(&busy, flags.seconds), apart(tables.quiet(), flags.seconds));
         let anew = async {
             pause(FORGET_S as f64).await;
             apart(tables.quiet(), FIRST_S).await
         };
-        let (_, first) = tokio::try_join!(flat_out(&busy, FORGET_S + FIRST_S), anew)?;
+        let (_, first) = tokio::join!(flat_out(&busy, FORGET_S + FIRST_S), anew);
         let rate = beside.rate().round();
         let failed = alone.tally.errors() + beside.tally.errors();
         let busy = json!({ "per_s": rate, "alone_per_s": alone.rate().round(), "failed": failed });
-        report(format!("{load:?}").to_lowercase(), &quiet, &first, busy)?;
+        report(format!("{load:?}").to_lowercase(), &quiet?, &first?, busy)?;
     }
     Ok(())
 }

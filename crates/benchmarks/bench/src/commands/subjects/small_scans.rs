@@ -1,13 +1,14 @@
 //! `dynamo-bench small-scans`: the nodes' CPU for a Scan of a table with ten items, beside that of a GetItem.
 
 use anyhow::{Result, ensure};
+use dynamo_load_generator::Completion;
 use serde_json::json;
 
 use super::items::{count, numbered_key};
 use super::testbed::Builds;
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::put;
-use crate::workload::{Completion, draw::base64_text, repeated::repeated};
+use crate::workload::{draw::base64_text, repeated::repeated};
 
 const ITEMS: u64 = 10;
 const CLIENTS: usize = 32;

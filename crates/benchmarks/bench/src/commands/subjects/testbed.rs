@@ -1,21 +1,25 @@
 //! A running cluster with all its interfaces: buckets, the DynamoDB API and the program `dynamo`.
 //!
-//! To run loads side by side, join them: `try_join!(flat_out(&one, seconds), at_rate(&other, rate, seconds))`.
+//! To run loads side by side, join them: `join!(flat_out(&one, seconds), at_rate(&other, rate, seconds))`.
 
 use std::{env, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use dynamo_client::Routing;
+use dynamo_load_generator::{Requests, Tally};
 use serde_json::Value;
 use tokio::{process::Command, time::Instant};
 
 use super::Lab;
-use crate::commands::session::TIMEOUT;
 use crate::drivers::dynamodb::http::{KEY_ID, SECRET};
 use crate::drivers::{Interface, dynamodb::Calls, dynamodb::api::Api, ours::Bucket, ours::Contexts, ours::Ours};
 use crate::stores::{check::with_retries, ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
-use crate::workload::{Load, Requests, SharedLoad, closed, draw, ledger::Ledger, open, preload::preload, tally::Tally};
+use crate::workload::{
+    Load, SharedLoad, draw,
+    ledger::Ledger,
+    measure::{OpenResult, Run, RunResult},
+};
 
 /// Nodes that together use less than this have no work in the background.
 const IDLE_CORES: f64 = 0.25;
@@ -78,9 +82,9 @@ impl Testbed {
         with_retries(|| driver.create()).await?;
         let ledger = Arc::new(Ledger::new(load.keys));
         let values = draw::Values::new(load.value_bytes);
-        let asking = Arc::new(SharedLoad { driver, ledger, values, load });
-        preload(asking.clone(), || ()).await?;
-        Ok(asking)
+        let shared = Arc::new(SharedLoad { driver, ledger, values, load });
+        shared.clone().preload(|| ()).await?;
+        Ok(shared)
     }
 
     /// Waits for the work that writes leave behind, so that no later step pays for it. Returns whether it ended.
@@ -129,20 +133,19 @@ impl Testbed {
 }
 
 /// Sends requests as fast as the store answers.
-pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> Result<closed::RunResult> {
-    let warmup = Duration::ZERO;
-    let measured = Duration::from_secs(seconds);
-    closed::run(load.clone(), &closed::Run { warmup, measured, servers: Vec::new(), seed: draw::fresh() }).await
+pub async fn flat_out(load: &Arc<impl Requests>, seconds: u64) -> RunResult {
+    run_of(seconds).closed(load.clone()).await
 }
 
 /// Sends this many requests a second. Those without a response count as failed.
 pub async fn at_rate(load: &Arc<impl Requests>, rate: f64, seconds: u64) -> Result<Tally> {
-    let warmup = Duration::ZERO;
-    let measured = Duration::from_secs(seconds);
-    let seed = draw::fresh();
-    let offer = open::Offer { rate, warmup, measured, slices: 1, timeout: TIMEOUT, servers: Vec::new(), seed };
-    let open::Arrived { tally, unanswered, .. } = open::run(load.clone(), &offer).await?;
+    let OpenResult { tally, unanswered, .. } = run_of(seconds).open(load.clone(), rate, 1).await?;
     Ok(Tally { failed: tally.failed + unanswered, ..tally })
+}
+
+/// A run without a warm-up. The subjects measure the nodes' CPU themselves, with the work that a run leaves behind.
+fn run_of(seconds: u64) -> Run {
+    Run { warmup: Duration::ZERO, measured: Duration::from_secs(seconds), servers: Vec::new(), seed: draw::fresh() }
 }
 
 /// For figures that a failed request would spoil.

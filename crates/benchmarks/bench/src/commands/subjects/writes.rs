@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use dynamo_load_generator::{Completion, quantile_ms};
 use serde_json::{Value, json};
 
 use super::items::{WRITERS, count, new_item};
@@ -13,8 +14,8 @@ use super::testbed::{Builds, Testbed, flat_out};
 use super::{Lab, at_least};
 use crate::drivers::dynamodb::api::Api;
 use crate::stores::ours::{Cluster, Settings};
+use crate::workload::draw::hex_text;
 use crate::workload::repeated::{Counted, repeated};
-use crate::workload::{Completion, draw::hex_text, tally::quantile_ms};
 use crate::{costs::Costs, rows::rounded};
 
 #[derive(Debug, clap::Args)]
@@ -63,7 +64,7 @@ pub(super) async fn measure(lab: &Lab, flags: &Flags) -> Result<()> {
             bed.settle().await?;
             let us = watch.cpu_us_each(calls);
             let (percent, thread) = busiest(&before)?;
-            let alone = flat_out(&load(&bed.api, *kind, 1), 1).await?;
+            let alone = flat_out(&load(&bed.api, *kind, 1), 1).await;
             lab.report(json!({
                 "what": format!("{kind:?}").to_lowercase(), "store": store, "threads": flags.threads,
                 "calls": calls, "us_per_call": us,

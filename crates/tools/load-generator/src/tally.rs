@@ -1,8 +1,10 @@
 //! Counts the results of requests.
 
+use std::collections::BTreeMap;
+
 use hdrhistogram::Histogram;
 
-use super::Completion;
+use crate::{Completion, RequestError};
 
 /// Two minutes, in microseconds.
 const LATENCY_MAX_US: u64 = 120_000_000;
@@ -16,6 +18,8 @@ pub struct Tally {
     pub writes: Histogram<u64>,
     /// Requests that failed.
     pub failed: u64,
+    /// The same for each code of an error.
+    pub failed_by_code: BTreeMap<String, u64>,
     /// Reads that found nothing, or something of another length.
     pub missing: u64,
     /// One error as an example.
@@ -29,20 +33,28 @@ pub fn latencies() -> Histogram<u64> {
 
 impl Default for Tally {
     fn default() -> Self {
-        Self { reads: latencies(), writes: latencies(), failed: 0, missing: 0, example: None }
+        Self {
+            reads: latencies(),
+            writes: latencies(),
+            failed: 0,
+            failed_by_code: BTreeMap::new(),
+            missing: 0,
+            example: None,
+        }
     }
 }
 
 impl Tally {
     /// Counts one request. Latencies above the maximum count as the maximum.
-    pub fn count(&mut self, ended: &anyhow::Result<Completion>, latency_us: u64) {
-        match ended {
+    pub fn count(&mut self, result: &Result<Completion, RequestError>, latency_us: u64) {
+        match result {
             Ok(Completion::Read) => self.reads.saturating_record(latency_us.max(1)),
             Ok(Completion::Written) => self.writes.saturating_record(latency_us.max(1)),
             Ok(Completion::Missing) => self.missing += 1,
             Err(error) => {
                 self.failed += 1;
-                self.example.get_or_insert_with(|| format!("{error:#}"));
+                *self.failed_by_code.entry(error.code.clone()).or_default() += 1;
+                self.example.get_or_insert_with(|| error.message.clone());
             }
         }
     }
@@ -52,6 +64,9 @@ impl Tally {
         self.reads.add(&other.reads).expect("same bounds");
         self.writes.add(&other.writes).expect("same bounds");
         self.failed += other.failed;
+        for (code, count) in &other.failed_by_code {
+            *self.failed_by_code.entry(code.clone()).or_default() += count;
+        }
         self.missing += other.missing;
         self.example = self.example.take().or_else(|| other.example.clone());
     }
@@ -89,18 +104,19 @@ mod tests {
         tally.count(&Ok(Completion::Read), 1500);
         tally.count(&Ok(Completion::Written), 2500);
         tally.count(&Ok(Completion::Missing), 1);
-        tally.count(&Err(anyhow::anyhow!("refused")), 1);
+        tally.count(&Err(RequestError::other("refused")), 1);
         let mut sum = Tally::default();
         sum.add(&tally);
         sum.add(&tally);
         assert_eq!((sum.operations(), sum.errors(), sum.failed, sum.missing), (4, 4, 2, 2));
         assert_eq!((sum.reads.len(), sum.writes.len()), (2, 2));
+        assert_eq!(sum.failed_by_code["Other"], 2);
         assert_eq!(sum.example.as_deref(), Some("refused"));
         assert_eq!((quantile_ms(&sum.all(), 0.5), quantile_ms(&sum.reads, 0.5)), (1.5, 1.5));
     }
 
     #[test]
-    fn what_takes_too_long_to_tell_is_no_panic_and_not_forgotten() {
+    fn a_latency_beyond_the_bounds_counts_as_the_bound() {
         let mut tally = Tally::default();
         tally.count(&Ok(Completion::Read), u64::MAX);
         tally.count(&Ok(Completion::Read), 0);

@@ -14,22 +14,15 @@ use clap::{
     builder::{BoolishValueParser, PathBufValueParser, TypedValueParser},
 };
 use dynamo_client::{CallerFiles, Client, Config, Routing};
+use dynamo_local_cluster::{control, layout::Layout};
 pub use dynamo_terminal::formatting::shown;
 use dynamo_version::text;
 use serde::Deserialize;
 
-use crate::{
-    failure::Failure,
-    hints,
-    local::{control, layout::Layout},
-    output::Format,
-    progress::Progress,
-    tables::find,
-    timeout::Timeout,
-};
+use crate::{failure::Failure, hints, output::Format, progress::Progress, tables::find, timeout::Timeout};
 
 /// The client port of the first node of `dynamo local`.
-pub const LOCAL_PORT: u16 = 7400;
+pub const LOCAL_PORT: u16 = dynamo_local_cluster::DEFAULT_CLIENT_PORT;
 /// Without `--endpoint`, this many ports from the first one on are tried. So the command also works if the first node
 /// is down.
 const LOCAL_ENDPOINTS: u16 = 5;

@@ -8,7 +8,6 @@ mod commands;
 mod confirm;
 mod console;
 mod consumers;
-mod local;
 mod moment;
 mod output;
 mod records;

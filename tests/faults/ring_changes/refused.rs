@@ -130,10 +130,7 @@ fn a_second_node_of_the_same_name_is_refused_while_the_first_is_there() {
     let nodes = Nodes::start(3);
     nodes.ok(&["put", "k", "v"]);
     for cloned in [false, true] {
-        let output = nodes.run_namesake("node-2", cloned);
-        let text = [output.stdout, output.stderr].concat();
-        says(&String::from_utf8_lossy(&text), &["node-2", "is alive", "node.name"]);
-        assert!(!output.status.success());
+        says(&nodes.run_namesake("node-2", cloned), &["node-2", "is alive", "node.name"]);
     }
     nodes.until_settled();
     assert_eq!(nodes.ok(&["get", "k"]).trim_end(), "v");

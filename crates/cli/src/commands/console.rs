@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dynamo_client::{Client, Routing};
+use dynamo_local_cluster::{control, layout::Layout};
 use dynamo_process::signals::Stop;
 
 use crate::{
     args,
     console::{self, Source},
     failure::Failure,
-    local::{control, layout::Layout},
     tables::{
         description,
         find::{self, ApiEndpoint},

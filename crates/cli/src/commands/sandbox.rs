@@ -8,6 +8,11 @@ use std::{
 };
 
 use clap::Args;
+use dynamo_local_cluster::{
+    archiver,
+    balancer::{self, Target},
+    layout::Layout,
+};
 use dynamo_node::{
     Sockets,
     cgroup_limits::Machine,
@@ -22,12 +27,6 @@ use crate::{
     args,
     console::{self, Source},
     failure::Failure,
-    local::{
-        archiver,
-        balancer::{self, Target},
-        layout::Layout,
-        probe,
-    },
     output::{self, Format},
     tables::seed::SeedFlags,
 };
@@ -109,7 +108,7 @@ impl Command {
         let (stop, stopped) = watch::channel(false);
         let mut node = Box::pin(dynamo_node::run_on(config, sockets, stopped));
         let beside = async {
-            while !probe::is_ready(&http.to_string()).await {
+            while !dynamo_node_launcher::is_ready(&http.to_string()).await {
                 sleep(Duration::from_millis(2)).await;
             }
             let serve = async {

@@ -10,6 +10,10 @@ use std::{
 use bytes::Bytes;
 use dynamo_client::{Client, Delete, Put, Routing, Update};
 use dynamo_json::{Changes, Data};
+use dynamo_local_cluster::{
+    control::{self, Request},
+    layout::Layout,
+};
 use dynamo_ring::{Position, Ring};
 use dynamo_version::text;
 use dynamo_wire::v1::{Bucket, BucketMode, NodeLoad, Traffic};
@@ -25,10 +29,6 @@ use crate::{
     args,
     commands::documents,
     failure::Failure,
-    local::{
-        control::{self, Request},
-        layout::Layout,
-    },
     output::bytes_to_json,
     typed::{self, Content},
 };

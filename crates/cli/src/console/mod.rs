@@ -14,17 +14,14 @@ mod server;
 mod tables;
 
 use dynamo_client::Config;
+use dynamo_local_cluster::{
+    control::{self, Row},
+    layout::Layout,
+};
 use reqwest::Url;
 
 pub use self::server::listen;
-use crate::{
-    failure::Failure,
-    local::{
-        control::{self, Row},
-        layout::Layout,
-    },
-    tables::api::Api,
-};
+use crate::{failure::Failure, tables::api::Api};
 
 /// The cluster that a console shows.
 pub enum Source {

@@ -3,25 +3,24 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, File},
+    fs,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Command, ExitStatus, Output, Stdio},
     sync::Mutex,
     time::{Duration, Instant},
 };
 
 use dynamo_client::{CallerFiles, Config};
+use dynamo_node_launcher::{ClusterPlan, NodePlan, NodeProcess, NotReady};
 use dynamo_test_support::{
     files::copy_folder,
     ports::ten_ports,
-    processes::{Signal, end_of, run_to_end, signal, with_default_signals},
+    processes::{Signal, in_time, run_to_end, with_default_signals},
 };
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::{TIMEOUT, dynamo},
-    http,
-};
+use crate::cluster::{TIMEOUT, dynamo};
 
 /// The most nodes in one block of ports.
 const AT_MOST: usize = 10;
@@ -30,17 +29,20 @@ const AT_MOST: usize = 10;
 const FIRST: &str = "ours";
 
 struct Node {
-    zone: String,
-    /// The client port.
-    port: u16,
-    dir: PathBuf,
+    plan: NodePlan,
     cluster: String,
     /// The program that it runs.
     program: PathBuf,
     /// What it has in its environment besides the test's own.
     variables: Vec<(&'static str, String)>,
-    /// Its standard input is closed when this process ends, and then the node stops.
-    process: Option<Child>,
+    process: Option<NodeProcess>,
+}
+
+impl Node {
+    fn new(plan: NodePlan, cluster: &str) -> Self {
+        fs::create_dir_all(&plan.dir).unwrap();
+        Self { plan, cluster: cluster.into(), program: dynamo().into(), variables: Vec::new(), process: None }
+    }
 }
 
 /// The nodes of a cluster, and of other clusters that meet it. They are killed with the test, even if the test fails.
@@ -48,7 +50,7 @@ pub struct Nodes {
     dir: tempfile::TempDir,
     /// The name of the test's own cluster.
     ours: String,
-    founders: Value,
+    founders: Vec<NodePlan>,
     /// Settings that replace the usual ones for tests.
     settings: Value,
     /// The files with which clients connect. None without TLS.
@@ -112,8 +114,8 @@ impl Nodes {
     pub fn remove(&self, name: &str) {
         self.kill(name);
         let node = self.nodes.lock().unwrap().remove(name).unwrap();
-        fs::remove_dir_all(node.dir).unwrap();
-        self.ports.lock().unwrap().push(node.port);
+        fs::remove_dir_all(node.plan.dir).unwrap();
+        self.ports.lock().unwrap().push(node.plan.port);
     }
 
     /// Ends all nodes, and prepares nodes of another cluster in their place. They have the same names and addresses,
@@ -124,8 +126,8 @@ impl Nodes {
         for name in self.names() {
             self.kill(&name);
             self.with(&name, |node| {
-                node.dir = self.dir.path().join(if first { "" } else { cluster }).join(&name);
-                fs::create_dir_all(&node.dir).unwrap();
+                node.plan.dir = self.dir.path().join(if first { "" } else { cluster }).join(&name);
+                fs::create_dir_all(&node.plan.dir).unwrap();
                 cluster.clone_into(&mut node.cluster);
             });
         }
@@ -142,29 +144,18 @@ impl Nodes {
     }
 
     fn put_down_for(founders: usize, settings: &Value, caller: Option<CallerFiles>) -> Self {
-        let ports = Mutex::new(free_ports());
-        let names: Vec<String> = (1..=founders).map(|number| format!("node-{number}")).collect();
-        let taken: Vec<u16> = names.iter().map(|_| ports.lock().unwrap().remove(0)).collect();
-        let member = |(at, (name, port)): (usize, (&String, &u16))| {
-            json!({
-                "name": name,
-                "zone": zone(at + 1),
-                "address": address(port + 1000),
-                "client_address": address(*port)
-            })
-        };
-        let members: Vec<Value> = names.iter().zip(&taken).enumerate().map(member).collect();
-        let nodes = Self {
+        let mut nodes = Self {
             dir: tempfile::tempdir().unwrap(),
             ours: FIRST.to_owned(),
-            founders: members.into(),
+            founders: Vec::new(),
             settings: settings.clone(),
             caller,
             nodes: Mutex::default(),
-            ports,
+            ports: Mutex::new(free_ports()),
         };
-        for (number, (name, port)) in (1..).zip(names.iter().zip(taken)) {
-            nodes.put_down(name, &zone(number), port, &nodes.ours);
+        for number in 1..=founders {
+            let plan = nodes.put_down(&format!("node-{number}"), &zone(number), FIRST);
+            nodes.founders.push(plan);
         }
         nodes
     }
@@ -176,81 +167,51 @@ impl Nodes {
 
     /// As [`Nodes::add`], with additional flags.
     pub fn add_with(&self, name: &str, zone: &str, flags: &[&str]) {
-        let port = self.ports.lock().unwrap().remove(0);
-        self.put_down(name, zone, port, &self.ours);
+        self.put_down(name, zone, &self.ours);
         self.restart_with(name, flags);
     }
 
     /// As [`Nodes::add`], with another program. It does not wait for the node.
     pub fn add_as(&self, program: &Path, name: &str, zone: &str) {
-        let port = self.ports.lock().unwrap().remove(0);
-        self.put_down(name, zone, port, &self.ours);
+        self.put_down(name, zone, &self.ours);
         self.set_program(name, program);
         self.launch(name);
     }
 
     /// As [`Nodes::add`], for the cluster with this name. It does not wait for the node.
     pub fn add_of(&self, name: &str, zone: &str, cluster: &str) {
-        let port = self.ports.lock().unwrap().remove(0);
-        self.put_down(name, zone, port, cluster);
+        self.put_down(name, zone, cluster);
         self.launch(name);
     }
 
     /// Prepares a node with a copy of another node's disk, and does not start it. The other node must not run.
     pub fn add_clone(&self, name: &str, of: &str) {
-        let port = self.ports.lock().unwrap().remove(0);
-        let zone = self.with(of, |node| node.zone.clone());
-        self.put_down(name, &zone, port, &self.ours);
-        self.with(name, |node| self.copy_disk(of, &node.dir));
+        let zone = self.with(of, |node| node.plan.zone.clone());
+        self.put_down(name, &zone, &self.ours);
+        self.with(name, |node| self.copy_disk(of, &node.plan.dir));
     }
 
     /// Runs a second node with the name of an existing one, on its own ports. Its disk is empty, or a copy of the
-    /// first one's. Returns what it printed when it has ended.
-    pub fn run_namesake(&self, name: &str, cloned: bool) -> Output {
-        let port = self.ports.lock().unwrap().remove(0);
+    /// first one's. It must fail. Returns its log when it has ended.
+    pub fn run_namesake(&self, name: &str, cloned: bool) -> String {
+        let zone = self.with(name, |node| node.plan.zone.clone());
         let dir = self.dir.path().join(format!("namesake-of-{name}"));
-        fs::create_dir_all(&dir).unwrap();
+        let node = Node::new(NodePlan { dir, ..self.new_plan(name, &zone) }, &self.ours);
         if cloned {
             self.kill(name);
-            self.copy_disk(name, &dir);
+            self.copy_disk(name, &node.plan.dir);
             self.restart(name);
         }
-        let config = dir.join("node.yaml");
-        let seeds = self.seeds(name);
-        let zone = self.with(name, |node| node.zone.clone());
-        let node = Node {
-            zone,
-            port,
-            dir,
-            cluster: self.ours.clone(),
-            program: dynamo().into(),
-            variables: Vec::new(),
-            process: None,
-        };
-        fs::write(&config, self.configuration(name, &node, &seeds).to_string()).unwrap();
-        let mut child = Command::new(dynamo())
-            .args(["node", "--exit-with-stdin", "--config", config.to_str().unwrap()])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let until = Instant::now() + TIMEOUT;
-        while child.try_wait().unwrap().is_none() {
-            if Instant::now() > until {
-                let _ = child.kill();
-                panic!("a second {name} runs: {:?}", child.wait_with_output());
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        child.wait_with_output().unwrap()
+        let status = end_of(&self.start_process(&node, self.seeds(name), &[]));
+        let log = fs::read_to_string(node.plan.log()).unwrap();
+        assert!(!status.success(), "a second {name} has ended as if all were well: {log}");
+        log
     }
 
     /// Kills a node with `kill -9`, and waits until it is gone.
     pub fn kill(&self, name: &str) {
-        if let Some(mut process) = self.with(name, |node| node.process.take()) {
-            process.kill().unwrap();
-            process.wait().unwrap();
+        if let Some(process) = self.with(name, |node| node.process.take()) {
+            block_on(process.kill());
         }
     }
 
@@ -282,7 +243,7 @@ impl Nodes {
     /// Waits until a started node has failed, and returns its log.
     pub fn has_ended(&self, name: &str) -> String {
         let process = self.with(name, |node| node.process.take());
-        let status = end_of(&mut process.expect("it was just started"));
+        let status = end_of(&process.expect("it was just started"));
         let log = self.log(name);
         assert!(!status.success(), "{name} has ended as if all were well: {log}");
         log
@@ -292,16 +253,16 @@ impl Nodes {
     /// the old addresses. Seeds have the new ones.
     pub fn move_all(&self) {
         let mut nodes = self.nodes.lock().unwrap();
-        for node in nodes.values_mut() {
-            // When its standard input is closed, a node stops in order.
-            drop(node.process.as_mut().and_then(|process| process.stdin.take()));
+        let processes: Vec<NodeProcess> = nodes.values_mut().filter_map(|node| node.process.take()).collect();
+        for process in &processes {
+            process.close_stdin();
         }
-        for node in nodes.values_mut() {
-            node.process.take().as_mut().map(end_of);
+        for process in &processes {
+            end_of(process);
         }
         *self.ports.lock().unwrap() = free_ports();
         for node in nodes.values_mut() {
-            node.port = self.ports.lock().unwrap().remove(0);
+            node.plan.port = self.ports.lock().unwrap().remove(0);
         }
         let names: Vec<String> = nodes.keys().cloned().collect();
         drop(nodes);
@@ -313,7 +274,7 @@ impl Nodes {
     pub fn wipe(&self, name: &str) {
         self.with(name, |node| {
             assert!(node.process.is_none(), "{name} runs");
-            fs::remove_dir_all(node.dir.join("data")).unwrap();
+            fs::remove_dir_all(node.plan.data_dir()).unwrap();
         });
     }
 
@@ -327,51 +288,48 @@ impl Nodes {
     /// The client endpoints of our cluster's nodes, including those that are down.
     pub fn endpoints(&self) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap();
-        nodes.values().filter(|node| node.cluster == self.ours).map(|node| address(node.port)).collect()
+        nodes.values().filter(|node| node.cluster == self.ours).map(|node| node.plan.client()).collect()
     }
 
     /// The client endpoint of a node.
     pub fn endpoint(&self, name: &str) -> String {
-        self.with(name, |node| address(node.port))
+        self.with(name, |node| node.plan.client())
     }
 
     /// The peer address of a node.
     pub fn peer_address(&self, name: &str) -> String {
-        self.with(name, |node| address(node.port + 1000))
+        self.with(name, |node| node.plan.peer())
     }
 
     /// Runs a command of `dynamo-node` with a node's configuration.
     pub fn run_beside(&self, name: &str, args: &[&str]) -> Output {
-        let (program, config) = self.with(name, |node| (node.program.clone(), node.dir.join("node.yaml")));
+        let (program, config) = self.with(name, |node| (node.program.clone(), node.plan.config()));
         let mut command = Command::new(program);
         run_to_end(command.arg("node").args(args).arg("--config").arg(config))
     }
 
     /// Sends a signal to a node.
     pub fn signal(&self, name: &str, which: Signal) {
-        let pid = self.with(name, |node| node.process.as_ref().expect("it runs").id());
-        signal(pid, which);
+        self.with(name, |node| node.process.as_ref().expect("it runs").signal(which));
     }
 
     /// Sends SIGTERM, and waits. Returns the exit status, and how long it took.
-    pub fn terminate(&self, name: &str) -> (std::process::ExitStatus, Duration) {
-        let mut process = self.with(name, |node| node.process.take()).expect("it runs");
-        let asked = Instant::now();
-        signal(process.id(), Signal::TERM);
-        // Kept open, because closing the node's standard input would tell it to stop a second time.
-        let _open = process.stdin.take();
-        (end_of(&mut process), asked.elapsed())
+    pub fn terminate(&self, name: &str) -> (ExitStatus, Duration) {
+        let process = self.with(name, |node| node.process.take()).expect("it runs");
+        let began = Instant::now();
+        process.signal(Signal::TERM);
+        (end_of(&process), began.elapsed())
     }
 
     /// The incarnation of a node's disk.
     pub fn incarnation(&self, name: &str) -> u64 {
-        let identity = self.with(name, |node| fs::read_to_string(node.dir.join("data/identity.yaml")).unwrap());
+        let identity = self.with(name, |node| fs::read_to_string(node.plan.dir.join("data/identity.yaml")).unwrap());
         identity.lines().find_map(|line| line.strip_prefix("incarnation: ")).unwrap().parse().unwrap()
     }
 
     /// Whether the node reports on its HTTP port that it is ready.
     pub fn is_ready(&self, name: &str) -> bool {
-        is_ready(&self.with(name, |node| address(node.port + 2000)))
+        block_on(dynamo_node_launcher::is_ready(&self.http_address(name)))
     }
 
     /// Runs `dynamo` against this cluster.
@@ -410,17 +368,17 @@ impl Nodes {
 
     /// A node's data directory.
     pub fn data_dir(&self, name: &str) -> PathBuf {
-        self.with(name, |node| node.dir.join("data"))
+        self.with(name, |node| node.plan.data_dir())
     }
 
     /// A node's HTTP address, in plaintext.
     pub fn http_address(&self, name: &str) -> String {
-        self.with(name, |node| address(node.port + 2000))
+        self.with(name, |node| node.plan.http())
     }
 
     /// An address at which a node can serve the DynamoDB API.
     pub fn dynamodb_address(&self, name: &str) -> String {
-        self.with(name, |node| dynamodb_address(node.port))
+        self.with(name, |node| dynamodb_address(node.plan.port))
     }
 
     /// Runs a command that must succeed, and returns its output.
@@ -438,7 +396,7 @@ impl Nodes {
 
     /// Everything that a node has printed, in all its starts.
     pub fn log(&self, name: &str) -> String {
-        self.with(name, |node| fs::read_to_string(node.dir.join("log")).unwrap_or_default())
+        self.with(name, |node| fs::read_to_string(node.plan.log()).unwrap_or_default())
     }
 
     fn with<T>(&self, name: &str, act: impl FnOnce(&mut Node) -> T) -> T {
@@ -451,49 +409,55 @@ impl Nodes {
         copy_folder(&from, &into.join("data"));
     }
 
-    fn put_down(&self, name: &str, zone: &str, port: u16, cluster: &str) {
-        let dir = self.dir.path().join(name);
-        fs::create_dir_all(&dir).unwrap();
-        let node = Node {
-            zone: zone.into(),
-            port,
-            dir,
-            cluster: cluster.into(),
-            program: dynamo().into(),
-            variables: Vec::new(),
-            process: None,
-        };
-        self.nodes.lock().unwrap().insert(name.to_owned(), node);
+    /// A plan with the next free ports.
+    fn new_plan(&self, name: &str, zone: &str) -> NodePlan {
+        NodePlan {
+            id: name.to_owned(),
+            zone: zone.to_owned(),
+            weight: 1,
+            dir: self.dir.path().join(name),
+            host: Ipv4Addr::LOCALHOST,
+            port: self.ports.lock().unwrap().remove(0),
+        }
+    }
+
+    fn put_down(&self, name: &str, zone: &str, cluster: &str) -> NodePlan {
+        let plan = self.new_plan(name, zone);
+        self.nodes.lock().unwrap().insert(name.to_owned(), Node::new(plan.clone(), cluster));
+        plan
     }
 
     /// The peer addresses of all other nodes of our cluster.
     fn seeds(&self, but: &str) -> Vec<String> {
         let nodes = self.nodes.lock().unwrap();
         let others = nodes.iter().filter(|(name, node)| *name != but && node.cluster == self.ours);
-        others.map(|(_, node)| address(node.port + 1000)).collect()
+        others.map(|(_, node)| node.plan.peer()).collect()
     }
 
-    fn configuration(&self, name: &str, node: &Node, seeds: &[String]) -> Value {
-        let mut document = json!({
-            "cluster": {
-                "name": node.cluster, "replication": 3, "partitions": 64, "members": self.founders, "seeds": seeds,
-            },
-            "node": {
-                "name": name, "zone": node.zone, "data_dir": node.dir.join("data"),
-                "client_listen": address(node.port), "advertise_client": address(node.port),
-                "peer_listen": address(node.port + 1000), "advertise_peer": address(node.port + 1000),
-                "http_listen": address(node.port + 2000),
-            },
-            "gossip": { "interval_ms": 100, "down_after_ms": 1000 },
-            "background": { "compare_ms": 200 },
-            "storage": { "reserve_mib": 16 },
-            "log": { "level": "info" },
-            "tls": { "mode": "plaintext" },
-        });
-        let sections = self.settings.to_string().replace("$NODE", name);
-        let sections: Value = sections.replace("$DYNAMODB", &dynamodb_address(node.port)).parse().unwrap();
-        document.as_object_mut().unwrap().extend(sections.as_object().unwrap().clone());
-        document
+    fn configuration(&self, node: &Node, seeds: Vec<String>) -> Value {
+        let plan = &node.plan;
+        let cluster = ClusterPlan { name: &node.cluster, replication: 3, founders: &self.founders, seeds };
+        let mut config = plan.base_config(&cluster);
+        config["cluster"]["partitions"] = 64.into();
+        // A founder may have moved away from its address in `cluster.members`.
+        config["node"]["advertise_client"] = plan.client().into();
+        config["node"]["advertise_peer"] = plan.peer().into();
+        config["gossip"] = json!({ "interval_ms": 100, "down_after_ms": 1000 });
+        config["background"] = json!({ "compare_ms": 200 });
+        config["storage"] = json!({ "reserve_mib": 16 });
+        config["log"] = json!({ "level": "info" });
+
+        let sections = self.settings.to_string().replace("$NODE", &plan.id);
+        let sections: Value = sections.replace("$DYNAMODB", &dynamodb_address(plan.port)).parse().unwrap();
+        config.as_object_mut().unwrap().extend(sections.as_object().unwrap().clone());
+        config
+    }
+
+    fn start_process(&self, node: &Node, seeds: Vec<String>, flags: &[&str]) -> NodeProcess {
+        node.plan.write_config(&self.configuration(node, seeds).to_string()).unwrap();
+        let mut program = with_default_signals(&node.program);
+        program.envs(node.variables.clone());
+        NodeProcess::start(&node.plan, program, flags).unwrap()
     }
 
     /// As [`Nodes::restart`], with additional flags.
@@ -511,19 +475,7 @@ impl Nodes {
         let seeds = self.seeds(name);
         self.with(name, |node| {
             assert!(node.process.is_none(), "{name} runs already");
-            let config = node.dir.join("node.yaml");
-            fs::write(&config, self.configuration(name, node, &seeds).to_string()).unwrap();
-            let log = File::options().create(true).append(true).open(node.dir.join("log")).unwrap();
-            let process = with_default_signals(&node.program)
-                .args(["node", "--exit-with-stdin", "--config", config.to_str().unwrap()])
-                .args(flags)
-                .envs(node.variables.clone())
-                .stdin(Stdio::piped())
-                .stdout(log.try_clone().unwrap())
-                .stderr(log)
-                .spawn()
-                .unwrap();
-            node.process = Some(process);
+            node.process = Some(self.start_process(node, seeds, flags));
         });
     }
 
@@ -533,20 +485,15 @@ impl Nodes {
 
     /// Waits until a node serves. Returns its log if it ends before that.
     fn is_ready_or_ends(&self, name: &str) -> Result<(), String> {
-        let until = Instant::now() + TIMEOUT;
-        let http = self.with(name, |node| address(node.port + 2000));
-        while !is_ready(&http) {
-            let ended = self.with(name, |node| {
-                let ended = node.process.as_mut().unwrap().try_wait().unwrap().is_some();
-                node.process.take_if(|_| ended).is_some()
-            });
-            if ended {
-                return Err(self.log(name));
+        let process = self.with(name, |node| node.process.clone()).expect("it was started");
+        match block_on(process.ready(TIMEOUT)) {
+            Ok(()) => Ok(()),
+            Err(NotReady::Ended { .. }) => {
+                self.with(name, |node| node.process = None);
+                Err(self.log(name))
             }
-            assert!(Instant::now() < until, "{name} is not ready in time: {}", self.log(name));
-            std::thread::sleep(Duration::from_millis(20));
+            Err(NotReady::TimedOut { .. }) => panic!("{name} is not ready in time: {}", self.log(name)),
         }
-        Ok(())
     }
 }
 
@@ -557,12 +504,10 @@ impl Drop for Nodes {
             Err(poisoned) => poisoned.into_inner(),
         };
         for (name, node) in nodes.iter_mut() {
-            if let Some(mut process) = node.process.take() {
-                let _ = process.kill();
-                let _ = process.wait();
-            }
+            // This kills the process, before its folder is deleted.
+            node.process = None;
             if std::thread::panicking() {
-                let text = fs::read_to_string(node.dir.join("log")).unwrap_or_default();
+                let text = fs::read_to_string(node.plan.log()).unwrap_or_default();
                 let tail: Vec<_> = text.lines().rev().take(25).collect();
                 eprintln!("--- {name}\n{}", tail.into_iter().rev().collect::<Vec<_>>().join("\n"));
             }
@@ -575,10 +520,6 @@ pub fn zone(number: usize) -> String {
     ["zone-a", "zone-b", "zone-c"][(number + 2) % 3].to_owned()
 }
 
-fn address(port: u16) -> String {
-    format!("127.0.0.1:{port}")
-}
-
 /// The client port on another address of loopback, so that the API needs no block of ports.
 fn dynamodb_address(port: u16) -> String {
     format!("127.0.0.2:{port}")
@@ -589,6 +530,13 @@ fn free_ports() -> Vec<u16> {
     (ten_ports()..).take(AT_MOST).collect()
 }
 
-fn is_ready(address: &str) -> bool {
-    http::get(address, "/readyz").is_ok_and(|response| response.starts_with("HTTP/1.1 200"))
+#[track_caller]
+fn end_of(process: &NodeProcess) -> ExitStatus {
+    in_time(process.pid(), || block_on(process.wait()))
+}
+
+/// Awaits a future on a thread of its own, because the calling test may be within a runtime.
+fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> T {
+    let run = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future);
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
 }

@@ -5,13 +5,13 @@
 use std::{
     fs::{self, read_to_string},
     path::{Path, PathBuf},
+    process::Command,
     sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 
 use anyhow::{Context, Result};
 use backon::{BlockingRetryable, ConstantBuilder};
-use tokio::process::Command;
 
 /// A group may be busy for a moment after its process has left.
 const REMOVAL_RETRIES: ConstantBuilder =
@@ -139,15 +139,15 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_node_starts_in_a_limited_group_that_is_removed_afterwards() {
+    #[test]
+    fn a_node_starts_in_a_limited_group_that_is_removed_afterwards() {
         for (version, file) in [(Version::V1, "memory.limit_in_bytes"), (Version::V2, "memory.max")] {
             let parent = tempfile::tempdir().unwrap();
             let limit = MemoryLimit::below(parent.path(), version, 2, 3).unwrap();
             let names: Vec<String> = limit.variables().map(|(name, _)| name).collect();
             assert_eq!(names, ["CGROUP_1", "CGROUP_2", "MEMORY_MIB"]);
             for (node, group) in limit.groups.iter().enumerate() {
-                let pid = limit.command(node, Path::new("sh")).args(["-c", "echo $$"]).output().await.unwrap().stdout;
+                let pid = limit.command(node, Path::new("sh")).args(["-c", "echo $$"]).output().unwrap().stdout;
                 for (file, content) in [("cgroup.procs", &pid[..]), (file, b"3145728")] {
                     assert_eq!(fs::read(group.join(file)).unwrap(), content);
                     // The files of a real group do not hinder its removal.

@@ -230,7 +230,7 @@ impl Store {
     pub async fn crash(&mut self, load: Load, sample: u64) -> Result<Option<Checked>> {
         let Kind::Ours { cluster: Some(cluster), .. } = &mut self.kind else { return Ok(None) };
         ensure!(cluster.is_running(), "{} has ended by itself", self.label);
-        cluster.kill().await?;
+        cluster.kill().await;
         let shared = self.connect(load).await?;
         let checked = check::check(&shared.driver, &shared.ledger, sample).await?;
         self.loaded = None;
@@ -258,11 +258,14 @@ impl Store {
     /// Ends the store's turn. Our nodes are stopped and keep their data. A peer is paused.
     ///
     /// # Errors
-    /// A node can't be stopped.
+    /// A peer's process has ended.
     pub async fn rest(&mut self) -> Result<()> {
         self.driver = None;
         match &mut self.kind {
-            Kind::Ours { cluster: Some(cluster), .. } => cluster.stop().await,
+            Kind::Ours { cluster: Some(cluster), .. } => {
+                cluster.stop().await;
+                Ok(())
+            }
             Kind::Ours { cluster: None, .. } => Ok(()),
             Kind::Peer(cluster) => cluster.rest(),
         }

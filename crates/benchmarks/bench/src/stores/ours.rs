@@ -4,28 +4,25 @@
 mod one;
 
 use std::{
-    fs::{self, File},
-    net::{SocketAddr, TcpListener},
+    fs,
+    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
-    process::Stdio,
+    process::Command,
     sync::Arc,
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum;
 use dynamo_client::{CallerFiles, Routing};
 use dynamo_node::cgroup_limits::Machine;
+use dynamo_node_launcher::{ClusterPlan, NodePlan, NodeProcess, Signal};
 use dynamo_test_support::authority::Authority;
 use dynamo_tls::{Name, Role};
+use futures_util::future::join_all;
 use rcgen::SanType;
-use rustix::process::{Pid, Signal, kill_process};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
-use tokio::{
-    process::{Child, Command},
-    time::{Instant, sleep, timeout},
-};
 
 use super::{memory::MemoryLimit, paused::Paused};
 use crate::drivers::{
@@ -42,11 +39,7 @@ const CLUSTER: &str = "bench";
 /// N
 pub const REPLICATION: usize = 3;
 const ZONES: [&str; 3] = ["zone-a", "zone-b", "zone-c"];
-/// Peer ports are this much higher than client ports, and HTTP ports twice as much.
-const PORTS_APART: u16 = 1000;
 const READY_WITHIN: Duration = Duration::from_secs(120);
-const PROBE_EVERY: Duration = Duration::from_millis(20);
-const PROBE_WITHIN: Duration = Duration::from_secs(2);
 /// A node that has not ended this long after SIGTERM is killed.
 const STOP_WITHIN: Duration = Duration::from_secs(20);
 /// The type that statfs reports for a file system in memory.
@@ -103,26 +96,14 @@ pub struct Settings {
 pub struct Cluster {
     settings: Settings,
     folder: PathBuf,
-    /// The same folder, unless it is kept.
-    _temporary: Option<TempDir>,
     authority: Option<Authority>,
-    nodes: Vec<Child>,
+    nodes: Vec<NodeProcess>,
     /// The number of nodes that joined later.
     joined: usize,
     /// All processes, paused while other stores are measured.
     resting: Vec<Paused>,
-}
-
-/// Ends all processes before their files are deleted.
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let killed = node.start_kill().is_ok();
-            while killed && matches!(node.try_wait(), Ok(None)) {
-                std::thread::sleep(Duration::from_millis(2));
-            }
-        }
-    }
+    /// The same as `folder`, unless that is kept. It is dropped last, when the nodes have ended.
+    _temporary: Option<TempDir>,
 }
 
 impl Cluster {
@@ -153,8 +134,15 @@ impl Cluster {
             settings.dir.display()
         );
         let authority = settings.tls.then(|| Authority::new(CLUSTER));
-        let (nodes, resting) = Default::default();
-        let mut cluster = Self { settings, folder, _temporary: temporary, authority, nodes, joined: 0, resting };
+        let mut cluster = Self {
+            settings,
+            folder,
+            _temporary: temporary,
+            authority,
+            nodes: Vec::new(),
+            joined: 0,
+            resting: Vec::new(),
+        };
         while cluster.dir(cluster.count()).exists() {
             cluster.joined += 1;
         }
@@ -164,7 +152,7 @@ impl Cluster {
 
     /// The addresses for clients.
     pub fn endpoints(&self) -> Vec<String> {
-        (0..self.count()).map(|node| self.address(node, 0)).collect()
+        (0..self.count()).map(|node| self.plan(node).client()).collect()
     }
 
     /// Connects to nodes that are ready.
@@ -198,7 +186,7 @@ impl Cluster {
     pub async fn metric(&self, name: &str) -> Result<Vec<f64>> {
         let mut sums = Vec::new();
         for node in 0..self.count() {
-            let page = String::from_utf8(Endpoint::new(self.address(node, 2)).get("/metrics").await?)?;
+            let page = String::from_utf8(Endpoint::new(self.plan(node).http()).get("/metrics").await?.into())?;
             let series = page.lines().filter_map(|line| line.strip_prefix(name));
             let values = series.filter(|rest| rest.starts_with([' ', '{'])).filter_map(|rest| rest.rsplit(' ').next());
             sums.push(values.map(str::parse::<f64>).sum::<Result<_, _>>()?);
@@ -211,7 +199,7 @@ impl Cluster {
     /// # Errors
     /// The certificate can't be created.
     pub fn caller(&self) -> Result<Option<CallerFiles>> {
-        let files = self.certify(Role::Client, "generator", &self.address(0, 0))?;
+        let files = self.certify(Role::Client, "generator", Ipv4Addr::LOCALHOST)?;
         Ok(files.map(|(trust, own)| CallerFiles {
             trust,
             certificate: Some((own.clone(), own)),
@@ -221,10 +209,10 @@ impl Cluster {
     }
 
     /// Writes the authority's certificate to one file, and a new key with its certificate to another. None without TLS.
-    fn certify(&self, role: Role, name: &str, address: &str) -> Result<Option<(PathBuf, PathBuf)>> {
+    fn certify(&self, role: Role, name: &str, host: Ipv4Addr) -> Result<Option<(PathBuf, PathBuf)>> {
         let Some(authority) = &self.authority else { return Ok(None) };
         let uri = Name::new(CLUSTER, role, name).to_string().try_into()?;
-        let names = vec![SanType::IpAddress(address.parse::<SocketAddr>()?.ip()), SanType::URI(uri)];
+        let names = vec![SanType::IpAddress(host.into()), SanType::URI(uri)];
         let (certificate, key) = authority.sign_with(|params| params.subject_alt_names = names);
         let trust = self.file(&format!("{name}-ca.pem"));
         let own = self.file(&format!("{name}.pem"));
@@ -240,7 +228,7 @@ impl Cluster {
 
     /// The running processes.
     pub fn pids(&self) -> Vec<u32> {
-        self.nodes.iter().filter_map(Child::id).collect()
+        self.nodes.iter().filter(|node| node.is_running()).map(NodeProcess::pid).collect()
     }
 
     /// Whether the nodes were started, and not stopped or killed.
@@ -274,29 +262,21 @@ impl Cluster {
         self.resting.clear();
     }
 
-    /// Kills all nodes with `kill -9`, and waits until they are gone.
-    ///
-    /// # Errors
-    /// A node can't be killed.
-    pub async fn kill(&mut self) -> Result<()> {
-        self.nodes.iter_mut().try_for_each(Child::start_kill).context("a node can't be killed")?;
-        for mut node in self.nodes.drain(..) {
-            node.wait().await?;
+    /// Kills all nodes at once with `kill -9`, and waits until they are gone.
+    pub async fn kill(&mut self) {
+        for node in &self.nodes {
+            node.signal(Signal::KILL);
         }
-        Ok(())
+        for node in self.nodes.drain(..) {
+            node.wait().await;
+        }
     }
 
     /// Stops all nodes as a supervisor would.
-    ///
-    /// # Errors
-    /// Waiting for a node failed.
-    pub async fn stop(&mut self) -> Result<()> {
+    pub async fn stop(&mut self) {
         self.wake();
-        self.nodes.iter().for_each(tell_to_stop);
-        for mut node in self.nodes.drain(..) {
-            until_stopped(&mut node).await?;
-        }
-        Ok(())
+        join_all(self.nodes.iter().map(|node| node.stop(STOP_WITHIN))).await;
+        self.nodes.clear();
     }
 
     /// The number of nodes.
@@ -304,8 +284,18 @@ impl Cluster {
         self.settings.nodes + self.joined
     }
 
-    fn address(&self, node: usize, ports_above: u16) -> String {
-        format!("127.0.0.{}:{}", node + 1, self.settings.port + ports_above * PORTS_APART)
+    /// All nodes have the same ports, each on another address of loopback.
+    fn plan(&self, node: usize) -> NodePlan {
+        let number = u8::try_from(node + 1).expect("a cluster has fewer than 256 nodes");
+        let id = format!("node-{number}");
+        NodePlan {
+            dir: self.folder.join(&id),
+            id,
+            zone: ZONES[node % ZONES.len()].to_owned(),
+            weight: 1,
+            host: Ipv4Addr::new(127, 0, 0, number),
+            port: self.settings.port,
+        }
     }
 
     /// The DynamoDB API has the clients' port on another address.
@@ -315,124 +305,54 @@ impl Cluster {
 
     /// The folder of a node's configuration, its log and its `data`.
     pub fn dir(&self, node: usize) -> PathBuf {
-        self.folder.join(format!("node-{}", node + 1))
+        self.plan(node).dir
     }
 
     /// Writes the configuration as JSON, which is also valid YAML.
     fn configure(&self, node: usize) -> Result<()> {
-        let members: Vec<Value> = (0..self.settings.nodes)
-            .map(|member| {
-                json!({
-                    "name": format!("node-{}", member + 1), "zone": ZONES[member % ZONES.len()], "weight": 1,
-                    "address": self.address(member, 1), "client_address": self.address(member, 0),
-                })
-            })
-            .collect();
-        // A node that is not among the first members asks these.
-        let seeds: Vec<String> = match node < self.settings.nodes {
-            true => Vec::new(),
-            false => (0..self.settings.nodes).map(|member| self.address(member, 1)).collect(),
-        };
-        let tls = match self.certify(Role::Node, &format!("node-{}", node + 1), &self.address(node, 0))? {
-            None => json!({ "mode": "plaintext" }),
-            Some((trust, own)) => {
-                json!({ "mode": "tls", "trust_file": trust, "certificate_file": own, "key_file": own })
-            }
-        };
-        let mut document = json!({
-            "cluster": {
-                "name": CLUSTER, "secret": CLUSTER, "replication": REPLICATION, "members": members, "seeds": seeds,
-            },
-            "node": {
-                "name": format!("node-{}", node + 1), "zone": ZONES[node % ZONES.len()],
-                "data_dir": self.dir(node).join("data"),
-                "client_listen": self.address(node, 0), "peer_listen": self.address(node, 1),
-                "http_listen": self.address(node, 2),
-            },
-            "storage": { "durability": self.settings.durability.name() },
-            "runtime": { "threads": Machine::here().threads_each(self.count()) },
-            "tls": tls,
-        });
-        fs::create_dir_all(self.dir(node))?;
+        let plan = self.plan(node);
+        let founders: Vec<NodePlan> = (0..self.settings.nodes).map(|founder| self.plan(founder)).collect();
+        let seeds = if founders.contains(&plan) { Vec::new() } else { founders.iter().map(NodePlan::peer).collect() };
+        let cluster = ClusterPlan { name: CLUSTER, replication: REPLICATION as u8, founders: &founders, seeds };
+        let mut config = plan.base_config(&cluster);
+        config["cluster"]["secret"] = CLUSTER.into();
+        config["storage"] = json!({ "durability": self.settings.durability.name() });
+        config["runtime"] = json!({ "threads": Machine::here().threads_each(self.count()) });
+        if let Some((trust, own)) = self.certify(Role::Node, &plan.id, plan.host)? {
+            config["tls"] = json!({ "mode": "tls", "trust_file": trust, "certificate_file": own, "key_file": own });
+        }
         if let Interface::Api(_) = self.settings.interface {
-            let keys = self.dir(node).join("keys");
+            let keys = plan.dir.join("keys");
             fs::create_dir_all(&keys)?;
             fs::write(keys.join(CLUSTER), key_file())?;
-            document["dynamodb"] = json!({ "listen": self.api_address(node), "auth": "keys", "keys_dir": keys });
+            config["dynamodb"] = json!({ "listen": self.api_address(node), "auth": "keys", "keys_dir": keys });
             // The benchmarks of backups and imports use the clients' port.
-            document["dynamodb"]["open_client_port"] = true.into();
+            config["dynamodb"]["open_client_port"] = true.into();
         }
-        fs::write(self.dir(node).join("node.yaml"), format!("{document:#}")).context("a node can't be configured")
+        plan.write_config(&format!("{config:#}")).context("a node can't be configured")
     }
 
-    /// Starts a node. It ends when this process does, for any reason, because its standard input is then closed.
-    fn launch(&self, node: usize) -> Result<Child> {
+    /// Starts a node, and does not wait until it is ready.
+    fn launch(&self, node: usize) -> Result<NodeProcess> {
+        let plan = self.plan(node);
         // Another process on these ports would be taken for the node.
-        for ports_above in 0..3 {
-            let address = self.address(node, ports_above);
+        for address in [plan.client(), plan.peer(), plan.http()] {
             TcpListener::bind(&address)
                 .with_context(|| format!("{address} is taken, perhaps by another run; --port chooses others"))?;
         }
-        let log = File::options().create(true).append(true).open(self.log(node))?;
+
         let program = self.settings.program.clone().map_or_else(std::env::current_exe, Ok)?;
-        let mut command = match &self.settings.memory {
+        let command = match &self.settings.memory {
             Some(limit) => limit.command(node, &program),
             None => Command::new(program),
         };
-        command.arg("node").arg("--config").arg(self.dir(node).join("node.yaml")).arg("--exit-with-stdin");
-        command.args(self.settings.sets.iter().flat_map(|set| ["--set", set]));
-        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
-        // The node gets its own process group. Ctrl-C on the terminal then only reaches the bench, which stops its
-        // nodes.
-        command.process_group(0).kill_on_drop(true);
-        command.spawn().with_context(|| format!("node-{} can't be started", node + 1))
+        let flags: Vec<&str> = self.settings.sets.iter().flat_map(|set| ["--set", set]).collect();
+        NodeProcess::start(&plan, command, &flags).with_context(|| format!("{} can't be started", plan.id))
     }
 
-    fn log(&self, node: usize) -> PathBuf {
-        self.dir(node).join("log")
+    async fn until_ready(&self, node: usize) -> Result<()> {
+        self.nodes[node].ready(READY_WITHIN).await.map_err(|why| anyhow!("{} {why}", self.plan(node).id))
     }
-
-    async fn until_ready(&mut self, node: usize) -> Result<()> {
-        let http = Endpoint::new(self.address(node, 2));
-        let until = Instant::now() + READY_WITHIN;
-        loop {
-            if let Some(status) = self.nodes[node].try_wait()? {
-                bail!(
-                    "node-{} ended before it was ready ({status}). Its log ends:\n{}",
-                    node + 1,
-                    tail(&self.log(node))
-                );
-            }
-            if let Ok(Ok(_)) = timeout(PROBE_WITHIN, http.get("/readyz")).await {
-                return Ok(());
-            }
-            if Instant::now() > until {
-                bail!("node-{} was not ready in time. Its log ends:\n{}", node + 1, tail(&self.log(node)));
-            }
-            sleep(PROBE_EVERY).await;
-        }
-    }
-}
-
-fn tell_to_stop(node: &Child) {
-    if let Some(pid) = node.id().and_then(|pid| Pid::from_raw(pid.cast_signed())) {
-        // This only fails if the node has ended by itself, and then there is nothing to stop.
-        let _ = kill_process(pid, Signal::TERM);
-    }
-}
-
-async fn until_stopped(node: &mut Child) -> Result<()> {
-    match timeout(STOP_WITHIN, node.wait()).await {
-        Ok(ended) => drop(ended?),
-        Err(_) => node.kill().await?,
-    }
-    Ok(())
-}
-
-fn tail(log: &Path) -> String {
-    let text = fs::read(log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(10)..].join("\n")
 }
 
 #[cfg(test)]

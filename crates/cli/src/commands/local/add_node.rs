@@ -2,6 +2,10 @@
 
 use clap::Args;
 use dynamo_client::{Client, Code};
+use dynamo_local_cluster::{
+    control::{self, Request},
+    layout::Layout,
+};
 use dynamo_wire::v1::{JoinEdit, PlanRequest, RingEdit, ring_edit::Edit};
 use indicatif::ProgressBar;
 use tokio::time::{Duration, Instant, sleep};
@@ -18,12 +22,7 @@ use crate::{
         preview, watch,
     },
     failure::Failure,
-    hints,
-    local::{
-        control::{self, Request},
-        layout::Layout,
-    },
-    output,
+    hints, output,
 };
 
 const EXAMPLES: &str = "\

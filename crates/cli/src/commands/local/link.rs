@@ -1,16 +1,21 @@
-//! `dynamo local link`: cuts, delays and heals the way to another region.
+//! `dynamo local link`: cuts, delays and heals the way to another region. The replicator uses these ways.
 
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 
+use bytes::Bytes;
 use clap::{ArgGroup, Args};
+use dynamo_client::Config;
+use dynamo_local_cluster::{
+    layout::Layout,
+    links::{self, Fault, LocalLink, Region},
+};
+use futures_util::future::BoxFuture;
 
 use crate::{
     failure::Failure,
-    local::{
-        layout::Layout,
-        links::{self, Fault},
-    },
-    output, timeout,
+    output,
+    replicator::{self, Link, Links},
+    timeout,
 };
 
 /// Cuts, delays or heals the way to another region, in both directions
@@ -52,4 +57,34 @@ impl Command {
         links::set_faults(layout.dir(), &faults)?;
         output::line(format!("the way to {region} {state}"))
     }
+}
+
+impl Link for LocalLink {
+    fn call(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, String>> {
+        Box::pin(LocalLink::call(self, body))
+    }
+
+    fn place(&self) -> String {
+        self.other_dir().display().to_string()
+    }
+}
+
+/// Runs the replicator for as long as the cluster runs, if the cluster is a region. `others` has the names and the
+/// directories of the other regions.
+pub async fn replicate(
+    layout: &Layout,
+    endpoints: Vec<String>,
+    region: Option<String>,
+    others: &[(String, String)],
+) -> Infallible {
+    let Some(region) = region else { return std::future::pending().await };
+    let own = Region { name: region.clone(), dir: layout.dir().to_owned() };
+    let mut links = Links::new();
+    for (name, dir) in others {
+        let other = Region { name: name.clone(), dir: dir.into() };
+        links.insert(name.clone(), Box::new(LocalLink::new(own.clone(), other)));
+    }
+    let config = Config { tls: layout.caller(), ..Config::new(endpoints) };
+    replicator::run(config, region, links, None, false, |sentence| dynamo_output::errln!("replicator: {sentence}"))
+        .await
 }

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use dynamo_client::{Client, Config};
+use dynamo_local_cluster::{
+    control::{self, Row},
+    layout::Layout,
+};
 
 use crate::{
     change::watch::{self, Waited},
     failure::Failure,
-    local::{
-        control::{self, Row},
-        layout::Layout,
-    },
 };
 
 /// The pause between two questions.

@@ -10,6 +10,17 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand, ValueEnum};
 use dynamo_client::{Client, Config};
+use dynamo_local_cluster::{
+    archiver,
+    balancer::{self, Target},
+    control::{self, Control, Request},
+    kept_flags::KeptFlags,
+    layout::{Layout, check_ports},
+    links,
+    node_config::Flags,
+    settings::{GivenFlags, REPLICAS_DEFAULT, Settings},
+    supervisor::Supervisor,
+};
 use dynamo_process::signals::Stop;
 use dynamo_wire::v1::ProgressResponse;
 use tokio::sync::mpsc;
@@ -19,18 +30,7 @@ use crate::{
     change::watch,
     console::{self, Source},
     failure::Failure,
-    hints,
-    local::{
-        archiver,
-        balancer::{self, Target},
-        control::{self, Control, Request},
-        kept::KeptFlags,
-        layout::{Layout, check_ports},
-        links,
-        settings::{Flags, GivenFlags, REPLICAS_DEFAULT, Settings},
-        supervisor::Supervisor,
-    },
-    output, replicator,
+    hints, output, replicator,
     tables::seed::{SeedFlags, Seeds},
 };
 
@@ -222,11 +222,13 @@ impl Command {
     async fn serve(self) -> Result<(), Failure> {
         dynamo_output::in_background();
         let seeds = self.seeds.read()?;
-        self.region.iter().try_for_each(|region| replicator::check_links(region, &self.links))?;
+        if let Some(region) = &self.region {
+            replicator::check_links(region, &self.links)?;
+        }
         let layout = Layout::new(&self.dir.dir)?;
         let _lock = layout.lock()?;
         layout.close_to_others()?;
-        let asked = GivenFlags {
+        let given = GivenFlags {
             nodes: self.nodes,
             zones: self.zones,
             replication: self.replication,
@@ -235,7 +237,7 @@ impl Command {
             tls: self.tls,
         };
         let is_new = !layout.settings_file().exists();
-        let settings = Settings::open(&layout, &asked)?;
+        let settings = Settings::open(&layout, &given)?;
         let kept = self.kept_flags(&layout, &settings)?;
         if kept.region.is_some() {
             let healed = kept.links.iter().map(|(name, _)| (name.clone(), Default::default())).collect();
@@ -247,17 +249,17 @@ impl Command {
         let balancer = front.local_addr().map_err(|error| Failure::file("can't listen for applications", &error))?;
         let twin = balancer::twin(balancer).await;
         settings.save(&layout)?;
+        let mut sets = Vec::new();
+        if let Some(delay) = self.zone_delay {
+            sets.push(format!("runtime.zone_delay_ms={}", delay.as_millis()));
+        }
+        sets.extend(kept.sets.clone());
         let flags = Flags {
             durability: self.durability.name().to_owned(),
             dynamodb_port: kept.dynamodb_port,
             balancer: balancer.to_string(),
             allowed_origins: kept.allowed_origins.clone(),
-            sets: self
-                .zone_delay
-                .map(|delay| format!("runtime.zone_delay_ms={}", delay.as_millis()))
-                .into_iter()
-                .chain(kept.sets.clone())
-                .collect(),
+            sets,
         };
         // Before the first node starts, so that a signal during the start leaves no nodes behind.
         let mut stopping = Stop::listen().map_err(|error| Failure::file("can't listen for signals", &error))?;
@@ -284,8 +286,8 @@ impl Command {
                 if is_new {
                     founded(&supervisor, &layout).await;
                 }
-                show(&supervisor, &layout, (port, replicas), &url, kept.region.as_deref());
-                let links = Box::pin(links::run(&layout, endpoints, kept.region.clone(), &kept.links));
+                show(&supervisor, &layout, port, replicas, &url, kept.region.as_deref());
+                let links = Box::pin(link::replicate(&layout, endpoints, kept.region.clone(), &kept.links));
                 tokio::select! {
                     never = supervisor.supervise(&mut requests) => match never {},
                     never = archiver => match never {},
@@ -333,7 +335,7 @@ async fn founded(supervisor: &Supervisor, layout: &Layout) {
 }
 
 /// Tells the user that the nodes are ready. The cluster continues if this message can't be written.
-fn show(supervisor: &Supervisor, layout: &Layout, (port, replicas): (u16, u8), console: &str, region: Option<&str>) {
+fn show(supervisor: &Supervisor, layout: &Layout, port: u16, replicas: u8, console: &str, region: Option<&str>) {
     let nodes = supervisor.rows();
     let victim = nodes.get(1).or(nodes.first()).map(|row| row.id.clone()).unwrap_or_default();
     let first = nodes.first().map(|row| row.endpoint.clone()).unwrap_or_default();

@@ -2,6 +2,10 @@
 
 use clap::Args;
 use dynamo_client::Client;
+use dynamo_local_cluster::{
+    control::{self, Reply, Request},
+    layout::Layout,
+};
 use dynamo_wire::v1::{LeaveEdit, RingEdit, ring_edit::Edit};
 
 use super::{
@@ -16,12 +20,7 @@ use crate::{
         flow::{self, Change, How},
     },
     failure::{Exit, Failure},
-    hints,
-    local::{
-        control::{self, Reply, Request},
-        layout::Layout,
-    },
-    output,
+    hints, output,
 };
 
 const EXAMPLES: &str = "\

@@ -3,6 +3,10 @@
 
 use clap::Args;
 use dynamo_client::{Client, Config, Routing};
+use dynamo_local_cluster::{
+    control::{self, Reply, Request},
+    layout::Layout,
+};
 use dynamo_wire::v1::ProgressResponse;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::time::Duration;
@@ -11,12 +15,7 @@ use super::{Dir, members::connect};
 use crate::{
     change::{preview::counted, watch},
     failure::Failure,
-    hints,
-    local::{
-        control::{self, Reply, Request},
-        layout::Layout,
-    },
-    output,
+    hints, output,
 };
 
 const EXAMPLES: &str = "\

@@ -115,7 +115,8 @@ impl Run<'_> {
             self.take(*step).await?;
         }
         self.lab.report(self.witness.check(&self.bed.api).await?)?;
-        self.bed.cluster.stop().await
+        self.bed.cluster.stop().await;
+        Ok(())
     }
 
     async fn take(&mut self, step: Step) -> Result<()> {
@@ -125,13 +126,13 @@ impl Run<'_> {
             Step::Import => self.import("import", (0..self.imported).collect()).await?,
             Step::Restart => {
                 for node in 0..3 {
-                    self.bed.cluster.stop_one(node).await?;
+                    self.bed.cluster.stop_one(node).await;
                     pause(self.seconds).await;
                     self.bring_back("restart", node).await?;
                 }
             }
             Step::Refill => {
-                self.bed.cluster.kill_one(REFILLED_NODE).await?;
+                self.bed.cluster.kill_one(REFILLED_NODE).await;
                 fs::remove_dir_all(self.bed.cluster.dir(REFILLED_NODE).join("data"))?;
                 self.bring_back("refill", REFILLED_NODE).await?;
             }
@@ -196,7 +197,7 @@ impl Run<'_> {
     async fn bring_back(&mut self, what: &str, node: usize) -> Result<()> {
         let mut watch = self.bed.stopwatch();
         self.witness.avoid(Some(node));
-        self.bed.cluster.time_start(node).await?;
+        self.bed.cluster.restart_one(node).await?;
         self.witness.avoid(None);
         watch.add_new(self.bed.cluster.pids()[node]);
         self.bed.caught_up().await?;

@@ -15,7 +15,10 @@ use super::testbed::{Builds, at_rate, flat_out, pause};
 use super::{Lab, at_least};
 use crate::drivers::{
     cassandra::Neighbours,
-    dynamodb::api::{Api, BATCH, put},
+    dynamodb::{
+        api::{Api, BATCH, put},
+        http::Call,
+    },
 };
 use crate::stores::peers;
 use crate::workload::draw::{base64_text, fresh};
@@ -190,10 +193,10 @@ pub fn prepared(api: &Api, load: Busy, clients: u64, scanned_mib: u64) -> Result
         let (operation, body) = call();
         api.node((number / PREPARED) as usize).signed(operation, &body.to_string())
     };
-    let calls: Arc<[String]> = (0..3 * PREPARED).map(sign).collect::<Result<_>>()?;
+    let calls: Arc<[Call]> = (0..3 * PREPARED).map(sign).collect::<Result<_>>()?;
     Ok(repeated(clients as usize, (api.clone(), calls), |(api, calls), client| async move {
         let call = &calls[client % 3 * PREPARED as usize + (fresh() % PREPARED) as usize];
-        let response = api.node(client).send(call).await?;
+        let response = api.node(client).send(call.clone()).await?;
         let is_partial = String::from_utf8_lossy(&response).contains("PutRequest");
         if is_partial { Err(anyhow!("a batch has unprocessed items")) } else { Ok(Completion::Written) }
     }))

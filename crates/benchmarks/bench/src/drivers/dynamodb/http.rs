@@ -8,16 +8,20 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
 use dynamo_dynamodb_server::{
     attempt::{ATTEMPT_HEADER, INVOCATION_HEADER},
     signature::Secret,
 };
-use parking_lot::Mutex;
-use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
-    net::TcpStream,
-    time::timeout,
+use http_body_util::{BodyExt, Full};
+use hyper::{
+    Request, StatusCode,
+    client::conn::http1::{self, SendRequest},
+    header,
 };
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::{net::TcpStream, time::timeout};
 
 /// The access key of all nodes.
 pub const KEY_ID: &str = "bench";
@@ -29,22 +33,23 @@ const REUSE_WITHIN: Duration = Duration::from_secs(60);
 
 static NEXT_CALL: AtomicU64 = AtomicU64::new(0);
 
-type Connection = BufReader<TcpStream>;
+/// A request that is ready to be sent. Its clones can be sent any number of times.
+pub type Call = Request<Full<Bytes>>;
+
+struct IdleConnection {
+    sender: SendRequest<Full<Bytes>>,
+    since: Instant,
+}
 
 /// The file that gives the nodes this client's access key.
 pub fn key_file() -> String {
     format!("aws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\nread = *\nwrite = *\nmanage = *\n")
 }
 
-/// A request without a signature.
-pub fn request(method: &str, path: &str, body: &str) -> String {
-    format!("{method} {path} HTTP/1.1\r\nhost:localhost\r\ncontent-length:{}\r\n\r\n{body}", body.len())
-}
-
 /// The port of one node.
 pub struct Endpoint {
     address: String,
-    idle: Mutex<Vec<(Connection, Instant)>>,
+    idle: Mutex<Vec<IdleConnection>>,
     secret: Secret,
 }
 
@@ -58,67 +63,64 @@ impl Endpoint {
     ///
     /// # Errors
     /// The node refuses, or does not answer in time.
-    pub async fn call(&self, operation: &str, body: &str) -> Result<Vec<u8>> {
+    pub async fn call(&self, operation: &str, body: &str) -> Result<Bytes> {
         let request = self.signed(operation, body)?;
-        self.send(&request).await.with_context(|| format!("{operation} failed at {}", self.address))
+        self.send(request).await.with_context(|| format!("{operation} failed at {}", self.address))
     }
 
     /// The same for a GET.
-    pub async fn get(&self, path: &str) -> Result<Vec<u8>> {
-        self.send(&request("GET", path, "")).await
+    pub async fn get(&self, path: &str) -> Result<Bytes> {
+        self.send(Request::get(path).header(header::HOST, &self.address).body(Full::default())?).await
     }
 
     /// The same for a prepared request.
-    pub async fn send(&self, request: &str) -> Result<Vec<u8>> {
+    pub async fn send(&self, request: Call) -> Result<Bytes> {
         timeout(RESPONSE_WITHIN, self.exchange(request)).await?
     }
 
-    async fn exchange(&self, request: &str) -> Result<Vec<u8>> {
-        let idle = self.idle.lock().pop();
-        let mut connection = match idle {
-            Some((connection, since)) if since.elapsed() < REUSE_WITHIN => connection,
-            _ => {
-                let stream = TcpStream::connect(&self.address).await?;
-                stream.set_nodelay(true)?;
-                BufReader::new(stream)
-            }
-        };
-        connection.write_all(request.as_bytes()).await?;
-        let (head, body) = read_answer(&mut connection).await?;
-        // A node ends each connection after a minute.
-        if !head.contains("\r\nconnection: close\r\n") {
-            self.idle.lock().push((connection, Instant::now()));
-        }
-        let status = head.split(' ').nth(1).unwrap_or_default();
-        ensure!(status == "200", "status {status}: {}", String::from_utf8_lossy(&body));
+    async fn exchange(&self, request: Call) -> Result<Bytes> {
+        let mut sender = self.connection().await?;
+        let response = sender.send_request(request).await?;
+        let status = response.status();
+        let body = response.into_body().collect().await?.to_bytes();
+        self.idle.lock().push(IdleConnection { sender, since: Instant::now() });
+        ensure!(status == StatusCode::OK, "status {}: {}", status.as_u16(), String::from_utf8_lossy(&body));
         Ok(body)
     }
 
-    /// Prepares a call. Each node accepts it for 15 minutes.
-    pub fn signed(&self, operation: &str, body: &str) -> Result<String> {
-        let of_streams = matches!(operation, "DescribeStream" | "GetShardIterator" | "GetRecords");
-        let target = format!("DynamoDB{}_20120810.{operation}", if of_streams { "Streams" } else { "" });
-        let headers = self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?);
-        let headers = String::from_iter(headers.iter().flat_map(|(name, value)| [name, ":", value, "\r\n"]));
-        // With these, as with an SDK's first attempt, the nodes keep a write's response for a retry.
-        let id = NEXT_CALL.fetch_add(1, Ordering::Relaxed);
-        // Another process of the benchmark may call the same cluster.
-        let process = std::process::id();
-        let attempt = format!(
-            "user-agent:aws-sdk-go-v2/1\r\n{INVOCATION_HEADER}:{process:016}{id:020}\r\n{ATTEMPT_HEADER}:attempt=1\r\n"
-        );
-        Ok(format!("POST / HTTP/1.1\r\n{headers}{attempt}content-length:{}\r\n\r\n{body}", body.len()))
-    }
-}
+    /// The connection that was used last, or a new one. A task of the calling runtime does its I/O.
+    async fn connection(&self) -> Result<SendRequest<Full<Bytes>>> {
+        let idle = self.idle.lock().pop();
+        // A node ends each connection after a minute. It is then not ready for another request.
+        if let Some(mut idle) = idle
+            && idle.since.elapsed() < REUSE_WITHIN
+            && idle.sender.ready().await.is_ok()
+        {
+            return Ok(idle.sender);
+        }
 
-/// A node always sends the length, and writes the names of headers in lower case. Returns the head and the body.
-async fn read_answer(connection: &mut Connection) -> Result<(String, Vec<u8>)> {
-    let mut head = String::with_capacity(256);
-    while !head.ends_with("\r\n\r\n") {
-        ensure!(connection.read_line(&mut head).await? > 0, "the node has closed the connection");
+        let stream = TcpStream::connect(&self.address).await?;
+        stream.set_nodelay(true)?;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(sender)
     }
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-    let mut body = vec![0; length.context("the answer has no length")?.parse()?];
-    connection.read_exact(&mut body).await?;
-    Ok((head, body))
+
+    /// Prepares a call. Each node accepts it for 15 minutes.
+    pub fn signed(&self, operation: &str, body: &str) -> Result<Call> {
+        let target = format!("DynamoDB_20120810.{operation}");
+        let mut request = Request::post("/");
+        for (name, value) in self.secret.sign(KEY_ID, &self.address, &target, body.as_bytes(), UNIX_EPOCH.elapsed()?) {
+            request = request.header(name, value);
+        }
+
+        // With these, as with an SDK's first attempt, the nodes keep a write's response for a retry. The id has the
+        // process in it, because another process of the benchmark may call the same cluster.
+        let invocation = format!("{:016}{:020}", std::process::id(), NEXT_CALL.fetch_add(1, Ordering::Relaxed));
+        request = request
+            .header(header::USER_AGENT, "aws-sdk-go-v2/1")
+            .header(&INVOCATION_HEADER, invocation)
+            .header(&ATTEMPT_HEADER, "attempt=1");
+        Ok(request.body(Full::from(body.to_owned()))?)
+    }
 }

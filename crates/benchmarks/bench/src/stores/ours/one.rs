@@ -7,7 +7,7 @@ use dynamo_client::{Client, Code, Config, Error};
 use dynamo_wire::v1::{ApplyRequest, JoinEdit, PlanRequest, RingEdit, ring_edit::Edit};
 use tokio::time::{Instant, sleep};
 
-use super::{Cluster, tell_to_stop, until_stopped};
+use super::{Cluster, STOP_WITHIN};
 
 /// The members hear of a new node through gossip, and other events also change the ring's version.
 const AGREED_WITHIN: Duration = Duration::from_secs(60);
@@ -17,40 +17,22 @@ const EVERY: Duration = Duration::from_millis(100);
 
 impl Cluster {
     /// Kills one node with `kill -9`, and waits until it is gone.
-    ///
-    /// # Errors
-    /// The node can't be killed.
-    pub async fn kill_one(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].kill().await.with_context(|| format!("node-{} can't be killed", node + 1))
+    pub async fn kill_one(&self, node: usize) {
+        self.nodes[node].kill().await;
     }
 
     /// Stops one node as a supervisor would.
-    ///
-    /// # Errors
-    /// Waiting for the node failed.
-    pub async fn stop_one(&mut self, node: usize) -> Result<()> {
-        tell_to_stop(&self.nodes[node]);
-        until_stopped(&mut self.nodes[node]).await
+    pub async fn stop_one(&self, node: usize) {
+        self.nodes[node].stop(STOP_WITHIN).await;
     }
 
-    /// Starts a node that has ended, and does not wait until it is ready.
-    ///
-    /// # Errors
-    /// The node can't be started.
-    pub fn start_one(&mut self, node: usize) -> Result<()> {
-        self.nodes[node] = self.launch(node)?;
-        Ok(())
-    }
-
-    /// Starts a node that has ended, and returns how long it took to be ready.
+    /// Starts a node that has ended, and waits until it is ready.
     ///
     /// # Errors
     /// The node ended, or was not ready in time.
-    pub async fn time_start(&mut self, node: usize) -> Result<Duration> {
-        let began = Instant::now();
-        self.start_one(node)?;
-        self.until_ready(node).await?;
-        Ok(began.elapsed())
+    pub async fn restart_one(&mut self, node: usize) -> Result<()> {
+        self.nodes[node] = self.launch(node)?;
+        self.until_ready(node).await
     }
 
     /// Starts one more node, lets it join the ring, and waits until it has its share.
@@ -112,7 +94,7 @@ async fn until_over(client: &Client, change: u64) -> Result<()> {
             }
         }
         if Instant::now() > until {
-            bail!("the ring's change {change} has not come to its end in an hour");
+            bail!("the ring's change {change} has not come to its end in time");
         }
         sleep(EVERY).await;
     }

@@ -5,10 +5,13 @@
 
 use std::{net::TcpListener, path::PathBuf};
 
+use dynamo_terminal::{failure::Failure, hints};
 use serde_yaml::Value;
 
-use super::layout::{Layout, address};
-use crate::{args::LOCAL_PORT, failure::Failure, hints};
+use crate::{
+    DEFAULT_CLIENT_PORT,
+    layout::{Layout, address},
+};
 
 /// The range begins above the ports that Linux gives to outgoing connections.
 const FIRST: i32 = 61_000;
@@ -21,7 +24,7 @@ const STEP: i32 = 137;
 
 /// The ports for the node with this client port, the best first.
 pub fn choices(client_port: u16) -> impl Iterator<Item = u16> {
-    let best = DEFAULT - FIRST + i32::from(client_port) - i32::from(LOCAL_PORT);
+    let best = DEFAULT - FIRST + i32::from(client_port) - i32::from(DEFAULT_CLIENT_PORT);
     (0..LENGTH).map(move |step| (FIRST + (best + step * STEP).rem_euclid(LENGTH)) as u16)
 }
 

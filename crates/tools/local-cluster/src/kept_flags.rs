@@ -7,11 +7,11 @@
 use std::{fs, io, path::Path};
 
 use dynamo_files::{Readers, write_atomically};
+use dynamo_terminal::failure::Failure;
 use serde::{Deserialize, Serialize};
 use serde_yaml::Value;
 
-use super::{layout::Layout, settings::Settings};
-use crate::failure::Failure;
+use crate::{layout::Layout, settings::Settings};
 
 /// The keys of the section `dynamodb` that protect the API.
 const PROTECTING: [&str; 3] = ["keys_dir", "certificate_file", "key_file"];
@@ -162,7 +162,7 @@ fn anchored_link((region, dir): &(String, String)) -> (String, String) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::GivenFlags;
+    use crate::settings::GivenFlags;
 
     fn sets(sets: &[&str]) -> KeptFlags {
         KeptFlags { sets: sets.iter().map(|&set| set.to_owned()).collect(), ..KeptFlags::default() }

@@ -2,17 +2,15 @@
 
 use std::{
     fs::{self, File, TryLockError},
-    net::TcpListener,
+    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
 };
 
-use super::roster::id_of;
-use crate::{failure::Failure, hints};
+use dynamo_node_launcher::NodePlan;
+use dynamo_terminal::{failure::Failure, hints};
 
-/// A node's peer port is its client port plus this number.
-const PEER_PORTS: u16 = 1000;
-/// A node's HTTP port is its client port plus this number.
-const HTTP_PORTS: u16 = 2000;
+use crate::roster::id_of;
+
 /// The longest path of a socket that the system accepts, with some reserve.
 const SOCKET_PATH_MAX: usize = 100;
 
@@ -23,48 +21,6 @@ pub struct Layout {
     dir: PathBuf,
     /// The path as the user gave it, for messages and commands to copy.
     given: PathBuf,
-}
-
-/// A node, running or not.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodePlan {
-    /// `node-1` and so on.
-    pub id: String,
-    /// `zone-a` and so on.
-    pub zone: String,
-    /// Its share of the load when it joins.
-    pub weight: u32,
-    /// The folder with its configuration, log and data.
-    pub dir: PathBuf,
-    /// Its client port.
-    pub port: u16,
-}
-
-impl NodePlan {
-    /// The address for clients.
-    pub fn client(&self) -> String {
-        address(self.port)
-    }
-
-    /// The address for other nodes.
-    pub fn peer(&self) -> String {
-        address(self.port + PEER_PORTS)
-    }
-
-    /// The address for metrics and readiness.
-    pub fn http(&self) -> String {
-        address(self.port + HTTP_PORTS)
-    }
-
-    /// The log, which has the process's standard output and standard error.
-    pub fn log(&self) -> PathBuf {
-        self.dir.join("log")
-    }
-
-    /// The configuration.
-    pub fn config(&self) -> PathBuf {
-        self.dir.join("node.yaml")
-    }
 }
 
 /// The address of a port on loopback.
@@ -134,9 +90,9 @@ impl Layout {
         self.access_keys_dir().join("owner")
     }
 
-    /// The certificate and the key of the directory's owner.
-    pub fn owner_certificate(&self) -> PathBuf {
-        self.tls_dir().join("owner.pem")
+    /// A link to that file. Commands look for credentials under this name beside the certificate `owner.pem`.
+    pub fn owner_credentials(&self) -> PathBuf {
+        self.tls_dir().join("owner.credentials")
     }
 
     /// Describes the running cluster for programs. It exists only after all nodes have become ready, and until the
@@ -211,7 +167,7 @@ impl Layout {
     pub fn plan(&self, number: u16, zone: String, weight: u32, port: u16) -> NodePlan {
         let id = id_of(number);
         let dir = self.node_dir(&id);
-        NodePlan { id, zone, weight, dir, port }
+        NodePlan { id, zone, weight, dir, host: Ipv4Addr::LOCALHOST, port }
     }
 }
 
@@ -221,12 +177,11 @@ impl Layout {
 /// The first port in use, its purpose, and what to do.
 pub fn check_ports(plans: &[NodePlan]) -> Result<(), Failure> {
     for plan in plans {
-        for (what, address) in [("clients", plan.client()), ("peers", plan.peer()), ("HTTP", plan.http())] {
+        for (purpose, address) in [("clients", plan.client()), ("peers", plan.peer()), ("HTTP", plan.http())] {
             if let Err(error) = TcpListener::bind(&address) {
                 return Err(Failure::usage(format!(
-                    "can't listen on {address} ({} for {what}): {error}. Nothing was started. Stop what listens there, \
-                     or \
-                     choose other ports with --port (and another --dir: one that has data keeps its ports)",
+                    "can't listen on {address} ({} for {purpose}): {error}. Nothing was started. Stop what listens there, \
+                     or choose other ports with --port (and another --dir: one that has data keeps its ports)",
                     plan.id
                 )));
             }
@@ -243,13 +198,13 @@ pub fn is_free(layout: &Layout, port: u16) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::{GivenFlags, Settings};
+    use crate::settings::{GivenFlags, Settings};
     use dynamo_files::{Readers, write_atomically};
 
     fn plans(dir: &Path, port: u16) -> Vec<NodePlan> {
         let layout = Layout::new(dir).unwrap();
-        let asked = GivenFlags { port: Some(port), ..Default::default() };
-        Settings::open(&layout, &asked).unwrap().present(&layout)
+        let given = GivenFlags { port: Some(port), ..Default::default() };
+        Settings::open(&layout, &given).unwrap().present(&layout)
     }
 
     #[test]
@@ -270,7 +225,14 @@ mod tests {
     fn a_taken_port_is_named_with_the_flag_that_chooses_another() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
-        let plan = NodePlan { id: "node-1".into(), zone: "zone-a".into(), weight: 1, dir: "x".into(), port };
+        let plan = NodePlan {
+            id: "node-1".into(),
+            zone: "zone-a".into(),
+            weight: 1,
+            dir: "x".into(),
+            host: Ipv4Addr::LOCALHOST,
+            port,
+        };
         let Err(Failure::Told(_, message)) = check_ports(&[plan]) else { panic!("the port is free") };
         assert!(message.contains(&format!("127.0.0.1:{port}")) && message.contains("--port"), "{message}");
     }

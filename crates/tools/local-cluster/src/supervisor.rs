@@ -1,28 +1,37 @@
 //! Starts all nodes of a local cluster, watches them, and stops them. Requests of other commands are in
-//! [`super::requests`].
+//! the module `requests`.
 
-use std::{collections::BTreeMap, convert::Infallible, fs, io, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    fs, io,
+    path::PathBuf,
+    process::{Command, ExitStatus},
+    time::Duration,
+};
 
 use dynamo_files::{Readers, write_atomically};
-use indicatif::ProgressBar;
-use rustix::process::Signal;
-use serde_json::json;
-use tokio::{
-    sync::{mpsc, oneshot},
-    task::JoinSet,
-    time::{Instant, timeout_at},
+use dynamo_node_launcher::{NodePlan, NodeProcess, Signal};
+use dynamo_terminal::{
+    failure::Failure,
+    hints,
+    progress::{counted, spinner},
 };
+use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
+use serde_json::json;
+use tokio::sync::{mpsc, oneshot};
 
-use super::{
+use crate::{
     control::{PendingRequest, Reply, Row},
     dynamodb::{self, Endpoint},
-    layout::{Layout, NodePlan, address},
-    node_process::NodeProcess,
+    layout::{Layout, address},
+    node_config::{Flags, node_yaml},
     roster::id_of,
-    settings::{Flags, Settings, node_yaml},
+    settings::Settings,
 };
-use crate::{change::preview::counted, failure::Failure, hints};
 
+/// The time limit for a node to become ready.
+const READY_WITHIN: Duration = Duration::from_secs(60);
 /// A node that has not ended this long after SIGTERM is killed.
 pub(super) const STOP_WITHIN: Duration = Duration::from_secs(10);
 /// The length of the queue of events. When it is full, senders wait.
@@ -30,13 +39,13 @@ const EVENTS_WAITING: usize = 64;
 
 /// An event of a node.
 pub(super) enum Event {
-    Ended { id: String, pid: u32, how: String },
+    Ended { id: String, pid: u32, status: ExitStatus },
     Started { id: String, ended: Result<(), Failure>, reply: oneshot::Sender<Reply> },
-    Stopped { id: String, then: Then, reply: oneshot::Sender<Reply> },
+    Stopped { id: String, after: AfterStop, reply: oneshot::Sender<Reply> },
 }
 
 /// What happens to a node after it was stopped.
-pub(super) enum Then {
+pub(super) enum AfterStop {
     Remove,
     Replace,
 }
@@ -53,11 +62,18 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Waits until the present process is ready. The future does not borrow the node.
+    pub(super) fn ready(&self) -> impl Future<Output = Result<(), Failure>> + use<> {
+        let id = self.plan.id.clone();
+        let process = self.process.clone();
+        async move { process.ready(READY_WITHIN).await.map_err(|why| Failure::unavailable(format!("{id} {why}"))) }
+    }
+
     pub(super) fn row(&self) -> Row {
         Row {
             id: self.plan.id.clone(),
             zone: self.plan.zone.clone(),
-            pid: self.process.pid,
+            pid: self.process.pid(),
             endpoint: self.plan.client(),
             dynamodb: self.dynamodb.as_ref().map(|endpoint| endpoint.url.clone()),
             http: self.plan.http(),
@@ -85,14 +101,18 @@ impl Supervisor {
     /// The first node that could not be started. The others are stopped.
     pub fn start(layout: Layout, settings: Settings, flags: Flags) -> Result<Self, Failure> {
         remove_cluster_file(&layout);
-        settings.tidy(&layout)?;
+        settings.finish_moves(&layout)?;
         let (sender, events) = mpsc::channel(EVENTS_WAITING);
         let plans = settings.present(&layout);
         let mut supervisor =
             Self { layout, settings, flags, dynamodb_ports: BTreeMap::new(), nodes: Vec::new(), sender, events };
         // All configurations are written before the first start, so that a wrong `--set` starts nothing.
-        plans.iter().try_for_each(|plan| supervisor.configure(plan).map(drop))?;
-        plans.into_iter().try_for_each(|plan| supervisor.launch(plan))?;
+        for plan in &plans {
+            supervisor.configure(plan)?;
+        }
+        for plan in plans {
+            supervisor.launch(plan)?;
+        }
         Ok(supervisor)
     }
 
@@ -118,11 +138,8 @@ impl Supervisor {
     fn configure(&mut self, plan: &NodePlan) -> Result<String, Failure> {
         let dynamodb_port = self.dynamodb_port(plan)?;
         let text = node_yaml(&self.settings, &self.layout, plan, dynamodb_port, &self.flags)?;
-        let write = || {
-            fs::create_dir_all(&plan.dir)?;
-            write_atomically(&plan.config(), text.as_bytes(), Readers::Owner)
-        };
-        write().map_err(|error| Failure::file(format!("can't write {}", plan.config().display()), &error))?;
+        plan.write_config(&text)
+            .map_err(|error| Failure::file(format!("can't write {}", plan.config().display()), &error))?;
         Ok(text)
     }
 
@@ -130,9 +147,13 @@ impl Supervisor {
     pub(super) fn launch(&mut self, plan: NodePlan) -> Result<(), Failure> {
         // Written again each time, because the list of nodes that it can ask has changed.
         let dynamodb = Endpoint::of(&self.configure(&plan)?);
-        let process = NodeProcess::start(&plan)?;
+        let process = this_program().and_then(|program| NodeProcess::start(&plan, Command::new(program), &[]));
+        let process = process.map_err(|error| Failure::file(format!("can't start {}", plan.id), &error))?;
         match self.node(&plan.id) {
-            Some(node) => (node.process, node.stopping) = (process, false),
+            Some(node) => {
+                node.process = process;
+                node.stopping = false;
+            }
             None => self.nodes.push(Node { plan, process, dynamodb, serves: false, stopping: false }),
         }
         Ok(())
@@ -142,48 +163,49 @@ impl Supervisor {
         self.nodes.iter_mut().find(|node| node.plan.id == id)
     }
 
-    /// Waits until all nodes are ready, then watches them. In a cluster with data, a
-    /// node may be missing, for example because its disk is damaged. The other nodes have its data and serve in its
-    /// place.
+    /// Waits until all nodes are ready, then watches them. In a cluster with data, a node may be missing, for example
+    /// because its disk is damaged. The other nodes have its data and serve in its place.
     ///
     /// # Errors
     /// The first node that has ended or was not ready in time, with the end of its log. This is an error only if the
     /// cluster is new, or if no node is ready.
     pub async fn ready(&mut self, is_new: bool) -> Result<(), Failure> {
-        // Draws only on a terminal.
-        let spinner = ProgressBar::new_spinner();
-        spinner.enable_steady_tick(Duration::from_millis(100));
-        let mut waiting = JoinSet::new();
-        for Node { plan, process, .. } in &self.nodes {
-            let plan = plan.clone();
-            let mut process = process.clone();
-            waiting.spawn(async move {
-                let ended = process.ready(&plan).await;
-                (plan.id, ended)
-            });
+        let all_nodes = counted(self.nodes.len() as u64, "node");
+        let spinner = spinner(format!("starting {all_nodes}"));
+        let mut starting = FuturesUnordered::new();
+        for node in &self.nodes {
+            let id = node.plan.id.clone();
+            let ready = node.ready();
+            starting.push(async move { (id, ready.await) });
         }
+
         let mut missing = Vec::new();
-        spinner.set_message(format!("starting {}", counted(self.nodes.len() as u32, "node")));
-        while let Some(ended) = waiting.join_next().await {
-            match ended.expect("waiting does not panic") {
-                (id, Ok(())) => self.node(&id).expect("it was started").serves = true,
-                (_, Err(failure)) if is_new => return Err(failure),
-                (id, Err(failure)) => missing.push((id, failure)),
+        while let Some((id, readiness)) = starting.next().await {
+            match readiness {
+                Ok(()) => self.node(&id).expect("it was started").serves = true,
+                Err(failure) if is_new => return Err(failure),
+                Err(failure) => missing.push((id, failure)),
             }
             let ready = self.nodes.iter().filter(|node| node.serves).count();
-            spinner.set_message(format!("{ready} of {} are ready", counted(self.nodes.len() as u32, "node")));
+            spinner.set_message(format!("{ready} of {all_nodes} are ready"));
         }
         spinner.finish_and_clear();
+
         if missing.len() == self.nodes.len() {
-            return Err(missing.swap_remove(0).1);
+            let (_, first_failure) = missing.swap_remove(0);
+            return Err(first_failure);
         }
-        missing.into_iter().for_each(|(id, failure)| self.missing(&id, failure));
-        self.nodes.iter().filter(|node| node.serves).for_each(|node| self.watch(node));
+        for (id, failure) in missing {
+            self.report_missing(&id, failure);
+        }
+        for node in self.nodes.iter().filter(|node| node.serves) {
+            self.watch(node);
+        }
         Ok(())
     }
 
     /// Reports a node that can't be started.
-    fn missing(&mut self, id: &str, failure: Failure) {
+    fn report_missing(&mut self, id: &str, failure: Failure) {
         if let Some(node) = self.node(id) {
             node.process.signal(Signal::KILL);
         }
@@ -226,46 +248,45 @@ impl Supervisor {
     }
 
     /// Stops all nodes. Those that do not stop in time are killed.
-    pub async fn stop(mut self) {
-        dynamo_output::errln!("stopping {}", counted(self.nodes.len() as u32, "node"));
+    pub async fn stop(self) {
+        dynamo_output::errln!("stopping {}", counted(self.nodes.len() as u64, "node"));
         remove_cluster_file(&self.layout);
-        self.nodes.iter().for_each(|node| node.process.signal(Signal::TERM));
-        let deadline = Instant::now() + STOP_WITHIN;
-        for Node { plan, process, .. } in &mut self.nodes {
-            if timeout_at(deadline, process.wait()).await.is_err() {
-                dynamo_output::errln!("{} has not stopped within {} s and is killed", plan.id, STOP_WITHIN.as_secs());
-                process.signal(Signal::KILL);
-                process.wait().await;
+        let stop = async |node: &Node| {
+            if !node.process.stop(STOP_WITHIN).await {
+                let id = &node.plan.id;
+                dynamo_output::errln!("{id} has not stopped within {} s and is killed", STOP_WITHIN.as_secs());
             }
-        }
+        };
+        join_all(self.nodes.iter().map(stop)).await;
     }
 
     /// Sends an event when the node's present process ends.
     pub(super) fn watch(&self, node: &Node) {
         let id = node.plan.id.clone();
-        let mut process = node.process.clone();
+        let process = node.process.clone();
         let sender = self.sender.clone();
         tokio::spawn(async move {
-            let how = process.wait().await;
-            let _ = sender.send(Event::Ended { id, pid: process.pid, how }).await;
+            let status = process.wait().await;
+            let _ = sender.send(Event::Ended { id, pid: process.pid(), status }).await;
         });
     }
 
     fn on_event(&mut self, event: Event) {
         match event {
-            Event::Ended { id, pid, how } => self.on_end(&id, pid, &how),
+            Event::Ended { id, pid, status } => self.on_end(&id, pid, status),
             Event::Started { id, ended, reply } => self.on_started(&id, ended, reply),
-            Event::Stopped { id, then, reply } => self.on_stopped(&id, then, reply),
+            Event::Stopped { id, after, reply } => self.on_stopped(&id, after, reply),
         }
     }
 
-    fn on_end(&mut self, id: &str, pid: u32, how: &str) {
-        let is_news = self.node(id).is_some_and(|node| node.process.pid == pid && !node.stopping);
+    fn on_end(&mut self, id: &str, pid: u32, status: ExitStatus) {
+        // The node may have another process by now, or a command may have stopped it.
+        let is_news = self.node(id).is_some_and(|node| node.process.pid() == pid && !node.stopping);
         if is_news {
             let dynamo = hints::program();
             let dir = self.layout.to_copy();
             dynamo_output::errln!(
-                "{id} (pid {pid}) has ended: {how}. Bring it back with\n  {dynamo} local restart-node {id} --dir {dir}"
+                "{id} (pid {pid}) has ended: {status}. Bring it back with\n  {dynamo} local restart-node {id} --dir {dir}"
             );
         }
     }
@@ -288,6 +309,12 @@ impl Supervisor {
         }
         Ok(())
     }
+}
+
+/// The path of this program. It also works if the file was replaced by a newer build.
+fn this_program() -> io::Result<PathBuf> {
+    let path = std::env::current_exe()?;
+    Ok(if path.exists() { path } else { "/proc/self/exe".into() })
 }
 
 /// An old file would name processes that do not belong to this cluster.

@@ -1,11 +1,11 @@
 //! The access key that `dynamo local --tls` makes for its DynamoDB API, unless the user names other keys.
 
-use std::{fs, io, os::unix::fs::symlink};
+use std::{fs, io, os::unix::fs::symlink, path::Path};
 
 use dynamo_files::{Readers, write_atomically};
+use dynamo_terminal::failure::Failure;
 
-use super::layout::Layout;
-use crate::{failure::Failure, tables::signer::key_beside};
+use crate::layout::Layout;
 
 /// Creates the key if there is none, and lets the commands that show the owner's certificate sign with it.
 ///
@@ -25,7 +25,7 @@ pub fn provide(layout: &Layout) -> Result<(), Failure> {
         }
         // The link is relative, so that the directory can move.
         let target = file.strip_prefix(layout.dir()).expect("it is in the directory");
-        match symlink(std::path::Path::new("..").join(target), key_beside(&layout.owner_certificate())) {
+        match symlink(Path::new("..").join(target), layout.owner_credentials()) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
             linked => linked,
         }
@@ -38,7 +38,7 @@ pub fn provide(layout: &Layout) -> Result<(), Failure> {
 /// # Errors
 /// The link can't be removed.
 pub fn withdraw(layout: &Layout) -> Result<(), Failure> {
-    let link = key_beside(&layout.owner_certificate());
+    let link = layout.owner_credentials();
     match fs::remove_file(&link) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(Failure::file(format!("can't remove {}", link.display()), &error))

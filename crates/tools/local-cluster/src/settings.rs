@@ -1,4 +1,4 @@
-//! The settings with which a local cluster was created, in DIR/cluster.yaml, and the configuration files of its nodes.
+//! The settings with which a local cluster was created, in DIR/cluster.yaml.
 
 use std::{
     fs, io,
@@ -7,17 +7,14 @@ use std::{
 };
 
 use dynamo_files::{Readers, write_atomically};
-use dynamo_node::cgroup_limits::Machine;
+use dynamo_node_launcher::NodePlan;
+use dynamo_terminal::failure::Failure;
 use serde::{Deserialize, Serialize};
-use serde_yaml::{Mapping, Value};
 
-use super::{
-    access_key,
-    authority::Authority,
-    layout::{Layout, NodePlan, address},
+use crate::{
+    layout::Layout,
     roster::{Added, Left, Replacing},
 };
-use crate::failure::Failure;
 
 /// The name of clusters that were created before each had its own.
 const CLUSTER: &str = "local";
@@ -28,7 +25,7 @@ const ZONES_DEFAULT: u16 = 3;
 const PARTITIONS_DEFAULT: u32 = 256;
 
 /// The settings of a cluster. They are fixed when the directory is created, except for the nodes that are added or
-/// leave (see [`super::roster`]).
+/// leave (see `roster`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
@@ -101,7 +98,7 @@ impl Settings {
     ///
     /// # Errors
     /// The directory was created with other settings, or can't be used.
-    pub fn open(layout: &Layout, asked: &GivenFlags) -> Result<Self, Failure> {
+    pub fn open(layout: &Layout, given: &GivenFlags) -> Result<Self, Failure> {
         let path = layout.settings_file();
         let settings = match fs::read(&path) {
             Ok(bytes) => {
@@ -113,11 +110,11 @@ impl Settings {
                 };
                 let text = dynamo_text::decode(bytes).map_err(|error| unreadable(error.to_string()))?;
                 let found: Self = serde_yaml::from_str(&text).map_err(|error| unreadable(error.to_string()))?;
-                let found = if found.is_copy(layout) { found.renamed(asked)? } else { found };
-                found.same_as(asked, layout.given())?;
+                let found = if found.is_copy(layout) { found.renamed(given)? } else { found };
+                found.same_as(given, layout.given())?;
                 found
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::make(asked),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::make(given),
             Err(error) => return Err(Failure::file(format!("can't read {}", path.display()), &error)),
         };
         settings.check()?;
@@ -135,18 +132,18 @@ impl Settings {
             .map_err(|error| Failure::file(format!("can't write {}", path.display()), &error))
     }
 
-    fn make(asked: &GivenFlags) -> Self {
-        let nodes = asked.nodes.unwrap_or(NODES_DEFAULT);
+    pub(crate) fn make(given: &GivenFlags) -> Self {
+        let nodes = given.nodes.unwrap_or(NODES_DEFAULT);
         Self {
             name: new_name(),
             founded_as: None,
             nodes,
-            zones: asked.zones.unwrap_or(ZONES_DEFAULT.min(nodes)),
-            replication: asked.replication.unwrap_or(REPLICAS_DEFAULT.min(nodes.try_into().unwrap_or(u8::MAX))),
-            partitions: asked.partitions.unwrap_or(PARTITIONS_DEFAULT),
-            port: asked.port.unwrap_or(crate::args::LOCAL_PORT),
+            zones: given.zones.unwrap_or(ZONES_DEFAULT.min(nodes)),
+            replication: given.replication.unwrap_or(REPLICAS_DEFAULT.min(nodes.try_into().unwrap_or(u8::MAX))),
+            partitions: given.partitions.unwrap_or(PARTITIONS_DEFAULT),
+            port: given.port.unwrap_or(crate::DEFAULT_CLIENT_PORT),
             secret: new_secret(),
-            tls: asked.tls,
+            tls: given.tls,
             added: Vec::new(),
             left: Vec::new(),
             replacing: None,
@@ -179,16 +176,15 @@ impl Settings {
     }
 
     /// Turns a copy into another cluster with the same data. Its nodes must not talk to those of the original.
-    fn renamed(self, asked: &GivenFlags) -> Result<Self, Failure> {
+    fn renamed(self, given: &GivenFlags) -> Result<Self, Failure> {
         if self.tls {
             return Err(Failure::usage(format!(
                 "this directory is a copy of cluster {}, whose certificates are for that name: nothing was started. \
-                 Copy the \
-                 data with `dynamo load`, or move the original away",
+                 Copy the data with `dynamo load`, or move the original away",
                 self.name
             )));
         }
-        let port = asked.port.unwrap_or(self.port);
+        let port = given.port.unwrap_or(self.port);
         let moved = |added: Added| Added { port: port.saturating_add(added.port.saturating_sub(self.port)), ..added };
         Ok(Self {
             name: new_name(),
@@ -201,22 +197,25 @@ impl Settings {
     }
 
     /// Refuses flags that differ from the settings of the directory.
-    fn same_as(&self, asked: &GivenFlags, dir: &Path) -> Result<(), Failure> {
-        let differs = |name: &str, found: u64, asked: Option<u64>| match asked {
-            Some(asked) if asked != found => Some(format!("--{name} {found}, not {asked}")),
-            _ => None,
-        };
-        let differences: Vec<String> = [
-            differs("nodes", self.nodes.into(), asked.nodes.map(Into::into)),
-            differs("zones", self.zones.into(), asked.zones.map(Into::into)),
-            differs("replication", self.replication.into(), asked.replication.map(Into::into)),
-            differs("partitions", self.partitions.into(), asked.partitions.map(Into::into)),
-            differs("port", self.port.into(), asked.port.map(Into::into)),
-            (asked.tls && !self.tls).then(|| "plaintext, not --tls".to_owned()),
-        ]
-        .into_iter()
-        .flatten()
-        .collect();
+    fn same_as(&self, given: &GivenFlags, dir: &Path) -> Result<(), Failure> {
+        let numbers: [(&str, u32, Option<u32>); 5] = [
+            ("nodes", self.nodes.into(), given.nodes.map(Into::into)),
+            ("zones", self.zones.into(), given.zones.map(Into::into)),
+            ("replication", self.replication.into(), given.replication.map(Into::into)),
+            ("partitions", self.partitions, given.partitions),
+            ("port", self.port.into(), given.port.map(Into::into)),
+        ];
+        let mut differences = Vec::new();
+        for (flag, found, given) in numbers {
+            if let Some(given) = given
+                && given != found
+            {
+                differences.push(format!("--{flag} {found}, not {given}"));
+            }
+        }
+        if given.tls && !self.tls {
+            differences.push("plaintext, not --tls".to_owned());
+        }
         if differences.is_empty() {
             return Ok(());
         }
@@ -251,117 +250,6 @@ impl Settings {
     }
 }
 
-#[derive(Serialize)]
-struct Member<'a> {
-    name: &'a str,
-    zone: &'a str,
-    address: String,
-    client_address: String,
-    weight: u32,
-}
-
-/// Settings of the nodes that may differ from start to start.
-#[derive(Debug, Clone, Default)]
-pub struct Flags {
-    /// `--durability`
-    pub durability: String,
-    /// `--dynamodb-port`
-    pub dynamodb_port: Option<u16>,
-    /// The address of the balancer.
-    pub balancer: String,
-    /// `--allow-origin`
-    pub allowed_origins: Vec<String>,
-    /// `--set`: `section.key=value`
-    pub sets: Vec<String>,
-}
-
-/// The configuration of one node. `cluster.members` always lists the first nodes, even if they have left. A node finds
-/// the present ones through `cluster.seeds`.
-///
-/// # Errors
-/// A `--set` has the wrong form, or the certificates or the access key can't be created.
-pub fn node_yaml(
-    settings: &Settings,
-    layout: &Layout,
-    plan: &NodePlan,
-    dynamodb_port: u16,
-    flags: &Flags,
-) -> Result<String, Failure> {
-    let founders = settings.founders(layout);
-    let members: Vec<Member> = founders
-        .iter()
-        .map(|plan| Member {
-            name: &plan.id,
-            zone: &plan.zone,
-            address: plan.peer(),
-            client_address: plan.client(),
-            weight: plan.weight,
-        })
-        .collect();
-    let present = settings.present(layout);
-    let seeds: Vec<String> = present.iter().filter(|other| other.id != plan.id).map(NodePlan::peer).collect();
-    let mut document = serde_json::json!({
-        "cluster": {
-            "name": settings.name, "secret": settings.secret, "replication": settings.replication,
-            "partitions": settings.partitions, "members": members, "seeds": seeds,
-            "founded_as": settings.founded_as,
-        },
-        "node": {
-            "name": plan.id, "zone": plan.zone, "data_dir": plan.dir.join("data"),
-            "client_listen": plan.client(), "peer_listen": plan.peer(), "http_listen": plan.http(),
-        },
-        // A local cluster stands in for AWS, so its tables show the encryption that a tool has asked for.
-        "dynamodb": {
-            "listen": address(dynamodb_port), "allowed_origins": flags.allowed_origins, "volumes_encrypted": true,
-            "accept_kms_keys": true,
-        },
-        "storage": { "durability": flags.durability },
-        "runtime": { "threads": Machine::here().threads_each(present.len()) },
-        "log": { "format": "text", "level": "info" },
-        "tls": match settings.tls {
-            true => Authority::open(layout, &settings.name)?.node(plan)?,
-            false => serde_json::json!({ "mode": "plaintext" }),
-        },
-    });
-    if !founders.contains(plan) {
-        document["node"]["weight"] = plan.weight.into();
-        document["node"]["advertise_client"] = plan.client().into();
-        document["node"]["advertise_peer"] = plan.peer().into();
-    }
-    let mut document = serde_yaml::to_value(document).expect("plain data can be converted");
-    for set in &flags.sets {
-        apply_set(&mut document, set)?;
-    }
-    let api = &mut document["dynamodb"];
-    let is_undecided = api.is_mapping() && ["keys_dir", "auth"].iter().all(|key| api[key].is_null());
-    match (is_undecided, settings.tls) {
-        (true, true) => {
-            access_key::provide(layout)?;
-            api["keys_dir"] = layout.access_keys_dir().to_string_lossy().into();
-        }
-        (true, false) => api["auth"] = "none".into(),
-        (false, true) => access_key::withdraw(layout)?,
-        (false, false) => {}
-    }
-    Ok(serde_yaml::to_string(&document).expect("plain data can be written"))
-}
-
-fn apply_set(document: &mut Value, set: &str) -> Result<(), Failure> {
-    let wrong = |why: &str| Failure::usage(format!("--set {set}: {why}"));
-    let (path, value) = set.split_once('=').ok_or_else(|| wrong("expected section.key=value"))?;
-    let value: Value = serde_yaml::from_str(value).map_err(|error| wrong(&error.to_string()))?;
-    let mut place = document;
-    for part in path.split('.') {
-        if part.is_empty() {
-            return Err(wrong("expected section.key=value"));
-        }
-        let mapping = place.as_mapping_mut().ok_or_else(|| wrong("no such key"))?;
-        place = mapping.entry(part.into()).or_insert_with(|| Value::Mapping(Mapping::new()));
-    }
-    *place = value;
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -373,21 +261,21 @@ mod tests {
     #[test]
     fn a_directory_reopens_with_what_it_was_made_with_also_without_the_flags() {
         let dir = tempfile::tempdir().unwrap();
-        let asked = GivenFlags { nodes: Some(4), port: Some(9000), ..Default::default() };
-        let made = Settings::open(&layout(&dir), &asked).unwrap();
+        let given = GivenFlags { nodes: Some(4), port: Some(9000), ..Default::default() };
+        let made = Settings::open(&layout(&dir), &given).unwrap();
         made.save(&layout(&dir)).unwrap();
         assert_eq!((made.nodes, made.zones, made.replication, made.port), (4, 3, 3, 9000));
         assert_eq!(made.secret.len(), 32);
         assert_eq!(Settings::open(&layout(&dir), &GivenFlags::default()).unwrap(), made);
-        assert_eq!(Settings::open(&layout(&dir), &asked).unwrap(), made);
+        assert_eq!(Settings::open(&layout(&dir), &given).unwrap(), made);
     }
 
     #[test]
     fn other_settings_than_the_directorys_are_refused_and_named() {
         let dir = tempfile::tempdir().unwrap();
         Settings::open(&layout(&dir), &GivenFlags::default()).unwrap().save(&layout(&dir)).unwrap();
-        let asked = GivenFlags { nodes: Some(3), port: Some(7500), ..Default::default() };
-        let Err(Failure::Told(_, message)) = Settings::open(&layout(&dir), &asked) else { panic!("taken") };
+        let given = GivenFlags { nodes: Some(3), port: Some(7500), ..Default::default() };
+        let Err(Failure::Told(_, message)) = Settings::open(&layout(&dir), &given) else { panic!("taken") };
         assert!(message.contains("--nodes 5, not 3") && message.contains("--port 7400, not 7500"), "{message}");
         assert!(message.contains("another --dir"), "{message}");
     }
@@ -412,8 +300,8 @@ mod tests {
     fn settings_that_were_not_saved_bind_nobody() {
         let dir = tempfile::tempdir().unwrap();
         Settings::open(&layout(&dir), &GivenFlags::default()).unwrap();
-        let asked = GivenFlags { port: Some(7500), ..Default::default() };
-        assert_eq!(Settings::open(&layout(&dir), &asked).unwrap().port, 7500);
+        let given = GivenFlags { port: Some(7500), ..Default::default() };
+        assert_eq!(Settings::open(&layout(&dir), &given).unwrap().port, 7500);
     }
 
     #[test]
@@ -439,7 +327,7 @@ mod tests {
         let one = Settings::make(&GivenFlags { nodes: Some(1), ..Default::default() });
         assert_eq!((one.zones, one.replication), (1, 1));
         assert!(one.check().is_ok());
-        for asked in [
+        for given in [
             GivenFlags { nodes: Some(0), ..Default::default() },
             GivenFlags { nodes: Some(2), replication: Some(3), ..Default::default() },
             GivenFlags { zones: Some(9), ..Default::default() },
@@ -447,52 +335,7 @@ mod tests {
             GivenFlags { partitions: Some(4), ..Default::default() },
             GivenFlags { port: Some(64000), ..Default::default() },
         ] {
-            assert!(Settings::make(&asked).check().is_err(), "{asked:?}");
-        }
-    }
-
-    fn written(layout: &Layout, settings: &Settings, plan: &NodePlan, sets: &[&str]) -> Result<Value, Failure> {
-        let sets = sets.iter().map(|&set| set.to_owned()).collect();
-        let text =
-            node_yaml(settings, layout, plan, 61_400, &Flags { durability: "fsync".into(), sets, ..Flags::default() })?;
-        Ok(serde_yaml::from_str(&text).unwrap())
-    }
-
-    #[test]
-    fn the_nodes_file_holds_all_members_and_what_was_set() {
-        let dir = tempfile::tempdir().unwrap();
-        let layout = layout(&dir);
-        let settings = Settings::make(&GivenFlags::default());
-        let plan = &settings.founders(&layout)[1];
-        let document =
-            written(&layout, &settings, plan, &["limits.key_bytes=100", "storage.durability=interval"]).unwrap();
-        assert_eq!(document["cluster"]["members"].as_sequence().unwrap().len(), 5);
-        assert_eq!(document["node"]["client_listen"], "127.0.0.1:7401");
-        assert_eq!(document["limits"]["key_bytes"], 100);
-        assert_eq!(document["storage"]["durability"], "interval");
-        // A secret that has only digits must not be read as a number.
-        assert!(document["cluster"]["secret"].is_string());
-        for bad in ["x", ".=1", "node.name.x=1", "storage.x=[1"] {
-            assert!(written(&layout, &settings, plan, &[bad]).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn every_node_s_file_is_one_that_a_node_takes_and_members_are_the_founders_for_ever() {
-        let dir = tempfile::tempdir().unwrap();
-        let layout = layout(&dir);
-        let settings = Settings::make(&GivenFlags::default()).with_added(Some("attic".into()), 2, |_| true).unwrap();
-        let settings = settings.without("node-1", "x".into());
-        let flags = Flags { durability: "fsync".into(), ..Flags::default() };
-        for plan in settings.present(&layout) {
-            let text = node_yaml(&settings, &layout, &plan, 61_400, &flags).unwrap();
-            let config = dynamo_node::config::load(Some(("node.yaml", &text)), [], &[]).unwrap();
-            assert_eq!(config.cluster.members.len(), 5);
-            assert_eq!(config.cluster.seeds.len(), 4, "all that are there but itself");
-            assert!(!config.cluster.seeds.contains(&"127.0.0.1:8400".to_owned()), "node-1 has left");
-            let this = config.this_node();
-            assert_eq!((this.name, this.zone, this.weight), (plan.id.clone(), plan.zone.clone(), plan.weight));
-            assert_eq!((this.address, this.client_address), (plan.peer(), plan.client()));
+            assert!(Settings::make(&given).check().is_err(), "{given:?}");
         }
     }
 }

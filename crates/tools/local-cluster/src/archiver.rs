@@ -9,7 +9,7 @@ use dynamo_backup::{
 };
 use dynamo_client::{Client, Config};
 
-use super::layout::Layout;
+use crate::layout::Layout;
 
 /// The pause while the nodes can't be reached, or while the user runs another archiver.
 const PAUSE: Duration = Duration::from_secs(2);

@@ -6,13 +6,11 @@
 
 use std::{fs, io, path::PathBuf};
 
+use dynamo_node_launcher::NodePlan;
+use dynamo_terminal::failure::Failure;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    layout::{Layout, NodePlan},
-    settings::Settings,
-};
-use crate::failure::Failure;
+use crate::{layout::Layout, settings::Settings};
 
 /// The ports for peers begin this far above those for clients, so there is no room for more nodes.
 const NODES_MAX: u16 = 1000;
@@ -25,7 +23,9 @@ const ZONE_BYTES: usize = 253;
 pub struct Added {
     /// The node's name is `node-NUMBER`.
     pub number: u16,
+    /// Its zone.
     pub zone: String,
+    /// Its share of the load when it joins.
     pub weight: u32,
     /// The port for clients.
     pub port: u16,
@@ -48,6 +48,7 @@ pub struct Left {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Replacing {
+    /// The node's name.
     pub id: String,
     /// The present name of its old directory.
     pub kept: String,
@@ -117,34 +118,38 @@ impl Settings {
                 after
             )));
         };
-        let mut with = self.clone();
-        with.added.push(Added { number, zone, weight, port, joining: true });
-        Ok(with)
+        let mut settings = self.clone();
+        settings.added.push(Added { number, zone, weight, port, joining: true });
+        Ok(settings)
     }
 
     /// Notes that this node is a member.
     pub fn with_joined(&self, id: &str) -> Self {
-        let mut with = self.clone();
-        with.added.iter_mut().filter(|added| id_of(added.number) == id).for_each(|added| added.joining = false);
-        with
+        let mut settings = self.clone();
+        if let Some(added) = settings.added.iter_mut().find(|added| id_of(added.number) == id) {
+            added.joining = false;
+        }
+        settings
     }
 
     /// Removes this node. Its directory is kept under another name.
     pub fn without(&self, id: &str, kept: String) -> Self {
-        let mut with = self.clone();
+        let mut settings = self.clone();
         let founders = 1..=self.nodes;
         let number = self.added.iter().map(|added| added.number).chain(founders).find(|number| id_of(*number) == id);
-        with.added.retain(|added| id_of(added.number) != id);
-        with.left.extend(number.map(|number| Left { number, kept }));
-        with.replacing = with.replacing.filter(|replacing| replacing.id != id);
-        with
+        settings.added.retain(|added| id_of(added.number) != id);
+        if let Some(number) = number {
+            settings.left.push(Left { number, kept });
+        }
+        settings.replacing = settings.replacing.filter(|replacing| replacing.id != id);
+        settings
     }
 
     /// Finishes moving the directories of nodes that have left or were replaced, if a crash interrupted it.
     ///
     /// # Errors
     /// A directory can't be moved.
-    pub fn tidy(&self, layout: &Layout) -> Result<(), Failure> {
+    pub fn finish_moves(&self, layout: &Layout) -> Result<(), Failure> {
         let left = self.left.iter().map(|left| (id_of(left.number), &left.kept));
         let replaced = self.replacing.iter().map(|replacing| (replacing.id.clone(), &replacing.kept));
         for (id, kept) in left.chain(replaced) {
@@ -177,7 +182,7 @@ pub fn kept_as(layout: &Layout, id: &str, why: &str, unix_s: u64) -> (String, Pa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::settings::GivenFlags;
+    use crate::settings::GivenFlags;
 
     fn cluster() -> (tempfile::TempDir, Layout, Settings) {
         let dir = tempfile::tempdir().unwrap();
@@ -239,18 +244,18 @@ mod tests {
         assert_eq!(name, "node-1.left-17");
         let without = settings.without("node-1", name);
         fs::create_dir_all(layout.node_dir("node-1").join("data")).unwrap();
-        without.tidy(&layout).unwrap();
+        without.finish_moves(&layout).unwrap();
         assert!(kept.join("data").exists() && !layout.node_dir("node-1").exists());
-        without.tidy(&layout).unwrap();
+        without.finish_moves(&layout).unwrap();
         assert_eq!(kept_as(&layout, "node-1", "left", 17).0, "node-1.left-18");
 
         let mut replacing = settings;
         replacing.replacing = Some(Replacing { id: "node-2".into(), kept: "node-2.replaced-1".into() });
         fs::create_dir_all(layout.node_dir("node-2")).unwrap();
-        replacing.tidy(&layout).unwrap();
+        replacing.finish_moves(&layout).unwrap();
         // The new directory of the replaced node stays where it is.
         fs::create_dir_all(layout.node_dir("node-2")).unwrap();
-        replacing.tidy(&layout).unwrap();
+        replacing.finish_moves(&layout).unwrap();
         assert!(layout.node_dir("node-2").exists() && layout.node_dir("node-2.replaced-1").exists());
     }
 }

@@ -8,12 +8,13 @@ use std::{fs, io};
 
 use dynamo_client::CallerFiles;
 use dynamo_files::{Readers, write_atomically};
+use dynamo_node_launcher::NodePlan;
+use dynamo_terminal::failure::Failure;
 use dynamo_tls::{Name, Role};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType};
 use serde_json::{Value, json};
 
-use super::layout::{Layout, NodePlan};
-use crate::failure::Failure;
+use crate::layout::Layout;
 
 /// The hosts for which the certificates are valid.
 const HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
@@ -35,17 +36,17 @@ impl<'a> Authority<'a> {
         let cannot = |error: io::Error| Failure::file(format!("can't keep an authority in {}", dir.display()), &error);
         fs::create_dir_all(&dir).map_err(cannot)?;
         if !layout.ca().exists() {
-            let (pem, key) = make(cluster).map_err(bad)?;
+            let (pem, key) = new_authority(cluster).map_err(unusable)?;
             // The certificate is written last. If it exists, the key does too.
             write_atomically(&dir.join("ca.key"), key.as_bytes(), Readers::Owner).map_err(cannot)?;
             write_atomically(&layout.ca(), pem.as_bytes(), Readers::All).map_err(cannot)?;
         }
         let pem = fs::read_to_string(layout.ca()).map_err(cannot)?;
-        let key = KeyPair::from_pem(&fs::read_to_string(dir.join("ca.key")).map_err(cannot)?).map_err(bad)?;
-        let issuer = Issuer::from_ca_cert_pem(&pem, key).map_err(bad)?;
+        let key = KeyPair::from_pem(&fs::read_to_string(dir.join("ca.key")).map_err(cannot)?).map_err(unusable)?;
+        let issuer = Issuer::from_ca_cert_pem(&pem, key).map_err(unusable)?;
         let authority = Self { layout, cluster, issuer };
-        authority.give(Role::Admin, "owner", "owner").map_err(cannot)?;
-        authority.give(Role::Link, "region", "link").map_err(cannot)?;
+        authority.issue(Role::Admin, "owner", "owner").map_err(cannot)?;
+        authority.issue(Role::Link, "region", "link").map_err(cannot)?;
         Ok(authority)
     }
 
@@ -57,7 +58,7 @@ impl<'a> Authority<'a> {
     pub fn node(&self, plan: &NodePlan) -> Result<Value, Failure> {
         let dir = self.layout.tls_dir();
         let cannot = |error: io::Error| Failure::file(format!("can't write to {}", dir.display()), &error);
-        self.give(Role::Node, &plan.id, &plan.id).map_err(cannot)?;
+        self.issue(Role::Node, &plan.id, &plan.id).map_err(cannot)?;
         Ok(json!({
             "mode": "tls", "trust_file": self.layout.ca(),
             // Key and certificate are in one file, which is replaced as a whole.
@@ -65,7 +66,8 @@ impl<'a> Authority<'a> {
         }))
     }
 
-    fn give(&self, role: Role, name: &str, file: &str) -> io::Result<()> {
+    /// Writes a new key with its certificate to `FILE.pem`.
+    fn issue(&self, role: Role, name: &str, file: &str) -> io::Result<()> {
         let mut params = CertificateParams::new(HOSTS.map(str::to_owned)).map_err(io::Error::other)?;
         let uri = Name::new(self.cluster, role, name).to_string().try_into().map_err(io::Error::other)?;
         params.subject_alt_names.push(SanType::URI(uri));
@@ -80,7 +82,7 @@ impl<'a> Authority<'a> {
 }
 
 /// Creates the certificate and the key of an authority.
-fn make(cluster: &str) -> Result<(String, String), rcgen::Error> {
+fn new_authority(cluster: &str) -> Result<(String, String), rcgen::Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, format!("dynamo local, cluster {cluster}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -89,7 +91,7 @@ fn make(cluster: &str) -> Result<(String, String), rcgen::Error> {
     Ok((params.self_signed(&key)?.pem(), key.serialize_pem()))
 }
 
-fn bad(error: rcgen::Error) -> Failure {
+fn unusable(error: rcgen::Error) -> Failure {
     Failure::unavailable(format!("the directory's own authority can't be used: {error}"))
 }
 
@@ -105,14 +107,12 @@ impl Layout {
     }
 
     fn caller_with(&self, file: &str) -> Option<CallerFiles> {
-        let owner = self.tls_dir().join(file);
-        let caller = || CallerFiles {
-            trust: self.ca(),
-            certificate: Some((owner.clone(), owner.clone())),
-            token: None,
-            server_name: None,
-        };
-        self.ca().exists().then(caller)
+        if !self.ca().exists() {
+            return None;
+        }
+        // The file has both the certificate and its key.
+        let pem = self.tls_dir().join(file);
+        Some(CallerFiles { trust: self.ca(), certificate: Some((pem.clone(), pem)), token: None, server_name: None })
     }
 
     /// The profile of the running cluster, for `--profile`.

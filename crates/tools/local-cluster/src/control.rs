@@ -3,6 +3,10 @@
 
 use std::{fs, io, path::PathBuf};
 
+use dynamo_terminal::{
+    failure::{Exit, Failure},
+    hints,
+};
 use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -10,11 +14,7 @@ use tokio::{
     sync::{mpsc, oneshot},
 };
 
-use super::layout::Layout;
-use crate::{
-    failure::{Exit, Failure},
-    hints,
-};
+use crate::layout::Layout;
 
 /// The longest request.
 const REQUEST_BYTES_MAX: u64 = 4096;

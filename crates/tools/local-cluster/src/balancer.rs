@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
+use dynamo_node_launcher::is_ready;
+use dynamo_terminal::failure::Failure;
 use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
 };
 
-use super::probe;
-use crate::{args::LOCAL_PORT, failure::Failure};
+use crate::DEFAULT_CLIENT_PORT;
 
 /// The default cluster's port. It and the 35 above it are beyond those of all nodes.
 const DEFAULT_PORT: u16 = 65_500;
@@ -29,9 +30,7 @@ pub struct Target {
 
 /// Opens the port: the given one, or else the first free one for the cluster with this client port.
 pub async fn listen(given: Option<u16>, client_port: u16) -> Result<TcpListener, Failure> {
-    let default = (client_port == LOCAL_PORT).then_some(DEFAULT_PORT);
-    let others = (0..OTHER_PORTS).map(|step| DEFAULT_PORT + 1 + (client_port % OTHER_PORTS + step) % OTHER_PORTS);
-    let choices = given.map_or_else(|| default.into_iter().chain(others).chain([0]).collect(), |port| vec![port]);
+    let choices = given.map_or_else(|| port_choices(client_port), |port| vec![port]);
     let addresses = Vec::from_iter(choices.iter().map(|port| (Ipv4Addr::LOCALHOST, *port).into()));
     TcpListener::bind(&addresses[..]).await.map_err(|error| {
         Failure::usage(format!(
@@ -41,29 +40,47 @@ pub async fn listen(given: Option<u16>, client_port: u16) -> Result<TcpListener,
     })
 }
 
+/// The ports for the cluster with this client port, the best first. A cluster gets the same one at each start.
+fn port_choices(client_port: u16) -> Vec<u16> {
+    let mut choices = Vec::new();
+    if client_port == DEFAULT_CLIENT_PORT {
+        choices.push(DEFAULT_PORT);
+    }
+    choices.extend((0..OTHER_PORTS).map(|step| DEFAULT_PORT + 1 + (client_port % OTHER_PORTS + step) % OTHER_PORTS));
+    // If all these are taken, the system chooses one.
+    choices.push(0);
+    choices
+}
+
 /// The same port at `[::1]`, to which `localhost` may lead. A machine need not have IPv6.
 pub async fn twin(address: SocketAddr) -> Option<TcpListener> {
     let is_local = address.ip() == Ipv4Addr::LOCALHOST || address.ip() == Ipv4Addr::UNSPECIFIED;
     if is_local { TcpListener::bind((Ipv6Addr::LOCALHOST, address.port())).await.ok() } else { None }
 }
 
-/// `targets` gives the present nodes.
+/// Passes each connection on to a node. `targets` gives the present nodes. Without a listener it only waits.
 pub async fn serve(listener: Option<TcpListener>, targets: impl Fn() -> Vec<Target>) -> Infallible {
     let Some(listener) = listener else { return std::future::pending().await };
-    for turn in (0..usize::MAX).cycle() {
+    let mut connections: usize = 0;
+    loop {
         match listener.accept().await {
-            Ok((client, _)) => drop(tokio::spawn(pass_on(client, targets(), turn))),
+            Ok((client, _)) => {
+                let mut targets = targets();
+                let first = connections.checked_rem(targets.len()).unwrap_or(0);
+                targets.rotate_left(first);
+                tokio::spawn(pass_on(client, targets));
+                connections = connections.wrapping_add(1);
+            }
             // The process may be out of file handles.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
-    unreachable!("a cycle has no end")
 }
 
-/// If no node is ready, the connection is closed, and the SDK tries again.
-async fn pass_on(mut client: TcpStream, targets: Vec<Target>, turn: usize) {
-    for target in (0..targets.len()).map(|step| &targets[(turn % targets.len() + step) % targets.len()]) {
-        if probe::is_ready(&target.http).await
+/// Connects the client with the first node that is ready. Without one it closes the connection, and an SDK tries again.
+async fn pass_on(mut client: TcpStream, targets: Vec<Target>) {
+    for target in targets {
+        if is_ready(&target.http).await
             && let Ok(mut node) = TcpStream::connect(&target.api).await
         {
             let _ = client.set_nodelay(true).and(node.set_nodelay(true));

@@ -4,17 +4,17 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rustix::process::Signal;
-use tokio::{sync::oneshot, time::timeout};
+use dynamo_node_launcher::{NodePlan, Signal};
+use dynamo_terminal::{failure::Failure, hints};
+use tokio::sync::oneshot;
 
-use super::{
+use crate::{
     control::{Reply, Request},
-    layout::{NodePlan, check_ports, is_free},
+    layout::{check_ports, is_free},
     roster::{Replacing, id_of, kept_as},
     settings::Settings,
-    supervisor::{Event, Node, STOP_WITHIN, Supervisor, Then},
+    supervisor::{AfterStop, Event, Node, STOP_WITHIN, Supervisor},
 };
-use crate::{failure::Failure, hints};
 
 type ReplySender = oneshot::Sender<Reply>;
 
@@ -29,7 +29,9 @@ impl Supervisor {
                 let settings = this.settings.with_joined(id);
                 this.record(settings, id, reply);
             }),
-            Request::Remove(id) => self.with_node(&id, reply, |this, id, reply| this.stop_one(id, Then::Remove, reply)),
+            Request::Remove(id) => {
+                self.with_node(&id, reply, |this, id, reply| this.stop_one(id, AfterStop::Remove, reply))
+            }
             Request::Replace(id) => self.with_node(&id, reply, Self::replace),
             Request::Refilled(id) => self.with_node(&id, reply, |this, id, reply| {
                 let mut settings = this.settings.clone();
@@ -51,55 +53,54 @@ impl Supervisor {
                 Reply::Refused(format!("there is no node {id}; there are {}", known.join(", ")))
             }
         };
-        tell(reply, response);
+        respond(reply, response);
     }
 
-    fn known(&mut self, id: &str) -> &mut Node {
+    fn existing_node(&mut self, id: &str) -> &mut Node {
         self.node(id).expect("with_node has found it")
     }
 
     fn restart(&mut self, id: &str, reply: ReplySender) {
-        let node = self.known(id);
+        let node = self.existing_node(id);
         if node.process.is_running() {
-            let pid = node.process.pid;
-            return tell(reply, Reply::Refused(format!("{id} is still running, pid {pid}")));
+            let pid = node.process.pid();
+            return respond(reply, Reply::Refused(format!("{id} is still running, pid {pid}")));
         }
         if node.stopping {
-            return tell(reply, Reply::Refused(format!("{id} is being stopped by another command")));
+            return respond(reply, Reply::Refused(format!("{id} is being stopped by another command")));
         }
         let plan = node.plan.clone();
         self.launch_for(plan, reply);
     }
 
     fn kill(&mut self, id: &str, reply: ReplySender) {
-        let node = self.known(id);
+        let node = self.existing_node(id);
         if !node.process.is_running() {
-            return tell(reply, Reply::Refused(format!("{id} is not running")));
+            return respond(reply, Reply::Refused(format!("{id} is not running")));
         }
-        node.process.signal(Signal::KILL);
         let killed = node.row();
-        let mut process = node.process.clone();
+        let process = node.process.clone();
         tokio::spawn(async move {
-            process.wait().await;
-            tell(reply, Reply::Done(killed));
+            process.kill().await;
+            respond(reply, Reply::Done(killed));
         });
     }
 
     fn find(&mut self, id: &str, reply: ReplySender) {
-        let row = self.known(id).row();
-        let Settings { replacing, .. } = &self.settings;
-        tell(
-            reply,
-            if self.settings.joining().is_some_and(|added| id_of(added.number) == id) {
-                Reply::Joining(row)
-            } else if replacing.as_ref().is_some_and(|replacing| replacing.id == id) {
-                Reply::Refilling(row)
-            } else {
-                Reply::Done(row)
-            },
-        );
+        let row = self.existing_node(id).row();
+        let is_joining = self.settings.joining().is_some_and(|added| id_of(added.number) == id);
+        let is_refilling = self.settings.replacing.as_ref().is_some_and(|replacing| replacing.id == id);
+        let response = if is_joining {
+            Reply::Joining(row)
+        } else if is_refilling {
+            Reply::Refilling(row)
+        } else {
+            Reply::Done(row)
+        };
+        respond(reply, response);
     }
 
+    /// Starts another node. If an earlier command was interrupted, it goes on with that command's node.
     fn add(&mut self, zone: Option<String>, weight: Option<u32>, reply: ReplySender) {
         if let Some(joining) = self.settings.joining() {
             let same =
@@ -107,7 +108,7 @@ impl Supervisor {
             if !same {
                 let dynamo = hints::program();
                 let dir = self.layout.to_copy();
-                return tell(
+                return respond(
                     reply,
                     Reply::Refused(format!(
                         "{} is being added already, in {} and with weight {}. Finish that first, with\n  \
@@ -119,46 +120,39 @@ impl Supervisor {
                 );
             }
             let id = id_of(joining.number);
-            return self.go_on_with(&id, reply);
+            return self.ensure_running(&id, reply);
         }
         let layout = self.layout.clone();
         let added = self.settings.with_added(zone, weight.unwrap_or(1), |port| is_free(&layout, port));
         match added.and_then(|settings| self.save(settings)) {
             Ok(()) => {
                 let id = self.settings.joining().map(|added| id_of(added.number)).expect("it was just added");
-                self.go_on_with(&id, reply);
+                self.ensure_running(&id, reply);
             }
-            Err(failure) => tell(reply, Reply::Refused(failure.message().to_owned())),
+            Err(failure) => respond(reply, Reply::Refused(failure.message().to_owned())),
         }
     }
 
     /// Answers once a node is ready. The node is in the settings already, and is started if it does not run.
-    fn go_on_with(&mut self, id: &str, reply: ReplySender) {
+    fn ensure_running(&mut self, id: &str, reply: ReplySender) {
         if let Some(node) = self.node(id).filter(|node| node.process.is_running()) {
             let row = node.row();
-            let plan = node.plan.clone();
-            let mut process = node.process.clone();
-            tokio::spawn(async move {
-                let ended = process.ready(&plan).await;
-                tell(
-                    reply,
-                    ended.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Done(row)),
-                );
-            });
+            let ready = node.ready();
+            tokio::spawn(async move { respond(reply, or_failed(ready.await, Reply::Done(row))) });
             return;
         }
         let plan = self.settings.present(&self.layout).into_iter().find(|plan| plan.id == id);
         let plan = plan.expect("it is recorded");
         match check_ports(std::slice::from_ref(&plan)) {
             Ok(()) => self.launch_for(plan, reply),
-            Err(failure) => tell(reply, Reply::Failed(failure.message().to_owned())),
+            Err(failure) => respond(reply, Reply::Failed(failure.message().to_owned())),
         }
     }
 
     fn replace(&mut self, id: &str, reply: ReplySender) {
         match &self.settings.replacing {
-            None => self.stop_one(id, Then::Replace, reply),
-            Some(replacing) if replacing.id == id => self.go_on_with(id, reply),
+            None => self.stop_one(id, AfterStop::Replace, reply),
+            Some(replacing) if replacing.id == id => self.ensure_running(id, reply),
             Some(Replacing { id: other, .. }) => {
                 let dynamo = hints::program();
                 let dir = self.layout.to_copy();
@@ -167,20 +161,20 @@ impl Supervisor {
                      first, with\n  \
                      {dynamo} local replace-node {other} --dir {dir}"
                 );
-                tell(reply, Reply::Refused(refusal));
+                respond(reply, Reply::Refused(refusal));
             }
         }
     }
 
     fn launch_for(&mut self, plan: NodePlan, reply: ReplySender) {
         let id = plan.id.clone();
-        if let Err(failure) = self.launch(plan.clone()) {
-            return tell(reply, Reply::Failed(failure.message().to_owned()));
+        if let Err(failure) = self.launch(plan) {
+            return respond(reply, Reply::Failed(failure.message().to_owned()));
         }
-        let mut process = self.known(&id).process.clone();
+        let ready = self.existing_node(&id).ready();
         let sender = self.sender.clone();
         tokio::spawn(async move {
-            let ended = process.ready(&plan).await;
+            let ended = ready.await;
             let _ = sender.send(Event::Started { id, ended, reply }).await;
         });
     }
@@ -188,7 +182,7 @@ impl Supervisor {
     pub(super) fn on_started(&mut self, id: &str, ended: Result<(), Failure>, reply: ReplySender) {
         // The node may have been removed meanwhile.
         let Some(node) = self.node(id) else {
-            return tell(reply, Reply::Failed(format!("{id} was removed while it was started")));
+            return respond(reply, Reply::Failed(format!("{id} was removed while it was started")));
         };
         let ready = ended.is_ok();
         node.serves |= ready;
@@ -201,17 +195,17 @@ impl Supervisor {
                 dynamo_output::errln!("{id} serves, pid {}", row.pid);
                 Reply::Done(row)
             }
-            Err(failure) => Reply::Failed(failure.message().to_owned() + &self.way_out(id)),
+            Err(failure) => Reply::Failed(failure.message().to_owned() + &self.removal_advice(id)),
         };
-        if let Some(node) = self.nodes.iter().find(|node| ready && node.plan.id == id) {
+        if ready && let Some(node) = self.nodes.iter().find(|node| node.plan.id == id) {
             self.watch(node);
         }
-        tell(reply, response);
+        respond(reply, response);
     }
 
     /// Tells how to remove a node that can't be started and is no member. If its join was cancelled, it can never
     /// start again with its present disk.
-    fn way_out(&self, id: &str) -> String {
+    fn removal_advice(&self, id: &str) -> String {
         if self.settings.joining().is_none_or(|added| id_of(added.number) != id) {
             return String::new();
         }
@@ -221,67 +215,58 @@ impl Supervisor {
     }
 
     /// Stops a node. If it does not stop in time, it is killed.
-    fn stop_one(&mut self, id: &str, then: Then, reply: ReplySender) {
-        let node = self.known(id);
+    fn stop_one(&mut self, id: &str, after: AfterStop, reply: ReplySender) {
+        let node = self.existing_node(id);
         if node.stopping {
-            return tell(reply, Reply::Refused(format!("{id} is being stopped by another command")));
+            return respond(reply, Reply::Refused(format!("{id} is being stopped by another command")));
         }
         node.stopping = true;
         let id = id.to_owned();
-        let mut process = node.process.clone();
+        let process = node.process.clone();
         let sender = self.sender.clone();
         tokio::spawn(async move {
-            process.signal(Signal::TERM);
-            if timeout(STOP_WITHIN, process.wait()).await.is_err() {
-                process.signal(Signal::KILL);
-                process.wait().await;
-            }
-            let _ = sender.send(Event::Stopped { id, then, reply }).await;
+            process.stop(STOP_WITHIN).await;
+            let _ = sender.send(Event::Stopped { id, after, reply }).await;
         });
     }
 
-    pub(super) fn on_stopped(&mut self, id: &str, then: Then, reply: ReplySender) {
-        let why = match then {
-            Then::Remove => "left",
-            Then::Replace => "replaced",
+    pub(super) fn on_stopped(&mut self, id: &str, after: AfterStop, reply: ReplySender) {
+        let why = match after {
+            AfterStop::Remove => "left",
+            AfterStop::Replace => "replaced",
         };
         let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let (kept, path) = kept_as(&self.layout, id, why, unix_s);
-        let settings = match then {
-            Then::Remove => self.settings.without(id, kept),
-            Then::Replace => {
+        let settings = match after {
+            AfterStop::Remove => self.settings.without(id, kept),
+            AfterStop::Replace => {
                 let replacing = Some(Replacing { id: id.to_owned(), kept });
                 Settings { replacing, ..self.settings.clone() }
             }
         };
-        let moved = self.save(settings).and_then(|()| self.settings.tidy(&self.layout));
+        let moved = self.save(settings).and_then(|()| self.settings.finish_moves(&self.layout));
         if let Err(failure) = moved {
-            self.known(id).stopping = false;
-            return tell(reply, Reply::Failed(failure.message().to_owned()));
+            self.existing_node(id).stopping = false;
+            return respond(reply, Reply::Failed(failure.message().to_owned()));
         }
         let path = path.display().to_string();
-        match then {
-            Then::Remove => {
+        match after {
+            AfterStop::Remove => {
                 self.nodes.retain(|node| node.plan.id != id);
                 dynamo_output::errln!("{id} has left; its files are in {path}");
-                let written = self.write_cluster_file();
-                tell(
-                    reply,
-                    written.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Left(path)),
-                );
+                respond(reply, or_failed(self.write_cluster_file(), Reply::Left(path)));
             }
-            Then::Replace => {
+            AfterStop::Replace => {
                 dynamo_output::errln!("{id} begins anew with an empty disk; its files are in {path}");
-                let plan = self.known(id).plan.clone();
+                let plan = self.existing_node(id).plan.clone();
                 self.launch_for(plan, reply);
             }
         }
     }
 
     fn record(&mut self, settings: Settings, id: &str, reply: ReplySender) {
-        let row = self.known(id).row();
-        let saved = self.save(settings);
-        tell(reply, saved.map_or_else(|failure| Reply::Failed(failure.message().to_owned()), |()| Reply::Done(row)));
+        let row = self.existing_node(id).row();
+        respond(reply, or_failed(self.save(settings), Reply::Done(row)));
     }
 
     /// Saves the settings to disk before they take effect.
@@ -292,7 +277,14 @@ impl Supervisor {
     }
 }
 
+fn or_failed(result: Result<(), Failure>, success: Reply) -> Reply {
+    match result {
+        Ok(()) => success,
+        Err(failure) => Reply::Failed(failure.message().to_owned()),
+    }
+}
+
 /// The command that asked may have ended.
-fn tell(reply: ReplySender, response: Reply) {
+fn respond(reply: ReplySender, response: Reply) {
     let _ = reply.send(response);
 }

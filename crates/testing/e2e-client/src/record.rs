@@ -9,10 +9,7 @@ use std::{
 
 use anyhow::{Context, anyhow, bail};
 use bytes::Bytes;
-use dynamo_history::{
-    Bucket, Ending, Guarantee, History, Minted, ReadRecord, Terms, WriteId, WriteOutcome, WriteRecord, value_of,
-};
-use dynamo_version::{Actor, Dot, Timestamp};
+use dynamo_history::{Bucket, Ending, History, ReadRecord, Terms, WriteId, WriteOutcome, WriteRecord, value_of};
 use parking_lot::Mutex;
 
 use crate::line::{Failed, Line, now_us};
@@ -202,7 +199,7 @@ impl Past {
         if past.lives.is_empty() {
             bail!("{}: no test client has begun here", at.display());
         }
-        past.infer();
+        past.history.infer_versions(past.endings.iter().flatten());
         Ok(past)
     }
 
@@ -227,18 +224,7 @@ impl Past {
                     bail!("write {id} is out of its order");
                 }
                 self.terms.keys = self.terms.keys.max(key + 1);
-                self.history.begin_write(WriteRecord {
-                    client,
-                    key,
-                    delete,
-                    seen: seen.into(),
-                    began_us: at,
-                    ended_us: None,
-                    outcome: WriteOutcome::Unknown,
-                    minted: None,
-                    guarantee: Guarantee::None,
-                    refused: None,
-                });
+                self.history.begin_write(WriteRecord { delete, ..WriteRecord::sent(client, key, seen.into(), at) });
             }
             Line::Written { id, at, failed } => self.written(id, at, failed)?,
             Line::Read { at, began, client, key, found, strange } => {
@@ -300,31 +286,6 @@ impl Past {
         let (found, others): (Vec<WriteId>, Vec<WriteId>) = found.into_iter().partition(is_own);
         strange.extend(others.iter().map(|other| format!("the value of write {other}")));
         (found, strange)
-    }
-
-    /// Concludes which versions existed, as far as a client can tell. A write existed if it was acknowledged, or if
-    /// its value was ever read. It is assumed to exist from the moment when it was sent, which is the earliest
-    /// possible one. A delete without a response may have been carried out, so the writes that it covers do not count
-    /// as lost.
-    fn infer(&mut self) {
-        let reads = self.history.reads.iter().flat_map(|read| read.found.iter());
-        let standing = self.endings.iter().flatten().flat_map(|ending| ending.standing.iter());
-        let mut made: Vec<WriteId> = reads.chain(standing).copied().collect();
-        let told = |(_, write): &(usize, &WriteRecord)| match write.outcome {
-            WriteOutcome::Acknowledged => true,
-            WriteOutcome::Unknown => write.delete,
-            WriteOutcome::NotWritten => false,
-        };
-        made.extend(self.history.writes.iter().enumerate().filter(told).map(|(id, _)| id as WriteId));
-        made.sort_unstable();
-        made.dedup();
-        for id in made {
-            // A client does not see the names of versions, so each write gets one of its own.
-            let actor = Actor { node: 0, incarnation: 0, key_epoch: 0 };
-            let dot = Dot { actor, counter: u64::from(id) + 1 };
-            let at_us = self.history.write(id).began_us;
-            self.history.minted(id, Minted { dot, timestamp: Timestamp(0), at_us });
-        }
     }
 }
 

@@ -56,7 +56,7 @@ impl Group {
         // A resolver cancels a transaction whose coordinator has stopped.
         let committed = response.inspect_err(|body| assert!(body.contains("TransactionConflict"), "{body}")).is_ok();
         self.ended += 1;
-        self.commits = self.commits + u64::from(committed);
+        self.commits += u64::from(committed);
         committed
     }
 

@@ -5,6 +5,7 @@ use std::{num::NonZeroUsize, ops::Range, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
+use dynamo_history::ledger::Ledger;
 use futures_util::{TryStreamExt, stream};
 use scylla::{
     client::{PoolSize, session::Session, session_builder::SessionBuilder},
@@ -20,7 +21,6 @@ use std::sync::Arc;
 use crate::workload::{
     Driver,
     draw::{base64_text, key},
-    ledger::Ledger,
 };
 
 /// Connections to each node. Other measurements of it use the same number.

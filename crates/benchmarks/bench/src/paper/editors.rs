@@ -9,13 +9,11 @@ use std::{
 
 use anyhow::Result;
 use bytes::Bytes;
+use dynamo_history::ledger::Ledger;
 use dynamo_load_generator::{Popularity, Random};
 use tokio::task::JoinSet;
 
-use crate::{
-    drivers::ours::Ours,
-    workload::{draw::Values, ledger::Ledger},
-};
+use crate::{drivers::ours::Ours, workload::draw::Values};
 
 /// The numbers of versions that are counted separately. Higher numbers count as the last one.
 pub const VERSIONS: usize = 10;

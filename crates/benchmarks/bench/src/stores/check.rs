@@ -5,15 +5,13 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use backon::{ConstantBuilder, Retryable};
+use dynamo_history::ledger::{Fault, Ledger};
 use dynamo_load_generator::workload::for_each_key;
 use tokio::task::JoinSet;
 
 use crate::{
     drivers::{Connected, ours::Ours},
-    workload::{
-        draw,
-        ledger::{Fault, Ledger},
-    },
+    workload::draw,
 };
 
 /// How many keys are read at once.
@@ -49,7 +47,10 @@ pub async fn check(driver: &Connected, ledger: &Arc<Ledger>, sample: u64) -> Res
                 checked.keys += 1;
                 let found =
                     with_retries(|| driver.siblings(client as usize, key)).await.with_context(|| unreadable(key))?;
-                checked.lost.extend(ledger.judge(key, &found).err().map(|fault| (key, fault)));
+                let stamps = found.iter().map(|value| draw::stamp_of(value, key));
+                if let Err(fault) = ledger.judge(key, stamps) {
+                    checked.lost.push((key, fault));
+                }
             }
             anyhow::Ok(checked)
         });

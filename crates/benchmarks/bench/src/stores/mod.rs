@@ -20,6 +20,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use dynamo_client::Routing;
+use dynamo_history::ledger::Ledger;
 
 use self::{check::Checked, memory::MemoryLimit, ours::Durability, peers::Peer};
 use crate::{
@@ -28,7 +29,7 @@ use crate::{
         Connected, Interface,
         ours::{Bucket, Contexts},
     },
-    workload::{Load, SharedLoad, draw::Values, ledger::Ledger},
+    workload::{Load, SharedLoad, draw::Values},
 };
 
 /// A store's name and promise, as in the rows.

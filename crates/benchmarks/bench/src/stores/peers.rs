@@ -14,15 +14,13 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
+use dynamo_history::ledger::Ledger;
 
 use super::{memory::MemoryLimit, paused::Paused};
-use crate::{
-    drivers::{
-        Connected,
-        cassandra::Cassandra,
-        etcd::{Etcd, Reads},
-    },
-    workload::ledger::Ledger,
+use crate::drivers::{
+    Connected,
+    cassandra::Cassandra,
+    etcd::{Etcd, Reads},
 };
 
 /// The environment variable with the checkout's folder.

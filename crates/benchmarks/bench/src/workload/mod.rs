@@ -1,12 +1,10 @@
 //! The load, which is the same for every store. It knows no store: each implements [`Driver`].
 //!
 //! - [`draw`]: the keys, and what is written
-//! - [`ledger`]: which writes were acknowledged
 //! - [`repeated`]: any other request as a load
 //! - [`measure`]: runs a load, and samples what the servers use
 
 pub mod draw;
-pub mod ledger;
 pub mod measure;
 pub mod repeated;
 
@@ -14,12 +12,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use dynamo_history::ledger::Ledger;
 use dynamo_load_generator::{
     Completion, Popularity, Random, RequestError, Requests,
     workload::{Mix, Operation, for_each_key},
 };
 
-use self::{draw::Values, ledger::Ledger};
+use self::draw::Values;
 use crate::stores::check::with_retries;
 
 /// How many keys are written at once before a run.

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Instant};
 
 use anyhow::Result;
+use dynamo_history::ledger::Ledger;
 use dynamo_load_generator::Completion;
 use serde_json::{Value, json};
 
@@ -14,7 +15,7 @@ use super::testbed::until;
 use super::{Lab, at_least};
 use crate::drivers::{Connected, dynamodb::api::query};
 use crate::usage::Stopwatch;
-use crate::workload::{draw, ledger::Ledger, repeated::repeated};
+use crate::workload::{draw, repeated::repeated};
 use crate::{medians::median, stores::peers};
 
 #[derive(Debug, clap::Args)]

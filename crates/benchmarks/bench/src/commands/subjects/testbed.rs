@@ -6,6 +6,7 @@ use std::{env, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use dynamo_client::Routing;
+use dynamo_history::ledger::Ledger;
 use dynamo_load_generator::{Requests, Tally};
 use serde_json::Value;
 use tokio::{process::Command, time::Instant};
@@ -17,7 +18,6 @@ use crate::stores::{check::with_retries, ours::Cluster, ours::Settings};
 use crate::usage::Stopwatch;
 use crate::workload::{
     Load, SharedLoad, draw,
-    ledger::Ledger,
     measure::{OpenResult, Run, RunResult},
 };
 

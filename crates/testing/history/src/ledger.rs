@@ -1,11 +1,12 @@
-//! Remembers the acknowledged writes of each key, to find lost ones later.
+//! Remembers the acknowledged writes of each key, to find lost ones later. It is for loads that overwrite keys at
+//! full speed: unlike a [`History`](crate::History), it takes constant memory for each key, and checks only the end.
 //!
 //! Each write has a stamp. Stamps rise in the order in which writes begin. If one write had ended before another
 //! began, the later one wins. If both were under way at once, either may win.
 //!
-//! So an acknowledged write sets its key's floor: the oldest write of the key that was under way when it began. Every
-//! write below the floor had ended before the acknowledged write began. If only such a write is found later, the
-//! acknowledged one is lost.
+//! So an acknowledged write sets its key's watermark: the oldest write of the key that was under way when it began.
+//! Every write below the watermark had ended before the acknowledged write began. If only such a write is found later,
+//! the acknowledged one is lost.
 //!
 //! A failed write may become visible at any time, so it counts as under way for ever.
 
@@ -13,13 +14,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::draw::stamp_of;
-
 /// The state of one key.
 #[derive(Debug, Default, Clone)]
 struct Entry {
     /// If all stamps that are found are below this, a write was lost. 0: no write was acknowledged.
-    floor: u64,
+    watermark: u64,
     /// The stamps of writes without a response, oldest first.
     under_way: Vec<u64>,
 }
@@ -36,7 +35,7 @@ pub struct Ledger {
 pub struct Write {
     key: u64,
     stamp: u64,
-    floor: u64,
+    watermark: u64,
 }
 
 impl Write {
@@ -74,34 +73,35 @@ impl Ledger {
         // Taken under the lock, so that the entry's stamps are in order.
         let stamp = self.stamps.fetch_add(1, Ordering::Relaxed) + 1;
         entry.under_way.push(stamp);
-        Write { key, stamp, floor: entry.under_way[0] }
+        Write { key, stamp, watermark: entry.under_way[0] }
     }
 
     /// Call this when the store has acknowledged the write.
     pub fn acknowledged(&self, write: Write) {
         let mut entry = self.entries[write.key as usize].lock();
         entry.under_way.retain(|stamp| *stamp != write.stamp);
-        entry.floor = entry.floor.max(write.floor);
+        entry.watermark = entry.watermark.max(write.watermark);
     }
 
     /// Whether any write of this key was acknowledged.
     pub fn has(&self, key: u64) -> bool {
-        self.entries[key as usize].lock().floor > 0
+        self.entries[key as usize].lock().watermark > 0
     }
 
-    /// Checks the siblings that were found for a key.
+    /// Checks the siblings that were found for a key. Each is given by its stamp, or by `None` if it is no value of
+    /// this key.
     ///
     /// # Errors
     /// An acknowledged write is lost.
-    pub fn judge(&self, key: u64, found: &[impl AsRef<[u8]>]) -> Result<(), Fault> {
-        let floor = self.entries[key as usize].lock().floor;
-        if floor == 0 {
+    pub fn judge(&self, key: u64, found: impl IntoIterator<Item = Option<u64>>) -> Result<(), Fault> {
+        let watermark = self.entries[key as usize].lock().watermark;
+        if watermark == 0 {
             return Ok(());
         }
-        let stamps: Option<Vec<u64>> = found.iter().map(|value| stamp_of(value.as_ref(), key)).collect();
+        let stamps: Option<Vec<u64>> = found.into_iter().collect();
         match stamps.ok_or(Fault::Foreign)?.into_iter().max() {
             None => Err(Fault::Absent),
-            Some(newest) if newest < floor => Err(Fault::Older),
+            Some(newest) if newest < watermark => Err(Fault::Older),
             Some(_) => Ok(()),
         }
     }
@@ -109,34 +109,26 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use dynamo_load_generator::Random;
-
     use super::*;
-    use crate::workload::draw::Values;
-
-    fn value(key: u64, write: &Write) -> bytes::Bytes {
-        Values::new(100).stamped(&mut Random::new(1), key, write.stamp())
-    }
 
     #[test]
     fn what_was_acknowledged_last_has_to_be_there() {
         let ledger = Ledger::new(2);
-        assert_eq!(ledger.judge(0, &[b""; 0]), Ok(()), "nothing was acknowledged");
+        assert_eq!(ledger.judge(0, []), Ok(()), "nothing was acknowledged");
         let first = ledger.begin(0);
-        let old = value(0, &first);
+        let old = Some(first.stamp());
         ledger.acknowledged(first);
         assert!(ledger.has(0) && !ledger.has(1));
-        assert_eq!(ledger.judge(0, &[&old]), Ok(()));
+        assert_eq!(ledger.judge(0, [old]), Ok(()));
         let second = ledger.begin(0);
-        let new = value(0, &second);
-        assert_eq!(ledger.judge(0, &[&old]), Ok(()), "the second has no answer yet");
+        let new = Some(second.stamp());
+        assert_eq!(ledger.judge(0, [old]), Ok(()), "the second has no answer yet");
         ledger.acknowledged(second);
-        assert_eq!(ledger.judge(0, &[&new]), Ok(()));
-        assert_eq!(ledger.judge(0, &[&new, &old]), Ok(()), "a sibling too many is no loss");
-        assert_eq!(ledger.judge(0, &[&old]), Err(Fault::Older));
-        assert_eq!(ledger.judge(0, &[b""; 0]), Err(Fault::Absent));
-        assert_eq!(ledger.judge(0, &[value(1, &ledger.begin(1))]), Err(Fault::Foreign));
-        assert_eq!(ledger.judge(0, &[b"short"]), Err(Fault::Foreign));
+        assert_eq!(ledger.judge(0, [new]), Ok(()));
+        assert_eq!(ledger.judge(0, [new, old]), Ok(()), "a sibling too many is no loss");
+        assert_eq!(ledger.judge(0, [old]), Err(Fault::Older));
+        assert_eq!(ledger.judge(0, []), Err(Fault::Absent));
+        assert_eq!(ledger.judge(0, [None]), Err(Fault::Foreign));
     }
 
     #[test]
@@ -145,33 +137,33 @@ mod tests {
         let before = ledger.begin(0);
         let one = ledger.begin(0);
         let other = ledger.begin(0);
-        let old = value(0, &before);
-        let first = value(0, &one);
-        let second = value(0, &other);
+        let old = Some(before.stamp());
+        let first = Some(one.stamp());
+        let second = Some(other.stamp());
         ledger.acknowledged(before);
         ledger.acknowledged(other);
         ledger.acknowledged(one);
-        for found in [&old, &first, &second] {
-            assert_eq!(ledger.judge(0, &[found]), Ok(()), "they all overlapped");
+        for found in [old, first, second] {
+            assert_eq!(ledger.judge(0, [found]), Ok(()), "they all overlapped");
         }
         let last = ledger.begin(0);
-        let newest = value(0, &last);
+        let newest = Some(last.stamp());
         ledger.acknowledged(last);
-        assert_eq!(ledger.judge(0, &[&first, &second]), Err(Fault::Older));
-        assert_eq!(ledger.judge(0, &[newest]), Ok(()));
+        assert_eq!(ledger.judge(0, [first, second]), Err(Fault::Older));
+        assert_eq!(ledger.judge(0, [newest]), Ok(()));
     }
 
     #[test]
     fn a_write_in_doubt_may_become_visible_at_any_time() {
         let ledger = Ledger::new(1);
         let sure = ledger.begin(0);
-        let oldest = value(0, &sure);
+        let oldest = Some(sure.stamp());
         ledger.acknowledged(sure);
         let doubtful = ledger.begin(0);
-        let surprise = value(0, &doubtful);
+        let surprise = Some(doubtful.stamp());
         let later = ledger.begin(0);
         ledger.acknowledged(later);
-        assert_eq!(ledger.judge(0, &[&surprise]), Ok(()), "it came after the last one");
-        assert_eq!(ledger.judge(0, &[&oldest]), Err(Fault::Older));
+        assert_eq!(ledger.judge(0, [surprise]), Ok(()), "it came after the last one");
+        assert_eq!(ledger.judge(0, [oldest]), Err(Fault::Older));
     }
 }

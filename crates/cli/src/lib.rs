@@ -10,7 +10,6 @@ mod console;
 mod consumers;
 mod moment;
 mod output;
-mod records;
 mod replicator;
 mod tables;
 mod timeout;

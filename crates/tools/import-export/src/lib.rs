@@ -1,12 +1,13 @@
-//! The work behind `dynamo export` and `dynamo import`. docs/using/IMPORT.md describes the formats.
+//! The work behind `dynamo export`, `import`, `load` and `verify`. docs/using/IMPORT.md describes the formats.
 //!
 //! - `header`, `line`: the JSON lines
 //! - `manifest`: the folder of DynamoDB's export format
 //! - `written`: the manifests of a new export in that format
-//! - `input`: the records of a file or a stream, also for `dynamo load`
+//! - `input`: the records of a file or a stream
 //! - `checkpoint`: the file from which an interrupted command resumes
 //! - `export`, `import`: the two directions
 //! - `store`: their two ways to a cluster
+//! - `load`: any JSON documents as the values of a bucket
 //! - `plain`, `typed_csv`: items as plain JSON, and as CSV
 //! - `definitions`: the tables in templates, data models and manifests, for `dynamo table create` and `--seed`
 
@@ -19,6 +20,7 @@ pub mod header;
 pub mod import;
 pub mod input;
 mod line;
+pub mod load;
 mod manifest;
 pub mod plain;
 pub mod store;

@@ -227,7 +227,7 @@ impl Reader {
             }
         };
         let mut add = |place, text: Text| {
-            bytes = bytes + text.as_ref().map_or(0, |text| text.len());
+            bytes += text.as_ref().map_or(0, |text| text.len());
             count += 1;
             batch.push((place, text));
             // The first line goes alone, so that a slow stream is refused at once if its header is.

@@ -2,19 +2,18 @@
 
 use std::{io, ops::ControlFlow};
 
-use dynamo_import_export::input::{Input, split};
-
 use super::{
     Record,
     key::{Problem, key_of},
 };
+use crate::input::{Input, split};
 
 /// A longer record is refused. No cluster accepts such a value.
 const VALUE_BYTES_MAX: usize = 64 << 20;
 
 /// A part of the input.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Item {
+pub(super) enum Item {
     /// A record.
     Record(Record),
     /// Not a record: its line, and the reason.
@@ -25,15 +24,13 @@ pub enum Item {
 ///
 /// # Errors
 /// The input can't be read to its end, or is no text.
-pub fn read(input: Input, key_field: &str, mut each: impl FnMut(Item) -> ControlFlow<()>) -> io::Result<()> {
+pub(super) fn read(input: Input, key_field: &str, mut each: impl FnMut(Item) -> ControlFlow<()>) -> io::Result<()> {
     split(input.into_bytes(), VALUE_BYTES_MAX, |line, text| {
         let keyed = text.map_err(Problem::Other).and_then(|value| Ok((key_of(&value, key_field)?, value)));
-        each(
-            keyed.map_or_else(
-                |problem| Item::Bad(line, problem),
-                |(key, value)| Item::Record(Record { line, key, value }),
-            ),
-        )
+        each(match keyed {
+            Ok((key, value)) => Item::Record(Record { line, key, value }),
+            Err(problem) => Item::Bad(line, problem),
+        })
     })
 }
 

@@ -1,9 +1,9 @@
 //! Divides records among workers. All records of one key go to the same worker, called its lane, so they keep their
 //! order.
 
-use std::{future::Future, ops::ControlFlow};
+use std::ops::ControlFlow;
 
-use dynamo_import_export::input::Input;
+use dynamo_terminal::failure::Failure;
 use dynamo_text::NotText;
 use tokio::{sync::mpsc, task::JoinSet};
 use xxhash_rust::xxh3::xxh3_64;
@@ -13,7 +13,7 @@ use super::{
     keyed::{self, Item},
     summary::Progress,
 };
-use crate::failure::Failure;
+use crate::input::Input;
 
 /// If there are this many bad records and no good one, the rest of the input is not read.
 const BAD_MAX: usize = 10_000;
@@ -30,7 +30,7 @@ pub fn lane_of(key: &[u8], lanes: usize) -> usize {
 ///
 /// # Errors
 /// Errors of the input. Records that workers have already are finished first.
-pub async fn run<W: Future<Output = ()> + Send + 'static>(
+pub(super) async fn run<W: Future<Output = ()> + Send + 'static>(
     input: Input,
     key_field: String,
     lanes: usize,
@@ -45,19 +45,19 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
         senders.push(sender);
         workers.spawn(worker(receiver));
     }
-    let told = progress.clone();
+    let reader_progress = progress.clone();
     let reader = tokio::task::spawn_blocking(move || {
         let position = input.position();
         let mut records = 0usize;
         let mut bad = 0usize;
         keyed::read(input, &key_field, |item| {
-            told.position(position.get());
+            reader_progress.position(position.get());
             match item {
                 Item::Bad(line, problem) => {
                     bad += 1;
-                    told.failed(line, problem);
+                    reader_progress.failed(line, problem);
                     if records == 0 && bad == BAD_MAX {
-                        told.give_up();
+                        reader_progress.give_up();
                     }
                 }
                 Item::Record(record) => {
@@ -68,7 +68,7 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
                     }
                 }
             }
-            if told.has_given_up() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if reader_progress.has_given_up() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })
     });
     // The reader may wait for input for ever, so this stops waiting for it once the load has given up.
@@ -79,9 +79,12 @@ pub async fn run<W: Future<Output = ()> + Send + 'static>(
     while let Some(ended) = workers.join_next().await {
         ended.expect("workers do not panic");
     }
-    read.map_err(|error| match error.get_ref().is_some_and(|why| why.is::<NotText>()) {
-        true => Failure::usage(format!("the input can't be used: {error}. Nothing was read from it")),
-        false => Failure::file("can't read the input to its end", &error),
+    read.map_err(|error| {
+        if error.get_ref().is_some_and(|why| why.is::<NotText>()) {
+            Failure::usage(format!("the input can't be used: {error}. Nothing was read from it"))
+        } else {
+            Failure::file("can't read the input to its end", &error)
+        }
     })
 }
 

@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::key::Problem;
-use crate::{failure::Exit, failure::Failure, output};
 
 /// At most this many failures are held back to be listed. Further ones are only counted.
 const HELD: usize = 1000;
@@ -111,7 +110,9 @@ impl Progress {
         self.0.refused.store(0, Ordering::Relaxed);
         if records == 1 {
             let held = self.held().take();
-            held.into_iter().for_each(|held| self.list(&held));
+            if let Some(held) = held {
+                self.list(&held);
+            }
         }
         if records.is_multiple_of(256) && !self.0.bar.is_hidden() {
             let rate = records as f64 / self.0.started.elapsed().as_secs_f64();
@@ -129,7 +130,7 @@ impl Progress {
         self.0.failures.fetch_add(1, Ordering::Relaxed);
         match &mut *self.held() {
             Some(held) => held.add(line, problem),
-            None => self.tell(line, &problem),
+            None => self.print_failure(line, &problem),
         }
     }
 
@@ -163,12 +164,14 @@ impl Progress {
         self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn tell(&self, line: u64, problem: &Problem) {
+    fn print_failure(&self, line: u64, problem: &Problem) {
         self.0.bar.suspend(|| dynamo_output::errln!("line {line}: {problem}"));
     }
 
     fn list(&self, held: &Held) {
-        held.first.iter().for_each(|(line, problem)| self.tell(*line, problem));
+        for (line, problem) in &held.first {
+            self.print_failure(*line, problem);
+        }
         let more = held.count - held.first.len() as u64;
         if more > 0 {
             self.0.bar.suspend(|| dynamo_output::errln!("and {more} lines more after these"));
@@ -227,8 +230,7 @@ impl Held {
             }
             Problem::NotAnObject(begin) if !self.differ => format!(
                 "{file} holds no JSON objects: line {line} begins with `{begin}`. It has to be JSON lines, or an array \
-                 of \
-                 objects. Convert a table (CSV) first, for example with `mlr --icsv --ojsonl cat`"
+                 of objects. Convert a table (CSV) first, for example with `mlr --icsv --ojsonl cat`"
             ),
             first => format!("{which} failed. Line {line}: {first}"),
         }
@@ -244,7 +246,8 @@ impl Summary {
         self.records + self.failures == 0
     }
 
-    fn document(&self) -> Value {
+    /// The summary for programs.
+    pub fn document(&self) -> Value {
         json!({
             "records": self.records,
             "failures": self.failures,
@@ -255,7 +258,8 @@ impl Summary {
         })
     }
 
-    fn text(&self, verb: &str) -> String {
+    /// The summary for people. `verb` says what was done with the records.
+    pub fn text(&self, verb: &str) -> String {
         let rate = self.records as f64 / self.seconds.max(1e-9);
         let siblings = match self.siblings {
             0 => String::new(),
@@ -266,15 +270,6 @@ impl Summary {
         let failures = self.failures;
         let seconds = self.seconds;
         format!("{records} records {verb}, {failures} failures, {seconds:.1} s, {rate:.0} records/s{siblings}")
-    }
-
-    /// Prints the summary. Fails if a record failed, even if the summary could not be written.
-    pub fn print(&self, verb: &str, json: bool) -> Result<(), Failure> {
-        let printed = if json { output::document(&self.document()) } else { output::line(self.text(verb)) };
-        match printed {
-            Err(Failure::BrokenPipe) | Ok(()) if self.failures > 0 => Err(Failure::Silent(Exit::NotFound)),
-            printed => printed,
-        }
     }
 }
 

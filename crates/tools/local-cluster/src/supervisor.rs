@@ -286,7 +286,8 @@ impl Supervisor {
             let dynamo = hints::program();
             let dir = self.layout.to_copy();
             dynamo_output::errln!(
-                "{id} (pid {pid}) has ended: {status}. Bring it back with\n  {dynamo} local restart-node {id} --dir {dir}"
+                "{id} (pid {pid}) has ended: {status}. Bring it back with\n  \
+                 {dynamo} local restart-node {id} --dir {dir}"
             );
         }
     }

@@ -108,11 +108,6 @@ impl Testbed {
         Ok(self.cluster.metric(metric).await?.iter().all(|value| *value == 0.0))
     }
 
-    /// The sum of a metric over all nodes.
-    pub async fn total(&self, metric: &str) -> Result<f64> {
-        Ok(self.cluster.metric(metric).await?.iter().sum())
-    }
-
     /// Waits until each node has caught up in the tables, and leads some again.
     pub async fn caught_up(&self) -> Result<()> {
         let has_caught_up = async || {

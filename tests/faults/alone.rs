@@ -34,10 +34,10 @@ fn a_node_that_nobody_answers_yet_takes_no_requests_before_somebody_does() {
     let nodes = Nodes::put_down_with(3, &json!({ "gossip": gossip, "timeouts": { "connect_ms": 100 } }));
     nodes.launch_with("node-1", &[]);
     nodes.until("node-1 sees that it is alone", || nodes.log("node-1").contains("no peer answers this node yet"));
-    let asked = |path: &str| http::get(&nodes.http_address("node-1"), path).unwrap();
-    assert!(asked("/healthz").starts_with("HTTP/1.1 200"), "the process answers");
-    let ready = asked("/readyz");
-    assert!(ready.starts_with("HTTP/1.1 503") && ready.ends_with("starting\n"), "{ready}");
+    let get = |path: &str| http::get(&nodes.http_address("node-1"), path).unwrap();
+    assert_eq!(get("/healthz").status, 200, "the process answers");
+    let ready = get("/readyz");
+    assert!(ready.status == 503 && ready.body.ends_with("starting\n"), "{ready:?}");
     let log = nodes.log("node-1");
     assert!(!log.contains("dynamo_node::server: ready"), "others serve its clients better: {log}");
     nodes.restart("node-2");

@@ -53,7 +53,7 @@ impl Alone {
     fn is_ready(&self, node: &mut Child) -> bool {
         let deadline = Instant::now() + TIMEOUT;
         while node.try_wait().unwrap().is_none() {
-            if http::get(&self.address(2000), "/readyz").is_ok_and(|response| response.starts_with("HTTP/1.1 200")) {
+            if http::get(&self.address(2000), "/readyz").is_ok_and(|response| response.status == 200) {
                 return true;
             }
             assert!(Instant::now() < deadline, "{}", self.log());

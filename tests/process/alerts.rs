@@ -31,7 +31,7 @@ fn alerts_and_dashboards_name_metrics_that_nodes_have() {
     let nodes = Nodes::start(1);
     nodes.ok(&["put", "k", "v", "-w", "1"]);
     nodes.ok(&["get", "k", "-r", "1"]);
-    let shown = http::get(&nodes.http_address("node-1"), "/metrics").unwrap();
+    let shown = http::get(&nodes.http_address("node-1"), "/metrics").unwrap().body;
     let named = named();
     assert!(named.len() > 15, "{named:?}");
     let has = |name: &str| {

@@ -197,7 +197,7 @@ fn a_connection_over_the_limit_is_closed_until_another_ends() {
     let metrics = http_address(&cluster);
     assert_eq!(http::gauge(&metrics, r#"dynamo_connections_refused_total{port="dynamodb"}"#), 1);
     drop(first);
-    let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|response| response.contains("healthy"));
+    let is_served = || http::get(&address(&cluster, 0), "/").is_ok_and(|response| response.body.contains("healthy"));
     cluster.until("the place is free", is_served);
 }
 

@@ -69,7 +69,7 @@ impl One {
     }
 
     fn http(&self, path: &str) -> String {
-        http::get(&format!("127.0.0.1:{}", self.port + 2000), path).unwrap_or_default()
+        http::get(&format!("127.0.0.1:{}", self.port + 2000), path).unwrap_or_default().body
     }
 
     fn dropped(&self) -> u64 {

@@ -14,7 +14,7 @@ fn tasks(cluster: &Cluster, kind: &str) -> Vec<Value> {
 fn the_tasks_of_a_table_are_listed_from_its_first_item_until_after_its_deletion() {
     let cluster = Cluster::start(3, &["--partitions", "8"]);
     let api = |operation, parameters: Value| {
-        cluster.until(operation, || call(&cluster, operation, parameters.clone()).starts_with("HTTP/1.1 200"));
+        cluster.until(operation, || call(&cluster, operation, parameters.clone()).status == 200);
     };
     assert_eq!((tasks(&cluster, "scrub-buckets").len(), tasks(&cluster, "scrub-tables").len()), (3, 0));
     let mut definition = json!({ "BillingMode": "PAY_PER_REQUEST" });

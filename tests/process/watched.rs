@@ -100,8 +100,8 @@ fn prometheus_finds_nothing_to_complain_about_and_all_released_names() {
     nodes.ok(&["put", "k", "v", "-w", "1"]);
     nodes.ok(&["get", "k", "-r", "1"]);
     let response = http::get(&nodes.http_address("node-1"), "/metrics").unwrap();
-    let (head, text) = response.split_once("\r\n\r\n").unwrap();
-    assert!(head.to_lowercase().contains("content-type: text/plain; version=0.0.4"), "{head}");
+    assert!(response.content_type.starts_with("text/plain; version=0.0.4"), "{}", response.content_type);
+    let text = &response.body;
     assert_eq!(complaints(text), [""; 0]);
     let families = families(text);
     let missing: Vec<_> = RELEASED.iter().filter(|name| !families.contains_key(*name)).collect();

@@ -90,7 +90,7 @@ fn one_clock_that_is_a_year_ahead_expires_no_item_and_shows_in_status_and_metric
     jump(&site, [0, error_s, 0]);
     until_expiry_has_run();
     assert!(site.user().ok("status").contains("The clock of node-2 is 9"));
-    let metrics = http::get(&site.nodes.http_address("node-2"), "/metrics").unwrap();
+    let metrics = http::get(&site.nodes.http_address("node-2"), "/metrics").unwrap().body;
     let skew = metrics.lines().find_map(|line| line.strip_prefix("dynamo_clock_skew_seconds ")).unwrap();
     assert!((skew.parse::<f64>().unwrap() - error_s as f64).abs() < 2.0, "{skew}");
 

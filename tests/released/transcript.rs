@@ -112,7 +112,7 @@ pub fn repeat(nodes: &Nodes, program: &Path, earlier: &[Transcript]) -> Vec<Tran
 
 /// The names of a node's metrics.
 pub fn metrics(nodes: &Nodes) -> BTreeSet<String> {
-    let text = http::get(&nodes.http_address("node-1"), "/metrics").unwrap();
+    let text = http::get(&nodes.http_address("node-1"), "/metrics").unwrap().body;
     let names = text.lines().filter_map(|line| line.strip_prefix("# TYPE dynamo_")?.split(' ').next());
     names.map(|name| format!("dynamo_{name}")).collect()
 }

@@ -19,13 +19,13 @@ const ITEM_BYTES: usize = 320 << 10;
 
 /// Repeats a call of the DynamoDB API until it succeeds, and returns its response.
 fn call(nodes: &Nodes, operation: &str, request: &Value) -> Value {
-    let mut response = String::new();
+    let mut response = http::Response::default();
     nodes.until(operation, || {
         response = call_at(&nodes.dynamodb_address("node-1"), operation, request);
-        assert!(!response.starts_with("HTTP/1.1 4"), "{operation}: {response}");
-        response.starts_with("HTTP/1.1 200")
+        assert!(!(400..500).contains(&response.status), "{operation}: {response:?}");
+        response.status == 200
     });
-    response.split_once("\r\n\r\n").unwrap().1.parse().unwrap()
+    response.body.parse().unwrap()
 }
 
 /// An item whose text can't be compressed.

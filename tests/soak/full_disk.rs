@@ -81,11 +81,12 @@ fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
     let words = |line: &'static str| line.split(' ').collect::<Vec<_>>();
     let until_ok = |line| cluster.until(line, || cluster.run(&words(line)).status.success());
     let api = |operation, parameters: Value| {
-        cluster.until(operation, || call(&cluster, operation, parameters.clone()).starts_with("HTTP/1.1 200"));
+        cluster.until(operation, || call(&cluster, operation, parameters.clone()).status == 200);
     };
     let key = |name: &str| json!({ "k": { "S": name } });
-    let holds =
-        |items: u64| call(&cluster, "Scan", json!({ "ConsistentRead": true })).contains(&format!("\"Count\":{items},"));
+    let holds = |items: u64| {
+        call(&cluster, "Scan", json!({ "ConsistentRead": true })).body.contains(&format!("\"Count\":{items},"))
+    };
     let mut definition = json!({ "BillingMode": "PAY_PER_REQUEST", "DeletionProtectionEnabled": true });
     definition["AttributeDefinitions"] = json!([{ "AttributeName": "k", "AttributeType": "S" }]);
     definition["KeySchema"] = json!([{ "AttributeName": "k", "KeyType": "HASH" }]);
@@ -102,7 +103,8 @@ fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
     cluster.until("all disks are full", || {
         cluster.json(&["status"])["nodes"].as_array().unwrap().iter().all(|node| node["disk"] == "full")
     });
-    let is_refused = |operation, parameters| call(&cluster, operation, parameters).contains("full or failing disk");
+    let is_refused =
+        |operation, parameters| call(&cluster, operation, parameters).body.contains("full or failing disk");
     cluster.until("a put is refused", || is_refused("PutItem", json!({ "Item": key("single") })));
     for put in ["put new v", "put new v --bucket table"] {
         assert_eq!(cluster.run(&words(put)).status.code(), Some(3), "{put}");
@@ -125,7 +127,7 @@ fn with_all_disks_at_their_reserve_deletions_succeed_and_puts_do_not() {
     cluster.kill("node-2");
     api("UpdateTable", json!({ "DeletionProtectionEnabled": false }));
     api("DeleteTable", json!({}));
-    cluster.until("the name is free", || call(&cluster, "DescribeTable", json!({})).contains("ResourceNotFound"));
+    cluster.until("the name is free", || call(&cluster, "DescribeTable", json!({})).body.contains("ResourceNotFound"));
     assert!(is_refused("CreateTable", definition));
 }
 

@@ -15,6 +15,7 @@ use std::{
 use dynamo_test_cluster::{
     api::call_at,
     cluster::{Cluster, dynamo},
+    http::Response,
 };
 use dynamo_test_support::chance::Chance;
 use serde_json::{Value, json};
@@ -92,18 +93,17 @@ impl Soak {
         for disk in &self.disks {
             assert!(rustix::fs::statvfs(disk).unwrap().f_bavail > 0, "{} has run out of space", disk.display());
         }
-        let response = call_at(&self.address, operation, request);
-        let is_for_now = response.starts_with("HTTP/1.1 5")
-            || response.contains("ThrottlingException")
-            || response.contains("ThroughputExceededException");
+        let Response { status, body, .. } = call_at(&self.address, operation, request);
+        let is_for_now =
+            status >= 500 || body.contains("ThrottlingException") || body.contains("ThroughputExceededException");
         // An earlier try has done it.
         let is_done = match operation {
-            "CreateTable" => response.contains("ResourceInUse"),
-            "DeleteTable" => response.contains("ResourceNotFound"),
+            "CreateTable" => body.contains("ResourceInUse"),
+            "DeleteTable" => body.contains("ResourceNotFound"),
             _ => false,
         };
-        assert!(is_for_now || is_done || response.starts_with("HTTP/1.1 200"), "{operation}: {response}");
-        (!is_for_now).then(|| response.split_once("\r\n\r\n").unwrap().1.parse().unwrap())
+        assert!(is_for_now || is_done || status == 200, "{operation}: {status} {body}");
+        if is_for_now { None } else { Some(body.parse().unwrap()) }
     }
 
     fn call(&self, operation: &str, request: &Value) -> Value {

@@ -20,8 +20,8 @@ use super::{
     rotation::{all_say, said},
 };
 
-fn get(address: &str, path: &str) -> String {
-    http::get(address, path).unwrap()
+fn status_of(address: &str, path: &str) -> u16 {
+    http::get(address, path).unwrap().status
 }
 
 #[test]
@@ -59,10 +59,10 @@ fn only_health_answers_those_who_show_nothing() {
     nodes.ok(&["bucket", "create", "b"]);
 
     let http = nodes.http_address("node-1");
-    assert!(get(&http, "/healthz").starts_with("HTTP/1.1 200") && get(&http, "/readyz").starts_with("HTTP/1.1 200"));
-    assert!(get(&http, "/metrics").starts_with("HTTP/1.1 403"));
+    assert_eq!([status_of(&http, "/healthz"), status_of(&http, "/readyz")], [200, 200]);
+    assert_eq!(status_of(&http, "/metrics"), 403);
     for address in [nodes.endpoint("node-1"), nodes.peer_address("node-1")] {
-        assert!(!get(&address, "/metrics").starts_with("HTTP"), "{address} answers plaintext");
+        assert!(http::get(&address, "/metrics").is_err(), "{address} answers plaintext");
     }
     assert_eq!(nodes.ok(&["get", "k"]).trim_end(), "v");
 }

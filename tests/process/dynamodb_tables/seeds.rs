@@ -49,7 +49,7 @@ fn a_template_a_model_a_description_and_a_dump_become_tables_with_their_items() 
     let api = sandbox.announced["dynamodb"].as_str().unwrap().trim_start_matches("http://");
     for (operation, file) in [("DescribeTable", "schema.json"), ("Scan", "data/0001.json")] {
         let response = call_at(api, operation, &json!({ "TableName": "Shop" }));
-        user.write(&format!("dump/Shop/{file}"), response.split_once("\r\n\r\n").unwrap().1);
+        user.write(&format!("dump/Shop/{file}"), response.body);
     }
     user.ok("table create Again --from dump");
     assert_eq!(items(user, "Again"), SHOP);
@@ -77,7 +77,7 @@ fn a_sandbox_has_its_seeds_when_it_is_ready_and_a_bad_seed_starts_none() {
         "TableName": "lax", "AttributeDefinitions": defined, "KeySchema": key, "BillingMode": "PAY_PER_REQUEST",
     });
     let api = sandbox.announced["dynamodb"].as_str().unwrap().trim_start_matches("http://");
-    assert!(call_at(api, "CreateTable", &table).starts_with("HTTP/1.1 200"));
+    assert_eq!(call_at(api, "CreateTable", &table).status, 200);
 
     for (seeds, says) in [
         (

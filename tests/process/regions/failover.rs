@@ -28,14 +28,16 @@ fn an_application_and_a_copy_work_with_another_endpoint_whether_their_region_liv
     let received = || eu.json("region status")["tables"][0]["received"][0].take();
     until("eu is current", || received()["state"] == "current");
     let series = r#"dynamo_region_incomplete{from="us-east-1",table="Orders"} 0"#;
-    until("its metrics agree", || http::get(&eu_nodes.http_address("node-1"), "/metrics").unwrap().contains(series));
+    until("its metrics agree", || {
+        http::get(&eu_nodes.http_address("node-1"), "/metrics").unwrap().body.contains(series)
+    });
     let is_audit = |line: &str| ["bulk", "Regions/Link", "Orders"].iter().all(|word| line.contains(word));
     until("its audit log has the link", || eu_nodes.log("node-1").lines().any(is_audit));
 
     let address = eu_nodes.dynamodb_address("node-1");
     let call = |operation: &str, parameters: Value| -> Value {
         let response = call_at(&address, operation, &parameters);
-        serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+        serde_json::from_str(&response.body).unwrap()
     };
     let own_stream = eu.json("table describe Orders")["Table"]["LatestStreamLabel"].take();
     let describe = || {

@@ -89,11 +89,11 @@ impl Listeners {
     }
 
     pub async fn dynamodb(&self, operation: &str, body: &str) -> Reply {
-        self.exchange(&self.dynamodb_address, "POST /", &api::headers(operation), body.as_bytes()).await
+        self.exchange(&self.dynamodb_address, "POST /", &header_lines(operation), body.as_bytes()).await
     }
 
     pub async fn streams(&self, operation: &str, body: &str) -> Reply {
-        let headers = api::headers(operation);
+        let headers = header_lines(operation);
         self.exchange(&self.dynamodb_address, "POST /", &headers, body.as_bytes()).await
     }
 
@@ -147,4 +147,8 @@ impl Incoming for Responses {
     fn ended(&mut self) -> Result<(), Status> {
         Ok(())
     }
+}
+
+fn header_lines(operation: &str) -> String {
+    api::headers(operation).into_iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect()
 }

@@ -1,35 +1,52 @@
-//! Reads from the nodes' HTTP ports.
+//! Calls the nodes' plaintext HTTP ports from tests that are not asynchronous. Each call has its own connection.
 
-use std::{
-    io::{self, Read, Write},
-    net::TcpStream,
-    time::Duration,
-};
+use std::time::Duration;
 
-/// Gets the response as text, headers included. A TLS port answers with something that is not text, or closes the
-/// connection. Then the result has what came before that.
-pub fn get(address: &str, path: &str) -> io::Result<String> {
-    exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"))
+use reqwest::{Client, RequestBuilder, header::CONTENT_TYPE};
+
+use crate::cluster::TIMEOUT;
+
+/// Tests poll with GETs, also at nodes that stand still.
+const GET_WITHIN: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub struct Response {
+    pub status: u16,
+    /// Empty if the response names none.
+    pub content_type: String,
+    pub body: String,
 }
 
-/// The same for a POST to `/`. Each of the `headers` ends with a line break.
-pub fn post(address: &str, headers: &str, body: &str) -> io::Result<String> {
-    let head = format!("POST / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}", body.len());
-    exchange(address, &format!("{head}\r\n{headers}\r\n{body}"))
+pub fn get(address: &str, path: &str) -> reqwest::Result<Response> {
+    send(client().get(format!("http://{address}{path}")).timeout(GET_WITHIN))
 }
 
-fn exchange(address: &str, request: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
-    stream.write_all(request.as_bytes())?;
-    let mut response = String::new();
-    let _ = stream.read_to_string(&mut response);
-    Ok(response)
+/// Posts to the path `/`.
+pub fn post(address: &str, headers: Vec<(&str, String)>, body: String) -> reqwest::Result<Response> {
+    let mut request = client().post(format!("http://{address}/")).timeout(TIMEOUT).body(body);
+    for (name, value) in headers {
+        request = request.header(name, value);
+    }
+    send(request)
 }
 
 /// A gauge of a node. 0 if the node does not have it yet, or does not answer.
 pub fn gauge(address: &str, name: &str) -> u64 {
-    let text = get(address, "/metrics").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.map_or(0, |number| number.trim().parse::<f64>().unwrap() as u64)
+    let metrics = get(address, "/metrics").unwrap_or_default().body;
+    let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.map_or(0, |number| number.trim().parse::<f64>().unwrap() as u64)
+}
+
+fn client() -> Client {
+    // Loading the system's authorities would take longer than the call.
+    Client::builder().no_proxy().tls_certs_only([]).build().unwrap()
+}
+
+fn send(request: RequestBuilder) -> reqwest::Result<Response> {
+    crate::block_on(async {
+        let response = request.send().await?;
+        let status = response.status().as_u16();
+        let content_type = response.headers().get(CONTENT_TYPE).map_or("", |value| value.to_str().unwrap()).to_owned();
+        Ok(Response { status, content_type, body: response.text().await? })
+    })
 }

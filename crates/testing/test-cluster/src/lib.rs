@@ -22,3 +22,9 @@ pub mod scans;
 pub mod sdk;
 pub mod tables;
 pub mod user;
+
+/// Awaits a future on a thread of its own, because the calling test may be within a runtime.
+fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> T {
+    let run = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future);
+    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+}

@@ -20,7 +20,10 @@ use dynamo_test_support::{
 };
 use serde_json::{Value, json};
 
-use crate::cluster::{TIMEOUT, dynamo};
+use crate::{
+    block_on,
+    cluster::{TIMEOUT, dynamo},
+};
 
 /// The most nodes in one block of ports.
 const AT_MOST: usize = 10;
@@ -533,10 +536,4 @@ fn free_ports() -> Vec<u16> {
 #[track_caller]
 fn end_of(process: &NodeProcess) -> ExitStatus {
     in_time(process.pid(), || block_on(process.wait()))
-}
-
-/// Awaits a future on a thread of its own, because the calling test may be within a runtime.
-fn block_on<T: Send>(future: impl Future<Output = T> + Send) -> T {
-    let run = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future);
-    std::thread::scope(|scope| scope.spawn(run).join().unwrap())
 }

@@ -60,7 +60,7 @@ impl Api {
     /// Makes one attempt. Returns the status and the body.
     pub fn send(&self, node: usize, operation: &str, request: &Value) -> reqwest::Result<(u16, String)> {
         let mut post = self.client.post(&self.urls[node % self.urls.len()]).body(request.to_string());
-        for (name, value) in crate::api::headers(operation).lines().filter_map(|line| line.split_once(": ")) {
+        for (name, value) in crate::api::headers(operation) {
             post = post.header(name, value);
         }
         // As an SDK's first attempt does.

@@ -57,7 +57,12 @@ fn a_run_that_is_stopped_deletes_its_bucket_or_table() {
 fn a_run_that_cannot_delete_its_bucket_fails_and_names_the_command() {
     let cluster = Cluster::start(3, &[]);
     let user = User::new().at(&cluster);
+    let mut bench = user.start(&format!("bench {SMALL} --duration 1h"));
+    bench.until("it has created its bucket", || user.ok("bucket list").contains("bench-"));
+    let buckets = user.ok("bucket list");
+    let name = buckets.split_whitespace().find(|word| word.starts_with("bench-")).unwrap();
+
     cluster.kill("node-3");
-    let result = user.start(&format!("bench {SMALL} --duration 1s")).ends(3, "bucket delete bench-");
-    assert!(result.contains("OPS/S"), "{result}");
+    bench.signal(Signal::INT);
+    bench.ends(3, &format!("bucket delete {name} --yes"));
 }

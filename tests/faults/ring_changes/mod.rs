@@ -13,7 +13,7 @@ mod under_way;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Lets one test with a load run at a time. Its cluster keeps most of two cores busy. Beside another one its ring
-/// changes slowly, while the sets grow and make each request dearer.
+/// changes slowly.
 fn turn() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
